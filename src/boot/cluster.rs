@@ -120,6 +120,7 @@ impl Cluster {
             founders: RefCell::default(),
             clients: Cell::new(0),
             serves: Cell::new(false),
+            cluster_version: Cell::new(1),
             settles: now() + REDO,
         });
         let secret = CurrentSecret::new(settings.secret.clone());

@@ -11,10 +11,9 @@ use std::time::Instant;
 /// Begins each first message.
 const MAGIC: u32 = 0x6e63_7231;
 
-/// Version of the messages between nodes. Raised when an older node would misunderstand them; the
-/// newer one of two nodes then speaks as the older one. What only adds fields at the end raises
-/// nothing: they are ignored by older nodes.
-const VERSION: u16 = 1;
+/// The highest cluster version that this binary supports. Fields appended to a message need no new
+/// version, because older nodes ignore them.
+pub const VERSION: u16 = 2;
 
 /// The oldest version this node speaks.
 const VERSION_OLDEST: u16 = 1;
@@ -41,11 +40,15 @@ pub struct Me {
     pub clients: Cell<u64>,
     /// The start is over.
     pub serves: Cell<bool>,
+    /// The replicated cluster version. Peers that do not support it are rejected.
+    pub cluster_version: Cell<u16>,
 }
 
 /// What a node tells about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
+    /// The highest cluster version that the node supports.
+    pub version: u16,
     pub address: String,
     pub life: u64,
     pub list: u64,
@@ -60,6 +63,7 @@ pub struct Hello {
 impl Me {
     pub fn hello(&self) -> Hello {
         Hello {
+            version: VERSION,
             address: self.address.clone(),
             life: self.life,
             list: self.list,
@@ -74,8 +78,15 @@ impl Me {
     /// Whether the two may talk.
     ///
     /// # Errors
-    /// The other belongs to another cluster.
+    /// The other belongs to another cluster, or does not support the cluster version.
     pub fn judge(&self, other: &Hello) -> Result<(), String> {
+        let required = self.cluster_version.get();
+        if other.version < required {
+            return Err(format!(
+                "{} supports cluster version {}, but the cluster requires {required}; upgrade it",
+                other.address, other.version
+            ));
+        }
         match (self.identity.get(), other.identity) {
             (Some(own), Some(of)) if own.cluster != of.cluster => Err(format!(
                 "{} belongs to cluster {:032x}, {} to {:032x}: two groups cannot be joined; start \
@@ -91,7 +102,7 @@ impl Hello {
     pub fn encode(&self, lane: Lane) -> Bytes {
         let mut bytes = Vec::new();
         bytes.put_u32_le(MAGIC);
-        bytes.put_u16_le(VERSION);
+        bytes.put_u16_le(self.version);
         bytes.put_u8(lane as u8);
         put_text(&mut bytes, &self.address);
         bytes.put_u64_le(self.life);
@@ -150,7 +161,9 @@ impl Hello {
         };
         // Nodes of the version before end here.
         let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
-        Ok((Self { address, life, list, identity, founders, is_settled, clients, serves }, lane))
+        let hello =
+            Self { version, address, life, list, identity, founders, is_settled, clients, serves };
+        Ok((hello, lane))
     }
 }
 
@@ -175,6 +188,7 @@ mod tests {
     #[test]
     fn a_first_message_survives_the_way_and_a_cut_one_is_refused() {
         let hello = Hello {
+            version: VERSION,
             address: "10.0.0.1:8848".to_owned(),
             life: 7,
             list: 8,
@@ -209,6 +223,7 @@ mod tests {
             settles: now(),
             clients: Cell::new(0),
             serves: Cell::new(false),
+            cluster_version: Cell::new(1),
         };
         assert!(me(Some(1)).judge(&me(Some(2)).hello()).unwrap_err().contains("two groups"));
         assert!(me(Some(1)).judge(&me(Some(1)).hello()).is_ok());

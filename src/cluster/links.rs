@@ -6,7 +6,7 @@ use super::limits::{CALLS_MAX, HELLO, PORT_OFFSET, RECONNECT};
 use super::secret::CurrentSecret;
 use super::stream::Stream;
 use super::wire::{Outbox, Reader, send};
-use crate::executor::{sleep, within};
+use crate::executor::{now, sleep, within};
 use crate::raft::network::{Answering, CallError, Lane, Transport};
 use crate::raft::runtime::{OnceSender, once, spawn};
 use bytes::{BufMut, Bytes};
@@ -16,7 +16,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::io;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What the first byte of a request says it is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,6 +73,19 @@ impl Links {
         links.get(&(address.to_owned(), lane))?.hello.borrow().clone()
     }
 
+    /// Whether the last attempt to connect to `address` was refused: its host is up, and no process
+    /// listens there.
+    pub fn refuses(&self, address: &str) -> bool {
+        self.connect_error(address) == Some(io::ErrorKind::ConnectionRefused)
+    }
+
+    /// The error of the last attempt to connect to `address`, on any lane; `None` if it succeeded.
+    pub fn connect_error(&self, address: &str) -> Option<io::ErrorKind> {
+        let links = self.links.borrow();
+        let lanes = links.iter().filter(|((to, _), _)| to == address);
+        lanes.filter_map(|(_, link)| link.attempt.get()).max_by_key(|(at, _)| *at)?.1
+    }
+
     /// Ends all connections. The next ones tell the others what has changed about this node.
     pub fn renew(&self) {
         for (_, link) in self.links.borrow_mut().drain() {
@@ -110,6 +123,8 @@ struct Link {
     calls: RefCell<HashMap<u32, OnceSender<Result<Bytes, CallError>>>>,
     next_call: Cell<u32>,
     hello: RefCell<Option<Hello>>,
+    /// When the last connection attempt ended, and its error.
+    attempt: Cell<Option<(Instant, Option<io::ErrorKind>)>>,
 }
 
 impl Link {
@@ -187,7 +202,9 @@ async fn keep(link: Rc<Link>, address: String, lane: Lane, me: Rc<Me>, secret: C
         if link.outbox.is_closed() {
             return link.fail_all("the connection is no longer needed");
         }
-        let why = match greet(&address, lane, &me, &secret).await {
+        let greeted = greet(&address, lane, &me, &secret).await;
+        link.attempt.set(Some((now(), greeted.as_ref().err().map(io::Error::kind))));
+        let why = match greeted {
             Ok((stream, reader, hello)) => {
                 *link.hello.borrow_mut() = Some(hello);
                 let sending = link.outbox.send_all(&stream);

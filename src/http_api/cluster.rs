@@ -80,7 +80,7 @@ fn state(api: &Api) -> &'static str {
     match api.facts.readiness.get() {
         State::Up => "UP",
         State::Starting => "STARTING",
-        State::Stopping => "DOWN",
+        State::Stopping | State::Impaired => "DOWN",
     }
 }
 

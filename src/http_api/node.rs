@@ -77,7 +77,7 @@ pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
     let status = match facts.readiness.get() {
         State::Up => "UP",
         State::Starting => "STARTING",
-        State::Stopping => "DOWN",
+        State::Stopping | State::Impaired => "DOWN",
     };
     let status = api.tables.switches().now().overridden_status.unwrap_or(status);
     let mut metrics = serde_json::json!({ "status": status });

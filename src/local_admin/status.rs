@@ -39,6 +39,7 @@ pub async fn of(handler: &AdminHandler) -> Value {
         health::State::Starting => "starting",
         health::State::Up => "up",
         health::State::Stopping => "stopping",
+        health::State::Impaired => "not ready",
     };
     let store = group.as_ref().map(of_store);
     let limits = limits(handler, &cores, &process, group.as_ref());
@@ -46,8 +47,10 @@ pub async fn of(handler: &AdminHandler) -> Value {
     let database = parts.durable.database();
     let writes = writes && database.as_ref().is_none_or(|database| database.takes_writes());
     let configured = &parts.configured;
+    let alerts = parts.members.alerts();
     json!({
-        "fine": state == "up" && writes && cores.iter().all(Option::is_some),
+        "fine": state == "up" && writes && cores.iter().all(Option::is_some) && alerts.is_empty(),
+        "alerts": *alerts,
         "version": env!("CARGO_PKG_VERSION"),
         "state": state,
         "pid": std::process::id(),
@@ -239,6 +242,7 @@ pub fn text(status: &Value) -> String {
         lines.push(vec![format!("core {}", core["core"]), core_line(core)]);
     }
     text.push_str(&display::columns(&lines));
+    text.push_str(&alert_lines(status));
     let near: Vec<&Value> = status["limits"]
         .as_array()
         .into_iter()
@@ -258,6 +262,11 @@ pub fn text(status: &Value) -> String {
         );
     }
     text
+}
+
+fn alert_lines(status: &Value) -> String {
+    let alerts = status["alerts"].as_object().into_iter().flatten();
+    alerts.map(|(name, message)| format!("ALERT {name}: {}\n", display::plain(message))).collect()
 }
 
 /// The socket engine. If it was chosen automatically and is not io_uring, with the reason.

@@ -5,9 +5,16 @@ use crate::http1::reply::{self, Reply};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// The state of the node. Written a few times in its life, read only by health endpoints.
+/// The state of the node. Rarely written, read only by health endpoints.
 #[derive(Debug, Clone, Default)]
-pub struct Readiness(Arc<AtomicU8>);
+pub struct Readiness(Arc<Flags>);
+
+#[derive(Debug, Default)]
+struct Flags {
+    state: AtomicU8,
+    /// One bit for each [`Impairment`].
+    impairments: AtomicU8,
+}
 
 /// The values of [`Readiness`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,6 +23,20 @@ pub enum State {
     Starting = 0,
     Up = 1,
     Stopping = 2,
+    /// Running, but with an [`Impairment`].
+    Impaired = 3,
+}
+
+/// A reason why a running node must not serve clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Impairment {
+    /// It has not applied entries that the cluster committed several seconds ago.
+    Behind = 1,
+    /// A quorum reports a different state hash.
+    Diverged = 2,
+    /// Another cluster has replaced its peers.
+    Foreign = 4,
 }
 
 impl Readiness {
@@ -25,14 +46,27 @@ impl Readiness {
     }
 
     pub fn set(&self, state: State) {
-        self.0.store(state as u8, Ordering::Release);
+        self.0.state.store(state as u8, Ordering::Release);
+    }
+
+    /// Sets or clears an impairment. The node is not ready while any is set.
+    pub fn impair(&self, impairment: Impairment, is_set: bool) {
+        match is_set {
+            true => self.0.impairments.fetch_or(impairment as u8, Ordering::AcqRel),
+            false => self.0.impairments.fetch_and(!(impairment as u8), Ordering::AcqRel),
+        };
+    }
+
+    pub fn has(&self, impairment: Impairment) -> bool {
+        self.0.impairments.load(Ordering::Acquire) & impairment as u8 != 0
     }
 
     pub fn get(&self) -> State {
-        match self.0.load(Ordering::Acquire) {
+        match self.0.state.load(Ordering::Acquire) {
             0 => State::Starting,
-            1 => State::Up,
-            _ => State::Stopping,
+            2 => State::Stopping,
+            _ if self.0.impairments.load(Ordering::Acquire) != 0 => State::Impaired,
+            _ => State::Up,
         }
     }
 }
@@ -116,5 +150,18 @@ mod tests {
             readiness.clone().set(state);
             assert_eq!(readiness.get(), state);
         }
+    }
+
+    #[test]
+    fn a_node_is_ready_only_without_any_impairment() {
+        let readiness = Readiness::new();
+        readiness.impair(Impairment::Behind, true);
+        assert_eq!(readiness.get(), State::Starting);
+        readiness.set(State::Up);
+        readiness.impair(Impairment::Diverged, true);
+        readiness.impair(Impairment::Behind, false);
+        assert_eq!(readiness.get(), State::Impaired);
+        readiness.impair(Impairment::Diverged, false);
+        assert_eq!(readiness.get(), State::Up);
     }
 }

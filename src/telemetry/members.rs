@@ -2,6 +2,7 @@
 //! every core.
 
 use arc_swap::ArcSwap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -36,6 +37,7 @@ pub struct Members(Arc<Known>);
 #[derive(Debug, Default)]
 struct Known {
     members: ArcSwap<Vec<Member>>,
+    alerts: ArcSwap<BTreeMap<&'static str, String>>,
     refused: AtomicU64,
     halved: AtomicU64,
     spared: AtomicU64,
@@ -48,6 +50,27 @@ impl Members {
 
     pub fn set(&self, members: Vec<Member>) {
         self.0.members.store(Arc::new(members));
+    }
+
+    /// Problems that need an operator's attention, by name. Any of them fails `nacre status`.
+    pub fn alerts(&self) -> Arc<BTreeMap<&'static str, String>> {
+        self.0.alerts.load_full()
+    }
+
+    /// Raises an alert, or clears it with `None`. Returns whether that changed anything.
+    pub fn set_alert(&self, name: &'static str, message: Option<String>) -> bool {
+        if self.0.alerts.load().get(name) == message.as_ref() {
+            return false;
+        }
+        self.0.alerts.rcu(|alerts| {
+            let mut alerts = BTreeMap::clone(alerts);
+            match &message {
+                Some(message) => alerts.insert(name, message.clone()),
+                None => alerts.remove(name),
+            };
+            alerts
+        });
+        true
     }
 
     /// Connections refused since the start on the port for other nodes.
