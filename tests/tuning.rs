@@ -1,6 +1,10 @@
 //! Tests of the files in `tuning/`: the server works under the seccomp profile and the systemd
 //! unit, and the unit starts after the targets that the server needs.
 
+#[path = "process/skip.rs"]
+mod skip;
+
+use skip::has_programs;
 use std::collections::{BTreeSet, HashMap};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -34,17 +38,6 @@ fn of_unit(setting: &str) -> Vec<String> {
     let unit = fs::read_to_string(tuning("systemd/nacre.service")).expect("the unit");
     let values = unit.lines().filter_map(|line| line.strip_prefix(setting)?.strip_prefix('='));
     values.map(str::to_owned).collect()
-}
-
-/// Whether a program is installed. If not, prints that the test is skipped; fails with `CI=true`.
-fn has(program: &str) -> bool {
-    let known = Command::new(program).arg("--version").output().is_ok();
-    if !known {
-        assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "CI has no {program}");
-        // Not eprintln: the harness would capture it, and a skipped test must be visible.
-        let _ = std::io::stderr().write_all(format!("skipped: no {program}\n").as_bytes());
-    }
-    known
 }
 
 /// A server under a seccomp profile; killed on drop.
@@ -119,7 +112,7 @@ fn stands_back_under(profile: &Path, number: u8) {
 
 #[test]
 fn the_containers_profile_lets_threads_stand_back() {
-    if has("python3") && has("cc") {
+    if has_programs(&["python3", "cc"]) {
         stands_back_under(&tuning("seccomp/nacre.json"), 0);
     }
 }
@@ -128,7 +121,7 @@ fn the_containers_profile_lets_threads_stand_back() {
 /// io_uring is configured, it refuses to start.
 #[test]
 fn where_io_uring_is_blocked_epoll_takes_its_place() {
-    if !(has("python3") && has("cc")) {
+    if !has_programs(&["python3", "cc"]) {
         return;
     }
     let mut text = fs::read_to_string(tuning("seccomp/nacre.json")).expect("the profile");
@@ -186,7 +179,7 @@ fn calls(name: &str, sets: &HashMap<String, Vec<String>>) -> BTreeSet<String> {
 /// and later lines may allow them again.
 #[test]
 fn the_units_filter_lets_threads_stand_back() {
-    if !(has("python3") && has("cc") && has("systemd-analyze")) {
+    if !has_programs(&["python3", "cc", "systemd-analyze"]) {
         return;
     }
     let sets = sets();

@@ -1,10 +1,11 @@
 //! Hosts for nodes: network namespaces of this test's own, joined by a bridge. Links between two of
 //! them can be cut, in one direction or both, while the test reaches all of them.
 
-use crate::server::{Directory, binary};
+use crate::server::{Directory, binary, try_lock};
+use crate::skip::{has_programs, skipped};
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixListener;
 use std::process::{Child, Command, Stdio};
 
 /// The HTTP port of each node.
@@ -14,6 +15,9 @@ const PORT: u16 = 8_848;
 pub struct Hosts {
     /// Part of all names and addresses, so that tests do not meet.
     number: u8,
+    /// Reserves `number` until the links are removed.
+    _lock: UnixListener,
+    count: u8,
     home: Directory,
     nodes: Vec<Child>,
 }
@@ -21,12 +25,18 @@ pub struct Hosts {
 impl Hosts {
     /// `None` if this user may not make them: the test is then skipped with a message.
     pub fn make(count: u8) -> Option<Self> {
-        let is_root = std::fs::metadata("/proc/self").expect("Linux").uid() == 0;
-        let number = (std::process::id() % 250) as u8 + 1;
-        let hosts = Self { number, home: Directory::new("hosts"), nodes: Vec::new() };
+        if !has_programs(&["ip"]) {
+            return None;
+        }
+        // A killed test leaves its bridge behind, and possibly its nodes.
+        let is_unused = |number: &u8| !ip(&format!("link show nacre{number}"));
+        let reserve = |number| Some((number, try_lock(&format!("hosts-{number}"))?));
+        let free = (1..=250).filter_map(reserve).find(|(number, _)| is_unused(number));
+        let (number, _lock) = free.expect("an unused subnet");
+        let hosts = Self { number, _lock, count, home: Directory::new("hosts"), nodes: Vec::new() };
         let bridge = hosts.bridge();
-        if !is_root || !ip(&format!("link add {bridge} type bridge")) {
-            println!("skipped: no right to make network namespaces");
+        if !ip(&format!("link add {bridge} type bridge")) {
+            skipped("no permission to create network namespaces (requires root)");
             return None;
         }
         must(&format!("addr add {}/24 dev {bridge}", hosts.address(254)));
@@ -109,7 +119,7 @@ impl Drop for Hosts {
             }
         }
         let bridge = self.bridge();
-        for host in 1..=self.nodes.len() as u8 {
+        for host in 1..=self.count {
             // Sockets that linger keep a namespace for a while, but not its link.
             ip(&format!("link del {bridge}-{host}"));
             ip(&format!("netns del {}", self.name(host)));

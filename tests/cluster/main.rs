@@ -21,6 +21,8 @@ mod port;
 mod random;
 #[path = "../process/server.rs"]
 mod server;
+#[path = "../process/skip.rs"]
+mod skip;
 mod strangers;
 mod swaps;
 mod upgrade;

@@ -13,7 +13,7 @@ const OLD: &str = "NACRE_OLD_BIN";
 #[test]
 fn an_older_version_is_replaced_node_by_node() {
     let Some(old) = std::env::var_os(OLD) else {
-        println!("skipped: {OLD} names no older version; see tests/cluster/upgrade");
+        crate::skip::skipped(&format!("{OLD} is not set; see tests/cluster/upgrade"));
         return;
     };
     let mut nodes = Nodes::start_as(old.into(), 3);

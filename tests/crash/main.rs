@@ -18,6 +18,8 @@ mod round;
 #[path = "../process/server.rs"]
 mod server;
 mod shim;
+#[path = "../process/skip.rs"]
+mod skip;
 mod store;
 mod sync;
 #[path = "../process/wait.rs"]

@@ -2,7 +2,7 @@
 
 use crate::configs::until;
 use crate::server::Directory;
-use crate::store::{said, skipped};
+use crate::skip::skipped;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
@@ -17,17 +17,9 @@ pub struct Mount {
     home: Directory,
 }
 
-/// Why a file system could not be mounted.
-enum Missing {
-    /// No permission: only root may mount, and not in every container.
-    Right(String),
-    /// A tool is not installed, or something else is wrong.
-    Other(String),
-}
-
 impl Mount {
     /// A file system in memory of `bytes` bytes. `None` if it cannot be mounted: the test is then
-    /// skipped with a message. With `CI=true` it fails, unless only the permission is missing.
+    /// skipped.
     pub fn memory(bytes: u64) -> Option<Self> {
         Self::new(|data| {
             let size = format!("size={bytes},mode=700");
@@ -61,25 +53,20 @@ impl Mount {
             // Allocate all blocks, so that only those that are punched out later can fail.
             let mut fill = Command::new("fallocate");
             fill.args(["--length", &bytes.to_string()]).arg(image(data));
-            run(&mut fill).map_err(Missing::Other)?;
+            run(&mut fill)?;
             mount_image(data)
         })
     }
 
-    fn new(make: impl FnOnce(&Path) -> Result<(), Missing>) -> Option<Self> {
+    fn new(make: impl FnOnce(&Path) -> Result<(), String>) -> Option<Self> {
         let mount = Self { home: Directory::new("mounted") };
         fs::create_dir(mount.data()).expect("make a mount point");
         let user = fs::metadata("/proc/self").expect("Linux").uid();
         let made = match user {
             0 => make(&mount.data()),
-            _ => Err(Missing::Right("only root may mount a disk to fill or break".to_owned())),
+            _ => Err("no permission to mount file systems (requires root)".to_owned()),
         };
-        match made {
-            Ok(()) => return Some(mount),
-            Err(Missing::Right(why)) => said(&why),
-            Err(Missing::Other(why)) => skipped(&why),
-        }
-        None
+        made.inspect_err(|reason| skipped(reason)).ok().map(|()| mount)
     }
 
     /// The directory to start a server in.
@@ -180,26 +167,19 @@ fn below(data: &Path) -> PathBuf {
     data.with_file_name("below")
 }
 
-fn format(image: &Path) -> Result<(), Missing> {
+fn format(image: &Path) -> Result<(), String> {
     let made = run(Command::new("mkfs.ext4").args(["-q", "-b", "4096"]).arg(image));
-    made.map(drop).map_err(Missing::Other)
+    made.map(drop)
 }
 
-fn mount_image(data: &Path) -> Result<(), Missing> {
+fn mount_image(data: &Path) -> Result<(), String> {
     let image = image(data);
     let image = image.to_str().expect("paths of the build are text");
     mount(&["-t", "ext4", "-o", "loop,errors=remount-ro", image], data)
 }
 
-fn mount(arguments: &[&str], at: &Path) -> Result<(), Missing> {
-    let done = run(Command::new("mount").args(arguments).arg(at));
-    done.map(drop).map_err(|why| {
-        let rights = ["must be superuser", "permission denied", "failed to setup loop device"];
-        match rights.iter().any(|right| why.contains(right)) {
-            true => Missing::Right(why),
-            false => Missing::Other(why),
-        }
-    })
+fn mount(arguments: &[&str], at: &Path) -> Result<(), String> {
+    run(Command::new("mount").args(arguments).arg(at)).map(drop)
 }
 
 fn run(command: &mut Command) -> Result<String, String> {

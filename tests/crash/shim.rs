@@ -1,6 +1,6 @@
 //! Builds small C libraries that are preloaded into a server and change what system calls return.
 
-use crate::store::skipped;
+use crate::skip::skipped;
 use std::path::Path;
 use std::process::Command;
 

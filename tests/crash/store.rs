@@ -4,7 +4,6 @@
 use crate::configs::{Outcome, WAIT, connect, publish_sized, query};
 use crate::server::Server;
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
-use std::io::Write;
 
 /// Large enough to fill a small disk quickly, small enough that many fit.
 const CONTENT_BYTES: usize = 100_000;
@@ -94,16 +93,4 @@ pub fn naming_goes_on(server: &Server) {
 pub fn all_but_writes_go_on(server: &Server, published: &Published) {
     published.check(&connect(server.grpc_address()).expect("connect"));
     naming_goes_on(server);
-}
-
-/// Prints that a test is skipped, and why.
-pub fn said(why: &str) {
-    // Not eprintln: the harness would capture it, and a skipped test must be visible.
-    let _ = writeln!(std::io::stderr(), "skipped: {}", why.trim());
-}
-
-/// The same for what every machine should have: a failure with `CI=true`.
-pub fn skipped(why: &str) {
-    assert!(std::env::var_os("CI").is_none_or(|ci| ci != "true"), "CI lacks {why}");
-    said(why);
 }

@@ -63,10 +63,7 @@ impl Engine {
             Kind::PostgreSql => &["postgres", "initdb", "psql"],
         };
         if let Some(missing) = needed.iter().find(|name| find(name).is_none()) {
-            let ci = std::env::var_os("CI").is_some_and(|ci| ci == "true");
-            assert!(!ci, "{missing} is not installed");
-            // Not eprintln: the harness would capture it, and a skipped test must be visible.
-            let _ = writeln!(std::io::stderr(), "skipped: no {missing}");
+            crate::skip::skipped(&format!("no {missing}"));
             return None;
         }
         static NEXT: AtomicU32 = AtomicU32::new(0);

@@ -11,6 +11,8 @@ mod http_client;
 mod nacos;
 #[path = "../process/server.rs"]
 mod server;
+#[path = "../process/skip.rs"]
+mod skip;
 mod support;
 #[path = "../process/wait.rs"]
 mod wait;

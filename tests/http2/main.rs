@@ -13,4 +13,6 @@ mod prepared;
 mod resources;
 mod rules;
 mod server;
+#[path = "../process/skip.rs"]
+mod skip;
 mod support;

@@ -5,10 +5,12 @@
 #[path = "../process/server.rs"]
 #[allow(clippy::disallowed_methods)]
 mod server;
+#[path = "../process/skip.rs"]
+mod skip;
 
 use server::Directory;
+use skip::{has_programs, skipped};
 use std::fs;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -32,28 +34,15 @@ fn run(command: &mut Command) -> String {
     said
 }
 
-/// Prints that a test is skipped. With `CI=true` it fails.
-fn skipped(why: &str) {
-    assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "CI has {why}");
-    // Not eprintln: the harness would capture it, and a skipped test must be visible.
-    let _ = writeln!(std::io::stderr(), "skipped: {why}");
-}
-
 /// Whether this machine has the programs, and gives the right to make namespaces.
 fn has(programs: &[&str]) -> bool {
-    let is_there = |program: &&str| {
-        let found = Command::new("sh").args(["-c", "command -v \"$0\"", program]).output();
-        found.is_ok_and(|output| output.status.success())
-    };
-    if let Some(missing) = programs.iter().find(|program| !is_there(program)) {
-        skipped(&format!("no {missing}"));
+    if !has_programs(programs) {
         return false;
     }
     let mut namespaces = Command::new("unshare");
     namespaces.args(["--mount", "--pid", "--net", "--cgroup", "--fork", "true"]);
     if !namespaces.output().is_ok_and(|output| output.status.success()) {
-        // Like the tests that mount disks: also in CI, which may not give the right to it.
-        let _ = writeln!(std::io::stderr(), "skipped: no right to make namespaces (root has it)");
+        skipped("no permission to create namespaces (requires root)");
         return false;
     }
     true

@@ -3,7 +3,6 @@
 // Each test binary uses only some of these items.
 #![allow(dead_code)]
 
-use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -29,9 +28,8 @@ fn prepare(folder: &str, name: &str) -> bool {
     let said = String::from_utf8_lossy(&output.stdout);
     match output.status.code() {
         Some(0) => true,
-        Some(3) if std::env::var_os("CI").is_none_or(|ci| ci != "true") => {
-            // Not eprintln: the harness would capture it, and a skipped test must be visible.
-            let _ = std::io::stderr().write_all(said.as_bytes());
+        Some(3) => {
+            crate::skip::skipped(said.trim_start_matches("skipped: "));
             false
         }
         _ => panic!("prepare {name}: {said}{}", String::from_utf8_lossy(&output.stderr)),

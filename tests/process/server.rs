@@ -7,9 +7,12 @@
 // Each test binary uses only some of these items.
 #![allow(dead_code)]
 
+use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
 use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{self as unix, UnixListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
@@ -21,17 +24,14 @@ const GRPC_PORT_OFFSET: u16 = 1000;
 /// Ports for servers lie below the kernel's usual range for outgoing connections: a client that
 /// reconnects to a port in that range while no server listens may connect to itself.
 const PORT_FIRST: u16 = 12_000;
-const PORT_LAST: u16 = 29_000;
+const PORT_LAST: u16 = 31_000;
 /// HTTP ports of one process. Every second one, since a node's port for other nodes follows its
 /// gRPC port.
 const PORTS: u16 = GRPC_PORT_OFFSET / 2;
-/// Bound on a start on a machine that is busy with other tests. The server itself needs less than
-/// 100 ms; this bound only ends a test that would otherwise hang.
-const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// Bound on a start or a stop. It only ends a test that would hang.
+const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// Polling interval while the server starts or stops.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
-/// How often a start is tried on other ports before the test fails.
-const START_TRIES: u32 = 5;
 
 static NEXT_PORT: AtomicU16 = AtomicU16::new(0);
 static NEXT_DIRECTORY: AtomicU32 = AtomicU32::new(0);
@@ -63,20 +63,11 @@ impl Server {
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let environment: Vec<_> = environment.iter().map(owned).collect();
-        for attempt in 1.. {
-            let http_port = free_port();
-            let binary = binary();
-            let child = spawn(&binary, http_port, &home, &arguments, &environment);
-            let (home, arguments) = (home.clone(), arguments.clone());
-            let environment = environment.clone();
-            let mut server = Self { child, http_port, home, arguments, environment, binary };
-            match server.wait_until_serving() {
-                Ok(()) => return server,
-                Err(_) if attempt < START_TRIES => {} // Another process may have taken the port.
-                Err(reason) => panic!("{reason}\n{}", server.log_tail()),
-            }
-        }
-        unreachable!("the last try returned or panicked")
+        let (http_port, binary) = (free_port(), binary());
+        let child = spawn(&binary, http_port, &home, &arguments, &environment);
+        let mut server = Self { child, http_port, home, arguments, environment, binary };
+        server.wait();
+        server
     }
 
     /// Starts the server on a given port, in a new directory, without waiting until it serves.
@@ -245,6 +236,8 @@ impl Directory {
         let number = NEXT_DIRECTORY.fetch_add(1, Ordering::Relaxed);
         let name = format!("{what}-{}-{number}", std::process::id());
         let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
+        // A killed test process with the same id may have left it behind.
+        let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).expect("make a temporary directory");
         Self(std::sync::Arc::new(Removed(path)))
     }
@@ -301,32 +294,40 @@ pub fn free_port() -> u16 {
     let first = own_ports();
     for _ in 0..PORTS {
         let port = first + 2 * (NEXT_PORT.fetch_add(1, Ordering::Relaxed) % PORTS);
-        let free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
-        if [0, GRPC_PORT_OFFSET, GRPC_PORT_OFFSET + 1].iter().all(|offset| free(port + offset)) {
+        if [0, GRPC_PORT_OFFSET, GRPC_PORT_OFFSET + 1].iter().all(|offset| is_free(port + offset)) {
             return port;
         }
     }
     panic!("no free ports from {first}");
 }
 
-/// The first of this process's HTTP ports. A lock holds them until the process ends.
+/// The probe binds but does not listen. A process that another thread is spawning holds a copy of
+/// the socket until it calls exec, and a listening copy would keep the server from binding.
+fn is_free(port: u16) -> bool {
+    let flags = SocketFlags::CLOEXEC;
+    let probe =
+        socket_with(AddressFamily::INET, SocketType::STREAM, flags, None).expect("a socket");
+    sockopt::set_socket_reuseaddr(&probe, true).expect("set SO_REUSEADDR");
+    bind(&probe, &SocketAddr::from(([127, 0, 0, 1], port))).is_ok()
+}
+
+/// Takes a lock that excludes all processes in this network namespace, whichever checkout they were
+/// built in. It is released when the value is dropped or the process exits.
+pub fn try_lock(name: &str) -> Option<UnixListener> {
+    let address = unix::SocketAddr::from_abstract_name(format!("nacre-tests-{name}"));
+    UnixListener::bind_addr(&address.expect("a short name")).ok()
+}
+
+/// The first of this process's HTTP ports. Waits while other test processes hold all ranges.
 fn own_ports() -> u16 {
-    static OWN: OnceLock<(u16, File)> = OnceLock::new();
-    let lock = |first: u16| {
-        let path = format!("{}/ports-{first}", env!("CARGO_TARGET_TMPDIR"));
-        File::options().create(true).append(true).open(path).expect("open the lock of ports")
-    };
-    let take = || {
-        // Between them are the gRPC ports.
-        for first in (PORT_FIRST..PORT_LAST).step_by(2 * usize::from(GRPC_PORT_OFFSET)) {
-            let lock = lock(first);
-            if lock.try_lock().is_ok() {
-                return (first, lock);
-            }
+    static OWN: OnceLock<(u16, UnixListener)> = OnceLock::new();
+    let take = || loop {
+        // The gRPC ports lie between the ranges.
+        let mut ranges = (PORT_FIRST..PORT_LAST).step_by(2 * usize::from(GRPC_PORT_OFFSET));
+        match ranges.find_map(|first| Some((first, try_lock(&format!("ports-{first}"))?))) {
+            Some(range) => return range,
+            None => std::thread::sleep(Duration::from_millis(200)),
         }
-        let lock = lock(PORT_FIRST);
-        lock.lock().expect("wait for ports");
-        (PORT_FIRST, lock)
     };
     OWN.get_or_init(take).0
 }

@@ -30,6 +30,8 @@ mod properties_tls;
 mod proxies;
 #[path = "../process/server.rs"]
 mod server;
+#[path = "../process/skip.rs"]
+mod skip;
 #[path = "../process/wait.rs"]
 mod wait;
 

@@ -2,9 +2,9 @@
 //! and Alpine.
 
 use crate::server::{Directory, Server, free_port};
+use crate::skip::skipped;
 use crate::{is_here, run};
 use std::fs;
-use std::io::Write;
 use std::net::{TcpListener, UdpSocket};
 use std::time::{Duration, Instant};
 
@@ -120,16 +120,15 @@ fn java_asks_this_server_by_jndi() {
 /// a file of its own there, which only root may arrange.
 #[test]
 fn programs_find_services_with_the_resolver_of_their_c_library() {
-    let skip = |why: &str| _ = writeln!(std::io::stderr(), "skipped: {why}");
     if !["musl-gcc", "java", "dig"].into_iter().all(is_here) {
         return;
     }
     if !run("unshare", &["--mount", "true"]).0 {
-        return skip("not root");
+        return skipped("no permission to create a mount namespace (requires root)");
     }
     let is_free = |ip: &str| UdpSocket::bind(ip).is_ok() && TcpListener::bind(ip).is_ok();
     if !is_free("127.0.0.1:53") {
-        return skip("port 53 is taken");
+        return skipped("port 53 is in use");
     }
     let node = Node::start(53);
     node.register("orders", "10.0.0.1");

@@ -22,6 +22,8 @@ mod proxyless;
 #[path = "../process/server.rs"]
 #[allow(clippy::disallowed_methods)]
 mod server;
+#[path = "../process/skip.rs"]
+mod skip;
 mod typed;
 
 use std::fs;

@@ -1,17 +1,14 @@
 //! Users of an LDAP directory (`auth.md` 9): a real `slapd` on this machine.
 
 use crate::auth::{FORBIDDEN, Town, UNKNOWN, logged_in, post};
-use crate::server::Directory;
+use crate::server::{Directory, free_port};
 use crate::support::*;
 use std::fs;
-use std::io::Write as _;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 
 const BASE: &str = "dc=example,dc=org";
 pub const LOGIN: &str = "/nacos/v1/auth/users/login";
-/// How many ports are tried before the test fails.
-const START_TRIES: u32 = 5;
 
 /// The LDAP result code for users who are locked out: unwillingToPerform.
 const UNWILLING: u8 = 53;
@@ -79,11 +76,7 @@ impl Slapd {
 
     /// The same with this URL scheme and further settings.
     pub fn start_with(scheme: &'static str, more: &str) -> Option<Self> {
-        let known = Command::new("slapd").arg("-VV").stderr(Stdio::null()).status();
-        if known.is_err() {
-            assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "CI has no slapd");
-            // Not eprintln: the harness would capture it, and a skipped test must be visible.
-            let _ = std::io::stderr().write_all(b"skipped: no slapd\n");
+        if !crate::skip::has_programs(&["slapd"]) {
             return None;
         }
         let home = Directory::new("slapd");
@@ -108,26 +101,17 @@ impl Slapd {
         let added = add.arg("-q").arg("-f").arg(&conf).arg("-l").arg(&people).output();
         let added = added.expect("run slapadd");
         assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
-        for _ in 0..START_TRIES {
-            let port = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-            let port = port.expect("a free port").port();
-            let child = spawn(&conf, scheme, port);
-            let mut slapd = Self { child, port, scheme, home: home.clone() };
-            if slapd.serves() {
-                return Some(slapd);
-            }
-        }
-        panic!("slapd ended while it started, {START_TRIES} times");
+        let port = free_port();
+        let mut slapd = Self { child: spawn(&conf, scheme, port), port, scheme, home };
+        slapd.wait_until_listening();
+        Some(slapd)
     }
 
-    /// Waits until it answers; false if it ended because another process took the port.
-    fn serves(&mut self) -> bool {
-        let mut ended = false;
-        until("slapd", || {
-            ended = self.child.try_wait().expect("look at slapd").is_some();
-            ended || TcpStream::connect(("127.0.0.1", self.port)).is_ok()
+    fn wait_until_listening(&mut self) {
+        until("slapd listens", || {
+            assert_eq!(self.child.try_wait().expect("poll slapd"), None, "slapd exited");
+            TcpStream::connect(("127.0.0.1", self.port)).is_ok()
         });
-        !ended
     }
 
     fn stop(&mut self) {
@@ -137,7 +121,7 @@ impl Slapd {
 
     fn start_again(&mut self) {
         self.child = spawn(&self.home.path().join("slapd.conf"), self.scheme, self.port);
-        assert!(self.serves(), "slapd ended while it started");
+        self.wait_until_listening();
     }
 }
 

@@ -5,7 +5,6 @@ use crate::auth::Town;
 use crate::server::{Directory, Server};
 use crate::support::*;
 use serde_json::{Value, json};
-use std::io::Write as _;
 use std::process::Command;
 
 /// The expected answer to an example.
@@ -40,13 +39,7 @@ fn run(server: &Server, recipe: &str, more: &str) -> Answer {
 
 /// Whether `curl` is installed. If not, prints that the test is skipped; fails with `CI=true`.
 pub fn has_curl() -> bool {
-    let known = Command::new("curl").arg("--version").output().is_ok();
-    if !known {
-        assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "CI has no curl");
-        // Not eprintln: the harness would capture it, and a skipped test must be visible.
-        let _ = std::io::stderr().write_all(b"skipped: no curl\n");
-    }
-    known
+    crate::skip::has_programs(&["curl"])
 }
 
 /// Whether all of `wanted` is in `said`.

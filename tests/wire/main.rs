@@ -66,6 +66,8 @@ mod push;
 mod restart;
 #[path = "../process/server.rs"]
 mod server;
+#[path = "../process/skip.rs"]
+mod skip;
 mod starting;
 mod support;
 mod switches;
