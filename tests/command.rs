@@ -69,7 +69,7 @@ impl Server {
 
     fn get_from(&self, port: u16, path: &str) -> String {
         let mut stream = TcpStream::connect((self.host.as_str(), port)).expect("it listens");
-        stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a timeout");
+        stream.set_read_timeout(Some(Duration::from_secs(90))).expect("a timeout");
         write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
             .expect("sent");
         let mut reply = String::new();

@@ -1,10 +1,9 @@
 //! The port for other nodes: who does not know the secret changes nothing.
 
 use crate::nodes::Nodes;
-use crate::wait::until;
+use crate::wait::{WAIT, until};
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 /// Distance from the HTTP port.
 const PORT_OFFSET: u16 = 1_001;
@@ -15,7 +14,7 @@ fn who_speaks_no_tls_or_says_nothing_is_sent_away() {
     let port = nodes.nodes[0].http_port() + PORT_OFFSET;
     for said in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0; 4_096], &[0x16, 3, 1, 0xff, 0xff], b""] {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connect");
-        stream.set_read_timeout(Some(Duration::from_secs(20))).expect("set a timeout");
+        stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
         stream.write_all(said).expect("write");
         let mut answer = Vec::new();
         // The connection may be reset; what counts is that it ends.
@@ -24,7 +23,7 @@ fn who_speaks_no_tls_or_says_nothing_is_sent_away() {
         assert!(!late, "it is still open");
         assert!(answer.len() < 100, "an alert at most: {answer:?}");
     }
-    assert!(nodes.publish(0, "still", "here"));
+    until("it takes writes", || nodes.publish(0, "still", "here"));
 }
 
 /// At each step every node accepts what the others show.
@@ -44,5 +43,5 @@ fn the_secret_is_changed_while_the_nodes_run() {
     nodes.set_secret("short");
     let stays = |log: String| log.contains("secret stays as it was: a secret has at least 16");
     until("a wrong one is refused", || nodes.nodes.iter().all(|of| stays(of.log_tail())));
-    assert!(nodes.publish(0, "still", "there"));
+    until("it takes writes", || nodes.publish(0, "still", "there"));
 }

@@ -7,18 +7,14 @@ use nacre_client::{Client, ClientError, Profile};
 use nacre_loadgen::md5::Md5;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
-use std::time::Duration;
 
-pub use crate::wait::until;
+pub use crate::wait::{WAIT, until};
 
 const GROUP: &str = "CRASH";
 /// Prefix of keys whose values may be large: so much is written that checkpoints and the purge of
 /// the log are in progress when the server is killed.
 pub const HEAVY: &str = "new";
 const TYPES: [&str; 4] = ["text", "yaml", "properties", "xml"];
-
-/// Bound on a wait; generous, since the machine is busy with other tests.
-pub const WAIT: Duration = Duration::from_secs(30);
 
 /// Messages of the server that say for certain that nothing was written.
 pub const FULL: &str = "The server's disk is full, nothing can be written.";

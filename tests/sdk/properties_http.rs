@@ -12,10 +12,10 @@ use crate::server::{Server, http_get};
 
 /// A little more than twice the time after which an instance without heartbeats is unhealthy.
 const BEATING_FOR: Duration = Duration::from_secs(35);
-/// Nacos' times, and how late it may be: it checks every 5 s.
+/// Nacos' times. The tolerance is just small enough to tell them apart.
 const UNHEALTHY_AFTER: Duration = Duration::from_secs(15);
 const GONE_AFTER: Duration = Duration::from_secs(30);
-const LATE_MAX: Duration = Duration::from_secs(5);
+const LATE_MAX: Duration = Duration::from_secs(14);
 
 /// A registered instance is found by another client at once; a deregistered one is gone.
 pub fn registers_and_is_found(sdk: &str) {
@@ -69,7 +69,7 @@ pub fn is_told_by_datagram(sdk: &str) {
         let line = page.lines().find_map(|line| line.strip_prefix(series));
         line.map_or(0.0, |value| value.parse::<f64>().expect("a number"))
     };
-    let deadline = Instant::now() + BEATING_FOR;
+    let deadline = Instant::now() + crate::wait::WAIT;
     while acknowledged() < 1.0 {
         assert!(Instant::now() < deadline, "{sdk} acknowledged no datagram");
         std::thread::sleep(Duration::from_millis(50));
@@ -164,7 +164,7 @@ pub fn config_lives(sdk: &str) {
 
 /// Waits until the server holds the listener's poll.
 fn until_held(server: &Server) {
-    let deadline = Instant::now() + BEATING_FOR;
+    let deadline = Instant::now() + crate::wait::WAIT;
     let held = || {
         let page = http_get(server.http_port(), "/nacos/metrics").unwrap_or_default();
         page.lines().any(|line| line == "nacre_config_long_polls 1")

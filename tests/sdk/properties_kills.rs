@@ -15,8 +15,8 @@ use crate::server::Server;
 /// Python.
 const KILLS: u32 = 2;
 /// Longest time from the server being ready to the last failed call: SDKs must have reconnected by
-/// then. Measured on a busy machine: 1 s for Java, Go, Python and npm, 4 s for Rust.
-const RECONNECTS_WITHIN: Duration = Duration::from_secs(10);
+/// then. The test prints the actual time: about 1 s for Java, Go, Python and npm, 4 s for Rust.
+const RECONNECTS_WITHIN: Duration = crate::wait::WAIT;
 /// A client without a failed call for this long counts as connected.
 const CALM: Duration = Duration::from_secs(2);
 /// Between two rounds of calls. Go's client reads a config at most five times a second.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 const SDK: &str = "go-2.3.2";
 
 /// Ends a test whose proxy does not start.
-const START_TIMEOUT: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = crate::wait::WAIT;
 
 /// A running proxy; killed when dropped.
 struct Proxy {

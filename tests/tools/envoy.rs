@@ -3,6 +3,7 @@
 use crate::is_here;
 use crate::server::http_get as answer;
 use crate::server::{Directory, Server};
+use crate::wait::WAIT;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read, Write};
@@ -14,8 +15,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// Ends a test that would hang.
-const WAIT: Duration = Duration::from_secs(30);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 const ROUTES: &str = "orders.DEFAULT-GROUP.public_route_config";
 

@@ -25,6 +25,9 @@ mod server;
 #[path = "../process/skip.rs"]
 mod skip;
 mod typed;
+#[path = "../process/wait.rs"]
+#[allow(clippy::disallowed_methods)]
+mod wait;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

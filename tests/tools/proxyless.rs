@@ -4,6 +4,7 @@
 use crate::envoy::instance;
 use crate::is_here;
 use crate::server::Server;
+use crate::wait::WAIT;
 use serde_json::json;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -11,10 +12,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
-use std::time::Duration;
 
-/// Ends a test that would hang.
-const WAIT: Duration = Duration::from_secs(30);
 /// Answers that say who is called now.
 const LATEST: usize = 50;
 /// Answers among which weights show. Chance moves the share of 3/4 by 0.02.

@@ -26,9 +26,7 @@ const ATTACKS: usize = 4;
 /// Growth of resident memory allowed for all measured attacks together: the allocator alone varies
 /// by 1 MiB on a busy machine.
 const GROWTH_BYTES_MAX: u64 = 2 << 20;
-/// Bound from a closed window to the end of the connection (its limit is 30 s), and the interval at
-/// which such a client sends requests meanwhile.
-const DROPPED_MAX: Duration = Duration::from_secs(45);
+/// Interval at which a client with a closed window sends requests.
 const LIFE_SIGN: Duration = Duration::from_millis(500);
 /// Frames written in one system call.
 const CHUNK_FRAMES: u32 = 200;
@@ -253,7 +251,8 @@ fn an_empty_data_flood() {
 
 #[test]
 fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
-    let server = Server::start();
+    // The peer is silent during the changes below, and must not be ejected for that.
+    let server = Server::start_with(&["-D", "nacre.connection.idle-ms=600000"]);
     let (publisher, healthy) = (client(&server), client(&server));
     let service = service("window");
     let mut peer = RawPeer::connect(server.grpc_address()).unwrap();
@@ -277,7 +276,7 @@ fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes");
     // It sends requests all the time, so only the output held back shows that it is stuck: no
     // progress for 30 s.
-    let deadline = Instant::now() + DROPPED_MAX;
+    let deadline = Instant::now() + WAIT;
     let mut stream = 5;
     while !has_ended(&mut peer) {
         assert!(Instant::now() < deadline, "it is dropped");
@@ -293,12 +292,13 @@ fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
 fn half_open_sockets_stop_nobody_and_are_closed_after_five_seconds() {
     const SOCKETS: usize = 1_000;
     let server = Server::start();
-    let silent: Vec<TcpStream> =
-        (0..SOCKETS).map(|_| TcpStream::connect(server.grpc_address()).unwrap()).collect();
-    let began = Instant::now();
-    let honest = client(&server);
-    honest.health_check().unwrap();
-    assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
+    let (mut silent, mut honest) = (Vec::new(), None);
+    until("a client is served before the silent sockets time out", || {
+        let timed_out = metric(&server, &closed_by("preface_timeout"));
+        silent = (0..SOCKETS).map(|_| TcpStream::connect(server.grpc_address()).unwrap()).collect();
+        honest.insert(client(&server)).health_check().unwrap();
+        metric(&server, &closed_by("preface_timeout")) == timed_out
+    });
     for mut socket in silent {
         socket.set_read_timeout(Some(WAIT)).unwrap();
         let mut answer = Vec::new();
@@ -307,7 +307,7 @@ fn half_open_sockets_stop_nobody_and_are_closed_after_five_seconds() {
         assert!(answer.windows(4).any(|part| part == [0, 0, 8, kind::GOAWAY]) || answer.len() > 9);
     }
     until_metric(&server, &closed_by("preface_timeout"), SOCKETS as f64);
-    honest.health_check().unwrap();
+    honest.expect("a client").health_check().unwrap();
 }
 
 #[test]
@@ -366,10 +366,14 @@ fn megabytes_of_metadata_headers_fail_alone() {
 fn one_connection_that_pipelines_does_not_starve_others() {
     const CALLS: u32 = 20_000;
     const PIPELINED: u32 = 120;
+    const HONEST_CALLS: usize = 100;
     let server = Server::start_with(&["--cores", "0"]);
     let honest = client(&server);
     honest.health_check().unwrap();
     let address = server.grpc_address();
+    let (begun, has_begun) = std::sync::mpsc::channel();
+    let is_served = Arc::new(AtomicBool::new(false));
+    let may_stop = is_served.clone();
     let greedy = std::thread::spawn(move || {
         let mut peer = RawPeer::connect(address).unwrap();
         peer.greet(&[(setting::INITIAL_WINDOW_SIZE, 1 << 30)]).unwrap();
@@ -382,27 +386,27 @@ fn one_connection_that_pipelines_does_not_starve_others() {
             (from..from + PIPELINED).flat_map(one).collect::<Vec<u8>>()
         };
         // One chunk is always in progress while the next is written, within the limit on streams.
-        let mut answered = 0;
-        for from in (0..CALLS).step_by(PIPELINED as usize) {
-            peer.send(&calls(from)).unwrap();
-            while answered < from {
+        // It goes on until the honest client was served, whose calls time out if they starve.
+        let (mut sent, mut answered) = (0, 0);
+        while sent < CALLS || !may_stop.load(Ordering::Relaxed) {
+            peer.send(&calls(sent)).unwrap();
+            while answered < sent {
                 answered += u32::from(ends(&peer.next_frame(WAIT).unwrap()));
             }
+            sent += PIPELINED;
+            if sent == 2 * PIPELINED {
+                begun.send(()).unwrap();
+            }
         }
-        while answered < CALLS {
+        while answered < sent {
             answered += u32::from(ends(&peer.next_frame(WAIT).unwrap()));
         }
     });
-    let mut all = Vec::new();
-    while !greedy.is_finished() {
-        let began = Instant::now();
-        honest.health_check().unwrap();
-        all.push(began.elapsed());
-    }
+    has_begun.recv_timeout(WAIT).expect("the greedy client is served");
+    let served = (0..HONEST_CALLS).try_for_each(|_| honest.health_check().map(drop));
+    is_served.store(true, Ordering::Relaxed);
     greedy.join().expect("the greedy one is answered as well");
-    let worst = all.iter().max().unwrap();
-    println!("{} calls beside {CALLS} pipelined ones, the slowest {worst:?}", all.len());
-    assert!(*worst < Duration::from_secs(3), "{worst:?}");
+    served.expect("the honest client is served meanwhile");
 }
 
 fn ends(frame: &nacre_client::raw::Frame) -> bool {

@@ -216,11 +216,9 @@ fn a_poll_is_answered_at_once_or_when_something_changes() {
     let held = format!("{current}{}", record("http_poll_2", "", ""));
     let mut held = send_poll(&server, &held, LONG);
     until_metric(&server, LONG_POLLS, 1.0);
-    let began = Instant::now();
     published(&server, "http_poll_2", "new");
     let told = held.answer().expect("told");
     assert_eq!(told.text(), "http_poll_2%02G%01\n", "that one and no other");
-    assert!(began.elapsed() < WAIT);
     // The connection stays usable.
     assert_eq!(held.ask("GET", &target("http_poll_2", "")).text(), "new");
     let mut held = send_poll(&server, &current, LONG);

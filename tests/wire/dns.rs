@@ -18,9 +18,6 @@ const SERVFAIL: u8 = 2;
 const NXDOMAIN: u8 = 3;
 const REFUSED: u8 = 5;
 
-/// A client that has just started may wait so long for a name that is not there.
-const SETTLED: Duration = Duration::from_secs(40);
-
 /// Metadata of instances that live without beats as long as a test.
 const KEPT: &str = "metadata=%7B%22preserved.heart.beat.timeout%22%3A%22600000%22%2C\
                     %22preserved.ip.delete.timeout%22%3A%22600000%22%7D";
@@ -143,7 +140,7 @@ impl Node {
 
     /// The first answer with another code than SERVFAIL, which a node gives while it is new.
     fn settled(&self, name: &str, kind: u16) -> Answer {
-        let deadline = Instant::now() + SETTLED;
+        let deadline = Instant::now() + WAIT;
         loop {
             let answer = self.ask(name, kind);
             if answer.code != SERVFAIL {
@@ -297,7 +294,7 @@ fn connections_have_limits() {
     // So does silence.
     let began = Instant::now();
     let mut idle = TcpStream::connect(node.dns).expect("connect");
-    idle.set_read_timeout(Some(2 * WAIT)).expect("set a timeout");
+    idle.set_read_timeout(Some(WAIT)).expect("set a timeout");
     idle.write_all(&[0]).expect("send");
     assert!(read_framed(&mut idle).is_err());
     assert_lasted(began.elapsed(), Duration::from_secs(10));

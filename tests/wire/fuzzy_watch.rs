@@ -73,13 +73,12 @@ fn twenty_three_services_are_three_batches_and_a_finish() {
         batches.insert(sync.current_batch);
         keys.extend(sync.contexts.into_iter().map(|context| context.service_key));
     }
-    let batched = Instant::now();
     assert_lasted(began.elapsed(), SYNC_AFTER);
     assert_eq!(batches, BTreeSet::from([1, 2, 3]));
     let wanted = (0..23).map(|number| format!("fw-init@@DEFAULT_GROUP@@order-{number}"));
     assert_eq!(keys, wanted.collect());
     finish(&watcher, pattern);
-    assert!(batched.elapsed() >= FINISH_AFTER - Duration::from_millis(100));
+    assert_lasted(began.elapsed(), SYNC_AFTER + FINISH_AFTER - Duration::from_millis(100));
     assert!(watcher.next_push(QUIET).is_err());
 }
 

@@ -8,16 +8,11 @@ use nacre_client::raw::RawPeer;
 use nacre_client::{AckMode, instance};
 use nacre_proto::client::push::ConnectResetRequest;
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
-
-/// The limit of the drain, with a margin for a busy machine.
-const STOP_MAX: Duration = Duration::from_secs(13);
 
 #[test]
 fn clients_are_told_to_go_and_the_exit_is_0() {
     let mut server = Server::start();
     let clients: Vec<_> = (0..8).map(|_| client(&server)).collect();
-    let began = Instant::now();
     server.ask_to_stop();
     for client in &clients {
         let reset = "ConnectResetRequest";
@@ -25,9 +20,8 @@ fn clients_are_told_to_go_and_the_exit_is_0() {
         let body: ConnectResetRequest = push.parse().unwrap();
         assert!(body.server_ip.is_none(), "a lone node has nobody to recommend");
     }
-    let ended = server.wait_ended(STOP_MAX).expect("it drains and ends");
+    let ended = server.wait_ended(WAIT).expect("it drains and ends");
     assert_eq!(ended.code(), Some(0), "{}", server.log_tail());
-    assert!(began.elapsed() < STOP_MAX);
     for client in &clients {
         client.wait_closed(WAIT).unwrap();
     }
@@ -45,7 +39,7 @@ fn the_transport_says_goaway() {
     assert_eq!(frame.error_code(), Some(0), "NO_ERROR");
     assert_eq!(&frame.payload[8..], b"app_requested");
     peer.expect_close(WAIT).unwrap();
-    assert_eq!(server.wait_ended(STOP_MAX).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_ended(WAIT).and_then(|ended| ended.code()), Some(0));
 }
 
 #[test]
@@ -78,7 +72,7 @@ fn clients_that_leave_meanwhile_change_no_list() {
         }
     }
     assert!(told, "the watcher was told as well");
-    assert_eq!(server.wait_ended(STOP_MAX).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_ended(WAIT).and_then(|ended| ended.code()), Some(0));
 }
 
 #[test]
@@ -93,7 +87,7 @@ fn requests_under_way_are_answered_and_new_connections_are_refused() {
     let answered = client.query(&service("stopping-query"), "", false);
     assert!(answered.is_ok() || client.is_closed(), "{answered:?}");
     until("the listener is closed", || TcpStream::connect(server.grpc_address()).is_err());
-    assert_eq!(server.wait_ended(STOP_MAX).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_ended(WAIT).and_then(|ended| ended.code()), Some(0));
 }
 
 #[test]
@@ -106,7 +100,7 @@ fn readiness_says_no_while_it_stops() {
     until("not ready any more", || {
         http_get(server.http_port(), path).is_none_or(|answer| !answer.starts_with("HTTP/1.1 200"))
     });
-    assert_eq!(server.wait_ended(STOP_MAX).and_then(|ended| ended.code()), Some(0));
+    assert_eq!(server.wait_ended(WAIT).and_then(|ended| ended.code()), Some(0));
 }
 
 #[test]

@@ -195,7 +195,7 @@ impl Caller {
             self.peer.send(&bytes).unwrap();
             let mut ended = 0;
             while ended < batch {
-                let frame = self.peer.expect(2 * WAIT, |frame| frame.head.stream > 1).unwrap();
+                let frame = self.peer.expect(WAIT, |frame| frame.head.stream > 1).unwrap();
                 let ends = frame.head.has(flag::END_STREAM) && frame.head.kind == kind::HEADERS;
                 ended += usize::from(ends);
                 assert_ne!(frame.head.kind, kind::RST_STREAM, "after {made}: {frame:?}");
@@ -283,7 +283,7 @@ fn an_http_head_sent_too_slowly_is_closed_and_counted() {
     let server = Server::start();
     let mut stream = TcpStream::connect(("127.0.0.1", server.http_port())).unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\n").unwrap();
-    stream.set_read_timeout(Some(2 * WAIT)).unwrap();
+    stream.set_read_timeout(Some(WAIT)).unwrap();
     let mut answer = Vec::new();
     let ended = stream.read_to_end(&mut answer);
     assert!(ended.is_ok(), "closed within its ten seconds: {ended:?}");

@@ -83,10 +83,11 @@ fn a_hundred_publishes_a_second_stay_a_hundred() {
         ask(&server, "POST", CONFIGS);
         metric(&server, passed) > 0.0
     });
-    let share = |_| {
+    let share = || {
         // The rest of a period: what was sent before it began is counted.
-        until("a new second", || millisecond() < 100);
-        let (before, begun) = (metric(&server, passed), Instant::now());
+        until("a new second", || wall_clock().subsec_millis() < 100);
+        let (first_second, begun) = (wall_clock().as_secs(), Instant::now());
+        let before = metric(&server, passed);
         let end = Duration::from_millis(PERIODS * 1_000 - 300);
         std::thread::scope(|scope| {
             // A refused writer waits for a second.
@@ -100,19 +101,18 @@ fn a_hundred_publishes_a_second_stay_a_hundred() {
                 });
             }
         });
-        (metric(&server, passed) - before) / (MAX * PERIODS as f64)
+        let count = metric(&server, passed) - before;
+        // A request that was sent in time may be handled in a later period.
+        let periods = wall_clock().as_secs() - first_second + 1;
+        assert!(count <= 1.05 * MAX * periods as f64, "{count} requests in {periods} periods");
+        count / (MAX * PERIODS as f64)
     };
-    // On a busy machine the writers may miss a period, but never get more than the limit.
-    let shares: Vec<f64> = (0..3).map(share).collect();
-    println!("{shares:?} of the limit");
-    assert!(shares.iter().all(|share| *share <= 1.05), "{shares:?}");
-    assert!(shares.iter().any(|share| *share >= 0.95), "{shares:?}");
+    // Writers that are descheduled miss a period.
+    until("the limit is used in full", || share() >= 0.95);
 }
 
-/// Of the current second.
-fn millisecond() -> u32 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    now.expect("after 1970").subsec_millis()
+fn wall_clock() -> Duration {
+    std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970")
 }
 
 #[test]

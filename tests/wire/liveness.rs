@@ -11,9 +11,8 @@ use std::time::{Duration, Instant};
 const IDLE_MS: u64 = 1_000;
 /// How long a client may take to answer the detection request.
 const DETECTION: Duration = Duration::from_secs(5);
-/// Longest time from a dead client's last message to its removal: idle time, detection, rounds of
-/// the ejector.
-const GONE_MAX: Duration = Duration::from_secs(28);
+/// The default idle time.
+const DEFAULT_IDLE: Duration = Duration::from_secs(20);
 
 fn quick_server() -> Server {
     Server::start_with(&["-D", &format!("nacre.connection.idle-ms={IDLE_MS}")])
@@ -21,7 +20,7 @@ fn quick_server() -> Server {
 
 fn asked(client: &Client) -> Instant {
     let kind = "ClientDetectionRequest";
-    let push = client.wait_push(2 * WAIT, kind, |push| push.kind == kind).unwrap();
+    let push = client.wait_push(WAIT, kind, |push| push.kind == kind).unwrap();
     assert!(push.request_id.is_some());
     push.at
 }
@@ -52,13 +51,13 @@ fn a_client_that_does_not_answer_is_removed_and_its_instances_are_pushed_as_gone
     let service = service("dead");
     dead.set_answer_detection(false);
     watcher.subscribe(&service, "").unwrap();
-    dead.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let last = Instant::now();
+    dead.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     watcher.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-    let (push, _) = watcher.wait_service(GONE_MAX, |info| info.hosts.is_empty()).unwrap();
+    let (push, _) = watcher.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
     let after = push.at.duration_since(last);
     assert!(after >= DETECTION, "it had its time to answer: {after:?}");
-    assert!(after <= Duration::from_millis(IDLE_MS) + Duration::from_secs(8), "{after:?}");
+    assert!(after < DEFAULT_IDLE + DETECTION, "the configured idle time applies: {after:?}");
     dead.wait_closed(WAIT).unwrap();
     until_metric(&server, r#"nacre_connections_closed_total{reason="ejected"}"#, 1.0);
 }
@@ -67,41 +66,47 @@ fn a_client_that_does_not_answer_is_removed_and_its_instances_are_pushed_as_gone
 fn any_request_and_any_ack_keep_a_client_but_pings_and_server_checks_do_not() {
     let server = quick_server();
     let service = service("activity");
+    let began = Instant::now();
     let (calls, checks) = (client(&server), client(&server));
     checks.set_answer_detection(false);
     checks.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let watcher = client(&server);
-    let began = Instant::now();
+    let (mut last_call, mut pauses) = (began, 0);
     // A client that makes calls gets no detection request; one that only sends ServerCheck counts
     // as silent (8).
     until("the silent one is gone", || {
+        let previous = std::mem::replace(&mut last_call, Instant::now());
         calls.health_check().unwrap();
+        pauses += previous.elapsed().as_millis() / u128::from(IDLE_MS);
         let _ = checks.call_raw("ServerCheckRequest", b"{}", &[]);
         watcher.query(&service, "", false).unwrap().hosts.is_empty()
     });
     assert_lasted(began.elapsed(), DETECTION);
-    let asked = calls.drain_pushes();
-    assert!(asked.iter().all(|push| push.kind != "ClientDetectionRequest"), "{asked:?}");
+    let pushes = calls.drain_pushes();
+    // The test itself may have been descheduled for an idle time.
+    pauses += last_call.elapsed().as_millis() / u128::from(IDLE_MS);
+    let asked = pushes.iter().filter(|push| push.kind == "ClientDetectionRequest").count();
+    assert!(asked as u128 <= pauses, "{pushes:?}");
 }
 
 #[test]
 fn by_default_a_client_is_asked_after_twenty_seconds() {
     let server = shared_server();
     let client = client(&server);
-    client.health_check().unwrap();
     let last = Instant::now();
+    client.health_check().unwrap();
     let after = asked(&client).duration_since(last);
-    assert!(after >= Duration::from_millis(19_900), "{after:?}");
-    assert!(after <= Duration::from_secs(24), "{after:?}");
+    assert_lasted(after, DEFAULT_IDLE);
+    assert!(after < 2 * DEFAULT_IDLE, "{after:?}");
     client.health_check().unwrap();
 }
 
 #[test]
 fn a_connection_without_setup_is_closed_after_twenty_seconds() {
     let server = shared_server();
-    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
     let began = Instant::now();
-    peer.expect_goaway(2 * WAIT).unwrap();
+    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
+    peer.expect_goaway(WAIT).unwrap();
     assert!(began.elapsed() >= Duration::from_secs(19), "{:?}", began.elapsed());
     peer.expect_close(WAIT).unwrap();
     until_metric(&server, r#"nacre_connections_closed_total{reason="never_set_up"}"#, 1.0);

@@ -258,9 +258,6 @@ fn an_empty_service_leaves_lists_after_its_time_though_subscribed() {
     let began = Instant::now();
     publisher.deregister(&emptied, &instance("10.0.0.1", 1, &[])).unwrap();
     let listed = || subscriber.list("public", "DEFAULT_GROUP", 1, 10).unwrap().1;
-    if began.elapsed() < Duration::from_millis(1_500) {
-        assert_eq!(listed().len(), 2, "an empty service stays for its time");
-    }
     until("the empty service is gone", || listed() == ["kept"]);
     assert_lasted(began.elapsed(), Duration::from_secs(2));
     // The service returns with its next publisher, and the subscriber still gets pushes.

@@ -2,11 +2,10 @@
 
 use crate::auth::Town;
 use crate::http_client::{Answer, ask, must};
-use crate::server::{Server, http_get};
+use crate::server::{Server, free_port, http_get};
 use crate::support::*;
 use nacre_client::{ServiceName, instance};
 use serde_json::{Value, json};
-use std::net::TcpListener;
 
 const INSTANCE: &str = "/nacos/v1/ns/instance";
 
@@ -113,13 +112,7 @@ fn everybody_discovers_what_he_may_read() {
     assert_eq!(targets(&find("/namespaceId/absent", &dev)), [""; 0]);
 }
 
-/// A free port of this host, outside of the range that servers get.
-fn free_port() -> u16 {
-    let probe = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    probe.local_addr().expect("its address").port()
-}
-
-/// A server with a port for the console, which another process may take before the server does.
+/// A server with a port for the console.
 fn with_console(more: &[&str]) -> (Server, u16) {
     let merged = ["-D", "nacos.deployment.type=merged"];
     let port = free_port();

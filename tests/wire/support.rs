@@ -7,10 +7,8 @@ use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-pub use crate::wait::until;
+pub use crate::wait::{WAIT, until};
 
-/// Bound on a wait; generous, since all tests share two cores.
-pub const WAIT: Duration = Duration::from_secs(15);
 /// How long a test waits to see that nothing arrives: six times what a push needs on a busy
 /// machine.
 pub const QUIET: Duration = Duration::from_millis(300);

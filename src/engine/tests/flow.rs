@@ -183,19 +183,23 @@ fn a_quick_acknowledgement_spares_nagle_the_delayed_one(kind: Kind) {
     let (mut stream, socket) = bed.pair();
     stream.set_nodelay(false).unwrap();
     let client = peer(move || {
-        let start = now();
+        let mut took = Vec::new();
         for _ in 0..rounds {
+            let start = now();
             stream.write_all(b"a").unwrap();
             stream.write_all(b"b").unwrap();
             stream.read_exact(&mut [0; 1]).unwrap();
+            took.push(now().duration_since(start));
         }
-        (now().duration_since(start), stream)
+        (took, stream)
     });
     bed.until("all answered", |_, record| record.seen[&socket].bytes.len() == 2 * rounds);
     bed.until("all sent", |engine, _| engine.sends().outstanding_bytes() == 0);
     let (took, _stream) = client.join().unwrap();
-    // With a delayed acknowledgement each round takes 40 ms: 1,600 ms.
-    assert!(took < Duration::from_millis(20 * rounds as u64), "{took:?}");
+    // The kernel acknowledges the first segments immediately. After those, a delayed
+    // acknowledgement would add 40 ms to every round.
+    let fastest = took[rounds / 2..].iter().min().unwrap();
+    assert!(*fastest < Duration::from_millis(20), "{took:?}");
 }
 
 /// Each wake-up source has one pending poll request, however often the core sleeps.

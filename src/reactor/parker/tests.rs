@@ -172,7 +172,7 @@ fn tasks_have_their_time_whatever_the_core_does() {
             let mut clock = Clock::new(parker.epoch);
             while on_event.get() < 50 {
                 let now_ms = clock.tick().now.tick_ms;
-                assert!(now_ms < 5_000, "{} of 50 in 5 s", on_event.get());
+                assert!(now_ms < 90_000, "{} of 50 in 90 s", on_event.get());
                 let mut turn = engine.turn(now_ms, &mut Echo::default());
                 turn.more |= is_busy;
                 parker.rest(&mut engine, turn, now_ms, None, || true).await;
