@@ -1,5 +1,5 @@
 //! Nodes of an older version are replaced by this one, one after the other, while clients write,
-//! provide and watch. `tests/cluster/upgrade` builds the older one.
+//! provide and watch. `tests/cluster/build_release` builds the older one.
 
 use crate::clients::{Clients, Place, is_whole};
 use crate::nodes::Nodes;
