@@ -5,6 +5,7 @@
 #![allow(unsafe_code)]
 
 pub mod address_server;
+pub mod backups;
 pub mod certificates;
 pub mod clock_file;
 pub mod cluster;

@@ -50,7 +50,7 @@ pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
 
 /// Lowers the priority of the calling thread: it gets a tenth of the CPU time of a core's thread
 /// that competes with it. Failing to do so is harmless.
-fn stand_back() {
+pub fn stand_back() {
     let nice = getpriority_process(None).unwrap_or(0);
     if nice < BESIDE_NICE {
         _ = setpriority_process(None, BESIDE_NICE);

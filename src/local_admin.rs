@@ -12,6 +12,7 @@ pub mod lists;
 pub mod offline;
 pub mod outside;
 pub mod restore;
+pub mod schedule;
 pub mod socket;
 pub mod status;
 pub mod trace;

@@ -1,7 +1,7 @@
 //! Runs the command-line tools. Tools for a node ask the one that runs on the data directory. If
 //! none does, they read its files while holding the directory's lock.
 
-use crate::at_rest::{Envelope, Kms, Vault};
+use crate::at_rest::{Kms, Vault};
 use crate::auth::password::{self, Password};
 use crate::boot::command::{AboutNode, Chosen, Cluster, Command, Inspect, Rows, Tool, Trace, User};
 use crate::boot::data::DataDirectory;
@@ -305,12 +305,7 @@ fn chosen_password(chosen: Chosen) -> Result<(Hash, Option<Password>), Refusal> 
 }
 
 fn backed_up(path: &Path, directory: &Path, as_json: bool) -> Said {
-    // A backup has a key of its own, by the service that keeps the node's.
-    let envelope = Envelope::read(&path.join(FOLDER));
-    let create = |envelope: Envelope| Vault::create(&Kms::new(envelope.kms));
-    let vault = envelope.and_then(|envelope| envelope.map(create).transpose());
-    let no_backup = |error| Refusal::unseen(format!("no backup was made: {error}"));
-    let mut keeper = backup::Keeper::new(directory, vault.map_err(no_backup)?)?;
+    let mut keeper = backup::Keeper::for_node(path, directory)?;
     let done = ask(path, &Request::Backup, &mut keeper)?;
     let manifest = keeper.finish(&done, clock::wall_ms(), outside::named(path))?;
     let value = serde_json::to_value(&manifest).unwrap_or_default();

@@ -18,7 +18,7 @@ use crate::boot::settings::Settings;
 use crate::boot::start::Ready;
 use crate::boot::token_key::{self, KeyFiles};
 use crate::boot::vault::{self, OpenVault};
-use crate::boot::{clock_file, listen, passwords, version};
+use crate::boot::{backups, clock_file, listen, passwords, version};
 use crate::clock::Epoch;
 use crate::clock::redo::Redo;
 use crate::dns::{self, Dns};
@@ -137,10 +137,10 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     let tls = tls_ports(&settings)?;
     let (time, tables) = (clock_file::start(&settings.data), Arc::<Tables>::default());
     let (redo, limits) = (Redo::new(time.epoch, REDO), Arc::<Limits>::default());
-    let vault = vault::open(&settings, &signals)?;
+    let (vault, readiness) = (vault::open(&settings, &signals)?, Readiness::new());
     let (webhook, mut kubernetes) = outside(&settings, &tables, (&redo, time.epoch), &vault)?;
-    let shape = webhook.counted(counted(&settings, &tls, (&limits, &vault)));
-    let (metrics, readiness) = (Metrics::of(count, kubernetes.counted(shape)), Readiness::new());
+    let shape = kubernetes.counted(webhook.counted(counted(&settings, &tls, (&limits, &vault))));
+    let metrics = Metrics::of(count, backups::start(&settings, &readiness, shape)?);
     let policy = Arc::new(settings.auth.policy(token_key::kept(&settings.data, &vault.texts())));
     let shared = Shared {
         facts: Arc::new(facts(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),

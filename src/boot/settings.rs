@@ -11,6 +11,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 mod auth;
+mod backup;
 mod cluster;
 mod database;
 mod dns;
@@ -95,6 +96,8 @@ pub struct Settings {
     pub dns: Option<crate::dns::Settings>,
     /// `None`: nothing comes from there.
     pub kubernetes: Option<crate::kubernetes::Settings>,
+    /// `None`: no scheduled backups.
+    pub backup: Option<crate::local_admin::schedule::BackupSettings>,
     /// How long a stop waits for clients to disconnect.
     pub drain_ms: u32,
     /// Warnings for the log.
@@ -338,6 +341,7 @@ impl Reader<'_> {
             xds: XdsSettings::default(),
             dns: None,
             kubernetes: None,
+            backup: backup::read(self),
             drain_ms: self.whole(&keys::DRAIN) as u32,
             warnings: Vec::new(),
         }

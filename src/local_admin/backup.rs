@@ -8,9 +8,9 @@
 
 use super::display;
 use super::wire::{Answered, Out, Refusal, Sink};
-use crate::at_rest::{Envelope, Vault};
+use crate::at_rest::{Envelope, Kms, Vault};
 use crate::raft::encoding::{Totals, table};
-use crate::raft::{Fault, Group};
+use crate::raft::{FOLDER, Fault, Group};
 use crate::reactor::replica::Replica;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -36,7 +36,7 @@ pub const LENGTH_BYTES: usize = 4;
 
 /// The files contain password hashes and the token key, so only the owner may read them.
 const FILE_MODE: u32 = 0o600;
-const FOLDER_MODE: u32 = 0o700;
+pub(super) const FOLDER_MODE: u32 = 0o700;
 
 /// Describes a backup.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -92,7 +92,10 @@ impl Manifest {
     }
 
     /// The text of the file: the manifest and its own checksum.
-    fn sealed(&self) -> Result<String, serde_json::Error> {
+    ///
+    /// # Errors
+    /// Serialization has failed.
+    pub fn sealed(&self) -> Result<String, serde_json::Error> {
         let manifest = serde_json::to_value(self)?;
         let sealed = json!({ "manifest": manifest, "sha256": sum(self)? });
         Ok(format!("{sealed:#}\n"))
@@ -173,6 +176,19 @@ pub struct Keeper {
 }
 
 impl Keeper {
+    /// Begins a backup of the node in `data`. If that directory is encrypted, the backup gets a key
+    /// of its own from the same key service.
+    ///
+    /// # Errors
+    /// The key service is unavailable, or as [`Keeper::new`].
+    pub fn for_node(data: &Path, target: &Path) -> Result<Self, Refusal> {
+        let envelope = Envelope::read(&data.join(FOLDER));
+        let create = |envelope: Envelope| Vault::create(&Kms::new(envelope.kms));
+        let vault = envelope.and_then(|envelope| envelope.map(create).transpose());
+        let no_backup = |error| Refusal::unseen(format!("no backup was made: {error}"));
+        Self::new(target, vault.map_err(no_backup)?)
+    }
+
     /// Creates a temporary directory beside the target.
     ///
     /// # Errors

@@ -320,6 +320,11 @@ impl Scrape {
                     one_counter(&mut metric, &tally.labels, tally.count())?;
                 }
             }
+            for gauge in tallied.gauges() {
+                let kind = MetricType::Gauge;
+                let mut metric = out.encode_descriptor(gauge.name, gauge.help, None, kind)?;
+                one_gauge(&mut metric, &[], gauge.get())?;
+            }
         }
         Ok(())
     }

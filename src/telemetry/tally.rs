@@ -15,6 +15,32 @@ pub struct Tally {
 /// What has counters of its own; all of one family follow each other.
 pub trait Tallied: std::fmt::Debug + Send + Sync {
     fn tallies(&self) -> Vec<&Tally>;
+
+    fn gauges(&self) -> Vec<&SharedGauge> {
+        Vec::new()
+    }
+}
+
+/// A gauge without labels that any thread may set.
+#[derive(Debug)]
+pub struct SharedGauge {
+    pub name: &'static str,
+    pub help: &'static str,
+    value: AtomicU64,
+}
+
+impl SharedGauge {
+    pub fn new(name: &'static str, help: &'static str) -> Self {
+        Self { name, help, value: AtomicU64::new(0) }
+    }
+
+    pub fn set(&self, value: u64) {
+        self.value.store(value, Ordering::Relaxed);
+    }
+
+    pub fn get(&self) -> u64 {
+        self.value.load(Ordering::Relaxed)
+    }
 }
 
 impl Tally {

@@ -7,6 +7,7 @@ IMAGE is a tar of an OCI image layout, MANIFESTS the output of `helm template`. 
 of its own, and for `cluster` PyYAML. An exception names what is not as it should be.
 """
 import base64
+import glob
 import hashlib
 import json
 import os
@@ -22,7 +23,7 @@ import urllib.parse
 import urllib.request
 
 # It only ends a test that would hang.
-SECONDS_MAX = 60
+SECONDS_MAX = 90
 
 # Binds volumes into the root file system and becomes the entry point, as the first process.
 START = """
@@ -185,6 +186,13 @@ def volumes_of(pod, manifests, home):
     made = {"data": f"{home}/data"}
     os.mkdir(made["data"])
     for volume in pod["volumes"]:
+        if claim := volume.get("persistentVolumeClaim"):
+            # All pods share it.
+            shared = made[volume["name"]] = f"{home}/../{claim['claimName']}"
+            os.makedirs(shared, exist_ok=True)
+            os.chown(shared, 0, pod["securityContext"]["fsGroup"])
+            os.chmod(shared, 0o2770)
+            continue
         name = made[volume["name"]] = f"{home}/{volume['name']}"
         os.mkdir(name)
         files = {"secret": SECRET}
@@ -237,6 +245,10 @@ def cluster(image, path):
             while published(address) != "color:green":
                 assert time.monotonic() < until, running[address].said()
                 time.sleep(0.05)
+        until = time.monotonic() + SECONDS_MAX
+        while len(glob.glob(f"{home}/backups/*/00000001-*/manifest.json")) < len(running):
+            assert time.monotonic() < until, "each node writes a backup to the shared claim"
+            time.sleep(0.05)
         for node in running.values():
             assert node.stop() == 0, node.said()
 

@@ -149,7 +149,7 @@ fn the_manifests_are_valid_and_form_a_cluster() {
 
     let folder = Directory::new("chart");
     let path = folder.path().join("nacre.yaml");
-    let ring = ["--set", "engine=io_uring,replicas=5,storage.className=fast"];
+    let ring = ["--set", "engine=io_uring,replicas=5,storage.className=fast,backup.claimName=b"];
     for (arguments, seccomp) in [(&[][..], "RuntimeDefault"), (&ring[..], "Localhost")] {
         let manifests = rendered(&tools, arguments);
         assert!(manifests.contains(&format!("type: {seccomp}")), "{manifests}");
@@ -159,7 +159,7 @@ fn the_manifests_are_valid_and_form_a_cluster() {
             run(validate.args(["--strict", "-k", version]).arg(&path));
         }
     }
-    fs::write(&path, as_shipped).expect("written");
+    fs::write(&path, rendered(&tools, &["--set", "backup.claimName=backups"])).expect("written");
     let image = package("image", &folder);
     containers(&tools.join("python/bin/python"), &[Path::new("cluster"), &image, &path]);
 }

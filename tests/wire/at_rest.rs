@@ -2,6 +2,7 @@
 
 use crate::grpc_server::{GrpcServer, Reply};
 use crate::http_client::{ask, must};
+use crate::scheduled_backups as scheduled;
 use crate::server::Server;
 use crate::support::*;
 use crate::tool::*;
@@ -149,6 +150,26 @@ fn a_stolen_directory_and_a_stolen_backup_show_nothing() {
         tool(&target, &["inspect", "configs"]).says(0, "db");
         assert_eq!(!shown(&target, &[SECRET.as_bytes()]).is_empty(), is_shown, "{name}");
     }
+}
+
+#[test]
+fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
+    let scratch = scratch("at-rest-scheduled");
+    let mut service = Service::start(scratch.path());
+    let backups = scratch.path().join("backups");
+    let mut server = scheduled::start(&backups, 1, &["-D", &service.setting()]);
+    publish(&server);
+    scheduled::wait_for_backups(&server, 2);
+    // Without a key there is no backup, rather than one in plain text.
+    service.server = None;
+    until_metric(&server, "nacre_backup_failing", 1.0);
+    tool(&data(&server), &["status"]).says(1, "key service");
+    server.terminate();
+    assert_eq!(shown(&backups, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    service.begin();
+    let (newest, target) = (scheduled::list(&backups).pop().unwrap(), scratch.path().join("new"));
+    tool(&target, &["restore", newest.to_str().unwrap()]).fine();
+    tool(&target, &["inspect", "configs"]).says(0, "db");
 }
 
 #[test]

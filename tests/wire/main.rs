@@ -64,6 +64,7 @@ mod port;
 mod prometheus;
 mod push;
 mod restart;
+mod scheduled_backups;
 #[path = "../process/server.rs"]
 mod server;
 #[path = "../process/skip.rs"]

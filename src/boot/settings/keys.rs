@@ -159,6 +159,13 @@ keys! {
     DATA_KMS = "nacre.data.kms", [],
         Shape::Text("unix:/path"), "",
         "A key service (Kubernetes' KMS v2 plugins) whose key encrypts the data directory.";
+    BACKUP_DIRECTORY = "nacre.backup.directory", [], Shape::Text("a directory"), "",
+        "Where scheduled backups are written. They are off when absent.";
+    BACKUP_INTERVAL = "nacre.backup.interval-seconds", [],
+        Shape::Whole { min: 1, max: 31 * 86_400, unit: "seconds" }, "3600",
+        "Time between scheduled backups.";
+    BACKUP_KEEP = "nacre.backup.keep", [], count(1, 10_000), "24",
+        "Number of scheduled backups that each node keeps.";
     CORES = "nacre.cores", [],
         Shape::Text("CPU numbers such as 0,1 or 0-3"), "",
         "CPUs to run on, one thread each. All this process may use when absent.";

@@ -44,6 +44,14 @@ storage:
   # The cluster's default class if empty.
   className: ""
 
+# Scheduled backups (docs/backup.md).
+backup:
+  # An existing ReadWriteMany PersistentVolumeClaim that all nodes write to. Off if empty.
+  claimName: ""
+  intervalSeconds: 3600
+  # Per node.
+  keep: 24
+
 resources:
   requests:
     cpu: "1"

@@ -83,6 +83,9 @@ spec:
             - {name: data, mountPath: /home/nacos/data}
             - {name: settings, mountPath: /home/nacos/conf, readOnly: true}
             - {name: cluster-secret, mountPath: /etc/nacre/cluster, readOnly: true}
+            {{- if (.Values.backup).claimName }}
+            - {name: backups, mountPath: /var/backups/nacre}
+            {{- end }}
             {{- with .Values.volumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -91,6 +94,10 @@ spec:
           configMap: {name: {{ include "nacre.name" . }}}
         - name: cluster-secret
           secret: {secretName: {{ .Values.clusterSecret }}, defaultMode: 0440}
+        {{- with (.Values.backup).claimName }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
         {{- with .Values.volumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -8,6 +8,11 @@ data:
   application.properties: |
     nacre.cluster.secret.file=/etc/nacre/cluster/secret
     nacre.engine={{ .Values.engine }}
+    {{- if (.Values.backup).claimName }}
+    nacre.backup.directory=/var/backups/nacre
+    nacre.backup.interval-seconds={{ int .Values.backup.intervalSeconds }}
+    nacre.backup.keep={{ int .Values.backup.keep }}
+    {{- end }}
     {{- if .Values.kubernetes.import }}
     nacre.kubernetes.enabled=true
     {{- with .Values.kubernetes.namespaces }}

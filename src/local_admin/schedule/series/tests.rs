@@ -1,0 +1,118 @@
+use super::*;
+use crate::local_admin::backup::Keeper;
+use crate::local_admin::wire::Sink;
+use serde_json::json;
+
+/// A backup directory, removed when dropped.
+struct Root(PathBuf);
+
+impl Root {
+    fn new(test: &str) -> Self {
+        let root = std::env::temp_dir().join(format!("nacre-series-{}-{test}", std::process::id()));
+        let _ = fs::remove_dir_all(&root);
+        Self(root)
+    }
+
+    fn open(&self, node: &str) -> Result<Series, FileError> {
+        Series::open(&self.0, Identity { cluster: "c".to_owned(), node: node.to_owned() })
+    }
+
+    /// One run of the schedule; returns the path of the new backup.
+    fn back_up(&self, node: &str, index: u64, made_ms: u64, keep: usize) -> PathBuf {
+        let mut series = self.open(node).unwrap();
+        let staged = series.staging();
+        series.commit(&staged, &write(&staged, node, index, made_ms)).unwrap();
+        series.prune(keep, || ()).unwrap();
+        series.path.join(series.backups.last().unwrap().name())
+    }
+
+    fn sequences(&self, node: &str) -> Vec<u64> {
+        self.open(node).unwrap().backups().iter().map(|backup| backup.sequence).collect()
+    }
+}
+
+impl Drop for Root {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+fn write(target: &Path, node: &str, index: u64, made_ms: u64) -> Manifest {
+    let mut keeper = Keeper::new(target, None).unwrap();
+    let head = json!({"node": node, "cluster": "c", "term": 1, "index": index, "families": {}});
+    keeper.part(head).unwrap();
+    keeper.bytes(b"state").unwrap();
+    keeper.finish(&json!({"pieces": 1}), made_ms, None).unwrap()
+}
+
+/// Later versions must recognize these names, or they would never delete such backups.
+#[test]
+fn the_layout_is_stable() {
+    let root = Root::new("layout");
+    let path = root.back_up("n", 1, 1_798_222_976_789, 1);
+    assert_eq!(path, root.0.join("c-n/00000001-20261225T182256Z"));
+}
+
+#[test]
+fn retention_ignores_the_clock() {
+    let root = Root::new("clock");
+    for (index, made_ms) in (1..).zip([9_000_000_000_000, 1_800_000_000_000, 0, 0]) {
+        root.back_up("n", index, made_ms, 2);
+    }
+    assert_eq!(root.sequences("n"), [3, 4]);
+    assert_eq!(fs::read_dir(root.0.join("c-n")).unwrap().count(), 3, "two backups and the lock");
+}
+
+#[test]
+fn a_rolled_back_node_keeps_the_backups_that_are_ahead_of_it() {
+    let root = Root::new("rollback");
+    for index in [100, 50, 51, 52] {
+        root.back_up("n", index, 0, 1);
+    }
+    assert_eq!(root.sequences("n"), [1, 4]);
+}
+
+#[test]
+fn retention_neither_counts_nor_deletes_what_it_does_not_recognize() {
+    let root = Root::new("foreign");
+    let made = (1..=5).map(|index| root.back_up("n", index, 0, 9));
+    let [good, truncated, corrupt, pinned, linked] = made.collect::<Vec<_>>().try_into().unwrap();
+    fs::write(truncated.join(STATE), "").unwrap();
+    fs::write(corrupt.join(MANIFEST), "{}").unwrap();
+    fs::write(pinned.join("keep"), "").unwrap();
+    fs::rename(&linked, root.0.join("moved")).unwrap();
+    std::os::unix::fs::symlink(root.0.join("moved"), &linked).unwrap();
+    let manual = root.0.join("c-n/1-before-the-upgrade");
+    write(&manual, "n", 1, 0);
+    let misplaced = root.0.join("c-n/00000006-19700101T000000Z");
+    write(&misplaced, "other", 1, 0);
+    let other = root.back_up("other", 1, 0, 1);
+
+    root.back_up("n", 6, 0, 2);
+    assert_eq!(root.sequences("n"), [1, 7]);
+    root.back_up("n", 7, 0, 1);
+    assert!(!good.exists());
+    for kept in [truncated, corrupt, pinned, linked, manual, misplaced, other] {
+        assert!(kept.join(MANIFEST).exists() && kept.join(STATE).exists(), "{kept:?}");
+    }
+}
+
+#[test]
+fn an_interrupted_backup_is_removed_and_displaces_nothing() {
+    let root = Root::new("interrupted");
+    root.back_up("n", 1, 0, 1);
+    let staged = root.open("n").unwrap().staging();
+    write(&staged, "n", 2, 0);
+    let series = root.open("n").unwrap();
+    assert!(!staged.exists());
+    assert_eq!(series.backups().len(), 1);
+}
+
+#[test]
+fn a_series_has_one_writer() {
+    let root = Root::new("locked");
+    let first = root.open("n").unwrap();
+    write(&first.staging(), "n", 1, 0);
+    assert!(root.open("n").unwrap_err().to_string().starts_with("failed to lock"));
+    assert!(first.staging().exists());
+}

@@ -1,0 +1,206 @@
+//! Scheduled backups of a running node, and the runbooks of `docs/backup.md`.
+
+use crate::http_client::{ask, must};
+use crate::server::{Server, binary};
+use crate::support::*;
+use crate::tool::*;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const CONFIG: &str = "/nacos/v1/cs/configs?dataId=saved&group=G";
+const SUCCESSES: &str = "nacre_backup_runs_total{outcome=\"success\"}";
+const FAILURES: &str = "nacre_backup_runs_total{outcome=\"failure\"}";
+const KEEP: usize = 2;
+const HOUR_S: u32 = 3_600;
+
+/// Starts a node that backs up to `directory`.
+pub fn start(directory: &Path, interval_s: u32, more: &[&str]) -> Server {
+    let settings = [
+        format!("nacre.backup.directory={}", directory.display()),
+        format!("nacre.backup.interval-seconds={interval_s}"),
+        format!("nacre.backup.keep={KEEP}"),
+    ];
+    let arguments = settings.iter().flat_map(|setting| ["-D", setting]).chain(more.iter().copied());
+    Server::start_with(&arguments.collect::<Vec<_>>())
+}
+
+/// Waits for `count` further backups. The first of them may have begun before this call.
+pub fn wait_for_backups(server: &Server, count: usize) {
+    until_metric(server, SUCCESSES, metric(server, SUCCESSES) + count as f64);
+}
+
+/// The backups of all series, sorted by name.
+pub fn list(directory: &Path) -> Vec<PathBuf> {
+    let visible = |directory: &Path| -> Vec<PathBuf> {
+        let entries = fs::read_dir(directory).expect("a directory").map(Result::unwrap);
+        let entries = entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
+        entries.map(|entry| entry.path()).collect()
+    };
+    let mut backups: Vec<_> =
+        visible(directory).iter().flat_map(|series| visible(series)).collect();
+    backups.sort();
+    backups
+}
+
+fn publish(server: &Server, content: &str) {
+    must(server, "POST", &format!("{CONFIG}&content={content}"));
+}
+
+#[test]
+fn backups_are_off_by_default() {
+    assert!(!metrics(&shared_server()).contains("nacre_backup_"));
+}
+
+#[test]
+fn old_backups_are_deleted_but_not_by_a_node_that_restarted_empty() {
+    let backups = scratch("retention");
+    let mut server = start(backups.path(), 1, &[]);
+    publish(&server, "lost");
+    wait_for_backups(&server, KEEP + 1);
+    assert!(metric(&server, "nacre_backup_deleted_total") >= 1.0);
+    assert_eq!(metric(&server, "nacre_backup_retained"), KEEP as f64);
+    server.kill();
+    let before = list(backups.path());
+    // The kill may have come between a backup and the deletion of the oldest.
+    assert!((KEEP..=KEEP + 1).contains(&before.len()), "{before:?}");
+
+    fs::remove_dir_all(data(&server)).expect("wipe the node");
+    server.start_again();
+    wait_for_backups(&server, KEEP + 1);
+    server.kill();
+    for (number, backup) in before.iter().rev().take(KEEP).enumerate() {
+        let target = server.home().join(format!("restored-{number}"));
+        tool(&target, &["restore", backup.to_str().unwrap()]).fine();
+        tool(&target, &["inspect", "configs"]).says(0, "saved");
+    }
+}
+
+#[test]
+fn restarts_neither_repeat_nor_postpone_a_backup() {
+    let backups = scratch("restarts");
+    let mut server = start(backups.path(), HOUR_S, &[]);
+    until_metric(&server, SUCCESSES, 1.0);
+    let (first, made_s) = (list(backups.path()), metric(&server, LAST_SUCCESS));
+    for _ in 0..2 {
+        server.kill();
+        server.start_again();
+        until_metric(&server, LAST_SUCCESS, made_s);
+    }
+    server.terminate();
+    assert_eq!(list(backups.path()), first);
+
+    // The time that the node was down counts: its backup is now older than the interval.
+    let interval = format!("nacre.backup.interval-seconds={}", HOUR_S / 2);
+    backdate(&first[0], u64::from(HOUR_S) * 3 / 4);
+    server.add_arguments(&["-D", &interval]);
+    server.start_again();
+    until_metric(&server, SUCCESSES, 1.0);
+    assert_eq!(metric(&server, "nacre_backup_retained"), 2.0);
+}
+
+const LAST_SUCCESS: &str = "nacre_backup_last_success_timestamp_seconds";
+
+/// Rewrites a backup as if the schedule had made it `seconds` earlier.
+fn backdate(backup: &Path, seconds: u64) {
+    use nacre::local_admin::backup::{MANIFEST, Manifest};
+    let file = backup.join(MANIFEST);
+    let mut manifest = Manifest::unseal(&fs::read_to_string(&file).unwrap()).unwrap();
+    manifest.made_ms -= seconds * 1_000;
+    fs::write(file, manifest.sealed().unwrap()).unwrap();
+    let time = nacre::http1::date::iso_date(manifest.made_ms).replace(['-', ':'], "");
+    fs::rename(backup, backup.with_file_name(format!("00000001-{}Z", &time[..15]))).unwrap();
+}
+
+#[test]
+fn a_failure_is_reported_deletes_nothing_and_clears() {
+    let backups = scratch("failure");
+    let server = start(backups.path(), 1, &[]);
+    wait_for_backups(&server, KEEP);
+    let series = list(backups.path())[0].parent().unwrap().to_owned();
+    // Another writer holds the series.
+    let lock = fs::File::open(series.join(".lock")).expect("the lock file");
+    lock.lock().expect("lock the series");
+    let before = list(backups.path());
+    until_metric(&server, FAILURES, metric(&server, FAILURES) + 2.0);
+    assert_eq!(metric(&server, "nacre_backup_failing"), 1.0);
+    tool(&data(&server), &["status"]).says(1, "scheduled backup: failed to lock");
+    publish(&server, "writes-continue");
+    assert_eq!(list(backups.path()), before);
+
+    lock.unlock().expect("unlock the series");
+    until("the alert clears", || tool(&data(&server), &["status"]).exit == 0);
+    assert_ne!(list(backups.path()), before);
+}
+
+#[test]
+fn an_unusable_directory_is_reported_and_the_node_serves() {
+    let scratch = scratch("unusable");
+    let file = scratch.path().join("file");
+    fs::write(&file, "").unwrap();
+    let server = start(&file, HOUR_S, &[]);
+    until_metric(&server, "nacre_backup_failing", 1.0);
+    tool(&data(&server), &["status"]).says(1, "scheduled backup: failed to create");
+    publish(&server, "served");
+}
+
+#[test]
+fn a_backup_does_not_use_up_the_reserve_of_the_store() {
+    let backups = scratch("reserve");
+    let server =
+        start(backups.path(), HOUR_S, &["-D", "nacre.store.reserve-bytes=1125899906842624"]);
+    until_metric(&server, "nacre_backup_failing", 1.0);
+    tool(&data(&server), &["status"]).says(1, "shares a file system with the data directory");
+    assert_eq!(list(backups.path()), [] as [PathBuf; 0]);
+}
+
+/// The shell blocks in a section of `docs/backup.md`.
+fn runbook(heading: &str) -> Vec<&'static str> {
+    let page = include_str!("../../docs/backup.md");
+    let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect(heading);
+    let blocks = section.split("```sh\n").skip(1);
+    blocks.map(|block| block.split_once("```").expect("a closing fence").0).collect()
+}
+
+/// Runs a block with the variables that the page defines; returns its output.
+fn execute(block: &str, variables: &[(&str, &Path)]) -> String {
+    let script = format!("nacre() {{ '{}' \"$@\"; }}\n{block}", binary().display());
+    let mut shell = Command::new("sh");
+    let output = shell.args(["-euc", &script]).envs(variables.iter().copied()).output().unwrap();
+    assert!(output.status.success(), "{block}{output:?}");
+    String::from_utf8(output.stdout).expect("text")
+}
+
+#[test]
+fn the_runbooks_restore_a_scheduled_and_a_manual_backup() {
+    let ([manual], [choose, restore, check]) = (
+        runbook("Manual backup").try_into().expect("one block"),
+        runbook("Restore a single node").try_into().expect("three blocks"),
+    );
+    let backups = scratch("runbook");
+    let mut server = start(backups.path(), 1, &[]);
+    let data = data(&server);
+    let variables = [("DATA", data.as_path()), ("BACKUPS", backups.path())];
+    fs::create_dir_all(data.join("conf")).unwrap();
+    fs::write(data.join("conf/application.properties"), "# mine\n").unwrap();
+    publish(&server, "manual");
+    execute(manual, &variables);
+    publish(&server, "scheduled");
+    wait_for_backups(&server, 2);
+    server.terminate();
+
+    let listed = execute(choose, &variables);
+    let (manuals, scheduled): (Vec<_>, Vec<_>) =
+        listed.lines().partition(|line| line.contains("/manual/"));
+    for (backup, content) in [(scheduled.last(), "scheduled"), (manuals.last(), "manual")] {
+        fs::write(data.join("raft/state.redb"), "damaged").unwrap();
+        let backup = [("BACKUP", Path::new(backup.expect(&listed)))];
+        execute(restore, &[&variables[..], &backup].concat());
+        server.start_again();
+        execute(check, &variables);
+        assert_eq!(ask(&server, "GET", CONFIG).text(), content);
+        assert!(data.join("conf/application.properties").exists());
+        server.terminate();
+        fs::remove_dir_all(data.with_extension("old")).expect("the damaged directory was kept");
+    }
+}
