@@ -38,6 +38,7 @@ use crate::auth::ext_authz::Reach;
 use crate::auth::first::FirstToken;
 use crate::auth::token::Claims;
 use crate::clock::Epoch;
+use crate::cluster::transfer::TransferSlot;
 use crate::console::{self, Browser};
 use crate::http1::body::{self, BodyRefusal, Room};
 use crate::http1::form::{self, Form};
@@ -216,6 +217,7 @@ pub struct Facts {
     pub readiness: Readiness,
     /// The nodes of the cluster.
     pub members: Members,
+    pub transfers: TransferSlot,
     pub metrics: Arc<Metrics>,
     /// Whether the Prometheus discovery paths are on.
     pub discovery: bool,

@@ -11,6 +11,7 @@ pub mod inspect;
 pub mod lists;
 pub mod offline;
 pub mod outside;
+pub mod recover;
 pub mod restore;
 pub mod schedule;
 pub mod socket;

@@ -10,12 +10,14 @@ pub mod group;
 pub mod limits;
 pub mod log;
 pub mod machine;
+pub mod marker;
 pub mod messages;
 pub mod network;
 pub mod runtime;
 pub mod snapshot;
 pub mod spool;
 pub mod store;
+pub mod timing;
 pub mod types;
 
 /// Folder of the Raft files, below the data directory.

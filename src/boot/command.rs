@@ -142,7 +142,7 @@ pub enum AboutNode {
         #[command(subcommand)]
         what: User,
     },
-    /// Show, add, replace and remove the members of the cluster
+    /// Manage the members and the leader of the cluster, or recover it from quorum loss
     Cluster {
         #[command(subcommand)]
         what: Cluster,
@@ -249,18 +249,26 @@ pub enum Cluster {
         address: String,
     },
     /// Let a node take the place of a member: start it afterwards as after `add`. The other one
-    /// leaves when it is there
+    /// leaves when the new one has the data
     Replace {
         /// Host and HTTP port of the member that leaves
         member: String,
         /// Host and HTTP port of the new one
         address: String,
     },
-    /// Remove a member; refused if the others would be no majority
+    /// Remove a member; rejected if the others would have no quorum
     Remove {
+        /// Its host and HTTP port, or its id
+        address: String,
+    },
+    /// Make a member the leader
+    TransferLeader {
         /// Its host and HTTP port
         address: String,
     },
+    /// After permanent quorum loss, make a stopped member the first member of a new cluster, with
+    /// its data. Start the other nodes with empty data directories afterwards
+    Recover,
 }
 
 /// The source of a password.

@@ -2,15 +2,18 @@
 
 use crate::at_rest::Texts;
 use crate::auth::Policy;
-use crate::boot::cluster::Cluster;
+use crate::boot::cluster::Node;
 use crate::boot::remembered::Remembered;
 use crate::boot::settings::{DatabaseSettings, Settings};
+use crate::boot::startup::{self, unless_stopped};
 use crate::boot::vault::OpenVault;
 use crate::clock::{Clock, Epoch};
 use crate::executor;
 use crate::external_store;
 use crate::local_admin::outside;
 use crate::raft::files::sealed::files;
+use crate::raft::group::Beginning;
+use crate::raft::marker::Marker;
 use crate::raft::{self, Disk, Fault, Folder, Group};
 use crate::reactor::replica::{Durable, Replica};
 use nacre_shards::distro::peers::Instances;
@@ -74,7 +77,7 @@ pub async fn open(
     settings: &Settings,
     policy: &Arc<Policy>,
     durable: &Rc<Durable>,
-    (cluster, remembered): (Option<Cluster>, Remembered),
+    (cluster, remembered): (Option<Rc<Node>>, Remembered),
 ) -> Result<(), Fault> {
     let database = database.map(|ends| durable.use_database(ends)).transpose();
     let database = database.map_err(|error| Fault::Refused(error.to_string()))?;
@@ -86,16 +89,19 @@ pub async fn open(
         texts,
         ..raft::Settings::default()
     };
-    if let (Some(cluster), Some(of)) = (&cluster, &settings.cluster) {
+    if let Some(node) = &cluster {
+        let of = &node.settings;
         (store.address, store.admitted) = (of.address.clone(), of.members.clone());
-        store.transport = cluster.transport();
+        (store.transport, store.timing) = (node.links.clone(), of.timing);
+        store.initial_voters = of.bootstrap.initial_voters(of.members.len());
+        store.beginning = Beginning::Existing;
         if raft::is_new(&folder) {
-            let found = cluster.found().await;
-            match found.map_err(|error| Fault::Refused(error.to_string()))? {
-                Some(beginning) => store.beginning = beginning,
-                None => return Ok(()),
-            }
+            let found = unless_stopped(node, startup::discover(node, &folder)).await;
+            let Some(found) = found else { return Ok(()) };
+            store.beginning = found.map_err(|error| Fault::Refused(error.to_string()))?;
         }
+    } else if Marker::Joining.is_set(&folder) {
+        return Err(Fault::Refused(UNLISTED.to_owned()));
     }
     store.folder = folder;
     let group = Group::open(disk, store, durable.replica()).await?;
@@ -104,8 +110,9 @@ pub async fn open(
         return Err(Fault::Refused(UNLISTED.to_owned()));
     }
     let mut shows_earlier = remembered.load().await;
-    if let Some(cluster) = cluster {
-        let Some(instances) = cluster.take_part(&group).await? else { return Ok(()) };
+    if let Some(node) = &cluster {
+        let joined = unless_stopped(node, startup::join(node, &group)).await;
+        let Some(instances) = joined.transpose()? else { return Ok(()) };
         if shows_earlier && instances == Instances::Known {
             remembered.forget().await;
             shows_earlier = false;

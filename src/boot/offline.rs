@@ -11,7 +11,8 @@ use crate::local_admin::wire::{
     Hash, Listing, MemberChange, Refusal, Request, Sink, Traced, UserChange, Watched,
 };
 use crate::local_admin::{
-    backup, client, events, inspect, lists, offline, outside, restore, status, trace, users, verify,
+    backup, client, events, inspect, lists, offline, outside, recover, restore, status, trace,
+    users, verify,
 };
 use crate::process::failure::Failure;
 use crate::raft::{FOLDER, check};
@@ -167,6 +168,11 @@ fn of_a_node(tool: &AboutNode, path: &Path) -> Said {
                     MemberChange::Add { address, replaces: Some(member) }
                 }
                 Cluster::Remove { address } => MemberChange::Remove { address },
+                Cluster::TransferLeader { address } => MemberChange::TransferLeader { address },
+                Cluster::Recover => {
+                    let data = locked(path)?;
+                    return Ok((recover::recover(data.path(), clock::wall_ms())?, FINE));
+                }
             };
             let (_, done) = asked(path, &Request::Member(change))?;
             Ok((format!("{}\n", done["done"].as_str().unwrap_or_default()), FINE))
@@ -320,7 +326,8 @@ fn restored(backup: &Path, path: &Path, address: String, kms: Option<&Kms>) -> S
     restore::restore(backup, (&manifest, key), data.path(), (address, vault.as_ref()))?;
     let text = format!(
         "{}: a new node of a new cluster, with everything up to log entry {} of the backup; start \
-         it with `nacre --data {}`\n{}",
+         it with `nacre --data {}`. For a cluster, add the member list and start the other nodes \
+         with empty data directories\n{}",
         data.path().display(),
         manifest.index,
         data.path().display(),

@@ -8,7 +8,7 @@ use crate::auth::oidc::client::Client;
 use crate::auth::worker::Elsewhere;
 use crate::auth::{Policy, worker};
 use crate::boot::certificates::Certificates;
-use crate::boot::cluster::{Answering, Cluster};
+use crate::boot::cluster::{self, Answering};
 use crate::boot::core::{self, MeshPort};
 use crate::boot::durable::{self, Stores};
 use crate::boot::kubernetes::Kubernetes;
@@ -21,6 +21,7 @@ use crate::boot::vault::{self, OpenVault};
 use crate::boot::{backups, clock_file, listen, passwords, version};
 use crate::clock::Epoch;
 use crate::clock::redo::Redo;
+use crate::cluster::transfer::TransferSlot;
 use crate::dns::{self, Dns};
 use crate::executor;
 use crate::http_api::{self, Api, Facts, Ports, Switches, ops};
@@ -126,9 +127,6 @@ impl Gate {
 /// # Errors
 /// A core could not start, or ended by itself.
 pub fn run(ready: Ready) -> Result<(), Failure> {
-    let failed = |what: &str, error: &dyn std::fmt::Display| {
-        Failure::new(exit::FAILED, format!("{what}: {error}"))
-    };
     let Ready { settings, data, signals, mut console } = ready;
     let (settings, has_console) = (Arc::new(settings), !console.is_empty());
     let count = settings.cores.len();
@@ -137,9 +135,10 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     let tls = tls_ports(&settings)?;
     let (time, tables) = (clock_file::start(&settings.data), Arc::<Tables>::default());
     let (redo, limits) = (Redo::new(time.epoch, REDO), Arc::<Limits>::default());
-    let (vault, readiness) = (vault::open(&settings, &signals)?, Readiness::new());
+    let vault = vault::open(&settings, &signals)?;
     let (webhook, mut kubernetes) = outside(&settings, &tables, (&redo, time.epoch), &vault)?;
     let shape = kubernetes.counted(webhook.counted(counted(&settings, &tls, (&limits, &vault))));
+    let readiness = shape.readiness.clone();
     let metrics = Metrics::of(count, backups::start(&settings, &readiness, shape)?);
     let policy = Arc::new(settings.auth.policy(token_key::kept(&settings.data, &vault.texts())));
     let shared = Shared {
@@ -194,6 +193,10 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     socket::close(&settings.data);
     drop((time, vault, data));
     why.map_or_else(|| outcome(ended, ending), Err)
+}
+
+fn failed(what: &str, error: &dyn std::fmt::Display) -> Failure {
+    Failure::new(exit::FAILED, format!("{what}: {error}"))
 }
 
 /// Starts the threads that talk to what is outside.
@@ -263,6 +266,7 @@ fn counted(
             settings.engine.why.clone().unwrap_or_default(),
         ],
         members: Members::default(),
+        readiness: Readiness::new(),
         handshakes: tls.iter().flatten().map(|port| port.handshakes.clone()).collect(),
         paths: http_api::rows().iter().map(|row| row.path).collect(),
         tallied: Vec::new(),
@@ -352,6 +356,7 @@ fn facts(
         first: FirstToken::of(&settings.data),
         readiness,
         members: metrics.shape().members.clone(),
+        transfers: TransferSlot::default(),
         metrics,
         discovery: open.discovery,
         pages: open.pages,
@@ -625,13 +630,20 @@ async fn open_store(
     let (data, texts) = (&shared.settings.data, disk.texts.clone());
     let remembered = Remembered::new(data, texts, shard_client.clone(), cores);
     let of = shared.settings.cluster.as_ref();
-    let shard = (shard_client, cores);
-    let node = (shared.stop.clone(), shared.facts.members.clone(), shared.metrics.clone());
+    let node = cluster::Shared {
+        stop: shared.stop.clone(),
+        readiness: shared.readiness.clone(),
+        members: shared.facts.members.clone(),
+        transfers: shared.facts.transfers.clone(),
+        metrics: shared.metrics.clone(),
+        shard_client,
+        cores,
+    };
     let console: Answering = Rc::new(move |question| {
         let api = api.clone();
         Box::pin(async move { api.answer_node(&question).await })
     });
-    let cluster = of.map(|of| Cluster::new(of, durable, shard, (peers, console), node));
+    let cluster = of.map(|of| cluster::Node::new(of, node, peers, console));
     let cluster = cluster.transpose();
     let cluster = cluster.map_err(|error| Failure::new(exit::MACHINE, error.to_string()))?;
     let others = (cluster, remembered);

@@ -1,6 +1,5 @@
 //! The first message on each connection, in both directions: who is there.
 
-use super::limits::MEMBERS_MAX;
 use crate::executor::now;
 use crate::raft::network::Lane;
 use crate::raft::store::redb_file::Identity;
@@ -32,8 +31,6 @@ pub struct Me {
     pub list: u64,
     /// Known once the node belongs to a group.
     pub identity: Cell<Option<Identity>>,
-    /// The processes with which this one founded the group.
-    pub founders: RefCell<Vec<(String, u64)>>,
     /// When the clients of its last run had time to come back.
     pub settles: Instant,
     /// Connected clients, when last counted.
@@ -42,6 +39,23 @@ pub struct Me {
     pub serves: Cell<bool>,
     /// The replicated cluster version. Peers that do not support it are rejected.
     pub cluster_version: Cell<u16>,
+    pub view: RefCell<View>,
+}
+
+/// A node's view of its cluster. Nodes of version 1 send none.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct View {
+    /// The address of the leader, if the node is in contact with one.
+    pub leader: Option<String>,
+    /// The node is a leader that no quorum responds to.
+    pub is_quorum_lost: bool,
+    pub is_ready: bool,
+    pub applied: u64,
+    pub voters: u16,
+    /// Index of the entry that set its membership.
+    pub membership_index: u64,
+    /// While the node is empty and may take part in a bootstrap: the node that should perform it.
+    pub nominee: Option<String>,
 }
 
 /// What a node tells about itself.
@@ -53,11 +67,11 @@ pub struct Hello {
     pub life: u64,
     pub list: u64,
     pub identity: Option<Identity>,
-    pub founders: Vec<(String, u64)>,
     /// It runs long enough to know the instances of all its clients.
     pub is_settled: bool,
     pub clients: u64,
     pub serves: bool,
+    pub view: View,
 }
 
 impl Me {
@@ -68,11 +82,16 @@ impl Me {
             life: self.life,
             list: self.list,
             identity: self.identity.get(),
-            founders: self.founders.borrow().clone(),
             is_settled: now() >= self.settles,
             clients: self.clients.get(),
             serves: self.serves.get(),
+            view: self.view.borrow().clone(),
         }
+    }
+
+    /// Whether the other node belongs to another cluster.
+    pub fn is_foreign(&self, other: &Hello) -> bool {
+        self.identity.get().zip(other.identity).is_some_and(|(own, of)| own.cluster != of.cluster)
     }
 
     /// Whether the two may talk.
@@ -89,8 +108,7 @@ impl Me {
         }
         match (self.identity.get(), other.identity) {
             (Some(own), Some(of)) if own.cluster != of.cluster => Err(format!(
-                "{} belongs to cluster {:032x}, {} to {:032x}: two groups cannot be joined; start \
-                 the one whose data is not needed with an empty data directory",
+                "{} belongs to cluster {:032x} and {} to cluster {:032x}; clusters do not merge",
                 other.address, of.cluster, self.address, own.cluster
             )),
             _ => Ok(()),
@@ -99,6 +117,20 @@ impl Me {
 }
 
 impl Hello {
+    /// Whether the node's cluster has a leader. Version 1 only reports that the node serves.
+    pub fn has_quorum(&self) -> bool {
+        if self.version == 1 { self.serves } else { self.view.leader.is_some() }
+    }
+
+    /// Whether the node's cluster has a leader and more than one voter.
+    pub fn has_formed_quorum(&self) -> bool {
+        self.has_quorum() && (self.version == 1 || self.view.voters > 1)
+    }
+
+    pub fn is_ready(&self) -> bool {
+        if self.version == 1 { self.serves } else { self.view.is_ready }
+    }
+
     pub fn encode(&self, lane: Lane) -> Bytes {
         let mut bytes = Vec::new();
         bytes.put_u32_le(MAGIC);
@@ -110,14 +142,12 @@ impl Hello {
         let identity = self.identity.unwrap_or(Identity { node: 0, cluster: 0 });
         bytes.put_u64_le(identity.node);
         bytes.put_u128_le(identity.cluster);
-        bytes.put_u16_le(self.founders.len() as u16);
-        for (address, life) in &self.founders {
-            put_text(&mut bytes, address);
-            bytes.put_u64_le(*life);
-        }
+        // The length of a list that only version 1 uses.
+        bytes.put_u16_le(0);
         bytes.put_u8(u8::from(self.is_settled));
         bytes.put_u64_le(self.clients);
         bytes.put_u8(u8::from(self.serves));
+        self.view.put(&mut bytes);
         bytes.into()
     }
 
@@ -146,13 +176,9 @@ impl Hello {
         let node = bytes.try_get_u64_le().map_err(cut)?;
         let cluster = bytes.try_get_u128_le().map_err(cut)?;
         let identity = (node != 0).then_some(Identity { node, cluster });
-        let count = usize::from(bytes.try_get_u16_le().map_err(cut)?);
-        if count > MEMBERS_MAX {
-            return Err(format!("{count} founders"));
-        }
-        let mut founders = Vec::with_capacity(count);
-        for _ in 0..count {
-            founders.push((take_text(&mut bytes)?, bytes.try_get_u64_le().map_err(cut)?));
+        for _ in 0..bytes.try_get_u16_le().map_err(cut)? {
+            take_text(&mut bytes)?;
+            bytes.try_get_u64_le().map_err(cut)?;
         }
         // The oldest nodes end here.
         let (is_settled, clients) = match bytes.is_empty() {
@@ -161,9 +187,37 @@ impl Hello {
         };
         // Nodes of the version before end here.
         let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
-        let hello =
-            Self { version, address, life, list, identity, founders, is_settled, clients, serves };
-        Ok((hello, lane))
+        let view = if bytes.is_empty() { View::default() } else { View::take(&mut bytes)? };
+        Ok((
+            Self { version, address, life, list, identity, is_settled, clients, serves, view },
+            lane,
+        ))
+    }
+}
+
+impl View {
+    fn put(&self, into: &mut Vec<u8>) {
+        put_text(into, self.leader.as_deref().unwrap_or_default());
+        into.put_u8(u8::from(self.is_quorum_lost));
+        into.put_u8(u8::from(self.is_ready));
+        into.put_u64_le(self.applied);
+        into.put_u16_le(self.voters);
+        into.put_u64_le(self.membership_index);
+        put_text(into, self.nominee.as_deref().unwrap_or_default());
+    }
+
+    fn take(bytes: &mut Bytes) -> Result<Self, String> {
+        let truncated = |_| "the first message is truncated".to_owned();
+        let optional = |text: String| Some(text).filter(|text| !text.is_empty());
+        Ok(Self {
+            leader: optional(take_text(bytes)?),
+            is_quorum_lost: bytes.try_get_u8().map_err(truncated)? != 0,
+            is_ready: bytes.try_get_u8().map_err(truncated)? != 0,
+            applied: bytes.try_get_u64_le().map_err(truncated)?,
+            voters: bytes.try_get_u16_le().map_err(truncated)?,
+            membership_index: bytes.try_get_u64_le().map_err(truncated)?,
+            nominee: optional(take_text(bytes)?),
+        })
     }
 }
 
@@ -182,28 +236,48 @@ fn take_text(bytes: &mut Bytes) -> Result<String, String> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
-    #[test]
-    fn a_first_message_survives_the_way_and_a_cut_one_is_refused() {
-        let hello = Hello {
+    /// The hello of a member without a leader.
+    pub fn member(address: &str, node: u64, cluster: u128) -> Hello {
+        Hello {
             version: VERSION,
-            address: "10.0.0.1:8848".to_owned(),
+            address: address.to_owned(),
             life: 7,
             list: 8,
-            identity: Some(Identity { node: 1, cluster: 2 }),
-            founders: vec![("10.0.0.2:8848".to_owned(), 9)],
+            identity: Some(Identity { node, cluster }),
             is_settled: true,
             clients: 10,
             serves: true,
+            view: View::default(),
+        }
+    }
+
+    #[test]
+    fn a_first_message_survives_the_way_and_a_cut_one_is_refused() {
+        let view = View {
+            leader: Some("10.0.0.2:8848".to_owned()),
+            is_quorum_lost: false,
+            is_ready: true,
+            applied: 11,
+            voters: 3,
+            membership_index: 5,
+            nominee: None,
         };
+        let mut encoded_view = Vec::new();
+        view.put(&mut encoded_view);
+        let hello = Hello { view, ..member("10.0.0.1:8848", 1, 2) };
         let bytes = hello.encode(Lane::Bulk);
         assert_eq!(Hello::decode(bytes.clone()), Ok((hello, Lane::Bulk)));
-        let (older, oldest) = (bytes.len() - 1, bytes.len() - 10);
-        for length in (0..bytes.len()).filter(|length| ![older, oldest].contains(length)) {
+        let released = bytes.len() - encoded_view.len();
+        let (older, oldest) = (released - 1, released - 10);
+        for length in (0..bytes.len()).filter(|length| ![released, older, oldest].contains(length))
+        {
             assert!(Hello::decode(bytes.slice(..length)).is_err(), "{length} bytes");
         }
+        let (version_1, _) = Hello::decode(bytes.slice(..released)).expect("version 1");
+        assert!(version_1.serves && version_1.view == View::default());
         let (older, _) = Hello::decode(bytes.slice(..older)).expect("the version before");
         assert!(older.is_settled && !older.serves);
         let (older, _) = Hello::decode(bytes.slice(..oldest)).expect("the first version");
@@ -219,13 +293,13 @@ mod tests {
             life: 1,
             list: 0,
             identity: Cell::new(cluster.map(|cluster| Identity { node: 1, cluster })),
-            founders: RefCell::default(),
+            view: RefCell::default(),
             settles: now(),
             clients: Cell::new(0),
             serves: Cell::new(false),
             cluster_version: Cell::new(1),
         };
-        assert!(me(Some(1)).judge(&me(Some(2)).hello()).unwrap_err().contains("two groups"));
+        assert!(me(Some(1)).judge(&me(Some(2)).hello()).unwrap_err().contains("do not merge"));
         assert!(me(Some(1)).judge(&me(Some(1)).hello()).is_ok());
         assert!(me(None).judge(&me(Some(2)).hello()).is_ok());
     }

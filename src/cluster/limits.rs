@@ -41,12 +41,21 @@ pub const SILENCE: Duration = Duration::from_millis(3_000);
 /// Bytes read from a connection at a time: a whole TLS record.
 pub const READ_BYTES: usize = 16 << 10;
 
-/// Interval of asking the listed members, while this node looks for its group.
-pub const ENQUIRE_EVERY: Duration = Duration::from_millis(100);
+/// Interval of probing another node.
+pub const PROBE_EVERY: Duration = Duration::from_millis(500);
 
-/// How long a majority of new members waits for the others before it founds the group. Those that
-/// come later join it.
-pub const FOUNDING_PATIENCE: Duration = Duration::from_secs(3);
+/// Interval of probing while this node is starting, and after a probe has failed.
+pub const PROBE_RETRY: Duration = Duration::from_millis(100);
+
+/// How long a majority of empty nodes waits for the other listed nodes before it bootstraps. One of
+/// those may have data.
+pub const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
+
+/// How long a member's recorded address must time out before the member is accepted at another one.
+pub const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a committed entry may stay unapplied before the node is not ready.
+pub const LAG_MAX: Duration = Duration::from_secs(8);
 
 /// Interval of repeated warnings.
 pub const WARN_EVERY: Duration = Duration::from_secs(30);

@@ -61,10 +61,13 @@ impl Links {
         self.link(address, lane).call(None, service, request, max).await
     }
 
-    /// What the node at `address` tells about itself now.
+    /// What the node at `address` reports about itself now, also if it belongs to another cluster.
     pub async fn ask_hello(&self, address: &str) -> Option<Hello> {
-        let answer = self.ask(address, Lane::Control, Service::Hello, &[], HELLO).await;
-        answer.ok().and_then(|bytes| Hello::decode(bytes).ok()).map(|(hello, _)| hello)
+        let link = self.link(address, Lane::Control);
+        match link.call(None, Service::Hello, &[], HELLO).await {
+            Ok(response) => Hello::decode(response).ok().map(|(hello, _)| hello),
+            Err(_) => link.foreign.take(),
+        }
     }
 
     /// What the node at `address` has last told about itself, if the connection stands.
@@ -123,6 +126,8 @@ struct Link {
     calls: RefCell<HashMap<u32, OnceSender<Result<Bytes, CallError>>>>,
     next_call: Cell<u32>,
     hello: RefCell<Option<Hello>>,
+    /// The first message of the last connection attempt, if it came from another cluster.
+    foreign: RefCell<Option<Hello>>,
     /// When the last connection attempt ended, and its error.
     attempt: Cell<Option<(Instant, Option<io::ErrorKind>)>>,
 }
@@ -204,14 +209,17 @@ async fn keep(link: Rc<Link>, address: String, lane: Lane, me: Rc<Me>, secret: C
         }
         let greeted = greet(&address, lane, &me, &secret).await;
         link.attempt.set(Some((now(), greeted.as_ref().err().map(io::Error::kind))));
-        let why = match greeted {
-            Ok((stream, reader, hello)) => {
-                *link.hello.borrow_mut() = Some(hello);
-                let sending = link.outbox.send_all(&stream);
-                future::or(sending, link.receive_all(&stream, reader)).await
-            }
-            Err(error) => error,
-        };
+        let hello = greeted.as_ref().ok().map(|(.., hello)| hello);
+        link.foreign.replace(hello.filter(|hello| me.is_foreign(hello)).cloned());
+        let why =
+            match greeted.and_then(|met| me.judge(&met.2).map_err(io::Error::other).and(Ok(met))) {
+                Ok((stream, reader, hello)) => {
+                    *link.hello.borrow_mut() = Some(hello);
+                    let sending = link.outbox.send_all(&stream);
+                    future::or(sending, link.receive_all(&stream, reader)).await
+                }
+                Err(error) => error,
+            };
         link.hello.take();
         link.fail_all(&format!("{address}: {why}"));
         sleep(RECONNECT).await;
@@ -231,7 +239,6 @@ async fn greet(
     let late = || io::Error::from(io::ErrorKind::TimedOut);
     let read = within(super::limits::HANDSHAKE, reader.next(&stream)).await.ok_or_else(late)?;
     let (hello, _) = Hello::decode(read?.1).map_err(io::Error::other)?;
-    me.judge(&hello).map_err(io::Error::other)?;
     Ok((stream, reader, hello))
 }
 

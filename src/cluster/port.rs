@@ -12,6 +12,7 @@ use crate::raft::runtime::{Sleepers, spawn};
 use bytes::{Buf, Bytes};
 use futures_lite::future;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -46,6 +47,8 @@ pub struct Port {
     handler: Rc<dyn Handler>,
     handshakes: Cell<usize>,
     connections: Cell<u64>,
+    /// Address and member id of the node on each open connection.
+    clients: RefCell<BTreeMap<u64, (String, Option<u64>)>>,
     /// Connections that were refused since the start.
     refused: Cell<u64>,
     warned: Cell<Option<Instant>>,
@@ -59,6 +62,7 @@ impl Port {
             handler,
             handshakes: Cell::new(0),
             connections: Cell::new(0),
+            clients: RefCell::default(),
             refused: Cell::new(0),
             warned: Cell::new(None),
         })
@@ -67,6 +71,11 @@ impl Port {
     /// Connections that were refused since the start.
     pub fn refused(&self) -> u64 {
         self.refused.get()
+    }
+
+    /// Address and member id of the node on each open connection.
+    pub fn clients(&self) -> Vec<(String, Option<u64>)> {
+        self.clients.borrow().values().cloned().collect()
     }
 
     /// Accepts connections as long as the core runs.
@@ -121,15 +130,18 @@ impl Port {
         Ok((stream, reader, hello, lane))
     }
 
-    /// Handles requests until the connection ends: of one kind one after the other, of the other
-    /// kind at the same time.
+    /// Handles requests until the connection ends: instance changes in order, others concurrently.
     async fn answer_all(&self, stream: Stream, mut reader: Reader, hello: Hello, lane: Lane) {
         let answers = Rc::new(Answers::default());
         self.connections.set(self.connections.get() + 1);
         let from = Rc::new(Visit { hello, connection: self.connections.get() });
+        let client = (from.hello.address.clone(), from.hello.identity.map(|of| of.node));
+        self.clients.borrow_mut().insert(from.connection, client);
         let receiving = async {
             loop {
                 let (call, mut request) = reader.next(&stream).await?;
+                // This node may have joined a cluster, or raised its version, since the handshake.
+                self.me.judge(&from.hello).map_err(io::Error::other)?;
                 let service = match request.try_get_u8() {
                     Ok(0) => {
                         answers.outbox.put(call, self.me.hello().encode(lane));
@@ -141,7 +153,7 @@ impl Port {
                     _ => return Err(io::Error::other("a request for an unknown service")),
                 };
                 let handling = self.handler.handle(&from, service, request);
-                if lane != Lane::Control {
+                if lane == Lane::Changes {
                     let answer = handling.await;
                     answers.outbox.put(call, answer);
                     continue;
@@ -159,6 +171,7 @@ impl Port {
         if let Err(error) = future::or(receiving, sending).await {
             tracing::debug!("the connection from {} ended: {error}", from.hello.address);
         }
+        self.clients.borrow_mut().remove(&from.connection);
         if lane == Lane::Changes {
             self.handler.left(&from);
         }

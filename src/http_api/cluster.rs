@@ -114,20 +114,23 @@ fn own(api: &Api, input: &Input<'_>) -> Value {
     described(&all, at)
 }
 
+fn host_and_port(address: &str) -> (String, u16) {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
+    (host.to_owned(), port.parse().unwrap_or(0))
+}
+
+/// The address by which Nacos' APIs name a member of the Raft group.
+pub(super) fn raft_address(address: &str) -> String {
+    let (host, port) = host_and_port(address);
+    format!("{host}:{}", port.saturating_sub(RAFT_PORT_OFFSET))
+}
+
 /// A member in Nacos' format.
 fn described(all: &[(String, &'static str, bool)], at: usize) -> Value {
-    let parts = |address: &str| {
-        let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
-        (host.to_owned(), port.parse::<u16>().unwrap_or(0))
-    };
-    let raft = |address: &str| {
-        let (host, port) = parts(address);
-        format!("{host}:{}", port.saturating_sub(RAFT_PORT_OFFSET))
-    };
     let (address, state, _) = &all[at];
-    let (ip, port) = parts(address);
-    let leader = all.iter().find(|(.., leads)| *leads).map(|(address, ..)| raft(address));
-    let peers: Vec<String> = all.iter().map(|(address, ..)| raft(address)).collect();
+    let (ip, port) = host_and_port(address);
+    let leader = all.iter().find(|(.., leads)| *leads).map(|(address, ..)| raft_address(address));
+    let peers: Vec<String> = all.iter().map(|(address, ..)| raft_address(address)).collect();
     let group = json!({ "leader": leader, "raftGroupMember": peers });
     let groups: serde_json::Map<String, Value> =
         GROUPS.iter().map(|name| ((*name).to_owned(), group.clone())).collect();

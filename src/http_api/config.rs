@@ -28,6 +28,7 @@ use super::route::{Label, Version};
 use super::{Api, Outcome, Refused};
 use crate::http1::StatusCode;
 use crate::http1::reply::{self, Reply};
+use crate::telemetry::health::State;
 use archive::Form;
 pub(super) use listeners::{Listening, own as own_listeners};
 use nacre_proto::code::Code;
@@ -133,6 +134,14 @@ pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
 
 /// Handles frequent operations directly; the others are boxed, to keep the future small.
 async fn answered(api: &Api, op: Op, input: &Input<'_>) -> Answered {
+    let is_client_read = || match op {
+        Op::Get => !is_variant(input),
+        other => matches!(other, Op::ClientQuery | Op::Content | Op::Poll),
+    };
+    if api.facts.readiness.get() == State::Impaired && is_client_read() {
+        // HTTP clients do not check readiness, but they try the next server after a 503.
+        return Err(Refused::busy("this node is not ready; use another node").into());
+    }
     match op {
         Op::Get if !is_variant(input) => read::content(api, input),
         Op::ClientQuery => read::client_query(api, input),

@@ -2,15 +2,19 @@
 //! commands that only apply to Nacos' own storage (`http-api.md` 2.4, 3.2, 4.2, 4.3, 7, `ops.md`
 //! 7).
 
+use super::cluster::raft_address;
 use super::input::Input;
 use super::route::Version;
 use super::{Api, Outcome, Refused, Reply, response};
+use crate::executor::sleep;
 use crate::http1::{StatusCode, reply};
 use crate::telemetry::counter::Counter;
 use crate::telemetry::log;
+use crate::telemetry::members::Standing;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// The operation of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +40,7 @@ pub enum Op {
 pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
     match op {
         Op::Log => set_level(input),
-        Op::Raft => raft(input),
+        Op::Raft => raft(api, input).await,
         Op::Ids => Ok(match input.version {
             Version::V1 => response::rest_result(b"{}"),
             Version::V2 => response::rest_result(b"[]"),
@@ -113,7 +117,7 @@ struct Command {
     value: Option<String>,
 }
 
-fn raft(input: &Input<'_>) -> Outcome {
+async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
     const GROUPS: [&str; 6] = [
         "naming_persistent_service_v2",
         "naming_persistent_service",
@@ -143,22 +147,43 @@ fn raft(input: &Input<'_>) -> Outcome {
     }
     let value = asked.value.as_deref().unwrap_or_default().trim();
     let command = asked.command.as_deref().unwrap_or_default();
+    let done = || match input.version {
+        Version::V3 => response::result(b"null"),
+        Version::V1 | Version::V2 => response::rest_result(b"null"),
+    };
+    let is_clustered = api.facts.members.health().is_some();
     match command {
-        "transferLeader" if is_own_peer(input, value) => {
-            let data = b"null";
-            Ok(match input.version {
-                Version::V3 => response::result(data),
-                Version::V1 | Version::V2 => response::rest_result(data),
-            })
-        }
+        "transferLeader" if is_clustered => Ok(transfer_leader(api, input, value)
+            .await
+            .map_or_else(|why| failed(&why), |()| done())),
+        "transferLeader" if is_own_peer(input, value) => Ok(done()),
         "transferLeader" | "restRaftCluster" | "resetRaftCluster" | "resetPeers"
-        | "changePeers" | "removePeer" | "removePeers" => {
-            Ok(failed("this node runs alone: its group has one member, which leads"))
-        }
+        | "changePeers" | "removePeer" | "removePeers" => Ok(failed(match is_clustered {
+            true => "this command is not supported; change the members with `nacre cluster`",
+            false => "this node runs alone: its group has one member, which leads",
+        })),
         "doSnapshot" => {
             Ok(failed("checkpoints are written by themselves; `nacre backup` makes a copy of one"))
         }
         other => Ok(failed(&format!("Not support command : {}", response::echoed(other)))),
+    }
+}
+
+/// Makes the member with this Raft address the leader, and waits for the outcome.
+async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(), String> {
+    const POLL: Duration = Duration::from_millis(10);
+    let members = api.facts.members.now();
+    let named = members.iter().find(|member| raft_address(&member.address) == peer);
+    let own = members.iter().find(|of| of.standing == Standing::Own && is_own_peer(input, peer));
+    let unknown = || format!("{} is not the Raft address of a member", response::echoed(peer));
+    let address = named.or(own).ok_or_else(unknown)?.address.clone();
+    let request = api.facts.transfers.submit(address).ok_or("another transfer is in progress")?;
+    // The Raft core sets the outcome within the timeouts of its requests.
+    loop {
+        match request.outcome.get() {
+            Some(outcome) => return outcome.clone(),
+            None => sleep(POLL).await,
+        }
     }
 }
 

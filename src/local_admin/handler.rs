@@ -4,7 +4,10 @@
 
 use super::wire::{Answered, MemberChange, Out, Refusal, Request};
 use super::{backup, events, lists, status, trace, users};
+use crate::cluster::links::peer_address;
 use crate::raft::Group;
+use crate::raft::group::AdminError;
+use crate::raft::limits::ADDRESS_BYTES_MAX;
 use crate::reactor::core_query::CoreQuery;
 use crate::reactor::node::Node;
 use crate::reactor::replica::{Durable, Replica};
@@ -130,12 +133,19 @@ impl AdminHandler {
     }
 }
 
-/// Lets a node join the cluster, or removes one.
+/// Adds or removes a member, or transfers leadership.
 async fn change_members(group: &Group<Replica>, change: &MemberChange) -> Answered {
+    let failed = |error: AdminError| Refusal::no(error.to_string());
     let done = match change {
         MemberChange::Add { address, replaces } => {
-            group.invite(address, replaces.as_deref()).await.map_err(Refusal::no)?;
-            let then = replaces.as_ref().map(|other| format!("; {other} leaves then"));
+            if peer_address(address).is_err() || address.len() > ADDRESS_BYTES_MAX {
+                return Err(Refusal::no(format!(
+                    "invalid address {address:?}: expected HOST:PORT"
+                )));
+            }
+            group.invite(address, replaces.as_deref()).await.map_err(failed)?;
+            let then =
+                replaces.as_ref().map(|other| format!("; {other} leaves when it has the data"));
             format!(
                 "{address} may join: start it now, with an empty data directory and with itself in \
                  its list of members{}",
@@ -143,8 +153,12 @@ async fn change_members(group: &Group<Replica>, change: &MemberChange) -> Answer
             )
         }
         MemberChange::Remove { address } => {
-            group.remove(address).await.map_err(Refusal::no)?;
+            group.remove(address).await.map_err(failed)?;
             format!("{address} is no member any more; if it runs, it ends")
+        }
+        MemberChange::TransferLeader { address } => {
+            group.transfer_leadership(address).await.map_err(failed)?;
+            format!("{address} is the leader")
         }
     };
     Ok(json!({ "done": done }))

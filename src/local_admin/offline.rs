@@ -55,7 +55,7 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
         Request::User(change) => {
             let folder = Folder::existing(&data.join(FOLDER)).to_write();
             let files = existing(folder).map_err(lacking)?;
-            on_the_store(data, files, async |group| {
+            on_the_store(data, files, false, async |group| {
                 let tables = group.with(|replica| replica.state().tables().clone());
                 let put = async |command| group.put(command).await.map_err(|why| why.to_string());
                 users::change(&tables, put, change).await
@@ -67,7 +67,7 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
 fn read_only(data: &Path, work: impl AsyncFnOnce(&Group<Replica>) -> Answered) -> Answered {
     let files = existing(Folder::existing(&data.join(FOLDER))).map_err(lacking)?;
     let place = ReadOnlyFolder::new(files);
-    on_the_store(data, Arc::new(place), work)
+    on_the_store(data, Arc::new(place), true, work)
 }
 
 fn lacking(error: io::Error) -> Refusal {
@@ -78,6 +78,7 @@ fn lacking(error: io::Error) -> Refusal {
 fn on_the_store(
     data: &Path,
     place: Arc<dyn Files>,
+    is_read_only: bool,
     work: impl AsyncFnOnce(&Group<Replica>) -> Answered,
 ) -> Answered {
     if !LogFile::exists(&*place).map_err(lacking)? {
@@ -96,7 +97,12 @@ fn on_the_store(
         let durable: Rc<Durable> = Durable::new(core_waker, Arc::default());
         let replica = durable.replica();
         // The reserve of free disk space may be used: no clients are served.
-        let settings = Settings { reserve_bytes: 0, ..Settings::default() };
+        let settings = Settings {
+            reserve_bytes: 0,
+            folder: data.join(FOLDER),
+            applies_whole_log: is_read_only,
+            ..Settings::default()
+        };
         let opened = Group::open(disk, settings, replica).await;
         let group = opened.map_err(|fault| match fault {
             Fault::Damaged(_) => Refusal::no(fault.text()),

@@ -7,12 +7,13 @@ use crate::at_rest::{DataKey, Kms, SEAL_BYTES, Vault};
 use crate::raft::encoding::{Totals, record_checksum, take_chunk};
 use crate::raft::files::sealed::files;
 use crate::raft::from_backup::{Seed, create};
+use crate::raft::marker::Marker;
 use crate::raft::{FOLDER, Folder};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The maximum size of a manifest.
@@ -95,6 +96,19 @@ pub fn restore(
             )));
         }
     }
+    let draft = create_draft(backup, (manifest, key), data, (address, vault))?;
+    fs::rename(draft, data.join(FOLDER)).and_then(|()| File::open(data)?.sync_all()).map_err(cannot)
+}
+
+/// Creates the store of a new cluster's first member under a temporary name, and returns its path.
+pub(super) fn create_draft(
+    backup: &Path,
+    (manifest, key): (&Manifest, Key),
+    data: &Path,
+    (address, vault): (String, Option<&Vault>),
+) -> Result<PathBuf, Refusal> {
+    let shown = data.display();
+    let cannot = |error: io::Error| Refusal::unseen(format!("{shown} cannot be written: {error}"));
     let draft = data.join(DRAFT);
     // Left by an earlier attempt.
     match fs::remove_dir_all(&draft) {
@@ -109,11 +123,8 @@ pub fn restore(
     }
     let pieces = Pieces::open(backup, key).map_err(cannot)?;
     create(folder, seed, pieces).map_err(|fault| Refusal::unseen(fault.text()))?;
-    let named = (|| {
-        fs::rename(&draft, data.join(FOLDER))?;
-        File::open(data)?.sync_all()
-    })();
-    named.map_err(cannot)
+    Marker::Forming.set(&draft).map_err(cannot)?;
+    Ok(draft)
 }
 
 /// Reads the pieces of a backup and computes their checksum.

@@ -93,6 +93,8 @@ fn of_member(member: &Member) -> Value {
             Standing::Down => "DOES NOT ANSWER",
         },
         "leads": member.leads,
+        "voter": member.is_voter,
+        "lag": member.lag,
         "slots_differ": member.differ,
     })
 }
@@ -316,10 +318,11 @@ fn store_line(store: &Value) -> String {
 /// The members of the cluster as text.
 pub fn members(status: &Value) -> String {
     let lines = member_lines(status);
-    if lines.is_empty() {
+    let alerts = alert_lines(status);
+    if lines.is_empty() && alerts.is_empty() {
         return "this node runs alone\n".to_owned();
     }
-    display::columns(&lines)
+    display::columns(&lines) + &alerts
 }
 
 fn member_lines(status: &Value) -> Vec<Vec<String>> {
@@ -334,7 +337,12 @@ fn member_line(member: &Value) -> String {
         None | Some(0) => String::new(),
         Some(slots) => format!(", instances differ in {slots} slots"),
     };
-    format!("{}{leads}{differ}", display::plain(&member["state"]))
+    let learner = if member["voter"] == false { ", learner" } else { "" };
+    let lag = match member["lag"].as_u64() {
+        None | Some(0) => String::new(),
+        Some(entries) => format!(", {entries} entries behind"),
+    };
+    format!("{}{leads}{learner}{lag}{differ}", display::plain(&member["state"]))
 }
 
 fn core_line(core: &Value) -> String {

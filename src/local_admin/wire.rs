@@ -55,6 +55,7 @@ pub enum Request {
 pub enum MemberChange {
     Add { address: String, replaces: Option<String> },
     Remove { address: String },
+    TransferLeader { address: String },
 }
 
 /// Selects the rows of a list.

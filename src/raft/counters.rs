@@ -87,6 +87,8 @@ counters! {
     latched,
     /// How often the files were reopened after the disk had been full.
     reopened,
+    /// Leadership transfers that this node has completed as the leader.
+    leader_transfers,
     /// Bytes of log.wal.
     log_file_bytes,
     /// Bytes of state.redb.

@@ -4,37 +4,39 @@
 //! Commands that arrive while an entry is being written form the next entry, so they share one
 //! fsync and openraft's cost for an entry.
 
+mod admission;
 mod forward;
-mod joining_mark;
+mod join;
+mod leadership;
 mod maintenance;
 mod majority;
 mod members;
 mod queue;
 mod status;
 
-pub use members::{JoinError, Standing};
+pub use join::{AdminError, JoinError, Standing};
 pub use queue::ProposeError;
 pub use status::{Role, State, Status};
 
 use super::counters::Counters;
 use super::fault::Fault;
 use super::files::random;
-use super::limits::{
-    ELECTION_MS, HEARTBEAT_ALONE_MS, HEARTBEAT_MS, LOG_KEEP_ENTRIES, MEMBER_RETRY,
-    RAFT_CHANNEL_ITEMS, RESERVE_BYTES, SNAPSHOT_STEP_MS,
-};
+use super::limits::{MEMBER_RETRY, RAFT_CHANNEL_ITEMS, RESERVE_BYTES, SNAPSHOT_STEP_MS};
 use super::log::Log;
 use super::machine::{self, Applied, Applier, Machine};
+use super::marker::Marker;
 use super::network::{Isolated, Peers, Transport};
 use super::runtime::{Spawned, spawn};
 use super::snapshot::{Copied, Parcel};
 use super::store::redb_file::Identity;
 use super::store::{Disk, Store};
-use super::types::{Entry, LogId, Membership, Payload, Types, term_of};
+use super::timing::Timing;
+use super::types::{Entry, LogId, Membership, Payload, StoredMembership, Types, term_of};
 use crate::at_rest::Texts;
 use bytes::Bytes;
 use forward::Leaderless;
 use nacre_shards::durable::Table;
+use openraft::async_runtime::WatchReceiver;
 use openraft::impls::BasicNode;
 use openraft::storage::RaftStateMachine;
 use openraft::{Config, LogIdOptionExt, Raft, ServerState, SnapshotPolicy};
@@ -59,19 +61,28 @@ pub struct Settings {
     pub transport: Rc<dyn Transport>,
     /// How an empty data directory begins.
     pub beginning: Beginning,
-    /// Addresses that may join the group, besides those of its members.
+    /// The configured member list: addresses that may join without an invitation. Empty if the node
+    /// runs alone.
     pub admitted: Vec<String>,
+    /// Voters that a new cluster needs before it accepts writes; see [`Marker::Forming`].
+    pub initial_voters: usize,
+    pub timing: Timing,
+    /// Apply the whole log, including entries whose outcome is unknown. Only for tools that read a
+    /// copy of the files: a member does not store its commit index.
+    pub applies_whole_log: bool,
 }
 
-/// How the group of an empty data directory begins.
-#[derive(Debug, Clone)]
+/// What a data directory without a log becomes.
+#[derive(Debug, Clone, Copy)]
 pub enum Beginning {
-    /// As a new group with one member.
+    /// A standalone node with new ids.
     Alone,
-    /// As a new group with these members, by their ids. All of them begin with the same members.
-    Together { identity: Identity, members: BTreeMap<u64, String> },
-    /// In an existing group, whose leader will take this member in.
-    Joining { identity: Identity },
+    /// The first member of a new cluster.
+    Forming(Identity),
+    /// A node that waits to be added to an existing cluster.
+    Joining(Identity),
+    /// Nothing: the files exist. If the log is empty, the markers decide.
+    Existing,
 }
 
 impl Default for Settings {
@@ -84,6 +95,9 @@ impl Default for Settings {
             transport: Rc::new(Isolated),
             beginning: Beginning::Alone,
             admitted: Vec::new(),
+            initial_voters: 1,
+            timing: Timing::default(),
+            applies_whole_log: false,
         }
     }
 }
@@ -117,9 +131,13 @@ struct Inner<M: Machine> {
     trimming: Cell<bool>,
     /// A snapshot that another member is sending.
     incoming: members::Incoming,
-    /// Addresses that an operator lets join, with those of the members whose place they take.
-    invited: RefCell<BTreeMap<String, Option<String>>>,
-    was_member: Cell<bool>,
+    peers: Peers,
+    leader_contact: Cell<Option<majority::LeaderContact>>,
+    leadership: leadership::Leadership,
+    admission: admission::Admission,
+    /// This node has never been a voter.
+    is_joining: Cell<bool>,
+    has_forming_marker: Cell<bool>,
 }
 
 impl<M: Machine> Group<M> {
@@ -145,13 +163,7 @@ impl<M: Machine> Group<M> {
     }
 
     async fn open_on(store: &Rc<Store>, settings: Settings, mut machine: M) -> Result<Self, Fault> {
-        let fresh = match &settings.beginning {
-            Beginning::Alone => fresh_identity().map_err(lacking)?,
-            Beginning::Together { identity, .. } | Beginning::Joining { identity } => *identity,
-        };
-        if matches!(settings.beginning, Beginning::Joining { .. }) {
-            joining_mark::mark(&settings.folder).map_err(lacking)?;
-        }
+        let fresh = begin(&settings).map_err(lacking)?;
         let has_state = store.state(|file| file.exists()).await?;
         let opened = store.log(move |file| file.open(fresh, has_state)).await?;
         let identity = opened.identity;
@@ -174,12 +186,14 @@ impl<M: Machine> Group<M> {
         let log = Log::new(store.clone(), opened, head.applied)?;
         let applied =
             Applied::new(store.clone(), log.clone(), machine, head.applied, head.membership);
-        let was_member = Cell::new(!joining_mark::is_marked(&settings.folder));
         let inner = Rc::new(Inner {
             store: store.clone(),
             log,
             applied: applied.map_err(lacking)?,
             identity,
+            peers: Peers::new(settings.transport.clone()),
+            is_joining: Cell::new(Marker::Joining.is_set(&settings.folder)),
+            has_forming_marker: Cell::new(Marker::Forming.is_set(&settings.folder)),
             settings,
             raft: RefCell::default(),
             queue: Queue::default(),
@@ -190,9 +204,14 @@ impl<M: Machine> Group<M> {
             told: Cell::new(None),
             trimming: Cell::new(false),
             incoming: members::Incoming::default(),
-            invited: RefCell::default(),
-            was_member,
+            leader_contact: Cell::new(None),
+            leadership: leadership::Leadership::default(),
+            admission: admission::Admission::default(),
         });
+        Self::start(inner).await
+    }
+
+    async fn start(inner: Rc<Inner<M>>) -> Result<Self, Fault> {
         let alone = inner.replay_alone().await?;
         match inner.start_raft().await {
             Ok(()) => inner.set_state(State::Ok),
@@ -210,6 +229,9 @@ impl<M: Machine> Group<M> {
         });
         *inner.driver.borrow_mut() = Some(spawn(inner.clone().drive()));
         spawn(inner.clone().care());
+        if !inner.settings.admitted.is_empty() {
+            spawn(inner.clone().supervise());
+        }
         Ok(Self(inner))
     }
 
@@ -260,6 +282,16 @@ impl<M: Machine> Group<M> {
         self.0.identity
     }
 
+    /// Whether the group has voters beside this node, as the log has it. Alone, this node may not
+    /// have applied that yet.
+    ///
+    /// # Errors
+    /// Disk errors.
+    pub async fn has_others(&self) -> Result<bool, Fault> {
+        let entries = self.0.log.behind(self.0.applied.last()).await?;
+        Ok(!self.0.is_alone_after(&entries))
+    }
+
     /// The state of the group and its disk.
     pub fn status(&self) -> Status {
         self.0.status()
@@ -297,8 +329,8 @@ impl<M: Machine> Group<M> {
         Ok(Copied { term: term_of(&last), index: last.index(), totals, pieces })
     }
 
-    /// Stops the group: answers pending commands, writes a checkpoint, closes the files. New
-    /// commands are refused from now on.
+    /// Stops the group: answers pending commands, transfers leadership, writes a checkpoint, closes
+    /// the files. New commands are refused from now on.
     pub async fn stop(&self) {
         self.0.stop().await;
     }
@@ -326,8 +358,23 @@ fn lacking(error: std::io::Error) -> Fault {
     Fault::Refused(format!("the store cannot be opened: {error}"))
 }
 
+/// Records how a new data directory begins, before its files exist. Returns the ids for new files.
+fn begin(settings: &Settings) -> std::io::Result<Identity> {
+    match settings.beginning {
+        Beginning::Alone | Beginning::Existing => fresh_identity(),
+        Beginning::Forming(identity) => Marker::Forming.set(&settings.folder).map(|()| identity),
+        Beginning::Joining(identity) => {
+            Marker::Forming.clear(&settings.folder)?;
+            Marker::Joining.set(&settings.folder).map(|()| identity)
+        }
+    }
+}
+
 /// Random ids of a new node and a new group.
-pub(super) fn fresh_identity() -> std::io::Result<Identity> {
+///
+/// # Errors
+/// The system has no random numbers.
+pub fn fresh_identity() -> std::io::Result<Identity> {
     let bytes: [u8; 24] = random()?;
     let (node, cluster) = bytes.split_at(8);
     let node = u64::from_le_bytes(node.try_into().expect("eight bytes"));
@@ -362,18 +409,29 @@ fn check_ends(
 }
 
 impl<M: Machine> Inner<M> {
-    fn config(&self, alone: bool) -> Arc<Config> {
+    /// The effective membership: the last one in the log, committed or not.
+    fn membership(raft: &OpenRaft<M>) -> Arc<StoredMembership> {
+        raft.metrics().borrow_watched().membership_config.clone()
+    }
+
+    fn config(&self) -> Arc<Config> {
+        let timing = self.settings.timing;
+        let election_min = timing.election_min().as_millis() as u64;
         Arc::new(Config {
             cluster_name: format!("{:032x}", self.identity.cluster),
-            heartbeat_interval: if alone { HEARTBEAT_ALONE_MS } else { HEARTBEAT_MS },
+            // In a cluster `supervise` triggers heartbeats, and this is only their timeout.
+            heartbeat_interval: election_min - 1,
+            enable_heartbeat: self.settings.admitted.is_empty(),
             backoff: MEMBER_RETRY.to_owned(),
             enable_pre_vote: Some(true),
             install_snapshot_timeout: SNAPSHOT_STEP_MS,
-            election_timeout_min: ELECTION_MS.0,
-            election_timeout_max: ELECTION_MS.1,
-            // We decide when checkpoints are written, and report them to openraft afterwards.
+            election_timeout_min: election_min,
+            election_timeout_max: timing.election.as_millis() as u64,
+            // A follower that was rolled back to a disk snapshot is sent what it lost.
+            allow_log_reversion: Some(true),
+            // `trim` reports checkpoints to openraft and decides what is purged.
             snapshot_policy: SnapshotPolicy::Never,
-            max_in_snapshot_log_to_keep: LOG_KEEP_ENTRIES,
+            max_in_snapshot_log_to_keep: u64::MAX,
             api_channel_size: Some(RAFT_CHANNEL_ITEMS),
             notification_channel_size: Some(RAFT_CHANNEL_ITEMS),
             // After a restart the leader stands for election, so that everything in its log is
@@ -388,7 +446,7 @@ impl<M: Machine> Inner<M> {
     async fn replay_alone(&self) -> Result<bool, Fault> {
         let entries = self.log.behind(self.applied.last()).await?;
         let alone = self.is_alone_after(&entries);
-        if alone {
+        if alone || self.settings.applies_whole_log {
             let mut applier = self.applied.applier().await;
             let entries = entries.into_iter().map(|entry| Ok((entry, None)));
             let applied = applier.apply(futures_lite::stream::iter(entries)).await;
@@ -416,26 +474,21 @@ impl<M: Machine> Inner<M> {
         let is_pristine = last.is_none() && vote.is_none() && self.applied.last().is_none();
         let node = self.identity.node;
         let applier = self.applied.applier().await;
-        let begins_alone = is_pristine && matches!(self.settings.beginning, Beginning::Alone);
-        let has_others = !self.settings.admitted.is_empty();
-        let config = self.config((alone || begins_alone) && !has_others);
-        let peers = Peers(self.settings.transport.clone());
-        let raft = Raft::new(node, config, peers, self.log.clone(), applier).await;
+        let raft = Raft::new(node, self.config(), self.peers.clone(), self.log.clone(), applier);
+        let raft = raft.await;
         let raft: OpenRaft<M> = raft.map_err(|fatal| self.why(&fatal))?;
         *self.raft.borrow_mut() = Some(raft.clone());
         if is_pristine {
-            let members = match &self.settings.beginning {
-                Beginning::Alone => BTreeMap::from([(node, self.settings.address.clone())]),
-                Beginning::Together { members, .. } => members.clone(),
-                Beginning::Joining { .. } => return Ok(()),
+            let is_first = match self.settings.beginning {
+                Beginning::Alone => !self.is_joining.get(),
+                _ => self.has_forming_marker.get(),
             };
-            let is_group = members.len() > 1;
-            let nodes = members.into_iter().map(|(id, addr)| (id, BasicNode { addr }));
-            let begun = raft.initialize(nodes.collect::<BTreeMap<_, _>>()).await;
-            begun.map_err(|error| self.why(&error))?;
-            if is_group {
+            if !is_first {
+                self.is_joining.set(true);
                 return Ok(());
             }
+            let nodes = BTreeMap::from([(node, BasicNode { addr: self.settings.address.clone() })]);
+            raft.initialize(nodes).await.map_err(|error| self.why(&error))?;
         } else {
             if !alone {
                 return Ok(());
@@ -480,6 +533,7 @@ impl<M: Machine> Inner<M> {
         if let Some(driver) = driver {
             let _ = driver.await;
         }
+        self.step_down("the node is stopping").await;
         if was_fine && self.applied.is_ahead() {
             // If this fails, nothing is lost: the commands are in the log.
             let _ = self.applied.checkpoint_now().await;

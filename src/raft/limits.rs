@@ -50,7 +50,11 @@ pub const LOG_KEEP_ENTRIES: u64 = 10_000;
 /// Bytes of these entries. Whichever limit is reached first applies.
 pub const LOG_KEEP_BYTES: u64 = 32 << 20;
 
-/// The same in a group of one, which has no other members. Bounds what a start must read again.
+/// Bytes of entries kept while a responding member needs them, such as one that is receiving a
+/// snapshot. Without them it would need another snapshot, and might never catch up.
+pub const LOG_KEEP_CATCH_UP_BYTES: u64 = 256 << 20;
+
+/// Bytes of entries kept in a group of one, which has no other members. Bounds what a start must read again.
 pub const LOG_KEEP_ALONE_BYTES: u64 = 1 << 20;
 
 /// Bytes of applied log entries kept in memory, for members that are slightly behind.
@@ -105,17 +109,6 @@ pub const REOPEN_FREE_BYTES_MIN: u64 = 8 << 20;
 /// Interval of checking free space, and of checking whether a read-only node can accept writes.
 pub const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Interval of the leader's heartbeats, in milliseconds.
-pub const HEARTBEAT_MS: u64 = 150;
-
-/// The same in a group of one, where it only costs wake-ups.
-pub const HEARTBEAT_ALONE_MS: u64 = 500;
-
-/// Shortest and longest time without a heartbeat before a member stands for election, in
-/// milliseconds. After a leader's death writes wait for up to twice the longest. A group of one
-/// does not wait.
-pub const ELECTION_MS: (u64, u64) = (600, 900);
-
 /// Pauses before a member that does not answer is tried again; the last one is repeated.
 pub const MEMBER_RETRY: &str = "50ms 100ms 200ms 200ms 200ms";
 
@@ -123,23 +116,32 @@ pub const MEMBER_RETRY: &str = "50ms 100ms 200ms 200ms 200ms";
 /// end. Then it is sent again from the beginning.
 pub const SNAPSHOT_STEP_MS: u64 = 120_000;
 
-/// How long commands wait while nobody leads before they are refused: one election, and a second
-/// one if the first was tied. Clients wait 3 s for a response.
-pub const LEADER_PATIENCE: Duration = Duration::from_millis(1_800);
-
-/// How long a leader of several takes writes although no majority answers: three elections of the
-/// others. Then it refuses them, and those it has begun end without a known outcome.
-pub const MAJORITY_SILENCE: Duration = Duration::from_secs(2);
-
 /// Interval of looking whether a write still has a prospect.
 pub const LEADER_LOOK: Duration = Duration::from_millis(100);
 
 /// Pause before the next attempt to find the leader.
 pub const LEADER_RETRY: Duration = Duration::from_millis(25);
 
-/// How long the leader may take for commands of another member, and how long this member may take
-/// to apply them afterwards. Then it is unknown whether they were written.
-pub const FORWARD_PATIENCE: Duration = Duration::from_secs(10);
+/// Timeout of a small request to another member, and of a membership change.
+pub const RPC_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Timeout of a small write while a quorum responds. It may be queued behind the largest command on
+/// a slow link. After the timeout its outcome is unknown.
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The slowest link between members, 128 kbit/s. Timeouts grow with the size of a request at this
+/// rate.
+pub const LINK_BYTES_PER_SECOND_MIN: u64 = 16_000;
+
+/// Larger requests use the bulk connection, so that heartbeats and votes do not queue behind them:
+/// 13 ms at 10 Mbit/s.
+pub const CONTROL_BYTES_MAX: usize = 16 << 10;
+
+/// Polling interval during a leadership transfer or membership change.
+pub const TRANSFER_POLL: Duration = Duration::from_millis(2);
+
+/// Voters and learners of a group, and pending invitations. More are rejected.
+pub const NODES_MAX: usize = 64;
 
 /// Messages queued between openraft's tasks; further senders wait.
 pub const RAFT_CHANNEL_ITEMS: u64 = 1_024;
@@ -149,5 +151,3 @@ pub const ADDRESS_BYTES_MAX: usize = 512;
 
 const _: () = assert!(BATCH_BYTES_MAX <= COMMAND_BYTES_MAX && COMMAND_BYTES_MAX <= QUEUE_BYTES_MAX);
 const _: () = assert!(CHECKPOINT_BYTES < CHECKPOINT_WAITING_BYTES_MAX, "or applying always waits");
-const _: () = assert!(HEARTBEAT_MS * 3 < ELECTION_MS.0, "or two lost heartbeats are an election");
-const _: () = assert!(HEARTBEAT_ALONE_MS < ELECTION_MS.0, "openraft refuses it");

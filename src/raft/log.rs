@@ -10,14 +10,16 @@ use super::fault::Fault;
 use super::limits::LOG_CACHE_BYTES;
 use super::store::{Store, log_file};
 use super::types::{Entry, LogId, Types, Vote};
+use crate::executor::now;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{LogIdOptionExt, OptionalSend};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 /// The log of this member. Clones are the same log. Lives on the Raft core.
 #[derive(Clone)]
@@ -26,6 +28,25 @@ pub struct Log(Rc<Inner>);
 struct Inner {
     store: Rc<Store>,
     state: RefCell<State>,
+    progress: Rc<Progress>,
+}
+
+/// Writes that the log thread has not finished, and when it last finished one or became busy.
+#[derive(Debug, Default)]
+struct Progress {
+    pending: Cell<usize>,
+    since: Cell<Option<Instant>>,
+}
+
+/// Counts as a pending write until it is dropped.
+struct PendingWrite(Rc<Progress>);
+
+impl Drop for PendingWrite {
+    fn drop(&mut self) {
+        let pending = self.0.pending.get() - 1;
+        self.0.pending.set(pending);
+        self.0.since.set((pending > 0).then(now));
+    }
 }
 
 #[derive(Debug, Default)]
@@ -84,7 +105,8 @@ impl Log {
         opened: log_file::Opened,
         applied: Option<LogId>,
     ) -> Result<Self, Fault> {
-        let log = Self(Rc::new(Inner { store, state: RefCell::default() }));
+        let log =
+            Self(Rc::new(Inner { store, state: RefCell::default(), progress: Rc::default() }));
         log.reload(opened, applied)?;
         Ok(log)
     }
@@ -135,6 +157,19 @@ impl Log {
     pub fn ends(&self) -> (Option<LogId>, Option<LogId>, Option<Vote>) {
         let state = self.0.state.borrow();
         (state.last, state.purged, state.vote)
+    }
+
+    /// How long the log thread has had a write pending without finishing one.
+    pub fn stalled_for(&self) -> Duration {
+        self.0.progress.since.get().map_or(Duration::ZERO, |since| now() - since)
+    }
+
+    fn begin_write(&self) -> PendingWrite {
+        let progress = &self.0.progress;
+        if progress.pending.replace(progress.pending.get() + 1) == 0 {
+            progress.since.set(Some(now()));
+        }
+        PendingWrite(progress.clone())
     }
 
     /// The highest index to purge so that at most `keep_bytes` of entries remain.
@@ -240,7 +275,7 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let kept = *vote;
+        let (kept, _pending) = (*vote, self.begin_write());
         self.0.store.log(move |file| file.save_vote(&kept)).await?;
         self.0.state.borrow_mut().vote = Some(kept);
         Ok(())
@@ -261,7 +296,11 @@ impl RaftLogStorage<Types> for Log {
             }
         }
         let append = move |file: &mut log_file::LogFile| file.append(&stored);
-        let then = |done: Result<(), Fault>| flushed.io_completed(done.map_err(io::Error::from));
+        let pending = self.begin_write();
+        let then = |done: Result<(), Fault>| {
+            drop(pending);
+            flushed.io_completed(done.map_err(io::Error::from));
+        };
         self.0.store.log_then(append, then).await;
         Ok(())
     }

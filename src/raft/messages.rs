@@ -8,7 +8,9 @@ use super::encoding::{
 use super::group::ProposeError;
 use super::types::{Batch, Entry, LogId, SnapshotMeta, Types, Vote};
 use bytes::{Buf, BufMut, Bytes};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
 
 /// Bytes of an encoded vote.
 const VOTE_BYTES: usize = 17;
@@ -45,9 +47,17 @@ pub enum Request {
         /// The address of the member whose place it takes.
         replaces: Option<String>,
     },
-    /// To the leader: removes the member with this address.
+    /// To the leader: removes the member with this address or id.
     Remove {
         address: String,
+    },
+    /// From the leader: would the member accept a leadership transfer?
+    CanLead,
+    /// From the leader: its lease ends, and the named member starts an election.
+    TransferLeader(TransferLeaderRequest<Types>),
+    /// To the leader: transfers leadership to this voter.
+    MoveLeader {
+        to: u64,
     },
 }
 
@@ -68,8 +78,10 @@ pub enum Response {
     Refused(ProposeError),
     /// The request failed; the reason as a sentence.
     Failed(String),
-    /// The member that wants to join was removed from the group.
-    Removed,
+    /// The sender is not in the committed membership with this id. Older leaders send no id.
+    Removed(Option<LogId>),
+    /// The sender's id belongs to a member that is running at this address.
+    Duplicate(String),
 }
 
 impl Request {
@@ -90,12 +102,7 @@ impl Request {
             }
             Self::SnapshotBegin { vote, meta, totals } => {
                 bytes.put_u8(4);
-                bytes.put_slice(&put_vote(vote));
-                put_log_id(&mut bytes, meta.last_log_id.as_ref());
-                let totals = totals.as_ref().map(Totals::put);
-                bytes.put_u8(u8::from(totals.is_some()));
-                put_block(&mut bytes, &totals.unwrap_or_default());
-                bytes.put_slice(&put_stored_membership(&meta.last_membership));
+                put_snapshot(&mut bytes, vote, meta, totals.as_ref());
             }
             Self::SnapshotPiece(piece) => {
                 bytes.put_u8(5);
@@ -119,6 +126,15 @@ impl Request {
             Self::Remove { address } => {
                 bytes.put_u8(10);
                 bytes.put_slice(address.as_bytes());
+            }
+            Self::CanLead => bytes.put_u8(11),
+            Self::TransferLeader(request) => {
+                bytes.put_u8(12);
+                put_transfer(&mut bytes, request);
+            }
+            Self::MoveLeader { to } => {
+                bytes.put_u8(13);
+                bytes.put_u64_le(*to);
             }
         }
         bytes.into()
@@ -153,6 +169,9 @@ impl Request {
                 Self::Invite { address: text(&bytes)?, replaces }
             }
             10 => Self::Remove { address: text(&bytes)? },
+            11 => Self::CanLead,
+            12 => Self::TransferLeader(take_transfer(bytes)?),
+            13 => Self::MoveLeader { to: bytes.try_get_u64_le().map_err(cut)? },
             kind => return Err(format!("a request of unknown kind {kind}")),
         })
     }
@@ -204,7 +223,14 @@ impl Response {
                 bytes.put_u8(8);
                 bytes.put_slice(why.as_bytes());
             }
-            Self::Removed => bytes.put_u8(9),
+            Self::Removed(membership) => {
+                bytes.put_u8(9);
+                put_log_id(&mut bytes, membership.as_ref());
+            }
+            Self::Duplicate(address) => {
+                bytes.put_u8(10);
+                bytes.put_slice(address.as_bytes());
+            }
         }
         bytes.into()
     }
@@ -235,7 +261,9 @@ impl Response {
             }
             7 => Self::Refused(take_refusal(&mut bytes)?),
             8 => Self::Failed(text(&bytes)?),
-            9 => Self::Removed,
+            9 if bytes.is_empty() => Self::Removed(None),
+            9 => Self::Removed(take_log_id(&mut bytes)?),
+            10 => Self::Duplicate(text(&bytes)?),
             kind => return Err(format!("a response of unknown kind {kind}")),
         })
     }
@@ -288,6 +316,26 @@ fn take_append(mut bytes: Bytes) -> Result<AppendEntriesRequest<Types>, String> 
         entries.push(Entry { log_id: stored.id(), payload: stored.payload()? });
     }
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+}
+
+fn put_snapshot(into: &mut Vec<u8>, vote: &Vote, meta: &SnapshotMeta, totals: Option<&Totals>) {
+    into.put_slice(&put_vote(vote));
+    put_log_id(into, meta.last_log_id.as_ref());
+    into.put_u8(u8::from(totals.is_some()));
+    put_block(into, &totals.map(Totals::put).unwrap_or_default());
+    into.put_slice(&put_stored_membership(&meta.last_membership));
+}
+
+fn put_transfer(into: &mut Vec<u8>, request: &TransferLeaderRequest<Types>) {
+    into.put_slice(&put_vote(request.from_leader()));
+    into.put_u64_le(*request.to_node_id());
+    put_log_id(into, request.last_log_id());
+}
+
+fn take_transfer(mut bytes: Bytes) -> Result<TransferLeaderRequest<Types>, String> {
+    let from = vote(&mut bytes)?;
+    let to = bytes.try_get_u64_le().map_err(cut)?;
+    Ok(TransferLeaderRequest::new(from, to, take_log_id(&mut bytes)?))
 }
 
 fn put_candidate(into: &mut Vec<u8>, request: &VoteRequest<Types>) {

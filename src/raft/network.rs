@@ -1,24 +1,31 @@
 //! openraft's way to the other members. The bytes are carried by a [`Transport`], which another
 //! part of the server provides.
 
+use super::limits::CONTROL_BYTES_MAX;
 use super::messages::{Request, Response};
+use super::runtime::spawn;
 use super::snapshot::Parcel;
+use super::timing::rpc_timeout;
 use super::types::{Types, Vote};
+use crate::executor::now;
 use bytes::Bytes;
 use futures_lite::future;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::impls::BasicNode;
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug};
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The future result of a call.
 pub type Answering = Pin<Box<dyn Future<Output = Result<Bytes, CallError>>>>;
@@ -28,7 +35,7 @@ pub type Answering = Pin<Box<dyn Future<Output = Result<Bytes, CallError>>>>;
 pub enum Lane {
     /// Short requests, handled at the same time.
     Control,
-    /// Large ones, handled one after the other.
+    /// Large requests and snapshots.
     Bulk,
     /// Changes of ephemeral instances, handled one after the other.
     Changes,
@@ -67,16 +74,32 @@ impl Transport for Isolated {
     }
 }
 
-/// Creates a [`Peer`] for each member.
+/// Where members were found. A member may have moved since its address was recorded, and openraft
+/// keeps using the address that a replication stream was created with.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Routes {
+    pub addresses: BTreeMap<u64, String>,
+    /// Nodes that use the id of a member which is running at another address.
+    pub duplicates: BTreeSet<(u64, String)>,
+}
+
+/// Creates a [`Peer`] for each member. Clones share their state.
 #[derive(Clone)]
-pub struct Peers(pub Rc<dyn Transport>);
+pub struct Peers(Rc<Shared>);
+
+struct Shared {
+    transport: Rc<dyn Transport>,
+    routes: RefCell<Routes>,
+    /// When each member last accepted this node as its leader or candidate.
+    responses: RefCell<BTreeMap<u64, Instant>>,
+}
 
 /// Another member.
 #[derive(Clone)]
 pub struct Peer {
     node: u64,
     address: String,
-    transport: Rc<dyn Transport>,
+    peers: Peers,
 }
 
 impl RaftNetworkFactory<Types> for Peers {
@@ -88,13 +111,39 @@ impl RaftNetworkFactory<Types> for Peers {
 }
 
 impl Peers {
+    pub fn new(transport: Rc<dyn Transport>) -> Self {
+        let (routes, responses) = Default::default();
+        Self(Rc::new(Shared { transport, routes, responses }))
+    }
+
     pub fn member(&self, node: u64, address: &str) -> Peer {
-        Peer { node, address: address.to_owned(), transport: self.0.clone() }
+        Peer { node, address: address.to_owned(), peers: self.clone() }
+    }
+
+    pub fn set_routes(&self, routes: Routes) {
+        self.0.routes.replace(routes);
+    }
+
+    /// The address at which a member was found, or else the recorded one.
+    pub fn address(&self, node: u64, recorded: &str) -> String {
+        self.0.routes.borrow().addresses.get(&node).map_or(recorded, String::as_str).to_owned()
+    }
+
+    pub fn is_duplicate(&self, node: u64, address: &str) -> bool {
+        self.0.routes.borrow().duplicates.contains(&(node, address.to_owned()))
+    }
+
+    pub fn last_response(&self, node: u64) -> Option<Instant> {
+        self.0.responses.borrow().get(&node).copied()
     }
 }
 
 impl Peer {
-    /// Sends a request and decodes the response.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Sends a request and decodes the response. A large request always uses the bulk lane.
     ///
     /// # Errors
     /// There is no response, or it is invalid.
@@ -104,12 +153,41 @@ impl Peer {
         request: &Request,
         max: Duration,
     ) -> Result<Response, CallError> {
-        let (node, address) = (self.node, &self.address);
-        let response = self.transport.call(node, address, lane, request.encode(), max).await?;
-        let invalid = |why| {
-            CallError::Unanswered(format!("member {node:016x} ({address}) answers nonsense: {why}"))
+        self.send(lane, request.encode(), max).await
+    }
+
+    async fn send(&self, lane: Lane, request: Bytes, max: Duration) -> Result<Response, CallError> {
+        let (node, address) = (self.node, self.peers.address(self.node, &self.address));
+        let lane = if request.len() > CONTROL_BYTES_MAX { Lane::Bulk } else { lane };
+        let response = self.peers.0.transport.call(node, &address, lane, request, max).await?;
+        let response = Response::decode(response).map_err(|error| {
+            CallError::Unanswered(format!("invalid response from {node:016x} ({address}): {error}"))
+        })?;
+        let is_accepted = match &response {
+            Response::Appended(response) => {
+                !matches!(response, AppendEntriesResponse::HigherVote(_))
+            }
+            Response::Voted(response) => response.vote_granted,
+            _ => false,
         };
-        Response::decode(response).map_err(invalid)
+        if is_accepted {
+            self.peers.0.responses.borrow_mut().insert(node, now());
+        }
+        Ok(response)
+    }
+
+    /// Sends entries or a heartbeat. openraft's timeout for this call is meant for heartbeats and is
+    /// ignored. openraft drops a heartbeat at that timeout, so it runs in a task of its own and a
+    /// late response still counts as contact with the member.
+    async fn append(&self, request: AppendEntriesRequest<Types>) -> Result<Response, CallError> {
+        let is_heartbeat = request.entries.is_empty();
+        let (peer, request) = (self.clone(), Request::Append(request).encode());
+        let timeout = rpc_timeout(request.len());
+        let call = async move { peer.send(Lane::Control, request, timeout).await };
+        match is_heartbeat {
+            true => spawn(call).await.map_err(|error| CallError::Unanswered(error.to_string()))?,
+            false => call.await,
+        }
     }
 
     async fn ask_for_vote(
@@ -117,7 +195,7 @@ impl Peer {
         request: Request,
         option: &RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.call(Lane::Control, &request, option.soft_ttl()).await {
+        match self.call(Lane::Control, &request, option.hard_ttl()).await {
             Ok(Response::Voted(response)) => Ok(response),
             Ok(other) => Err(self.unexpected(&other)),
             Err(error) => Err(failed(&error)),
@@ -146,6 +224,7 @@ impl Peer {
             let piece = pieces.next().await.map_err(|fault| {
                 StreamingError::Unreachable(Unreachable::from_string(fault.text()))
             })?;
+            let max = max + rpc_timeout(piece.as_ref().map_or(0, Bytes::len));
             let request = piece.map_or(Request::SnapshotEnd, Request::SnapshotPiece);
             response = self.call(Lane::Bulk, &request, max).await.map_err(|e| lost(&e))?;
         }
@@ -173,9 +252,9 @@ impl RaftNetworkV2<Types> for Peer {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        match self.call(Lane::Control, &Request::Append(request), option.soft_ttl()).await {
+        match self.append(request).await {
             Ok(Response::Appended(response)) => Ok(response),
             Ok(other) => Err(self.unexpected(&other)),
             Err(error) => Err(failed(&error)),
@@ -196,6 +275,18 @@ impl RaftNetworkV2<Types> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         self.ask_for_vote(Request::PreVote(request), &option).await
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        match self.call(Lane::Control, &Request::TransferLeader(request), option.hard_ttl()).await {
+            Ok(Response::Done) => Ok(Ok(())),
+            Ok(other) => Err(self.unexpected(&other)),
+            Err(error) => Err(failed(&error)),
+        }
     }
 
     async fn full_snapshot(

@@ -1,6 +1,7 @@
 //! The text of a scrape: Nacos' metric names, which published dashboards use (`ops.md` 10), and our
 //! own.
 
+mod cluster;
 mod reference;
 
 use crate::raft::limits::{QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX};
@@ -330,6 +331,7 @@ impl Scrape {
     }
 
     fn members(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        cluster::write(self, out)?;
         let members = self.metrics.shape().members.now();
         if members.is_empty() {
             return Ok(());

@@ -1,7 +1,7 @@
 //! The nodes of the cluster, as this one sees them: written by the links between the nodes, read by
 //! every core.
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,6 +15,10 @@ pub struct Member {
     pub node: u64,
     pub standing: Standing,
     pub leads: bool,
+    /// False for a learner.
+    pub is_voter: bool,
+    /// Log entries that it lacks; known only on the leader.
+    pub lag: Option<u64>,
     /// Slots in which its ephemeral instances differed from this node's when last compared.
     pub differ: Option<usize>,
     /// Connected clients, if it answers.
@@ -30,6 +34,16 @@ pub enum Standing {
     Down,
 }
 
+/// The health of the cluster as this node sees it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ClusterHealth {
+    pub has_quorum: bool,
+    pub is_behind: bool,
+    /// Members' addresses at which a node of another cluster responds.
+    pub foreign_members: u64,
+    pub leader_transfers: u64,
+}
+
 /// All members, this node among them; empty if it runs alone. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Members(Arc<Known>);
@@ -38,6 +52,8 @@ pub struct Members(Arc<Known>);
 struct Known {
     members: ArcSwap<Vec<Member>>,
     alerts: ArcSwap<BTreeMap<&'static str, String>>,
+    /// `None` if the node runs alone.
+    health: ArcSwapOption<ClusterHealth>,
     refused: AtomicU64,
     halved: AtomicU64,
     spared: AtomicU64,
@@ -50,6 +66,14 @@ impl Members {
 
     pub fn set(&self, members: Vec<Member>) {
         self.0.members.store(Arc::new(members));
+    }
+
+    pub fn health(&self) -> Option<ClusterHealth> {
+        self.0.health.load().as_deref().copied()
+    }
+
+    pub fn set_health(&self, health: ClusterHealth) {
+        self.0.health.store(Some(Arc::new(health)));
     }
 
     /// Problems that need an operator's attention, by name. Any of them fails `nacre status`.

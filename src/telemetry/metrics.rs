@@ -6,6 +6,7 @@
 //! torn number.
 
 use crate::telemetry::counter::{CONNECTIONS, Counter, Gauge};
+use crate::telemetry::health::Readiness;
 use crate::telemetry::members::Members;
 use crate::telemetry::request::{self, BUCKETS, KINDS, METHODS, OUTCOMES, STATUSES};
 use crate::telemetry::tally::Tallied;
@@ -179,6 +180,7 @@ pub struct Shape {
     pub engine: [String; 2],
     /// The nodes of the cluster.
     pub members: Members,
+    pub readiness: Readiness,
     /// Of each port that speaks TLS.
     pub handshakes: Vec<Handshakes>,
     /// What counts by itself: rules for requests, the webhook.

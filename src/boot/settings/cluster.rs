@@ -6,10 +6,13 @@ use crate::boot::source::{NOT_SHOWN, Origin, Refusal};
 use crate::boot::start::read_bounded;
 use crate::boot::text::{self, is_unseen};
 use crate::cluster::Secret;
+use crate::cluster::bootstrap::Policy;
 use crate::cluster::limits::{MEMBERS_MAX, PORT_OFFSET};
+use crate::raft::timing::Timing;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The port of a member whose address has none.
 const MEMBER_PORT: u16 = 8_848;
@@ -28,6 +31,8 @@ pub struct ClusterSettings {
     pub secret_file: Option<PathBuf>,
     /// Send clients to nodes that have fewer.
     pub balances: bool,
+    pub bootstrap: Policy,
+    pub timing: Timing,
 }
 
 /// A server that lists the members.
@@ -122,7 +127,28 @@ pub(super) fn read(
         secret,
         secret_file: secret_file(reader),
         balances: reader.flag(&keys::BALANCE),
+        bootstrap: match reader.text(&keys::BOOTSTRAP).0.to_ascii_lowercase().as_str() {
+            "all" => Policy::All,
+            "never" => Policy::Never,
+            _ => Policy::Majority,
+        },
+        timing: timing(reader),
     })
+}
+
+fn timing(reader: &mut Reader<'_>) -> Timing {
+    let heartbeat = Duration::from_millis(reader.whole(&keys::RAFT_HEARTBEAT));
+    let election = Duration::from_millis(reader.whole(&keys::RAFT_ELECTION));
+    let ratio = Timing::HEARTBEATS_PER_ELECTION_MIN;
+    if election < heartbeat * ratio {
+        let is_given = reader.given(&keys::RAFT_ELECTION).is_some();
+        let key = if is_given { &keys::RAFT_ELECTION } else { &keys::RAFT_HEARTBEAT };
+        let (value, origin) = reader.text(key);
+        let (election, heartbeat) = (keys::RAFT_ELECTION.name, keys::RAFT_HEARTBEAT.name);
+        let why = format!("{election} is too short; allowed: at least {ratio} times {heartbeat}");
+        reader.refuse(key, &value, origin, why);
+    }
+    Timing { heartbeat, election }
 }
 
 /// The members, the key that lists them, and where it is set.

@@ -508,6 +508,15 @@ keys! {
         "The same secret itself. Others can read a command line: better name a file.";
     BALANCE = "nacre.cluster.balance", [], Shape::Flag, "true",
         "Send clients to nodes that have fewer, at most 1 % of a node's clients a second.";
+    BOOTSTRAP = "nacre.cluster.bootstrap", [], Shape::OneOf(&["majority", "all", "never"]),
+        "majority",
+        "How many of the listed nodes must be empty to bootstrap a new cluster. With all, losing \
+         some disks never creates a second cluster. With never, an empty node only joins.";
+    RAFT_HEARTBEAT = "nacre.raft.heartbeat-ms", [], ms(10, 10_000), "150",
+        "Interval of the leader's heartbeats.";
+    RAFT_ELECTION = "nacre.raft.election-timeout-ms", [], ms(200, 60_000), "1000",
+        "A follower starts an election after 1.6 to 2 times this without a heartbeat. At least 5 \
+         heartbeat intervals, and 3 times the round-trip time between nodes.";
     LOOKUP = "nacos.core.member.lookup.type", [], Shape::OneOf(&["", "file", "address-server"]), "",
         "Where members are read from. file: nacos.member.list, or else cluster.conf.";
     ADDRESS_SERVER = "address.server.domain", [],

@@ -2,17 +2,17 @@
 //! they are answered when this member has applied them. So whoever gets the answer can read the
 //! result here.
 
+use super::majority::absent_for;
 use super::{Inner, OpenRaft};
-use crate::executor::{now, sleep};
+use crate::executor::{now, sleep, within};
 use crate::raft::group::ProposeError;
-use crate::raft::limits::{FORWARD_PATIENCE, LEADER_PATIENCE, LEADER_RETRY};
+use crate::raft::limits::LEADER_RETRY;
 use crate::raft::machine::{Awaiting, Machine};
 use crate::raft::messages::{Request, Response};
-use crate::raft::network::{CallError, Lane, Peer, Peers};
+use crate::raft::network::{CallError, Lane, Peer};
+use crate::raft::timing::{processing_time, write_timeout};
 use crate::raft::types::{Batch, LogId};
 use futures_lite::future;
-use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, RaftError};
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
@@ -48,23 +48,11 @@ impl<M: Machine> Inner<M> {
             let leader = self.leader(raft);
             let found = match &leader {
                 Some((node, _)) if *node == self.identity.node => {
-                    let written = async { Some(raft.client_write(batch.clone()).await) };
-                    let lost = async {
-                        self.majority_lost(raft).await;
-                        None
-                    };
-                    match future::or(written, lost).await {
-                        Some(Ok(written)) => Some(written.log_id),
-                        Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
-                            None
-                        }
-                        Some(Err(error)) => return Err(self.explain(error, 0)),
-                        None => return Err(interrupted("no majority of the members answers")),
-                    }
+                    self.write_as_leader(raft, batch.clone()).await?.map(|(id, _)| id)
                 }
                 Some((node, peer)) => {
                     let lost = async {
-                        self.leader_lost(raft, *node).await;
+                        self.leader_lost(raft, *node, batch.0.len()).await;
                         Err(interrupted("the leader was lost meanwhile"))
                     };
                     future::or(propose_to(peer, &batch), lost).await?
@@ -73,22 +61,29 @@ impl<M: Machine> Inner<M> {
             };
             if let Some(id) = found {
                 self.leaderless.seen.set(None);
-                return applied(&awaiting, &id).await;
+                return self.await_applied(raft, &awaiting, (id, batch.0.len())).await;
             }
-            if self.leaderless.lasts(LEADER_PATIENCE) {
+            if self.leaderless.lasts(self.settings.timing.leader_timeout()) {
                 return Err(ProposeError::NoLeader(leader.map(|(node, _)| node)));
             }
             sleep(LEADER_RETRY).await;
         }
     }
 
-    /// The id of the member that leads, as far as this one knows, and the way to it.
-    pub(super) fn leader(&self, raft: &OpenRaft<M>) -> Option<(u64, Peer)> {
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let leader = metrics.current_leader?;
-        let node = metrics.membership_config.membership().get_node(&leader)?;
-        Some((leader, Peers(self.settings.transport.clone()).member(leader, &node.addr)))
+    /// Waits until this member has applied a committed entry of this size, and returns its results.
+    async fn await_applied(
+        &self,
+        raft: &OpenRaft<M>,
+        awaiting: &Awaiting<M::Answer>,
+        (id, bytes): (LogId, usize),
+    ) -> Result<Vec<M::Answer>, ProposeError> {
+        let timeout = async {
+            let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
+            within(write_timeout(bytes), absent_for(grace, || self.leader(raft).is_some())).await;
+            None
+        };
+        let results = future::or(awaiting.answers(&id), timeout).await;
+        results.ok_or_else(|| interrupted("the write was committed but not applied on this member"))
     }
 }
 
@@ -96,11 +91,12 @@ impl<M: Machine> Inner<M> {
 /// may succeed.
 async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, ProposeError> {
     let request = Request::Propose(batch.clone());
-    match leader.call(Lane::Control, &request, FORWARD_PATIENCE).await {
+    match leader.call(Lane::Control, &request, write_timeout(batch.0.len())).await {
         Ok(Response::Written(id)) => Ok(Some(id)),
         Ok(Response::NotLeader(_)) | Err(CallError::NotSent(_)) => Ok(None),
-        Ok(Response::Refused(ProposeError::Starting | ProposeError::Stopped)) => Ok(None),
-        Ok(Response::Refused(why)) => Err(why),
+        Ok(Response::Refused(why @ ProposeError::Interrupted(_))) => Err(why),
+        // A leader that cannot write is about to step down.
+        Ok(Response::Refused(_)) => Ok(None),
         Ok(other) => Err(ProposeError::Interrupted(format!("the leader says {other:?}").into())),
         Err(CallError::Unanswered(why)) => Err(ProposeError::Interrupted(why.into())),
     }
@@ -108,15 +104,4 @@ async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, Propo
 
 fn interrupted(why: &str) -> ProposeError {
     ProposeError::Interrupted(why.into())
-}
-
-async fn applied<A: Clone>(awaiting: &Awaiting<A>, id: &LogId) -> Result<Vec<A>, ProposeError> {
-    let late = async {
-        sleep(FORWARD_PATIENCE).await;
-        None
-    };
-    let unknown = "the leader wrote it, but this member has not seen the result";
-    future::or(awaiting.answers(id), late)
-        .await
-        .ok_or_else(|| ProposeError::Interrupted(unknown.into()))
 }

@@ -1,12 +1,12 @@
 //! Maintenance, once a second: checks free space, reopens the files after a full disk, writes
 //! checkpoints that are due by time, and purges old log entries.
 
-use super::{Inner, State};
+use super::{Inner, OpenRaft, State};
 use crate::process::memory;
 use crate::raft::fault::Fault;
 use crate::raft::limits::{
-    CHECKPOINT_EVERY, GIVE_BACK_COMMANDS, LOG_KEEP_ALONE_BYTES, LOG_KEEP_BYTES, LOOK_EVERY,
-    REOPEN_FREE_BYTES_MIN,
+    CHECKPOINT_EVERY, GIVE_BACK_COMMANDS, LOG_KEEP_ALONE_BYTES, LOG_KEEP_BYTES,
+    LOG_KEEP_CATCH_UP_BYTES, LOG_KEEP_ENTRIES, LOOK_EVERY, REOPEN_FREE_BYTES_MIN,
 };
 use crate::raft::machine::Machine;
 use crate::raft::runtime::CoreRuntime;
@@ -144,17 +144,28 @@ impl<M: Machine> Inner<M> {
             // If openraft does not know it yet, the next round purges.
             let _ = knows.await;
         }
-        let (known, alone) = {
-            let metrics = raft.metrics();
-            let metrics = metrics.borrow_watched();
-            let members = metrics.membership_config.membership();
-            (metrics.snapshot.index(), members.nodes().count() == 1)
-        };
-        let keep = if alone { LOG_KEEP_ALONE_BYTES } else { LOG_KEEP_BYTES };
-        if let Some((known, beyond)) = known.zip(self.log.purge_for_bytes(keep)) {
+        if let Some(upto) = self.purge_point(&raft) {
             // If openraft has stopped, the next call of `judge` finds out.
-            let _ = raft.trigger().purge_log(beyond.min(known)).await;
+            let _ = raft.trigger().purge_log(upto).await;
         }
         self.trimming.set(false);
+    }
+
+    /// The index of the last log entry that need not be kept.
+    fn purge_point(&self, raft: &OpenRaft<M>) -> Option<u64> {
+        let checkpointed = raft.metrics().borrow_watched().snapshot.index()?;
+        let members = Self::membership(raft);
+        let others = || members.nodes().map(|(id, _)| *id).filter(|id| *id != self.identity.node);
+        let keep = if others().next().is_none() { LOG_KEEP_ALONE_BYTES } else { LOG_KEEP_BYTES };
+        let usual = self.log.purge_for_bytes(keep).max(checkpointed.checked_sub(LOG_KEEP_ENTRIES));
+        let timeout = self.settings.timing.quorum_timeout();
+        let responding = others().filter(|node| self.has_responded(*node, timeout));
+        let upto = match responding.map(|node| Self::matched(raft, node)).min() {
+            Some(slowest) if slowest < usual => {
+                slowest.max(self.log.purge_for_bytes(LOG_KEEP_CATCH_UP_BYTES))
+            }
+            _ => usual,
+        };
+        Some(upto?.min(checkpointed)).filter(|upto| Some(*upto) > self.log.ends().1.index())
     }
 }

@@ -1,13 +1,13 @@
 //! Proposed commands: a bounded queue, and the task that turns them into log entries.
 
-use super::{Inner, State};
+use super::{Inner, OpenRaft, State};
 use crate::raft::encoding::pack;
 use crate::raft::limits::{
     BATCH_BYTES_MAX, BATCH_COMMANDS_MAX, COMMAND_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX,
 };
 use crate::raft::machine::Machine;
 use crate::raft::runtime::Sleepers;
-use crate::raft::types::{Reply, Types};
+use crate::raft::types::{Batch, LogId, Reply};
 use bytes::Bytes;
 use futures_lite::future;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -152,11 +152,11 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Why commands are refused at the moment, if they are. Counts the refusal.
-    fn refusal(&self) -> Option<ProposeError> {
+    pub(super) fn refusal(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;
         let (counter, why) = match &*self.state.borrow() {
-            State::Ok => return None,
-            State::Starting => (&counters.refused_starting, ProposeError::Starting),
+            State::Ok if !self.is_forming() => return None,
+            State::Ok | State::Starting => (&counters.refused_starting, ProposeError::Starting),
             State::ReadOnly(why) => {
                 (&counters.refused_read_only, ProposeError::ReadOnly(why.clone()))
             }
@@ -214,39 +214,47 @@ impl<M: Machine> Inner<M> {
         self.show_queue();
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft else { return fail::<M>(answers, &ProposeError::Starting) };
-        if !Self::has_majority(&raft) {
-            let why = ProposeError::NoLeader(None);
-            self.count_unwritten(&why, answers.len() as u64);
-            return fail::<M>(answers, &why);
-        }
         let batch = pack(&commands);
-        let written = async { Some(raft.client_write(batch.clone()).await) };
-        let lost = async {
-            self.majority_lost(&raft).await;
-            None
-        };
-        let Some(written) = future::or(written, lost).await else {
-            let why = ProposeError::Interrupted("no majority of the members answers".into());
-            self.count_unwritten(&why, answers.len() as u64);
-            return fail::<M>(answers, &why);
+        let written = match self.write_as_leader(&raft, batch.clone()).await {
+            Ok(Some((_, reply))) => return self.answer(answers, reply),
+            Ok(None) => self.write_elsewhere(&raft, batch).await,
+            Err(why) => Err(why),
         };
         match written {
-            Ok(written) => self.answer(answers, written.data),
-            // Nothing was written here.
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
-                match self.write_elsewhere(&raft, batch).await {
-                    Ok(values) => self.answer_all(answers, values),
-                    Err(why) => {
-                        self.count_unwritten(&why, answers.len() as u64);
-                        fail::<M>(answers, &why);
-                    }
-                }
-            }
-            Err(error) => {
-                self.judge();
-                let why = self.explain(error, answers.len() as u64);
+            Ok(values) => self.answer_all(answers, values),
+            Err(why) => {
+                self.count_unwritten(&why, answers.len() as u64);
                 fail::<M>(answers, &why);
             }
+        }
+    }
+
+    /// Commits and applies a batch. `None`: nothing was written, because this member is not the
+    /// leader or is handing over.
+    pub(super) async fn write_as_leader(
+        &self,
+        raft: &OpenRaft<M>,
+        batch: Batch,
+    ) -> Result<Option<(LogId, Reply)>, ProposeError> {
+        if self.leadership.is_paused() || !self.has_majority(raft) {
+            return Ok(None);
+        }
+        let bytes = batch.0.len();
+        let written = async { Some(raft.client_write(batch).await) };
+        let lost = async {
+            self.majority_lost(raft, bytes).await;
+            None
+        };
+        match future::or(written, lost).await {
+            Some(Ok(written)) => Ok(Some((written.log_id, written.data))),
+            Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Ok(None),
+            Some(Err(error)) => {
+                self.judge();
+                let fault = self.store.first_error();
+                let reason = fault.map_or_else(|| error.to_string(), |fault| fault.text().into());
+                Err(ProposeError::Interrupted(reason.into()))
+            }
+            None => Err(ProposeError::Interrupted("no quorum acknowledged the write".into())),
         }
     }
 
@@ -260,21 +268,6 @@ impl<M: Machine> Inner<M> {
         for (answer, value) in waiting.into_iter().zip(answers) {
             answer(Ok(value));
         }
-    }
-
-    /// The error for commands that this member began to write.
-    pub(super) fn explain(
-        &self,
-        error: RaftError<Types, ClientWriteError<Types>>,
-        commands: u64,
-    ) -> ProposeError {
-        let told = match self.store.first_error() {
-            Some(fault) => fault.text().into(),
-            None => error.to_string().into(),
-        };
-        let why = ProposeError::Interrupted(told);
-        self.count_unwritten(&why, commands);
-        why
     }
 
     fn count_unwritten(&self, why: &ProposeError, commands: u64) {

@@ -3,9 +3,12 @@
 use super::Inner;
 use crate::raft::counters::Counted;
 use crate::raft::machine::Machine;
+use crate::raft::types::term_of;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{LogIdOptionExt, ServerState};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Whether writes are accepted, and why not. Reads are served in every state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +45,18 @@ pub struct Status {
     pub node: u64,
     pub cluster: u128,
     pub term: u64,
+    /// The leader, if it is this member and has a quorum, or is in contact with this member.
     pub leader: Option<u64>,
+    /// The commit index that the leader has recently sent to this member.
+    pub leader_committed: Option<u64>,
+    /// There is a leader and an entry of its term was applied, so its commit index is complete.
+    pub is_current: bool,
+    /// On the leader: the number of entries that each other member lacks.
+    pub follower_lag: BTreeMap<u64, u64>,
+    /// How long the log file has had a write pending without finishing one.
+    pub disk_stall: Duration,
+    /// Index of the entry that set `members`.
+    pub membership_index: Option<u64>,
     /// Id, address, and whether the member votes.
     pub members: Vec<(u64, String, bool)>,
     /// Index of the last entry in the log.
@@ -56,6 +70,12 @@ pub struct Status {
     pub counters: Counted,
 }
 
+impl Status {
+    pub fn voters(&self) -> usize {
+        self.members.iter().filter(|(.., is_voter)| *is_voter).count()
+    }
+}
+
 impl<M: Machine> Inner<M> {
     pub(super) fn status(&self) -> Status {
         let (last, purged, vote) = self.log.ends();
@@ -66,6 +86,11 @@ impl<M: Machine> Inner<M> {
             cluster: self.identity.cluster,
             term: vote.map_or(0, |vote| vote.leader_id.term),
             leader: None,
+            leader_committed: self.recent_leader_contact().and_then(|contact| contact.committed),
+            is_current: false,
+            follower_lag: BTreeMap::new(),
+            disk_stall: self.log.stalled_for(),
+            membership_index: None,
             members: Vec::new(),
             last_log: last.index(),
             applied: self.applied.last().index(),
@@ -74,6 +99,9 @@ impl<M: Machine> Inner<M> {
             counters: self.store.shared.counters.read(),
         };
         if let Some(raft) = &*self.raft.borrow() {
+            status.leader = self.leader(raft).map(|(leader, _)| leader);
+            let applied_term = self.applied.last().as_ref().map(term_of);
+            status.is_current = status.leader.is_some() && applied_term == Some(status.term);
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
             status.role = match metrics.state {
@@ -83,7 +111,12 @@ impl<M: Machine> Inner<M> {
                 ServerState::Learner => Role::Learner,
                 ServerState::Shutdown => Role::None,
             };
-            status.leader = metrics.current_leader.filter(|_| Self::has_majority(raft));
+            let followers = metrics.replication.iter().flatten();
+            status.follower_lag = followers
+                .filter(|(node, _)| **node != status.node)
+                .map(|(node, has)| (*node, last.next_index().saturating_sub(has.next_index())))
+                .collect();
+            status.membership_index = metrics.membership_config.log_id().index();
             let membership = metrics.membership_config.membership();
             let votes = |id: u64| membership.voter_ids().any(|voter| voter == id);
             let member = |(id, node): (&u64, &openraft::impls::BasicNode)| {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::plugins::limits::Limits;
-use crate::telemetry::members::Members;
+use crate::telemetry::members::{ClusterHealth, Members};
 use crate::telemetry::metrics::{Bounds, Shape};
 use crate::tls::handshakes::Handshakes;
 use nacre_proto::request::Kind;
@@ -16,9 +16,12 @@ fn members() -> Members {
         node: 1,
         standing,
         leads: true,
+        is_voter: true,
+        lag: Some(3),
         differ: Some(2),
         clients: None,
     }]);
+    members.set_health(ClusterHealth::default());
     members
 }
 
@@ -32,6 +35,7 @@ fn filled() -> Arc<Metrics> {
             engine: ["epoll".into(), "an old \"kernel\"".into()],
             handshakes: vec![Handshakes::new("grpc")],
             members: members(),
+            readiness: Default::default(),
             tallied: vec![Arc::new(Limits::default())],
         },
     );

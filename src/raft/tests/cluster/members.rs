@@ -7,6 +7,7 @@ use crate::executor::{now, simulated, sleep};
 use crate::raft::files::sim::{Seed, SimFiles};
 use crate::raft::group::{Beginning, Standing};
 use crate::raft::runtime::spawn;
+use crate::raft::store::log_file;
 use crate::raft::store::redb_file::Identity;
 use crate::raft::{Disk, Files, Group, Settings};
 use rand::RngExt;
@@ -145,13 +146,13 @@ impl Members {
             members[at].life += 1;
             (members[at].disk.clone(), members[at].life)
         };
+        let is_restart = disk.exists(log_file::NAME).map_err(|error| error.to_string())?;
         disk.faults(|faults| faults.sync_lies = self.0.disks == Disks::Lying);
-        let all = (0..self.count()).map(|at| (self.id(at), format!("member-{at}")));
         let identity = Identity { node: self.id(at), cluster: 7 };
-        let is_new = identity.node > PLACES;
-        let beginning = match is_new {
-            true => Beginning::Joining { identity },
-            false => Beginning::Together { identity, members: all.collect() },
+        let beginning = match identity.node {
+            _ if is_restart => Beginning::Existing,
+            1 => Beginning::Forming(identity),
+            _ => Beginning::Joining(identity),
         };
         let folder = self.0.folder.join(identity.node.to_string());
         std::fs::create_dir_all(&folder).map_err(|error| error.to_string())?;
@@ -159,10 +160,11 @@ impl Members {
             address: format!("member-{at}"),
             reserve_bytes: 0,
             folder,
-            texts: Default::default(),
             transport: Rc::new(Way { members: self.clone(), from: at, life }),
             beginning,
-            admitted: Vec::new(),
+            admitted: (0..self.count()).map(|at| format!("member-{at}")).collect(),
+            initial_voters: self.count(),
+            ..Settings::default()
         };
         let disk = Disk::start(Arc::new(disk) as Arc<dyn Files>).map_err(|e| e.to_string())?;
         let opened = Group::open(disk, settings, Registers::default()).await;
@@ -174,9 +176,7 @@ impl Members {
         };
         let of = &mut self.0.members.borrow_mut()[at];
         if of.life == life {
-            if is_new {
-                spawn(self.clone().join(at, group.clone(), life));
-            }
+            spawn(self.clone().join(at, group.clone(), life));
             of.group = Some(group);
         } else {
             spawn(async move { group.stop().await });
@@ -192,7 +192,7 @@ impl Members {
                 others.map(|other| (self.id(other), format!("member-{other}"))).collect();
             let is_member = group.standing() == Standing::Member;
             if group.join(&others).await.is_ok() && is_member {
-                return group.note_joined();
+                return group.note_joined().expect("remove the markers");
             }
             sleep(JOIN_EVERY).await;
         }

@@ -118,7 +118,7 @@ async fn call(
                 let late_ms = simulated::random().random_range(0..LATE_MS_MAX);
                 sleep(Duration::from_millis(late_ms)).await;
                 if let Some((group, _)) = members.group_of(node) {
-                    group.handle(caller, request).await;
+                    group.handle(caller, &format!("member-{from}"), request).await;
                 }
             });
         }
@@ -128,7 +128,8 @@ async fn call(
         return Err(CallError::NotSent("refused".to_owned()));
     };
     // It goes on if the caller stops waiting.
-    let answer = spawn(async move { group.handle(caller, request).await }).await;
+    let answer =
+        spawn(async move { group.handle(caller, &format!("member-{from}"), request).await }).await;
     let answer = answer.map_err(|error| CallError::Unanswered(error.to_string()))?;
     if members.life(to) != Some(life) || !network.pass(to, from).await {
         return silence().await;

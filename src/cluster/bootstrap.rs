@@ -1,0 +1,229 @@
+//! Decides what a node without data does: join a cluster, bootstrap one, or wait.
+//!
+//! One node bootstraps, as the only voter of a cluster with random ids, and the others join it. That
+//! cluster serves only when enough listed nodes have joined (`raft::marker`). A node joins one
+//! cluster and remembers it, so two clusters from one list cannot both serve, wherever the process
+//! is interrupted. A node that lost its data gets a new id, because the old one may have voted.
+
+use super::hello::Hello;
+use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// `nacre.cluster.bootstrap`: which empty nodes may form a new cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Policy {
+    Majority,
+    All,
+    Never,
+}
+
+impl Policy {
+    /// Voters that a new cluster with this many listed nodes needs before it serves. `Never` applies
+    /// only to a restored or recovered cluster.
+    pub fn initial_voters(self, listed: usize) -> usize {
+        match self {
+            Self::All => listed,
+            Self::Majority | Self::Never => listed / 2 + 1,
+        }
+    }
+}
+
+/// An empty node, and what it has observed.
+pub struct Candidate<'a> {
+    pub address: &'a str,
+    /// The member list, including this node.
+    pub listed: &'a [String],
+    pub policy: Policy,
+    /// It has found a cluster before, in this run or an earlier one.
+    pub is_joining: bool,
+    /// The responses of the other listed nodes.
+    pub hellos: &'a [&'a Hello],
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Decision {
+    Join {
+        cluster: u128,
+    },
+    /// This node bootstraps: immediately if all listed nodes have nominated it, else when the
+    /// decision has held long enough for the remaining ones to start.
+    Bootstrap {
+        is_unanimous: bool,
+    },
+    Wait(Reason),
+}
+
+/// Why an empty node waits.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reason {
+    NoLeader,
+    SeveralClusters,
+    Disabled,
+    Joining,
+    /// The listed nodes that are not available for a bootstrap.
+    TooFew(Vec<String>),
+    Nominated(String),
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoLeader => f.write_str(
+                "the listed nodes belong to a cluster that has no leader; if its quorum is lost \
+                 for good, run `nacre cluster recover` on a surviving member",
+            ),
+            Self::SeveralClusters => f.write_str(
+                "the listed nodes belong to different clusters; stop those whose data is not needed",
+            ),
+            Self::Disabled => {
+                f.write_str("no cluster was found, and nacre.cluster.bootstrap is `never`")
+            }
+            Self::Joining => f.write_str(
+                "this node has begun to join a cluster, and none of its members responds; to \
+                 bootstrap a new cluster instead, start with an empty data directory",
+            ),
+            Self::TooFew(missing) => write!(
+                f,
+                "too few nodes to bootstrap; these are unreachable, do not bootstrap, or have \
+                 another member list, secret or version: {}",
+                missing.join(", ")
+            ),
+            Self::Nominated(address) => write!(f, "waiting for {address} to bootstrap"),
+        }
+    }
+}
+
+impl<'a> Candidate<'a> {
+    /// Whether a listed node belongs to a cluster. This node must then never bootstrap.
+    pub fn has_found_cluster(&self) -> bool {
+        self.hellos.iter().any(|hello| hello.identity.is_some())
+    }
+
+    /// The node that should bootstrap: the lowest address among those that may. `None` if this node
+    /// takes no part in a bootstrap.
+    pub fn nominee(&self) -> Option<&'a str> {
+        let takes_part =
+            self.policy != Policy::Never && !self.is_joining && !self.has_found_cluster();
+        let others = self.participants().map(|hello| hello.address.as_str());
+        others.chain([self.address]).min().filter(|_| takes_part)
+    }
+
+    pub fn decide(&self) -> Decision {
+        if self.has_found_cluster() {
+            return self.choose_cluster();
+        }
+        let Some(nominee) = self.nominee() else {
+            return Decision::Wait(if self.is_joining {
+                Reason::Joining
+            } else {
+                Reason::Disabled
+            });
+        };
+        let required = self.policy.initial_voters(self.listed.len());
+        if self.participants().count() + 1 < required {
+            let is_missing = |address: &&String| {
+                *address != self.address && self.participants().all(|of| of.address != **address)
+            };
+            let missing = self.listed.iter().filter(is_missing).cloned().collect();
+            return Decision::Wait(Reason::TooFew(missing));
+        }
+        let supports = |hello: &&Hello| hello.view.nominee.as_deref() == Some(self.address);
+        let votes = self.participants().filter(supports).count() + 1;
+        match nominee == self.address && votes >= required {
+            true => Decision::Bootstrap { is_unanimous: votes == self.listed.len() },
+            false => Decision::Wait(Reason::Nominated(nominee.to_owned())),
+        }
+    }
+
+    fn participants(&self) -> impl Iterator<Item = &'a Hello> {
+        let list = list_checksum(self.listed);
+        let takes_part = move |hello: &&Hello| hello.list == list && hello.view.nominee.is_some();
+        self.hellos.iter().copied().filter(takes_part)
+    }
+
+    /// A cluster that has formed takes precedence over a single node that waits for others.
+    fn choose_cluster(&self) -> Decision {
+        let clusters = |is_eligible: fn(&Hello) -> bool| -> BTreeSet<u128> {
+            let eligible = self.hellos.iter().filter(|hello| is_eligible(hello));
+            eligible.filter_map(|hello| Some(hello.identity?.cluster)).collect()
+        };
+        let formed = clusters(Hello::has_formed_quorum);
+        let live = if formed.is_empty() { clusters(Hello::has_quorum) } else { formed };
+        match live.first() {
+            None => Decision::Wait(Reason::NoLeader),
+            Some(&cluster) if live.len() == 1 => Decision::Join { cluster },
+            Some(_) => Decision::Wait(Reason::SeveralClusters),
+        }
+    }
+}
+
+/// Identifies a sorted member list. It differs from the checksum of version 1, whose nodes bootstrap
+/// by other rules and must not count this node.
+pub fn list_checksum(listed: &[String]) -> u64 {
+    let digest = Sha256::digest(format!("2:{}", listed.join(",")));
+    u64::from_le_bytes(digest[..8].try_into().expect("eight bytes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::hello::tests::member;
+
+    fn listed() -> Vec<String> {
+        ["a", "b", "c"].map(str::to_owned).to_vec()
+    }
+
+    fn empty(address: &str, nominee: &str) -> Hello {
+        let mut hello = Hello { identity: None, ..member(address, 0, 0) };
+        (hello.list, hello.view.nominee) = (list_checksum(&listed()), Some(nominee.to_owned()));
+        hello
+    }
+
+    fn with_leader(address: &str, cluster: u128, voters: u16) -> Hello {
+        let mut hello = member(address, 1, cluster);
+        (hello.view.leader, hello.view.voters) = (Some(address.to_owned()), voters);
+        hello
+    }
+
+    fn decide(address: &str, policy: Policy, is_joining: bool, hellos: &[&Hello]) -> Decision {
+        Candidate { address, listed: &listed(), policy, is_joining, hellos }.decide()
+    }
+
+    #[test]
+    fn only_the_node_that_enough_others_nominate_bootstraps() {
+        let (a, b, c) = (empty("a", "a"), empty("b", "a"), empty("c", "a"));
+        let bootstrap = |is_unanimous| Decision::Bootstrap { is_unanimous };
+        let wait_for = |address: &str| Decision::Wait(Reason::Nominated(address.to_owned()));
+        assert_eq!(decide("a", Policy::All, false, &[&b, &c]), bootstrap(true));
+        assert_eq!(decide("b", Policy::All, false, &[&a, &c]), wait_for("a"));
+        assert_eq!(decide("a", Policy::Majority, false, &[&b]), bootstrap(false));
+        let too_few = Decision::Wait(Reason::TooFew(vec!["c".to_owned()]));
+        assert_eq!(decide("a", Policy::All, false, &[&b]), too_few);
+        // b and c have not seen a yet, and b may be bootstrapping.
+        let (b, c) = (empty("b", "b"), empty("c", "b"));
+        assert_eq!(decide("a", Policy::Majority, false, &[&b, &c]), wait_for("a"));
+        let other_list = Hello { list: 1, ..empty("b", "a") };
+        let decision = decide("a", Policy::Majority, false, &[&other_list]);
+        assert!(matches!(decision, Decision::Wait(Reason::TooFew(_))));
+    }
+
+    #[test]
+    fn a_node_that_has_found_a_cluster_never_bootstraps() {
+        let (b, c, survivor) = (empty("b", "a"), empty("c", "a"), member("c", 3, 7));
+        let wait = Decision::Wait;
+        assert_eq!(decide("a", Policy::Majority, false, &[&b, &survivor]), wait(Reason::NoLeader));
+        assert_eq!(decide("a", Policy::Majority, true, &[&b, &c]), wait(Reason::Joining));
+        assert_eq!(decide("a", Policy::Never, false, &[&b, &c]), wait(Reason::Disabled));
+    }
+
+    #[test]
+    fn a_formed_cluster_is_preferred_and_ambiguity_is_reported() {
+        let (restored, formed) = (with_leader("b", 7, 1), with_leader("c", 8, 3));
+        let join = |cluster| Decision::Join { cluster };
+        assert_eq!(decide("a", Policy::Never, true, &[&restored]), join(7));
+        assert_eq!(decide("a", Policy::All, false, &[&restored, &formed]), join(8));
+        let decision = decide("a", Policy::All, false, &[&restored, &with_leader("c", 9, 1)]);
+        assert_eq!(decision, Decision::Wait(Reason::SeveralClusters));
+    }
+}

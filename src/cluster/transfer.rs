@@ -1,0 +1,29 @@
+//! Passes a request for a leadership transfer from any core to the Raft core, one at a time.
+
+use arc_swap::ArcSwapOption;
+use std::sync::{Arc, OnceLock};
+
+#[derive(Debug)]
+pub struct TransferRequest {
+    /// The member that should become the leader.
+    pub address: String,
+    /// Set by the Raft core; an error is a message for the operator.
+    pub outcome: OnceLock<Result<(), String>>,
+}
+
+/// Holds the request that the Raft core has not taken yet. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct TransferSlot(Arc<ArcSwapOption<TransferRequest>>);
+
+impl TransferSlot {
+    /// `None` if another request is waiting.
+    pub fn submit(&self, address: String) -> Option<Arc<TransferRequest>> {
+        let request = Arc::new(TransferRequest { address, outcome: OnceLock::new() });
+        let previous = self.0.compare_and_swap(&None::<Arc<_>>, Some(request.clone()));
+        previous.is_none().then_some(request)
+    }
+
+    pub fn take(&self) -> Option<Arc<TransferRequest>> {
+        self.0.swap(None)
+    }
+}

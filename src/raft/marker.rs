@@ -1,0 +1,50 @@
+//! Empty files next to the Raft files that record an unfinished step of cluster formation, so that
+//! a restart resumes it.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Marker {
+    /// The node has found an existing cluster and is not a voter yet. It never bootstraps, and a
+    /// membership without it does not mean that it was removed.
+    Joining,
+    /// The node is the first member of a bootstrapped, restored or recovered cluster. With a member
+    /// list, it serves only after enough of the listed nodes have joined it.
+    Forming,
+}
+
+impl Marker {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Joining => "joining",
+            Self::Forming => "forming",
+        }
+    }
+
+    pub fn is_set(self, folder: &Path) -> bool {
+        folder.join(self.name()).exists()
+    }
+
+    /// Creates the file. It is durable when this returns.
+    ///
+    /// # Errors
+    /// The file cannot be created.
+    pub fn set(self, folder: &Path) -> io::Result<()> {
+        File::create(folder.join(self.name()))?.sync_all()?;
+        File::open(folder)?.sync_all()
+    }
+
+    /// Removes the file if it exists. The removal is durable when this returns.
+    ///
+    /// # Errors
+    /// The file cannot be removed.
+    pub fn clear(self, folder: &Path) -> io::Result<()> {
+        if self.is_set(folder) {
+            fs::remove_file(folder.join(self.name()))?;
+            File::open(folder)?.sync_all()?;
+        }
+        Ok(())
+    }
+}

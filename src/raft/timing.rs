@@ -1,0 +1,68 @@
+//! Heartbeat and election timing, and the timeouts that are derived from it.
+
+use super::limits::{LINK_BYTES_PER_SECOND_MIN, RPC_TIMEOUT, WRITE_TIMEOUT};
+use std::time::Duration;
+
+/// `nacre.raft.heartbeat-ms` and `nacre.raft.election-timeout-ms`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timing {
+    /// Interval of the leader's heartbeats.
+    pub heartbeat: Duration,
+    /// The leader's lease. A follower starts an election when the lease has expired and a further
+    /// random time between [`election_min`](Self::election_min) and this one has passed.
+    pub election: Duration,
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        Self { heartbeat: Duration::from_millis(150), election: Duration::from_secs(1) }
+    }
+}
+
+impl Timing {
+    /// The election timeout is at least this many heartbeat intervals.
+    pub const HEARTBEATS_PER_ELECTION_MIN: u32 = 5;
+
+    /// Lower bound of the random election delay. Votes and heartbeats time out after it too, so it
+    /// bounds the round-trip time between members.
+    pub fn election_min(self) -> Duration {
+        self.election * 3 / 5
+    }
+
+    /// Time without a response from a quorum, or without a request from the leader, after which a
+    /// member considers the quorum lost and rejects writes.
+    pub fn quorum_timeout(self) -> Duration {
+        self.election * 2
+    }
+
+    /// How long a write waits for a leader: one election. SDKs wait 3 s for a response.
+    pub fn leader_timeout(self) -> Duration {
+        self.election * 11 / 5
+    }
+
+    /// Time without progress of the log file after which a leader steps down.
+    pub fn disk_timeout(self) -> Duration {
+        self.election * 3
+    }
+}
+
+/// Timeout of a request of this size. A broken connection fails its requests much earlier; resending
+/// on a connection that is merely slow would only add to its backlog.
+pub fn rpc_timeout(bytes: usize) -> Duration {
+    RPC_TIMEOUT + transfer_time(bytes)
+}
+
+/// Timeout of a write of this size while a quorum responds.
+pub fn write_timeout(bytes: usize) -> Duration {
+    WRITE_TIMEOUT + transfer_time(bytes)
+}
+
+/// How much longer a write of this size waits for a quorum or leader that has stopped responding.
+/// Hashing and syncing a large entry delays the heartbeats of the members that handle it.
+pub fn processing_time(bytes: usize) -> Duration {
+    Duration::from_micros(bytes as u64)
+}
+
+fn transfer_time(bytes: usize) -> Duration {
+    Duration::from_secs(bytes as u64 / LINK_BYTES_PER_SECOND_MIN)
+}

@@ -1,0 +1,39 @@
+//! Readiness, quorum and replication metrics.
+
+use super::{Scrape, one_counter, one_gauge};
+use crate::telemetry::health::State;
+use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::metrics::MetricType;
+use std::fmt;
+
+pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {
+    let shape = scrape.metrics.shape();
+    let mut gauge = |name, help, value: u64| {
+        one_gauge(&mut out.encode_descriptor(name, help, None, MetricType::Gauge)?, &[], value)
+    };
+    gauge(
+        "nacre_ready",
+        "Whether this node is ready",
+        (shape.readiness.get() == State::Up).into(),
+    )?;
+    let Some(health) = shape.members.health() else { return Ok(()) };
+    let help = "Whether this node has a leader that a quorum responds to";
+    gauge("nacre_raft_has_quorum", help, health.has_quorum.into())?;
+    let help = "Whether this node has not applied committed entries for several seconds";
+    gauge("nacre_raft_behind", help, health.is_behind.into())?;
+    let help = "Addresses of members at which a node of another cluster responds";
+    gauge("nacre_cluster_foreign_members", help, health.foreign_members)?;
+    let help = "Leadership transfers from this node";
+    let name = "nacre_raft_leader_transfers";
+    let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+    one_counter(&mut metric, &[], health.leader_transfers)?;
+    let help = "Log entries that a member lacks; exported by the leader";
+    let name = "nacre_raft_follower_lag_entries";
+    let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+    for member in shape.members.now().iter() {
+        if let Some(lag) = member.lag {
+            one_gauge(&mut metric, &[("member", &member.address)], lag)?;
+        }
+    }
+    Ok(())
+}
