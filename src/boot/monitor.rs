@@ -1,5 +1,5 @@
-//! Monitors the cluster from the Raft core: routes to members, readiness, alerts, and the member list
-//! that all cores read.
+//! Monitors the cluster from the Raft core: routes to members, readiness, alerts, and the member
+//! list that all cores read.
 
 use crate::boot::cluster::Node;
 use crate::cluster::assessment::Assessment;
@@ -116,8 +116,8 @@ impl Monitor {
         let alerts = [
             (!has_quorum).then(|| "no quorum; writes are rejected".to_owned()),
             is_behind.then(|| {
-                "this node has not stored or applied committed entries and is not ready; check its disk and \
-                 its network"
+                "this node has not stored or applied committed entries and is not ready; check its \
+                 disk and its network"
                     .to_owned()
             }),
             is_foreign.then(|| {

@@ -27,8 +27,8 @@ impl fmt::Display for HistoryConflict {
         match self {
             Self::OtherCluster(address) => write!(
                 f,
-                "this node has the data of a restored, recovered or standalone node, but the listed \
-                 node {address} belongs to another running cluster"
+                "this node has the data of a restored, recovered or standalone node, but the \
+                 listed node {address} belongs to another running cluster"
             ),
             Self::Outdated(address) => write!(
                 f,

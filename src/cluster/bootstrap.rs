@@ -1,7 +1,7 @@
 //! Decides what a node without data does: join a cluster, bootstrap one, or wait.
 //!
-//! One node bootstraps, as the only voter of a cluster with random ids, and the others join it. That
-//! cluster serves only when enough listed nodes have joined (`raft::marker`). A node joins one
+//! One node bootstraps, as the only voter of a cluster with random ids, and the others join it.
+//! That cluster serves only when enough listed nodes have joined (`raft::marker`). A node joins one
 //! cluster and remembers it, so two clusters from one list cannot both serve, wherever the process
 //! is interrupted. A node that lost its data gets a new id, because the old one may have voted.
 
@@ -19,8 +19,8 @@ pub enum Policy {
 }
 
 impl Policy {
-    /// Voters that a new cluster with this many listed nodes needs before it serves. `Never` applies
-    /// only to a restored or recovered cluster.
+    /// Voters that a new cluster with this many listed nodes needs before it serves. `Never`
+    /// applies only to a restored or recovered cluster.
     pub fn initial_voters(self, listed: usize) -> usize {
         match self {
             Self::All => listed,
@@ -74,7 +74,7 @@ impl fmt::Display for Reason {
                  for good, run `nacre cluster recover` on a surviving member",
             ),
             Self::SeveralClusters => f.write_str(
-                "the listed nodes belong to different clusters; stop those whose data is not needed",
+                "the listed nodes belong to different clusters; stop those that are not needed",
             ),
             Self::Disabled => {
                 f.write_str("no cluster was found, and nacre.cluster.bootstrap is `never`")
@@ -158,8 +158,8 @@ impl<'a> Candidate<'a> {
     }
 }
 
-/// Identifies a sorted member list. It differs from the checksum of version 1, whose nodes bootstrap
-/// by other rules and must not count this node.
+/// Identifies a sorted member list. It differs from the checksum of version 1, whose nodes
+/// bootstrap by other rules and must not count this node.
 pub fn list_checksum(listed: &[String]) -> u64 {
     let digest = Sha256::digest(format!("2:{}", listed.join(",")));
     u64::from_le_bytes(digest[..8].try_into().expect("eight bytes"))

@@ -1,8 +1,8 @@
 //! `nacre cluster recover`: makes a stopped member the first member of a new cluster.
 //!
-//! The member's whole log is applied, because an acknowledged write may be in it without being known
-//! as committed. The result is backed up, restored into a new store, and exchanged with the old
-//! store in one step. The old store is kept.
+//! The member's whole log is applied, because an acknowledged write may be in it without being
+//! known as committed. The result is backed up, restored into a new store, and exchanged with the
+//! old store in one step. The old store is kept.
 
 use super::backup::Keeper;
 use super::wire::{Refusal, Request};
@@ -25,8 +25,8 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, Refusal> {
     let folder = data.join(FOLDER);
     if Marker::Joining.is_set(&folder) {
         return Err(Refusal::no(
-            "this node has not finished joining its cluster, so its data may be incomplete; recover \
-             from another member, or restore a backup",
+            "this node has not finished joining its cluster, so its data may be incomplete; \
+             recover from another member, or restore a backup",
         ));
     }
     let kms = Envelope::read(&folder).map_err(failed)?.map(|envelope| Kms::new(envelope.kms));

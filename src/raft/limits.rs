@@ -54,7 +54,8 @@ pub const LOG_KEEP_BYTES: u64 = 32 << 20;
 /// snapshot. Without them it would need another snapshot, and might never catch up.
 pub const LOG_KEEP_CATCH_UP_BYTES: u64 = 256 << 20;
 
-/// Bytes of entries kept in a group of one, which has no other members. Bounds what a start must read again.
+/// Bytes of entries kept in a group of one, which has no other members. Bounds what a start must
+/// read again.
 pub const LOG_KEEP_ALONE_BYTES: u64 = 1 << 20;
 
 /// Bytes of applied log entries kept in memory, for members that are slightly behind.

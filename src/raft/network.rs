@@ -176,9 +176,9 @@ impl Peer {
         Ok(response)
     }
 
-    /// Sends entries or a heartbeat. openraft's timeout for this call is meant for heartbeats and is
-    /// ignored. openraft drops a heartbeat at that timeout, so it runs in a task of its own and a
-    /// late response still counts as contact with the member.
+    /// Sends entries or a heartbeat. openraft's timeout for this call is meant for heartbeats and
+    /// is ignored. openraft drops a heartbeat at that timeout, so it runs in a task of its own and
+    /// a late response still counts as contact with the member.
     async fn append(&self, request: AppendEntriesRequest<Types>) -> Result<Response, CallError> {
         let is_heartbeat = request.entries.is_empty();
         let (peer, request) = (self.clone(), Request::Append(request).encode());

@@ -46,8 +46,8 @@ impl Timing {
     }
 }
 
-/// Timeout of a request of this size. A broken connection fails its requests much earlier; resending
-/// on a connection that is merely slow would only add to its backlog.
+/// Timeout of a request of this size. A broken connection fails its requests much earlier;
+/// resending on a connection that is merely slow would only add to its backlog.
 pub fn rpc_timeout(bytes: usize) -> Duration {
     RPC_TIMEOUT + transfer_time(bytes)
 }

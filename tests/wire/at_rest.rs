@@ -19,8 +19,8 @@ use std::sync::atomic::{AtomicU8, Ordering};
 /// A text that must not be on the disk.
 const SECRET: &str = "a-very-secret-password";
 
-/// A key service whose keys are numbers. It "encrypts" by adding them, which is enough to tell whose
-/// ciphertext is whose.
+/// A key service whose keys are numbers. It "encrypts" by adding them, which is enough to tell
+/// whose ciphertext is whose.
 struct Service {
     socket: PathBuf,
     key: Arc<AtomicU8>,

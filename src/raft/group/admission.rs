@@ -85,8 +85,8 @@ impl<M: Machine> Inner<M> {
         self.promote(raft, node, replaced).await
     }
 
-    /// Responds with the committed membership that lacks the node, after a quorum has confirmed that
-    /// this member is still the leader.
+    /// Responds with the committed membership that lacks the node, after a quorum has confirmed
+    /// that this member is still the leader.
     async fn confirm_removal(&self, raft: &OpenRaft<M>, node: u64) -> Outcome {
         let confirmed = within(RPC_TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         let committed = self.applied.membership();
@@ -168,8 +168,8 @@ impl<M: Machine> Inner<M> {
         self.change_voters(raft, ready, replaced, vec![Change::AddNodes(absent)]).await
     }
 
-    /// Learners for the listed nodes that have not joined, so that status and metrics report them as
-    /// down. A node replaces its placeholder when it joins.
+    /// Learners for the listed nodes that have not joined, so that status and metrics report them
+    /// as down. A node replaces its placeholder when it joins.
     fn placeholders(&self, members: &Membership) -> std::io::Result<BTreeMap<u64, BasicNode>> {
         let absent = self.settings.admitted.iter().filter(|at| nodes_at(members, at).is_empty());
         absent
@@ -243,8 +243,8 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Whether a change was interrupted in its joint configuration, which openraft does not leave by
-    /// itself.
+    /// Whether a change was interrupted in its joint configuration, which openraft does not leave
+    /// by itself.
     pub(super) fn has_unfinished_change(&self, raft: &OpenRaft<M>) -> bool {
         let effective = Self::membership(raft);
         !self.admission.is_changing.get()

@@ -93,8 +93,8 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// False if the member `node` is known to be elsewhere. The sender may then be a copy of it, and
-    /// must not be elected in its name.
+    /// False if the member `node` is known to be elsewhere. The sender may then be a copy of it,
+    /// and must not be elected in its name.
     fn is_at(&self, raft: &OpenRaft<M>, node: u64, address: &str) -> bool {
         let members = Self::membership(raft);
         let recorded = members.membership().get_node(&node);
