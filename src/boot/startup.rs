@@ -86,7 +86,7 @@ pub async fn unless_stopped<T>(node: &Node, step: impl Future<Output = T>) -> Op
 /// The joining marker cannot be written, or the system has no random numbers.
 pub async fn discover(node: &Node, folder: &Path) -> io::Result<Beginning> {
     let listed = &node.settings.members;
-    tracing::info!(target: "nacre::start", members = listed.join(","), "discovering the cluster");
+    tracing::info!(target: "nacre::start", members = listed.join(","), "looking for the other members");
     node.listen();
     let mut progress = Progress::new(node);
     let mut is_joining = Marker::Joining.is_set(folder);

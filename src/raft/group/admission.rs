@@ -79,8 +79,9 @@ impl<M: Machine> Inner<M> {
                 false => self.change_voters(raft, BTreeSet::new(), replaced, Vec::new()).await,
             };
         }
-        let timeout = self.settings.timing.quorum_timeout();
-        let is_lost = |other: &u64| *other != node && !self.has_responded(*other, timeout);
+        // Another member with this address has lost its data, unless it was found elsewhere.
+        let is_lost =
+            |other: &u64| *other != node && self.peers.address(*other, &address) == address;
         replaced.extend(nodes_at(members, &address).into_iter().filter(is_lost));
         self.promote(raft, node, replaced).await
     }
