@@ -1,16 +1,20 @@
 //! A cluster of real processes. See README.md beside this file.
 
 // Tests may wait, read the time and start threads; code on a core may not.
-#![allow(clippy::disallowed_methods)]
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod balance;
+mod bootstrap;
 mod clients;
 mod configs;
 mod console;
 mod faults;
+mod health;
 mod hooks;
 mod hosts;
+mod identity;
 mod instances;
+mod leadership;
 mod members;
 mod nodes;
 mod outages;
@@ -19,12 +23,15 @@ mod partitions;
 mod port;
 #[path = "../crash/random.rs"]
 mod random;
+mod runbooks;
 #[path = "../process/server.rs"]
 mod server;
 #[path = "../process/skip.rs"]
 mod skip;
+mod slow_links;
 mod strangers;
 mod swaps;
+mod testbed;
 mod upgrade;
 #[path = "../process/wait.rs"]
 mod wait;

@@ -9,10 +9,8 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::time::Duration;
 
-/// Bound on a wait; generous, since all tests share two cores.
-pub const WAIT: Duration = Duration::from_secs(30);
+pub use crate::wait::WAIT;
 
 pub struct Nodes {
     pub nodes: Vec<Server>,

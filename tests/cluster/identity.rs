@@ -1,0 +1,130 @@
+//! A member keeps its identity when its address changes or its disk is rolled back, and neither a
+//! copy of its directory nor a restored backup can take its place.
+
+use crate::testbed::disk::copy_directory;
+use crate::testbed::{Testbed, throughout, wait_for, wait_until};
+use std::time::Duration;
+
+const ALL: [usize; 3] = [0, 1, 2];
+
+/// Moves the nodes at these positions of the leader-first order to new addresses, all at once.
+fn change_addresses(positions: &[usize]) {
+    let (mut bed, nodes) = Testbed::running(&[]);
+    bed.publish(nodes[0], "before", "v1");
+    let id = bed[nodes[0]].status().cluster_id();
+    let moved = || positions.iter().map(|&position| nodes[position]);
+    for node in moved() {
+        bed[node].terminate();
+        bed[node].change_address();
+    }
+    for node in moved() {
+        bed.set_list(node, &ALL);
+        bed[node].start();
+    }
+    assert_eq!(bed.wait_healthy(&ALL), id);
+    bed.publish(nodes[1], "after", "v2");
+    bed.wait_content(&ALL, "before", "v1");
+    bed.wait_content(&ALL, "after", "v2");
+}
+
+#[test]
+fn a_follower_changes_its_address() {
+    change_addresses(&[1]);
+}
+
+#[test]
+fn the_leader_changes_its_address() {
+    change_addresses(&[0]);
+}
+
+#[test]
+fn all_members_change_their_addresses() {
+    change_addresses(&ALL);
+}
+
+#[test]
+fn a_follower_that_is_rolled_back_catches_up_before_it_is_ready() {
+    let (mut bed, [leader, follower, _]) = Testbed::running(&[]);
+    bed.publish(leader, "app", "v1");
+    bed[follower].terminate();
+    let snapshot = bed.path("snapshot");
+    copy_directory(&bed[follower].data, &snapshot);
+    bed[follower].start();
+    (0..20).for_each(|round| bed.publish(leader, "filler", &round.to_string()));
+    bed.publish(leader, "app", "v2");
+    bed.wait_content(&ALL, "app", "v2");
+
+    bed[follower].kill();
+    copy_directory(&snapshot, &bed[follower].data);
+    bed[follower].start();
+    wait_until("readiness", || bed[follower].endpoint().is_ready());
+    assert_eq!(bed[follower].endpoint().read("app"), Ok(Some("v2".into())));
+    bed.publish(leader, "app", "v3");
+    bed.wait_content(&ALL, "app", "v3");
+}
+
+#[test]
+fn a_cloned_directory_does_not_replace_the_live_member() {
+    let (mut bed, [leader, original, other]) = Testbed::running(&[]);
+    let clone = bed.add_node();
+    bed[original].terminate();
+    copy_directory(&bed[original].data, &bed[clone].data);
+    bed[original].start();
+    bed.wait_healthy(&ALL);
+
+    bed.set_list(clone, &[leader, other, clone]);
+    bed[clone].start();
+    // Longer than the time after which a starting node stops waiting for a quorum.
+    throughout(Duration::from_secs(14), || assert!(!bed[clone].endpoint().is_ready()));
+    assert_eq!(bed[leader].status().members(true), bed.addresses(&ALL));
+    bed.publish(original, "app", "v1");
+    bed.wait_content(&ALL, "app", "v1");
+    bed[clone].kill();
+    bed.wait_healthy(&ALL);
+}
+
+#[test]
+fn a_member_that_is_restored_from_a_backup_exits_and_keeps_its_data() {
+    let (mut bed, [leader, restored, other]) = Testbed::running(&[]);
+    let backup = bed.path("backup").display().to_string();
+    bed.publish(leader, "app", "v1");
+    bed[leader].run(&["backup", &backup]).expect("a backup");
+    bed.publish(leader, "app", "v2");
+    bed[restored].kill();
+    bed[restored].wipe();
+    bed[restored].run(&["restore", &backup]).expect("a restore");
+
+    bed[restored].start();
+    let status = wait_for("the restored node to exit", || {
+        assert!(!bed[restored].endpoint().is_ready(), "the restored node is ready");
+        assert!(bed[restored].endpoint().publish("app", "v3").is_err(), "it accepted a write");
+        bed[restored].try_wait().ok_or("it runs")
+    });
+    assert!(status.code().is_some_and(|code| code != 0), "{status}");
+    let configs = bed[restored].run(&["inspect", "configs"]).expect("inspect the restored node");
+    assert!(configs.contains("app"), "{configs}");
+    bed.wait_content(&[leader, other], "app", "v2");
+    bed.publish(other, "app", "v4");
+}
+
+#[test]
+fn a_replaced_member_stays_until_the_new_one_has_the_data() {
+    let (mut bed, [leader, other, old]) = Testbed::running(&[]);
+    bed.publish(leader, "app", "v1");
+    let new = bed.add_node();
+    bed.set_list(new, &[leader, other, old, new]);
+    bed.network.block_inbound(new);
+    let replace = ["cluster", "replace", &bed[old].address(), &bed[new].address()];
+    wait_for("the replacement to be accepted", || bed[leader].run(&replace));
+    bed[new].start();
+    throughout(Duration::from_secs(10), || {
+        assert_eq!(bed[old].try_wait(), None, "the old member exited");
+        assert!(!bed[new].endpoint().is_ready(), "the unreachable node is ready");
+    });
+    assert_eq!(bed[leader].status().members(true), bed.addresses(&ALL));
+
+    bed.network.heal();
+    bed[old].wait_exit();
+    bed.wait_healthy(&[leader, other, new]);
+    bed.wait_content(&[new], "app", "v1");
+}

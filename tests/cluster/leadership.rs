@@ -1,0 +1,146 @@
+//! Leadership moves on request, on shutdown, and away from a node whose disk fails.
+
+use crate::skip::skipped;
+use crate::testbed::disk::DiskFault;
+use crate::testbed::endpoint::HTTP_PORT;
+use crate::testbed::network::advertised;
+use crate::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
+use rustix::process::Signal;
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+const ALL: [usize; 3] = [0, 1, 2];
+
+#[test]
+fn the_nacos_api_transfers_leadership() {
+    let (bed, [_, target, _]) = Testbed::running(&[]);
+    let endpoint = bed[target].endpoint();
+    // Nacos names a member by its Raft port.
+    let value = format!("{}:{}", advertised(endpoint.ip()), HTTP_PORT - 1_000);
+    let request = serde_json::json!({ "command": "transferLeader", "value": value }).to_string();
+    wait_for("a successful transfer", || {
+        let headers = [("content-type", "application/json")];
+        let (_, body) = endpoint.post("/nacos/v2/core/ops/raft", &headers, &request)?;
+        let response: serde_json::Value = serde_json::from_str(&body).expect("JSON");
+        (response["code"] == 200).then_some(()).ok_or(body)
+    });
+    bed.leader(&[target]);
+}
+
+#[test]
+fn the_command_transfers_leadership_and_rejects_a_stranger() {
+    let (mut bed, [_, target, other]) = Testbed::running(&[]);
+    let transfer = ["cluster", "transfer-leader", &bed[target].address()];
+    wait_for("a successful transfer", || bed[other].run(&transfer));
+    bed.leader(&[target]);
+    let stranger = bed.add_node();
+    let result = bed[other].run(&["cluster", "transfer-leader", &bed[stranger].address()]);
+    assert!(result.is_err(), "{result:?}");
+}
+
+#[test]
+fn sigterm_transfers_leadership_before_the_leader_exits() {
+    let (mut bed, [leader, followers @ ..]) = Testbed::running(&[STABLE_LEADER]);
+    bed.publish(followers[0], "app", "v1");
+
+    bed[leader].signal(Signal::TERM);
+    let (mut acknowledged, mut pause) = (Instant::now(), Duration::ZERO);
+    let began = Instant::now();
+    loop {
+        let has_moved = followers.iter().any(|&node| bed[node].endpoint().is_leader());
+        if bed[followers[0]].endpoint().publish("app", "v2").is_ok() {
+            pause = pause.max(acknowledged.elapsed());
+            acknowledged = Instant::now();
+            if has_moved {
+                break;
+            }
+        }
+        assert!(began.elapsed() < DEADLINE, "no follower became the leader");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    println!("the longest pause between acknowledged writes was {pause:?}");
+    assert!(bed[leader].wait_exit().success());
+    // Logged only when the transfer has succeeded, which distinguishes it from an election.
+    assert!(bed[leader].log().contains("stepped down as leader reason=\"the node is stopping\""));
+}
+
+fn leader_steps_down(fault: DiskFault) {
+    let (mut bed, [leader, followers @ ..]) = Testbed::running(&[]);
+    bed.publish(leader, "app", "v1");
+    bed[leader].disk.set_fault(Some(fault));
+    wait_until("a healthy node to lead", || {
+        // The leader notices the fault when it writes.
+        let _unknown = bed[followers[0]].endpoint().publish("app", "v2");
+        followers.iter().any(|&node| bed[node].endpoint().is_leader())
+    });
+    bed.publish(followers[1], "app", "v3");
+    bed.wait_content(&followers, "app", "v3");
+
+    bed[leader].disk.set_fault(None);
+    if fault == DiskFault::SyncError {
+        // A failed sync latches the store until a restart.
+        bed[leader].kill();
+        bed[leader].start();
+    }
+    bed.wait_healthy(&ALL);
+    bed.publish(leader, "app", "v4");
+}
+
+#[test]
+fn a_leader_with_a_hung_disk_steps_down() {
+    leader_steps_down(DiskFault::Hung);
+}
+
+#[test]
+fn a_leader_whose_sync_fails_steps_down() {
+    leader_steps_down(DiskFault::SyncError);
+}
+
+#[test]
+fn a_leader_whose_writes_fail_steps_down() {
+    leader_steps_down(DiskFault::NoSpace);
+}
+
+/// A tmpfs of 100 MiB, unmounted on drop.
+struct SmallDisk(PathBuf);
+
+impl SmallDisk {
+    fn mount(path: PathBuf) -> Option<Self> {
+        fs::create_dir(&path).expect("create a mount point");
+        let arguments = ["-t", "tmpfs", "-o", "size=100m", "nacre-test"];
+        let status = Command::new("mount").args(arguments).arg(&path).status();
+        status.is_ok_and(|status| status.success()).then(|| Self(path))
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
+    }
+}
+
+#[test]
+fn a_leader_below_its_disk_reserve_steps_down() {
+    let mut bed = Testbed::new(3, &[]);
+    let mut disks = Vec::new();
+    for node in ALL {
+        let Some(disk) = SmallDisk::mount(bed.path(&format!("disk-{node}"))) else {
+            return skipped("no permission to mount a tmpfs");
+        };
+        bed[node].data = disk.0.join("data");
+        disks.push(disk);
+    }
+    let [leader, followers @ ..] = bed.start_three();
+    let filler = disks[leader].0.join("filler");
+    let file = File::create(&filler).expect("create the filler");
+    rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, 50 << 20).expect("fill");
+    wait_until("a read-only store", || bed[leader].status().json["store"]["state"] == "read-only");
+    bed.publish(followers[0], "app", "v1");
+    bed.leader(&followers);
+
+    fs::remove_file(filler).expect("free the space");
+    bed.publish(leader, "app", "v2");
+    bed.wait_content(&ALL, "app", "v2");
+}

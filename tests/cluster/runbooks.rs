@@ -1,0 +1,122 @@
+//! Executes the commands of the runbooks in `docs/disaster-recovery.md`.
+
+use crate::testbed::Testbed;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+const ALL: [usize; 3] = [0, 1, 2];
+
+/// The `sh` blocks of one section of the page, each as its lines.
+fn blocks(title: &str) -> Vec<Vec<String>> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/disaster-recovery.md");
+    let page = fs::read_to_string(path).expect("read the page");
+    let section = page.split("\n## ").find(|section| section.lines().next() == Some(title));
+    let fenced = section.expect("the section exists").split("```sh\n").skip(1);
+    let lines =
+        |text: &str| text.lines().take_while(|line| *line != "```").map(Into::into).collect();
+    let blocks: Vec<Vec<String>> = fenced.map(lines).collect();
+    assert!(!blocks.is_empty(), "{title} has no commands");
+    blocks
+}
+
+/// Runs a runbook. The first line of each block names its nodes; `subject` is the one node that
+/// the runbook singles out.
+fn follow(bed: &mut Testbed, title: &str, subject: usize) {
+    for block in blocks(title) {
+        let nodes: Vec<usize> = match block[0].as_str() {
+            "# On the damaged node" | "# On the survivor" | "# On one node" => vec![subject],
+            "# On each other node" => ALL.into_iter().filter(|&node| node != subject).collect(),
+            "# On every node" => ALL.into(),
+            line => panic!("a block must begin with the nodes that it runs on, not with {line:?}"),
+        };
+        for node in nodes {
+            block[1..].iter().for_each(|line| execute(bed, node, line));
+        }
+    }
+}
+
+/// Runs one line, with the testbed in the role of systemd and with the node's own directories.
+fn execute(bed: &mut Testbed, node: usize, line: &str) {
+    match line {
+        "systemctl start nacre" => bed[node].start(),
+        "systemctl stop nacre" if bed[node].is_started() => drop(bed[node].terminate()),
+        "systemctl stop nacre" => {}
+        _ => {
+            assert!(!line.contains("systemctl"), "unsupported command: {line}");
+            let script = line.replace("/var/lib/nacre", "\"$DATA\"");
+            let script = script.replace("/backups", "\"$BACKUPS\"");
+            let is_absolute = |word: &str| word.starts_with('/');
+            assert!(!script.split(' ').any(is_absolute), "a path outside the testbed: {line}");
+            let mut shell = Command::new("sh");
+            shell.args(["-euc", &format!("nacre() {{ \"$BINARY\" \"$@\"; }}; {script}")]);
+            shell.env("BINARY", &bed[node].binary).env("DATA", &bed[node].data);
+            let output = shell.env("BACKUPS", backups(bed, node)).output().expect("run sh");
+            let error = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "`{line}` failed on node {node}: {error}");
+        }
+    }
+}
+
+fn backups(bed: &Testbed, node: usize) -> String {
+    let path = bed.path(&format!("backups-{node}"));
+    fs::create_dir_all(&path).expect("create the directory for backups");
+    path.display().to_string()
+}
+
+/// A cluster in which all nodes have `app` = `v1`, its nodes with the leader first, and its id.
+fn cluster() -> (Testbed, [usize; 3], String) {
+    let (bed, nodes) = Testbed::running(&["nacre.cluster.bootstrap=all"]);
+    bed.publish(nodes[0], "app", "v1");
+    bed.wait_content(&ALL, "app", "v1");
+    let id = bed[nodes[0]].status().cluster_id();
+    (bed, nodes, id)
+}
+
+fn assert_serves_and_accepts_writes(bed: &Testbed) {
+    for node in ALL {
+        assert_eq!(bed[node].endpoint().read("app"), Ok(Some("v1".into())), "node {node}");
+        bed.publish(node, "after", &node.to_string());
+    }
+    bed.wait_content(&ALL, "after", "2");
+}
+
+#[test]
+fn a_damaged_member_is_replaced() {
+    let (mut bed, [damaged, ..], id) = cluster();
+    bed[damaged].kill();
+    fs::write(bed[damaged].data.join("raft/state.redb"), [0xa5; 8_192]).expect("damage the store");
+    bed[damaged].start();
+    assert!(!bed[damaged].wait_exit().success());
+
+    follow(&mut bed, "Replace a damaged member", damaged);
+    assert_eq!(bed.wait_healthy(&ALL), id);
+    assert_serves_and_accepts_writes(&bed);
+}
+
+#[test]
+fn a_survivor_recovers_from_quorum_loss() {
+    let (mut bed, [leader, survivor, other], id) = cluster();
+    // One lost node has a new disk; the other still has files of the old cluster.
+    bed[leader].kill();
+    bed[other].kill();
+    bed[leader].wipe();
+    bed[leader].start();
+    assert!(bed[survivor].endpoint().publish("lost", "v1").is_err());
+
+    follow(&mut bed, "Recover from quorum loss", survivor);
+    assert_ne!(bed.wait_healthy(&ALL), id);
+    assert_serves_and_accepts_writes(&bed);
+}
+
+#[test]
+fn a_cluster_is_restored_from_one_backup() {
+    let (mut bed, [leader, restored, _], id) = cluster();
+    let backup = format!("{}/latest", backups(&bed, restored));
+    bed[leader].run(&["backup", &backup]).expect("a backup");
+    bed.publish(leader, "app", "a mistake");
+
+    follow(&mut bed, "Restore a cluster from a backup", restored);
+    assert_ne!(bed.wait_healthy(&ALL), id);
+    assert_serves_and_accepts_writes(&bed);
+}

@@ -1,0 +1,181 @@
+//! One node of a testbed: its process, data directory and address.
+
+use super::disk::{Disk, remove_directory};
+use super::endpoint::{Endpoint, HTTP_PORT};
+use super::network::{Network, advertised};
+use super::wait_for;
+use crate::server::binary;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
+
+/// Killed when dropped. Changes of the public fields apply at the next start.
+pub struct Node {
+    pub binary: PathBuf,
+    pub data: PathBuf,
+    /// `nacos.member.list`.
+    pub list: Vec<String>,
+    /// `key=value`.
+    pub settings: Vec<String>,
+    pub disk: Disk,
+    index: usize,
+    endpoint: Endpoint,
+    log: PathBuf,
+    network: Arc<Network>,
+    process: Option<Child>,
+}
+
+/// The result of `nacre status --json`.
+pub struct Status {
+    pub code: Option<i32>,
+    pub json: Value,
+}
+
+impl Status {
+    pub fn cluster_id(&self) -> String {
+        self.json["store"]["cluster"].as_str().unwrap_or_default().to_owned()
+    }
+
+    /// The sorted addresses of the voters, or of the learners.
+    pub fn members(&self, votes: bool) -> Vec<String> {
+        let all = self.json["store"]["members"].as_array().into_iter().flatten();
+        let selected = all.filter(|member| member["votes"] == votes);
+        let mut addresses: Vec<String> =
+            selected.filter_map(|member| Some(member["address"].as_str()?.to_owned())).collect();
+        addresses.sort();
+        addresses
+    }
+}
+
+impl Node {
+    pub fn new(index: usize, home: PathBuf, network: Arc<Network>, settings: Vec<String>) -> Self {
+        Self {
+            binary: binary(),
+            data: home.join("data"),
+            list: Vec::new(),
+            settings,
+            disk: Disk::new(home.join("disk-faults")),
+            index,
+            endpoint: Endpoint::new(network.allocate_ip()),
+            log: home.join("log"),
+            network,
+            process: None,
+        }
+    }
+
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    /// The address in member lists.
+    pub fn address(&self) -> String {
+        format!("{}:{HTTP_PORT}", advertised(self.endpoint.ip()))
+    }
+
+    /// Gives a stopped node a new address.
+    pub fn change_address(&mut self) {
+        assert!(self.process.is_none(), "node {} is running", self.index);
+        self.endpoint = Endpoint::new(self.network.allocate_ip());
+    }
+
+    /// Deletes the data directory of a stopped node.
+    pub fn wipe(&self) {
+        assert!(self.process.is_none(), "node {} is running", self.index);
+        remove_directory(&self.data);
+    }
+
+    /// Starts the process and does not wait for readiness.
+    pub fn start(&mut self) {
+        assert!(self.process.is_none(), "node {} is running", self.index);
+        let ip = self.endpoint.ip();
+        let mut log = File::options().create(true).append(true).open(&self.log).expect("a log");
+        writeln!(log, "=== start as {} with {:?}", self.address(), self.list).expect("write");
+        let own = [
+            format!("nacos.member.list={}", self.list.join(",")),
+            format!("nacos.inetutils.ip-address={}", advertised(ip)),
+            "nacos.deployment.type=server".to_owned(),
+            "nacre.log=warn,openraft=error,nacre=info,nacre::audit=off".to_owned(),
+        ];
+        let mut command = Command::new(&self.binary);
+        command.args(["--host", &ip.to_string(), "--port", &HTTP_PORT.to_string()]);
+        command.arg("--data").arg(&self.data);
+        command.args(own.iter().chain(&self.settings).flat_map(|setting| ["-D", setting]));
+        command.stdin(Stdio::null()).stdout(log.try_clone().expect("share the log")).stderr(log);
+        self.disk.attach(&mut command);
+        let process = command.spawn().expect("start a node");
+        self.network.attach(self.index, ip, process.id());
+        self.process = Some(process);
+    }
+
+    /// Whether the node has been started, and its exit has not been collected yet.
+    pub fn is_started(&self) -> bool {
+        self.process.is_some()
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        let process = self.process.as_ref().expect("the node is running");
+        kill_process(Pid::from_child(process), signal).expect("signal a node");
+    }
+
+    /// Collects the exit status if the process has exited. Returns it only once.
+    pub fn try_wait(&mut self) -> Option<ExitStatus> {
+        let status = self.process.as_mut()?.try_wait().expect("poll a node")?;
+        self.process = None;
+        self.network.detach(self.index);
+        Some(status)
+    }
+
+    pub fn wait_exit(&mut self) -> ExitStatus {
+        wait_for(&format!("node {} to exit", self.index), || self.try_wait().ok_or("it runs"))
+    }
+
+    /// Sends SIGKILL, if the node is running, and waits for its exit.
+    pub fn kill(&mut self) {
+        if let Some(process) = &mut self.process {
+            process.kill().expect("kill a node");
+            process.wait().expect("reap a node");
+            self.try_wait();
+        }
+    }
+
+    /// Sends SIGTERM and waits for the exit.
+    pub fn terminate(&mut self) -> ExitStatus {
+        self.signal(Signal::TERM);
+        self.wait_exit()
+    }
+
+    /// `nacre ARGUMENTS --data DIR`.
+    pub fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(&self.binary);
+        command.args(arguments).arg("--data").arg(&self.data).stdin(Stdio::null());
+        command
+    }
+
+    /// Runs [`Node::command`]. Returns its output, as the error if it fails.
+    pub fn run(&self, arguments: &[&str]) -> Result<String, String> {
+        let output = self.command(arguments).output().expect("run nacre");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if output.status.success() { Ok(text) } else { Err(text) }
+    }
+
+    pub fn status(&self) -> Status {
+        let output = self.command(&["status", "--json"]).output().expect("run nacre status");
+        let json = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        Status { code: output.status.code(), json }
+    }
+
+    /// The output of all runs of this node.
+    pub fn log(&self) -> String {
+        String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
