@@ -7,6 +7,7 @@
 //! whole. So a lost message costs seconds, not correctness. Between the cores and the links to
 //! other nodes stand the [`peers`].
 
+pub mod control;
 pub mod digests;
 pub mod item;
 pub mod message;
@@ -39,8 +40,12 @@ pub enum Request {
     Take { peer: Peer, items: Items, digests: Option<Digests> },
     /// The nodes that answer now.
     Members(Members),
-    /// Carry out a call that another node has handed over ([`call`]).
-    Carry { call: Bytes },
+    /// The members that are unreachable now.
+    Reachability(Reachability),
+    /// Whether a member is unreachable.
+    IsPartitioned,
+    /// Carry out a call that the node `from` has handed over ([`call`]).
+    Carry { from: u64, call: Bytes },
     /// Pass a question on to another node.
     Ask { to: u64, question: Bytes },
     /// The answer to a call that was handed over; `None` if that failed.
@@ -57,9 +62,11 @@ pub enum Request {
 pub enum Part {
     /// Those that clients of other nodes publish too: they have moved.
     Moved,
-    /// All, but not in services that would lose too much at once
+    /// Those of [`Part::PromptRedo`], but not in services that would lose too much at once
     /// ([`crate::naming::rules::Rules::sudden_loss`]).
     Bearable,
+    /// All but those with [`crate::naming::version::Flags::SLOW_REDO`].
+    PromptRedo,
     All,
 }
 
@@ -83,11 +90,14 @@ pub enum Reply {
     Taken {
         differ: Vec<u16>,
     },
-    /// Where to continue, and how many services lose too much at once.
+    /// Where to continue, how many services lose too much at once, and how many publications are
+    /// not in the part.
     Forgotten {
         next: Option<u32>,
         halved: u32,
+        kept: u32,
     },
+    IsPartitioned(bool),
     /// The answer to a call of another node.
     Carried {
         answer: Bytes,
@@ -147,6 +157,50 @@ impl Members {
         let client = hash_of(ip, port);
         let node = *self.nodes.iter().max_by_key(|node| mix(client ^ mix(**node)))?;
         (node != self.own).then_some(node)
+    }
+}
+
+/// What an owner core needs to know to decide whether retained instances may expire.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Reachability {
+    /// This node has finished its take-over.
+    pub has_started: bool,
+    /// Members that may serve clients and are out of contact; [`NodeSet::ALL`] without a quorum.
+    pub unreachable: NodeSet,
+}
+
+impl Reachability {
+    pub fn is_partitioned(self) -> bool {
+        self.unreachable != NodeSet::EMPTY
+    }
+}
+
+/// A set of nodes in 16 bits. Peers may share a bit, so it can contain more than were added.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct NodeSet(u16);
+
+impl NodeSet {
+    pub const EMPTY: Self = Self(0);
+    /// This node.
+    pub const LOCAL: Self = Self(1 << 15);
+    pub const ANY_PEER: Self = Self(!Self::LOCAL.0);
+    pub const ALL: Self = Self(u16::MAX);
+
+    /// The set of one peer.
+    pub fn from_node(node: u64) -> Self {
+        Self(1 << (mix(node) % 15))
+    }
+
+    pub fn extend(&mut self, other: Self) {
+        self.0 |= other.0;
+    }
+
+    pub fn has_several(self) -> bool {
+        self.0.count_ones() > 1
+    }
+
+    pub fn intersects(self, other: Self) -> bool {
+        self.0 & other.0 != 0
     }
 }
 

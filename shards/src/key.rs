@@ -57,6 +57,11 @@ impl ClientKey {
     /// cores.
     pub const HEARTBEATS: u8 = 0x80;
 
+    /// Whether it is a client of this other node.
+    pub fn is_from(self, node: Peer) -> bool {
+        matches!(self, Self::Remote { peer, .. } if peer == node)
+    }
+
     /// Whether it is a client over HTTP, of this node or another one.
     pub fn beats(self) -> bool {
         match self {
@@ -75,7 +80,7 @@ impl Peer {
     /// Stands for the last run of this node.
     pub const EARLIER: Self = Self(0);
 
-    /// Stands for the node to which a client over HTTP has moved, until that one is heard.
+    /// Stands for the node to which a client has moved, until that one is heard.
     pub const MOVING: Self = Self(u8::MAX);
 }
 

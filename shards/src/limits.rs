@@ -348,8 +348,8 @@ pub const JOINED_BYTES_MAX: usize = 1 << 20;
 /// that differ are sent again.
 pub const FEED_BYTES_MAX: usize = 32 << 20;
 
-/// Milliseconds without a word of a node after which its clients' instances are dropped. Clients
-/// connect elsewhere and register again within seconds, and what they register is shown once.
+/// Milliseconds without a message from a node that is down after which its clients' instances are
+/// dropped. Clients connect elsewhere and register again within seconds.
 pub const DISTRO_FORGET_MS: u64 = 15_000;
 
 /// Milliseconds without a word of a node after which others take care of its HTTP clients. Nodes
@@ -362,9 +362,28 @@ pub const GREET_AGAIN_MS: u64 = 100;
 /// Numbers for other nodes. Each start of a node takes one until it is forgotten.
 pub const PEERS_MAX: u8 = 255;
 
-/// Milliseconds that a start waits for the instances that other nodes know. Then it serves what it
-/// knows.
+/// Milliseconds that a start waits for the instances of a member that is connected or down. Then it
+/// serves what it knows.
 pub const TAKE_OVER_MS: u64 = 5_000;
 
-/// Milliseconds that it waits for nodes that do not answer, if the others are a majority.
+/// Milliseconds after which a starting node asks its peers to relay the instances of members that
+/// have sent nothing.
 pub const MISSING_MS: u64 = 1_000;
+
+/// Default of `nacre.naming.unreachable-retention-ms`: Nacos' expiry of another node's clients.
+pub const UNREACHABLE_RETENTION_MS: u64 = 180_000;
+
+/// Milliseconds for which instances of the Python SDK are retained at least. It notices a closed
+/// connection within 5 s and retries registrations every 30 s, so this covers three attempts.
+pub const SLOW_REDO_MS: u64 = 120_000;
+
+/// Milliseconds after which a reconnected peer counts as in contact although slots still differ.
+pub const SYNC_MS_MAX: u64 = 10_000;
+
+/// Runs of other nodes whose instances are retained during a partition. With more they expire as
+/// usual, so that a peer that restarts in a loop does not use up [`PEERS_MAX`].
+pub const SENDERS_RETAINED_MAX: usize = 192;
+
+/// Milliseconds that a naming client of a cluster has to acknowledge a redirect, and again to close
+/// its connection. Nacos' timeout for the acknowledgement.
+pub const REDIRECT_TIMEOUT_MS: u32 = 3_000;

@@ -121,6 +121,11 @@ pub enum CoreRequest {
     /// Removes what this connection publishes for the service. With stream 0 the client is gone,
     /// and the request must not be refused.
     Withdraw { waiter: Waiter, service: ServiceKey },
+    /// Marks what this connection publishes for the service. Must not be refused.
+    Retain { conn: ConnKey, service: ServiceKey, why: Retain },
+    /// Deregisters an address that this connection does not publish: its client may have done so on
+    /// an earlier connection.
+    Release { waiter: Waiter, service: ServiceKey, address: Box<(Box<str>, i32)> },
     /// Reads the current state, filtered.
     Query { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, purpose: QueryPurpose },
     /// Reads the current state, and records the interest of the requesting home core in the same
@@ -158,6 +163,17 @@ pub enum CoreRequest {
     /// From the cluster's links to any owner core. Answered with `Opened`, a request for changes
     /// when there are some.
     Distro { waiter: Waiter, request: Box<distro::Request> },
+}
+
+/// The reason of a [`CoreRequest::Retain`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Retain {
+    /// The client's SDK registers again late, so the publication needs a longer grace period.
+    SlowRedo,
+    /// The client was told to reconnect: its next registration supersedes the publication.
+    Redirected,
+    /// The connection of a redirected client has ended: the grace period begins.
+    Disconnected,
 }
 
 /// Writes the response to a gRPC request, on the core that knows the answer.

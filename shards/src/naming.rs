@@ -15,4 +15,5 @@ pub mod rules;
 pub(crate) mod services;
 pub mod shared;
 pub mod switches;
+pub mod version;
 pub mod view;

@@ -27,9 +27,11 @@ mod list_readers;
 pub mod poller;
 mod registrations;
 mod replicated;
+mod retention;
 mod settings;
 
 use crate::counts::ServiceCounts;
+use crate::distro::NodeSet;
 use crate::key::{ClientKey, Core, Home, Map, Owner, Peer, ServiceKey};
 use crate::limits::{CHANGES_PER_TURN_MAX, CLEANED_PER_TICK_MAX};
 use crate::message::effect::Effect;
@@ -49,6 +51,7 @@ use crate::owner::journal::Journal;
 use crate::owner::list_readers::ListReaders;
 use crate::owner::poller::Pollers;
 use crate::owner::replicated::Log;
+use crate::owner::retention::Retention;
 use crate::response;
 use crate::time::Now;
 use crate::wheel::Wheel;
@@ -100,6 +103,9 @@ pub struct OwnerState {
     distro: Option<Exchange>,
     /// Nodes that are gone and whose clients' instances are still shown.
     departed: Vec<Peer>,
+    retention: Retention,
+    /// The members that were last unreachable, and until when in running time of the process, ms.
+    last_partition: (NodeSet, u64),
     /// Single changes, while somebody reads them.
     journal: Option<Box<Journal>>,
     list_readers: ListReaders,
@@ -167,6 +173,8 @@ impl OwnerState {
             flips_at_ms: 0,
             distro: None,
             departed: Vec::new(),
+            retention: Retention::default(),
+            last_partition: (NodeSet::EMPTY, 0),
             journal: None,
             list_readers: ListReaders::default(),
             readers_refused: 0,
@@ -217,6 +225,14 @@ impl OwnerState {
                 self.publish(now, waiter, &service, publication)
             }
             CoreRequest::Withdraw { waiter, service } => self.withdraw(now, waiter, &service),
+            CoreRequest::Retain { conn, service, why } => {
+                self.retain(now, &service, conn.into(), why);
+                CoreReply::Confirmed
+            }
+            CoreRequest::Release { waiter, service, address } => {
+                self.release_locally(now, &service, &address.0, address.1);
+                done(waiter, response::naming::deregistered)
+            }
             CoreRequest::Query { waiter, service, filter, purpose } => {
                 self.query(now, (from, waiter), &service, &filter, purpose)
             }
@@ -295,7 +311,7 @@ impl OwnerState {
         publication: Box<Publication>,
     ) -> Result<ServiceId, String> {
         let id = self.put_version(now, key, publisher, publication, 0)?;
-        self.replace_departed(now, id, publisher);
+        self.supersede_locally(now, id, publisher);
         Ok(id)
     }
 
@@ -332,6 +348,9 @@ impl OwnerState {
             let version = if version == 0 { distro.next_version() } else { version };
             let before = service.publishers.set_version(publisher, version);
             distro.changed(key, publisher, before, version);
+        } else if version != 0 {
+            // The flags of an instance from the last run.
+            service.publishers.set_version(publisher, version);
         }
         match put {
             Put::Same => return Ok(id),
@@ -553,6 +572,7 @@ impl OwnerState {
             distro.tick(now.tick_ms);
         }
         self.end_moves(now);
+        self.expire_retained(now);
         if self.journal.as_mut().is_some_and(|journal| !journal.tick(now.tick_ms)) {
             self.journal = None;
         }

@@ -68,6 +68,12 @@ pub enum PlantedBug {
     RepairIsSkipped,
     /// What arrives late, on a link between nodes that was replaced, still counts.
     OldLinkCounts,
+    /// The instances of a redirected client are withdrawn with its connection.
+    RedirectWithdraws,
+    /// The connection of a redirected client is closed as soon as it acknowledges the redirect.
+    RedirectClosesEarly,
+    /// The instances of an unreachable member expire like those of one that is down.
+    UnreachableIsDown,
 }
 
 impl Default for Settings {
@@ -94,7 +100,7 @@ impl Default for Settings {
 }
 
 impl PlantedBug {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 12] = [
         Self::AckForgetsHeld,
         Self::LeavingMovesCursor,
         Self::WithdrawIsRefusable,
@@ -104,6 +110,9 @@ impl PlantedBug {
         Self::DeltaIsDropped,
         Self::RepairIsSkipped,
         Self::OldLinkCounts,
+        Self::RedirectWithdraws,
+        Self::RedirectClosesEarly,
+        Self::UnreachableIsDown,
     ];
 }
 

@@ -28,6 +28,7 @@ fn half(which: u64) {
         let idle = [
             total.crashes < 50,
             total.stops == 0,
+            total.redirects == 0,
             total.cuts == 0,
             total.stalls == 0,
             total.jumps == 0,
@@ -100,4 +101,19 @@ fn a_skipped_repair_is_found() {
 #[test]
 fn a_late_message_of_an_old_connection_is_found() {
     is_found(PlantedBug::OldLinkCounts);
+}
+
+#[test]
+fn a_redirect_that_withdraws_instances_is_found() {
+    is_found(PlantedBug::RedirectWithdraws);
+}
+
+#[test]
+fn a_close_before_the_client_has_reconnected_is_found() {
+    is_found(PlantedBug::RedirectClosesEarly);
+}
+
+#[test]
+fn instances_that_expire_during_a_partition_are_found() {
+    is_found(PlantedBug::UnreachableIsDown);
 }

@@ -83,7 +83,7 @@ impl Handler for Dispatcher {
         Box::pin(async move {
             match (service, group, from.hello.identity) {
                 (Service::Distro, ..) => distro.take(&from.hello, from.connection, request).await,
-                (Service::Call, ..) => distro.carry(request).await,
+                (Service::Call, ..) => distro.carry(&from.hello, request).await,
                 (Service::Raft, Some(group), Some(of))
                     if request.try_get_u64_le() == Ok(group.identity().node) =>
                 {
@@ -122,7 +122,8 @@ impl Node {
         let secret = CurrentSecret::new(settings.secret.clone());
         let links = Links::new(me.clone(), secret.clone());
         let map = Map { cores: shared.cores };
-        let distro = Distro::new(shared.shard_client.clone(), map, links.clone());
+        let retention_ms = settings.unreachable_retention_ms;
+        let distro = Distro::new(shared.shard_client.clone(), map, links.clone(), retention_ms);
         let dispatcher =
             Rc::new(Dispatcher { group: OnceCell::new(), distro: distro.clone(), console });
         let mut secret_file = SecretFile::new(settings.secret_file.clone(), secret.clone());

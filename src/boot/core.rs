@@ -172,6 +172,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
             expire_instance: naming.expire_instance,
             client_expired_ms: naming.client_expired_ms,
             sudden_loss: naming.sudden_loss_percent as f32 / 100.0,
+            redirect_grace_ms: u64::from(naming.redirect_grace_ms),
             labels: settings.dns.is_some(),
             probes: probes(settings),
             ..Rules::default()

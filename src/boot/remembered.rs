@@ -13,6 +13,7 @@ use bytes::{Buf, Bytes};
 use nacre_shards::distro::item::{self, Items};
 use nacre_shards::distro::{Part, Peer, Reply, Request};
 use nacre_shards::key::{Core, Map};
+use nacre_shards::limits::SLOW_REDO_MS;
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use std::fs::{self, OpenOptions};
@@ -32,6 +33,9 @@ const MODE: u32 = 0o600;
 
 /// Time after the start within which providers register again.
 pub const REDO: Duration = Duration::from_secs(15);
+
+/// Interval of checking whether a partition has ended.
+const PARTITION_POLL: Duration = Duration::from_secs(1);
 
 /// Shortest interval of writing the file. Longer if writing takes long: at most a fiftieth of the
 /// time is spent on it.
@@ -95,10 +99,24 @@ impl Remembered {
 
     /// Drops the instances of the last run.
     pub async fn forget(&self) {
+        self.forget_part(Part::All).await;
+    }
+
+    /// Drops a part of them after a delay, but not while a member is unreachable: their clients may
+    /// be connected to it.
+    async fn expire(&self, delay: Duration, part: Part) {
+        sleep(delay).await;
+        while self.ask(Core(0), Request::IsPartitioned).await == Reply::IsPartitioned(true) {
+            sleep(PARTITION_POLL).await;
+        }
+        self.forget_part(part).await;
+    }
+
+    async fn forget_part(&self, part: Part) {
         for core in (0..self.map.cores).map(Core) {
             let mut next = Some(0);
             while let Some(from) = next {
-                let forget = Request::Forget { peer: Peer::EARLIER, from, part: Part::All };
+                let forget = Request::Forget { peer: Peer::EARLIER, from, part };
                 let forgotten = self.ask(core, forget).await;
                 next = if let Reply::Forgotten { next, .. } = forgotten { next } else { None };
             }
@@ -111,8 +129,8 @@ impl Remembered {
         if shows_earlier {
             let earlier = self.clone();
             spawn(async move {
-                sleep(REDO).await;
-                earlier.forget().await;
+                earlier.expire(REDO, Part::PromptRedo).await;
+                earlier.expire(Duration::from_millis(SLOW_REDO_MS) - REDO, Part::All).await;
             })
             .detach();
         }

@@ -187,6 +187,7 @@ pub struct NamingSettings {
     pub client_expired_ms: u32,
     /// The share of a service that a member may take with it at once.
     pub sudden_loss_percent: u32,
+    pub redirect_grace_ms: u32,
     /// Loopback addresses that health checks may connect to although the server does not listen on
     /// one.
     pub probe_targets: Vec<Network>,
@@ -376,6 +377,7 @@ impl Reader<'_> {
             expire_instance: self.flag(&keys::EXPIRE_INSTANCE),
             client_expired_ms: self.whole(&keys::CLIENT_EXPIRED) as u32,
             sudden_loss_percent: self.percent(&keys::SUDDEN_LOSS),
+            redirect_grace_ms: self.whole(&keys::REDIRECT_GRACE) as u32,
             probe_targets: self.probe_targets(),
         }
     }

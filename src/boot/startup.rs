@@ -271,17 +271,17 @@ fn obstacle(
 /// Waits until this node has the ephemeral instances of the others. Clients that connected earlier
 /// would receive incomplete lists.
 async fn take_over(node: &Node) -> Instances {
-    let began = now();
+    let (began, mut progress) = (now(), Progress::new(node));
     let instances = loop {
         if let Some(instances) = node.distro.taken_over(now() - began) {
             break instances;
         }
-        sleep(POLL).await;
+        progress.wait("waiting for the ephemeral instances of the other members").await;
     };
-    if now() >= began + Duration::from_millis(TAKE_OVER_MS) {
+    if instances == Instances::Unknown && now() >= began + Duration::from_millis(TAKE_OVER_MS) {
         tracing::warn!("not all members have sent the instances of their clients in time");
     }
-    node.distro.serve();
+    node.distro.serve(instances);
     node.me.serves.set(true);
     instances
 }

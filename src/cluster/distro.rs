@@ -6,7 +6,7 @@ use super::hello::Hello;
 use super::limits::{CALL_PATIENCE, COMPARE_PATIENCE, MEMBERS_EVERY, RETRY_BUSY};
 use super::links::{Links, Service};
 use crate::executor::{now, sleep};
-use crate::process::stop::{Phase, Stop};
+use crate::process::stop::Stop;
 use crate::raft::network::Lane;
 use crate::raft::runtime::{OnceReceiver, OnceSender, once, spawn};
 use crate::reactor::shard_client::ShardClient;
@@ -31,20 +31,29 @@ pub struct Distro {
     asked: RefCell<HashMap<u64, OnceSender<Bytes>>>,
     last: Cell<u64>,
     began: Instant,
+    /// The core on which this runs.
+    core: usize,
     /// Services that lost much with a node, and those whose loss was put off, since the start.
     halved: Cell<u64>,
     spared: Cell<u64>,
 }
 
 impl Distro {
-    pub fn new(shard_client: ShardClient, map: Map, links: Rc<Links>) -> Rc<Self> {
+    /// `retention_ms`: how long the instances of an unreachable member are retained.
+    pub fn new(
+        shard_client: ShardClient,
+        map: Map,
+        links: Rc<Links>,
+        retention_ms: u64,
+    ) -> Rc<Self> {
         Rc::new(Self {
             shard_client,
             links,
-            peers: RefCell::new(Peers::new(map, 0)),
+            peers: RefCell::new(Peers::new(map, 0, retention_ms)),
             asked: RefCell::default(),
             last: Cell::new(0),
             began: now(),
+            core: usize::from(map.durable().0.0),
             halved: Cell::new(0),
             spared: Cell::new(0),
         })
@@ -56,10 +65,14 @@ impl Distro {
         self.carry_on();
         let distro = self.clone();
         spawn(async move {
+            // An error means that the executor is ending, which is a stop too.
+            let _ = stop.asked(distro.core).await;
+            distro.peers.borrow_mut().stop();
+            distro.carry_on();
+        });
+        let distro = self.clone();
+        spawn(async move {
             loop {
-                if stop.phase() != Phase::Running {
-                    distro.peers.borrow_mut().stop();
-                }
                 distro.peers.borrow_mut().tick(distro.now_ms());
                 distro.carry_on();
                 sleep(MEMBERS_EVERY).await;
@@ -80,8 +93,8 @@ impl Distro {
     }
 
     /// From now on this node serves.
-    pub fn serve(&self) {
-        self.peers.borrow_mut().serve();
+    pub fn serve(&self, instances: Instances) {
+        self.peers.borrow_mut().serve(instances);
     }
 
     /// Services that lost much with a node, since the start.
@@ -113,9 +126,10 @@ impl Distro {
     }
 
     /// Carries out a call that another node hands over.
-    pub async fn carry(self: &Rc<Self>, message: Bytes) -> Bytes {
+    pub async fn carry(self: &Rc<Self>, from: &Hello, message: Bytes) -> Bytes {
+        let from = from.identity.map_or(0, |identity| identity.node);
         let (number, answer) = self.wait();
-        self.peers.borrow_mut().carry(number, message);
+        self.peers.borrow_mut().carry(from, number, message);
         self.carry_on();
         answer.await.unwrap_or_default()
     }
@@ -173,6 +187,13 @@ impl Distro {
                     );
                 }
                 Act::Dropped { node, services } => self.tell_dropped(node, services),
+                Act::Unreachable { addresses } if addresses.is_empty() => {
+                    tracing::info!("retained instances expire again");
+                }
+                Act::Unreachable { addresses } => {
+                    let members = addresses.join(",");
+                    tracing::info!(members, "members are unreachable; retaining their instances");
+                }
             }
         }
     }
@@ -207,6 +228,9 @@ impl Distro {
             let run = Run { node: hello.identity?.node, life: hello.life };
             Some(Met { run, is_settled: hello.is_settled, serves: hello.serves })
         });
+        if met.is_none() && self.links.refuses(to) {
+            self.peers.borrow_mut().refused(feed);
+        }
         self.peers.borrow_mut().greeted(self.now_ms(), feed, met);
         self.carry_on();
     }

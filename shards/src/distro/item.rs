@@ -5,7 +5,7 @@ use super::registration::Registration;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::key::{ClientKey, ConnKey, Core, Home, SLOTS, ServiceKey};
 use crate::naming::host::{Host, Publication};
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, Bytes};
 
 /// Encoded items, each with its slot.
 pub type Items = Vec<Item>;
@@ -48,15 +48,6 @@ pub struct Run {
     pub life: u64,
 }
 
-/// What a node that starts is told about others that are gone.
-#[derive(Debug, PartialEq)]
-pub enum Held {
-    /// An item of such a node, to be shown for this time.
-    Item { run: Run, left_ms: u32, item: Bytes },
-    /// These were all.
-    All,
-}
-
 /// A decoded item.
 #[derive(Debug, PartialEq)]
 pub enum Change {
@@ -77,6 +68,12 @@ pub enum Change {
         port: i32,
         end: Registration,
     },
+    /// A client has deregistered this address, of which there were only retained publications.
+    Released {
+        service: ServiceKey,
+        ip: Box<str>,
+        port: i32,
+    },
     /// The items that follow, all of the same slot and as many as said, are all there is in it.
     Whole {
         items: u32,
@@ -96,12 +93,11 @@ const PUT: u8 = 1;
 const PUT_BATCH: u8 = 2;
 const GONE: u8 = 3;
 const WHOLE: u8 = 4;
-/// Older nodes leave these out.
-const HELD: u8 = 5;
-const HELD_ALL: u8 = 6;
+/// Older nodes leave these out. The missing numbers are those of `control`.
 const SHOWN: u8 = 7;
 const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
+const RELEASED: u8 = 13;
 
 /// Encodes what a client publishes.
 pub fn put(
@@ -138,6 +134,16 @@ pub fn ended(service: &ServiceKey, ip: &str, port: i32, end: Registration) -> Ve
     writer.finish()
 }
 
+/// Encodes that the retained publications of an address are to be dropped.
+pub fn released(service: &ServiceKey, ip: &str, port: i32) -> Vec<u8> {
+    let mut writer = Writer::with_capacity(96);
+    writer.u8(RELEASED);
+    put_name(&mut writer, service);
+    writer.text(ip);
+    writer.u64(u64::from(port as u32));
+    writer.finish()
+}
+
 /// Encodes the head of a whole slot.
 pub fn whole(items: u32) -> Vec<u8> {
     let mut writer = Writer::with_capacity(8);
@@ -165,36 +171,6 @@ pub fn clock(unix_ms: u64) -> Vec<u8> {
 /// Whether [`shown`] or [`clock`] has made this item. It is for all cores.
 pub fn is_for_all(item: &[u8]) -> bool {
     matches!(item.first(), Some(&(SHOWN | CLOCK)))
-}
-
-/// Wraps an item of a node that is gone.
-pub fn held(run: Run, left_ms: u32, item: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(21 + item.len());
-    bytes.put_u8(HELD);
-    bytes.put_u64_le(run.node);
-    bytes.put_u64_le(run.life);
-    bytes.put_u32_le(left_ms);
-    bytes.put_slice(item);
-    bytes
-}
-
-/// Encodes that everything held of nodes that are gone was sent.
-pub fn held_all() -> Vec<u8> {
-    vec![HELD_ALL]
-}
-
-/// What [`held`] or [`held_all`] has made; `None` for any other item.
-pub fn read_held(item: &Bytes) -> Option<Held> {
-    let mut item = item.clone();
-    match item.try_get_u8().ok()? {
-        HELD => {
-            let (node, life) = (item.try_get_u64_le().ok()?, item.try_get_u64_le().ok()?);
-            let left_ms = item.try_get_u32_le().ok()?;
-            Some(Held::Item { run: Run { node, life }, left_ms, item })
-        }
-        HELD_ALL => Some(Held::All),
-        _ => None,
-    }
 }
 
 fn begin(kind: u8, service: &ServiceKey, client: Origin) -> Writer {
@@ -243,6 +219,11 @@ pub fn read(bytes: &[u8]) -> Result<Change, DecodeError> {
         return Err("a name longer than 65,535 bytes");
     }
     let service = ServiceKey::new(namespace, group, name);
+    if kind == RELEASED {
+        let (ip, port) = (reader.text()?.into(), reader.u32()? as i32);
+        reader.finish()?;
+        return Ok(Change::Released { service, ip, port });
+    }
     if kind == ENDED {
         let (ip, port) = (reader.text()?.into(), reader.u32()? as i32);
         let end = Registration::read(reader.u64()?).ok_or("a registration without a time")?;
@@ -334,14 +315,10 @@ mod tests {
                 assert!(read(&bytes[..length]).is_err(), "{length} of {} bytes", bytes.len());
             }
         }
-        let run = Run { node: 7, life: 8 };
-        let item = Bytes::from(gone(&service, client));
-        let wrapped = Bytes::from(held(run, 9, &item));
-        assert!(read(&wrapped).is_err(), "an older node leaves it out");
-        assert!(read(&held_all()).is_err());
-        assert_eq!(read_held(&item), None);
-        assert_eq!(read_held(&wrapped), Some(Held::Item { run, left_ms: 9, item }));
-        assert_eq!(read_held(&held_all().into()), Some(Held::All));
+        let short = ServiceKey::new("n", "g", "s");
+        let bytes = b"\x0d\x01n\x01g\x01s\x01a\x50";
+        assert_eq!(released(&short, "a", 80), bytes);
+        assert_eq!(read(bytes), Ok(Change::Released { service: short, ip: "a".into(), port: 80 }));
         let end = Registration::new(1, "10.0.0.1", 80, 1);
         let over = ended(&service, "10.0.0.1", 80, end);
         let expected =

@@ -8,21 +8,23 @@
 //!   comparing digests shows afterwards what it lacks, and only those slots are sent again.
 //! * A node that starts is first told what the others hold of nodes that are gone, its own last run
 //!   among them: those clients may not have connected anywhere yet.
-//! * What a node has sent is dropped when it was silent for [`DISTRO_FORGET_MS`]. Where services
-//!   would lose too much at once, it stays for as long again.
+//! * What a departed node has sent stays listed for a time: see `retention`.
 
 mod feed;
 mod job;
 mod queue;
+mod retention;
 mod sender;
+mod take_over;
 
 pub use feed::Met;
 
-use super::item::{self, Held, Items, Run};
+use super::control::Control;
+use super::item::{self, Items, Run};
 use super::message::{self, Differences, Encoded};
-use super::{Handover, Members, Part, Reply, Request};
+use super::{Handover, Members, Part, Reachability, Reply, Request};
 use crate::key::{Core, Map, Peer, SLOTS};
-use crate::limits::{MISSING_MS, PEERS_MAX, TAKE_OVER_MS};
+use crate::limits::PEERS_MAX;
 use crate::settings::PlantedBug;
 use bytes::{Buf, Bytes};
 use feed::Feed;
@@ -30,6 +32,7 @@ use job::{Job, What};
 use queue::Waiting;
 use sender::Sender;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use take_over::Introduction;
 
 /// A longer time between two ticks means that the process did not run.
 const STALL_MS: u64 = 1_000;
@@ -51,6 +54,8 @@ pub enum Act {
     Spared { node: u64, services: u32 },
     /// For the log: what clients of a node published is dropped, and so many services lost much.
     Dropped { node: u64, services: u32 },
+    /// For the log: nothing expires because of these members; none if expiry resumes.
+    Unreachable { addresses: Vec<String> },
 }
 
 /// Who sends a message.
@@ -84,6 +89,12 @@ pub struct Peers {
     /// The job that tells the cores what all of them must know, in order.
     telling: Option<u32>,
     members: Members,
+    reachability: Reachability,
+    /// How long an unreachable member suspends the expiry of retained instances.
+    retention_ms: u64,
+    /// The take-over has brought every instance.
+    is_complete: bool,
+    first_tick_ms: Option<u64>,
     /// Until this node serves, it takes what others hold of nodes that are gone.
     is_starting: bool,
     is_stopping: bool,
@@ -95,7 +106,7 @@ pub struct Peers {
 
 impl Peers {
     /// Takes messages of others from the beginning.
-    pub fn new(map: Map, now_ms: u64) -> Self {
+    pub fn new(map: Map, now_ms: u64, retention_ms: u64) -> Self {
         Self {
             own: 0,
             map,
@@ -105,6 +116,10 @@ impl Peers {
             last_number: 0,
             telling: None,
             members: Members::default(),
+            reachability: Reachability::default(),
+            retention_ms,
+            is_complete: false,
+            first_tick_ms: None,
             is_starting: true,
             is_stopping: false,
             ticked_ms: now_ms,
@@ -142,7 +157,7 @@ impl Peers {
         for address in addresses {
             if !self.feeds.contains_key(address) {
                 let number = self.next_number();
-                self.feeds.insert(address.clone(), Feed::new(number));
+                self.feeds.insert(address.clone(), Feed::new(number, now_ms + self.retention_ms));
             }
         }
         self.greet(now_ms);
@@ -153,7 +168,9 @@ impl Peers {
         self.notice_stall(now_ms);
         self.ticked_ms = now_ms;
         self.greet(now_ms);
+        self.update_reachability(now_ms);
         self.tell_members(now_ms);
+        self.request_relay(now_ms);
         self.forget_lost(now_ms);
     }
 
@@ -171,6 +188,7 @@ impl Peers {
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.parked);
             feed.fail(now_ms);
+            feed.retained_until_ms += gap_ms;
             // Answers to what was sent before do not count, nor does a repair that was under way.
             self.last_number = self.last_number.wrapping_add(1);
             (feed.number, feed.repairs) = (self.last_number, false);
@@ -223,12 +241,13 @@ impl Peers {
 
     /// A message of another node. Answered by an [`Act::Answer`] with this number.
     pub fn delivered(&mut self, now_ms: u64, from: &Caller, number: u64, message: Bytes) {
+        self.notice_stall(now_ms);
         let message = message::decode(message);
         let Some((peer, (items, digests))) = self.peer_of(now_ms, from).zip(message) else {
             return self.acts.push_back(Act::Answer { number, answer: Bytes::new() });
         };
         let mut steps = VecDeque::new();
-        let items = self.take_held(now_ms, peer, items, &mut steps);
+        let items = self.take_control(now_ms, peer, items, &mut steps);
         for (core, items, digests) in message::split(self.map, items, digests.as_ref()) {
             steps.push_back((core, Request::Take { peer, items, digests }));
         }
@@ -236,9 +255,9 @@ impl Peers {
     }
 
     /// A call that another node hands over. Answered by an [`Act::Answer`] with this number.
-    pub fn carry(&mut self, number: u64, mut call: Bytes) {
+    pub fn carry(&mut self, from: u64, number: u64, mut call: Bytes) {
         let slot = u32::from(call.try_get_u16_le().unwrap_or(0)).min(SLOTS - 1);
-        let step = (self.map.core_of_slot(slot), Request::Carry { call });
+        let step = (self.map.core_of_slot(slot), Request::Carry { from, call });
         self.begin(What::Carry { number }, [step]);
     }
 
@@ -248,36 +267,15 @@ impl Peers {
         self.depart(is_it);
     }
 
-    /// Whether a node that starts may serve now, and what it knows. `waited_ms`: since it has begun
-    /// to send.
-    pub fn taken_over(&self, waited_ms: u64) -> Option<Instances> {
-        let met: Vec<&Met> = self.feeds.values().filter_map(|feed| feed.met.as_ref()).collect();
-        let sender = |met: &Met| {
-            let mut senders = self.senders.values();
-            senders.find(|sender| sender.run == met.run && !sender.is_dropped)
-        };
-        let has_all = met.iter().all(|met| sender(met).is_some_and(Sender::is_known));
-        if has_all && met.len() == self.feeds.len() {
-            let knows = |met: &&Met| met.is_settled && sender(met).is_some_and(|of| of.has_told);
-            let is_known = !met.is_empty() && met.iter().all(knows);
-            return Some(if is_known { Instances::Known } else { Instances::Unknown });
-        }
-        // Each node sends the instances of its own clients, so a missing one counts too.
-        let is_majority = (met.len() + 1) * 2 > self.feeds.len() + 1;
-        let is_enough = has_all && is_majority && waited_ms >= MISSING_MS;
-        (is_enough || waited_ms >= TAKE_OVER_MS).then_some(Instances::Unknown)
-    }
-
-    /// From now on this node serves.
-    pub fn serve(&mut self) {
-        self.is_starting = false;
-    }
-
     /// From now on clients leave this node, which still publishes their instances until they are
     /// elsewhere. Only nodes that start are still told of what they lack: a client that has moved
     /// may have removed it since.
     pub fn stop(&mut self) {
-        self.is_stopping = true;
+        if !std::mem::replace(&mut self.is_stopping, true) {
+            for number in self.feeds.values().map(|feed| feed.number).collect::<Vec<_>>() {
+                self.send_control(number, &Control::Shutdown);
+            }
+        }
     }
 
     /// For each other node, the slots in which it differed from this one when last compared; `None`
@@ -320,38 +318,18 @@ impl Peers {
     fn meet(&mut self, number: u32, met: Met) {
         let Some(feed) = self.feed(number) else { return };
         feed.met = Some(met);
-        if feed.told == Some(met.run) {
+        let is_told = feed.told == Some(met.run);
+        if self.is_stopping {
+            self.send_control(number, &Control::Shutdown);
+        }
+        if is_told {
             return self.compare();
         }
         self.depart(|sender| sender.run.node == met.run.node && sender.run != met.run);
         let is_gone = |sender: &Sender| sender.is_gone && sender.run != met.run;
         let gone = self.senders.iter().filter(|(_, sender)| is_gone(sender));
-        let gone = gone.map(|(peer, _)| *peer).collect();
-        self.introduce(number, met.run, gone);
-    }
-
-    /// Tells a node that has started what this one holds of nodes that are gone.
-    fn introduce(&mut self, number: u32, to: Run, mut rest: Vec<Peer>) {
-        let now_ms = self.ticked_ms;
-        while let Some(peer) = rest.pop() {
-            let Some(sender) = self.senders.get(&peer).filter(|of| !of.is_dropped) else {
-                continue;
-            };
-            let (of, left_ms) = ((peer, sender.run), sender.left_ms(now_ms));
-            let steps =
-                (0..self.map.cores).map(|core| (Core(core), Request::Held { peer, from: 0 }));
-            let steps: Vec<_> = steps.collect();
-            self.begin(What::Introduce { feed: number, to, of, left_ms, rest }, steps);
-            return;
-        }
-        let Some(feed) = self.feed(number).filter(|feed| feed.met.map(|met| met.run) == Some(to))
-        else {
-            return;
-        };
-        feed.queue(Waiting::page(&vec![(0, item::held_all().into())]));
-        (feed.told, feed.knew_all) = (Some(to), false);
-        self.send_next(number);
-        self.compare();
+        let rest = gone.map(|(peer, _)| *peer).collect();
+        self.introduce(Introduction { feed: number, to: met.run, rest, is_relay: false });
     }
 
     /// Sends what waits for a node, one message at a time.
@@ -469,7 +447,7 @@ impl Peers {
             let peer = *peer;
             sender.hear(from.connection, now_ms);
             sender.address.clone_from(&from.address);
-            if std::mem::take(&mut sender.is_gone) {
+            if !sender.is_stopping && std::mem::take(&mut sender.is_gone) {
                 self.tell(|| Request::Departed { peer, is_gone: false });
             }
             return Some(peer);
@@ -484,71 +462,6 @@ impl Peers {
 
     fn free_peer(&self) -> Option<Peer> {
         (1..PEERS_MAX).map(Peer).find(|peer| !self.senders.contains_key(peer))
-    }
-
-    /// Takes what another node holds of those that are gone out of a message's items. Returns the
-    /// others.
-    fn take_held(
-        &mut self,
-        now_ms: u64,
-        from: Peer,
-        items: Items,
-        steps: &mut VecDeque<(Core, Request)>,
-    ) -> Items {
-        let mut own = Vec::with_capacity(items.len());
-        let mut held: BTreeMap<(Peer, Core), Items> = BTreeMap::new();
-        for (slot, bytes) in items {
-            match item::read_held(&bytes) {
-                None => own.push((slot, bytes)),
-                Some(Held::All) => {
-                    if let Some(sender) = self.senders.get_mut(&from) {
-                        sender.has_told = true;
-                    }
-                }
-                Some(Held::Item { run, left_ms, item }) if self.is_starting => {
-                    let Some(peer) = self.peer_gone(now_ms, run, left_ms) else { continue };
-                    let core = self.map.core_of_slot(u32::from(slot));
-                    held.entry((peer, core)).or_default().push((slot, item));
-                }
-                // It has been told when it started, and its clients may have registered since.
-                Some(Held::Item { .. }) => {}
-            }
-        }
-        for ((peer, core), items) in held {
-            steps.push_back((core, Request::Take { peer, items, digests: None }));
-        }
-        own
-    }
-
-    /// The number of a node that is gone, as another one says. `None` if this node hears it.
-    fn peer_gone(&mut self, now_ms: u64, run: Run, left_ms: u32) -> Option<Peer> {
-        let same = self.senders.iter().find(|(_, sender)| sender.run == run);
-        if let Some((peer, sender)) = same {
-            return (sender.is_gone && !sender.is_dropped).then_some(*peer);
-        }
-        let peer = self.free_peer()?;
-        self.senders.insert(peer, Sender::gone(run, now_ms + u64::from(left_ms)));
-        self.tell(|| Request::Departed { peer, is_gone: true });
-        Some(peer)
-    }
-
-    /// Drops what nodes have sent that are gone, once their clients had time to connect elsewhere.
-    fn forget_lost(&mut self, now_ms: u64) {
-        let lost = self.senders.iter_mut().filter(|(_, sender)| sender.is_lost(now_ms));
-        let mut forgotten = Vec::new();
-        for (peer, sender) in lost {
-            sender.is_dropped = true;
-            forgotten.push((*peer, if sender.is_spared { Part::All } else { Part::Bearable }));
-        }
-        for (peer, part) in forgotten {
-            self.forget(peer, part);
-        }
-    }
-
-    fn forget(&mut self, peer: Peer, part: Part) {
-        let step = |core| (Core(core), Request::Forget { peer, from: 0, part });
-        let steps: Vec<_> = (0..self.map.cores).map(step).collect();
-        self.begin(What::Forget { peer, part, halved: 0 }, steps);
     }
 
     /// Begins to ask cores, one after the other.
@@ -583,21 +496,25 @@ impl Peers {
             (What::Carry { number }, Reply::Carried { answer }) => {
                 self.acts.push_back(Act::Answer { number: *number, answer });
             }
-            (What::Introduce { feed, of, left_ms, .. }, Reply::Slots { items, next }) => {
+            (What::Introduce { introduction, of, left_ms }, Reply::Slots { items, next }) => {
                 let wrap = |(slot, item): (u16, Bytes)| {
-                    (slot, Bytes::from(item::held(of.1, *left_ms, &item)))
+                    Control::Held { run: of.1, left_ms: *left_ms, item }.to_item(slot)
                 };
                 let items: Items = items.into_iter().map(wrap).collect();
                 let rest = next.map(|from| (core, Request::Held { peer: of.0, from }));
-                waits = self.send_more(*feed, &items, rest, &mut job.steps, number);
+                waits = self.send_more(introduction.feed, &items, rest, &mut job.steps, number);
             }
             (What::Repair { feed, slots }, Reply::Slots { items, next }) => {
                 let slots = self.slots_of(core, slots);
                 let rest = next.map(|after| (core, Request::Slots { slots, after }));
                 waits = self.send_more(*feed, &items, rest, &mut job.steps, number);
             }
-            (What::Forget { peer, part, halved }, Reply::Forgotten { next, halved: more }) => {
-                *halved += more;
+            (
+                What::Forget { peer, part, halved, kept },
+                Reply::Forgotten { next, halved: more_halved, kept: more_kept },
+            ) => {
+                *halved += more_halved;
+                *kept += more_kept;
                 let (peer, part) = (*peer, *part);
                 let rest = next.map(|from| (core, Request::Forget { peer, from, part }));
                 if let Some(step) = rest {
@@ -678,7 +595,7 @@ impl Peers {
                 let answer = Differences { has_compared: digests.is_some(), slots: differ };
                 self.acts.push_back(Act::Answer { number, answer: answer.encode() });
             }
-            What::Introduce { feed, to, rest, .. } => self.introduce(feed, to, rest),
+            What::Introduce { introduction, .. } => self.introduce(introduction),
             What::Repair { feed, slots } => {
                 if self.feed(feed).is_some_and(|feed| !feed.end_repair(now_ms)) {
                     return;
@@ -688,24 +605,8 @@ impl Peers {
                 let cores: BTreeSet<u16> = slots.iter().map(of_slot).collect();
                 self.tell_some(cores.into_iter().map(|core| (Core(core), Request::Compare)));
             }
-            What::Forget { peer, part, halved } => self.forgotten(now_ms, peer, part, halved),
-        }
-    }
-
-    fn forgotten(&mut self, now_ms: u64, peer: Peer, part: Part, services: u32) {
-        let Some(sender) = self.senders.get_mut(&peer) else { return };
-        let node = sender.run.node;
-        match part {
-            Part::Moved => {}
-            // Nothing is left but its number.
-            Part::Bearable if services == 0 => self.forget(peer, Part::All),
-            Part::Bearable => {
-                sender.spare(now_ms);
-                self.acts.push_back(Act::Spared { node, services });
-            }
-            Part::All => {
-                self.senders.remove(&peer);
-                self.acts.push_back(Act::Dropped { node, services });
+            What::Forget { peer, part, halved, kept } => {
+                self.forgotten(now_ms, (peer, part), halved, kept);
             }
         }
     }
@@ -713,3 +614,6 @@ impl Peers {
 
 #[cfg(test)]
 mod tests;
+
+#[cfg(test)]
+mod retention_tests;

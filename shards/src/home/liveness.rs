@@ -9,10 +9,12 @@ use crate::home::conns::connection::{Connection, Stage, Waiting};
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
-use crate::limits::INSPECTION_ROWS_MAX;
+use crate::limits::{INSPECTION_ROWS_MAX, REDIRECT_TIMEOUT_MS};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::reset::{Place, Reset, Which};
+use crate::message::{CoreRequest, Retain};
 use crate::response;
+use crate::settings::PlantedBug;
 use crate::time::expand_deadline;
 use crate::wheel::{NO_TICK, Tick, Timer};
 
@@ -125,6 +127,16 @@ impl HomeState {
         }
         match connection.waiting {
             Waiting::Nothing => return false,
+            // The Java SDK acknowledges before it reconnects, and takes a close in between for a
+            // failure. It then reconnects twice, and drops what it has registered on the way.
+            Waiting::Reset
+                if self.settings.has_peers
+                    && connection.naming
+                    && !self.settings.has_bug(PlantedBug::RedirectClosesEarly) =>
+            {
+                connection.waiting_number = connection.next_request() as u32;
+                connection.waiting_until = (turn.lived_ms as u32).wrapping_add(REDIRECT_TIMEOUT_MS);
+            }
             Waiting::Reset => self.close(conn, self.reset_reason(), turn),
             Waiting::Detection if accepted => connection.active(turn.lived_ms),
             Waiting::Detection => self.close(conn, CloseReason::Ejected, turn),
@@ -229,7 +241,16 @@ impl HomeState {
         let number = connection.next_request();
         connection.waiting = Waiting::Reset;
         connection.waiting_number = number as u32;
-        connection.waiting_until = (now_ms as u32).wrapping_add(self.settings.stop_ms);
+        let moves = self.settings.has_peers && connection.naming;
+        let timeout_ms = if moves { REDIRECT_TIMEOUT_MS } else { self.settings.stop_ms };
+        connection.waiting_until = (now_ms as u32).wrapping_add(timeout_ms);
+        // A stopping node announces its shutdown instead, which covers all of its clients.
+        let links = connection.links.as_deref().filter(|_| self.phase != Phase::Stopping);
+        for service in links.into_iter().flat_map(|links| links.published.iter()) {
+            let why = Retain::Redirected;
+            let request = CoreRequest::Retain { conn, service: service.clone(), why };
+            self.lanes.send_or_queue(self.map.owner(service), request, turn);
+        }
         if !connection.congested {
             let to = to.map(|to| response::naming::Redirect { ip: &to.ip, port: &to.port });
             let body = response::naming::connect_reset(id::of_connection(number), to, None);

@@ -68,6 +68,11 @@ impl Module {
 }
 
 impl Profile {
+    /// Whether the client's SDK may need more than 30 s to register again after a reconnect.
+    pub fn redoes_slowly(&self) -> bool {
+        self.client_version.starts_with("Nacos-Python-Client")
+    }
+
     /// Reads a setup, up to the size limit.
     pub fn read(setup: &ConnectionSetupRequest<'_>) -> Self {
         let mut left = PROFILE_BYTES_MAX;

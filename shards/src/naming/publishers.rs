@@ -2,6 +2,7 @@
 
 use crate::key::ClientKey;
 use crate::naming::host::{Host, Publication};
+use crate::naming::version::Flags;
 use ahash::RandomState;
 use std::collections::HashMap;
 
@@ -13,7 +14,9 @@ const LINEAR_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub struct Publishers {
     entries: Vec<Entry>,
-    live: usize,
+    live: u32,
+    /// How many have [`Flags::RETAINED`].
+    retained: u32,
     /// The position of each client's entry. Kept only while there are many.
     index: Option<Box<Index>>,
 }
@@ -25,7 +28,7 @@ struct Index(HashMap<ClientKey, u32, RandomState>);
 #[derive(Debug)]
 struct Entry {
     client: ClientKey,
-    /// Changes with the publication. 0 on a node that runs alone.
+    /// Changes with the publication. On a node that runs alone it has only flags.
     version: u32,
     /// `None` once withdrawn, until the entries are packed.
     publication: Option<Box<Publication>>,
@@ -51,7 +54,18 @@ impl Publishers {
 
     /// Number of clients that publish.
     pub fn len(&self) -> usize {
-        self.live
+        self.live as usize
+    }
+
+    /// Number of publications with [`Flags::RETAINED`].
+    pub fn retained(&self) -> usize {
+        self.retained as usize
+    }
+
+    /// All publications with their clients and versions, in order.
+    pub fn versions(&self) -> impl Iterator<Item = (ClientKey, u32, &Publication)> {
+        let entries = self.entries.iter();
+        entries.filter_map(|of| Some((of.client, of.version, of.publication.as_deref()?)))
     }
 
     /// All instances that are shown, in order.
@@ -87,7 +101,10 @@ impl Publishers {
     /// Sets the version of what a client publishes. Returns the one before.
     pub fn set_version(&mut self, client: ClientKey, version: u32) -> u32 {
         let Some(at) = self.find(client) else { return 0 };
-        std::mem::replace(&mut self.entries[at].version, version)
+        let before = std::mem::replace(&mut self.entries[at].version, version);
+        self.retained += u32::from(Flags::RETAINED.are_in(version));
+        self.retained -= u32::from(Flags::RETAINED.are_in(before));
+        before
     }
 
     /// Gives a client another key.
@@ -137,7 +154,7 @@ impl Publishers {
             Some(index) => {
                 index.0.insert(client, at);
             }
-            None if self.live > LINEAR_MAX => self.build_index(hasher),
+            None if self.live as usize > LINEAR_MAX => self.build_index(hasher),
             None => {}
         }
         Put::First
@@ -148,12 +165,13 @@ impl Publishers {
         let at = self.find(client)?;
         let before = self.entries[at].publication.take();
         self.live -= 1;
+        self.retained -= u32::from(Flags::RETAINED.are_in(self.entries[at].version));
         if let Some(index) = &mut self.index {
             index.0.remove(&client);
         }
         if self.live == 0 {
             *self = Self::default();
-        } else if self.entries.len() > 2 * self.live + LINEAR_MAX / 4 {
+        } else if self.entries.len() > 2 * self.len() + LINEAR_MAX / 4 {
             self.pack(hasher);
         }
         Some(before.map_or(0, |before| before.hosts().len()))
@@ -164,13 +182,13 @@ impl Publishers {
         self.entries.retain(|entry| entry.publication.is_some());
         self.entries.shrink_to_fit();
         self.index = None;
-        if self.live > LINEAR_MAX {
+        if self.len() > LINEAR_MAX {
             self.build_index(hasher);
         }
     }
 
     fn build_index(&mut self, hasher: &RandomState) {
-        let mut index = HashMap::with_capacity_and_hasher(self.live, hasher.clone());
+        let mut index = HashMap::with_capacity_and_hasher(self.len(), hasher.clone());
         for (at, entry) in self.entries.iter().enumerate() {
             if entry.publication.is_some() {
                 index.insert(entry.client, at as u32);
@@ -229,7 +247,7 @@ mod tests {
                     let put = publishers.put(client(slot), publication(port), &hasher);
                     prop_assert_eq!(put, expected);
                 }
-                prop_assert_eq!(publishers.live, model.len());
+                prop_assert_eq!(publishers.len(), model.len());
                 prop_assert!(publishers.entries.len() <= 2 * model.len() + 5);
             }
             let shown: Vec<i64> = publishers.hosts().map(|host| i64::from(host.port())).collect();

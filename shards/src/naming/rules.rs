@@ -34,6 +34,9 @@ pub struct Rules {
     /// `nacre.naming.sudden-loss`: the share of a service's instances that the end of a node may
     /// take at once. If it is more, they stay for as long again.
     pub sudden_loss: f32,
+    /// `nacre.naming.redirect-grace-ms`: how long the instances of a redirected client stay listed
+    /// after its connection has ended.
+    pub redirect_grace_ms: u64,
     /// Whether services can be found by their labels in DNS.
     pub labels: bool,
     /// Which addresses health checks may connect to.
@@ -55,6 +58,7 @@ impl Default for Rules {
             expire_instance: true,
             client_expired_ms: 180_000,
             sudden_loss: 0.5,
+            redirect_grace_ms: 30_000,
             labels: false,
             probes: Policy::default(),
         }

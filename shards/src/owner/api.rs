@@ -1,5 +1,6 @@
 //! HTTP API calls on the owner core of their service.
 
+use crate::distro::NodeSet;
 use crate::distro::registration::Registration;
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
@@ -20,9 +21,15 @@ type Outcome = Result<Answer, Refused>;
 
 impl OwnerState {
     pub(super) fn open(&mut self, now: Now, order: CheckedCall) -> Answer {
+        self.open_via(now, order, NodeSet::LOCAL)
+    }
+
+    /// Executes a call that its client has sent to the node `via`.
+    pub(super) fn open_via(&mut self, now: Now, order: CheckedCall, via: NodeSet) -> Answer {
         let outcome = match order {
             CheckedCall::Register { service, host, beats } => {
-                self.open_register(now, &service, host, beats)
+                let registration = self.registration(now, &service, host.ip(), host.port());
+                self.register(now, &service, (host, beats), registration, via)
             }
             CheckedCall::Deregister { service, address } => {
                 self.open_deregister(now, &service, &address);
@@ -45,7 +52,7 @@ impl OwnerState {
             }
             CheckedCall::Detail { service, address } => self.open_detail(&service, &address),
             CheckedCall::Beat { service, address, register } => {
-                self.open_beat(now, &service, &address, register)
+                self.open_beat(now, &service, &address, register, via)
             }
             CheckedCall::List { service, filter, needs, poller } => {
                 self.open_list(now, &service, filter, needs, poller)
@@ -80,17 +87,13 @@ impl OwnerState {
         if self.rules.expire_instance { times } else { times.kept(expired_ms) }
     }
 
-    fn open_register(&mut self, now: Now, key: &ServiceKey, host: Host, beats: Beats) -> Outcome {
-        let registration = self.registration(now, key, host.ip(), host.port());
-        self.register(now, key, (host, beats), registration)
-    }
-
     fn register(
         &mut self,
         now: Now,
         key: &ServiceKey,
         (host, beats): (Host, Beats),
         registration: Registration,
+        via: NodeSet,
     ) -> Outcome {
         let (lived_ms, times) = (self.run_time_ms(now), self.times(beats));
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
@@ -123,6 +126,7 @@ impl OwnerState {
                 at
             }
         };
+        self.heartbeats.add_via(at, via);
         let publisher = self.heartbeats.publisher(at);
         let (ip, port) = (host.ip().to_owned(), host.port());
         let publication = Box::new(Publication::One(host));
@@ -164,9 +168,11 @@ impl OwnerState {
         key: &ServiceKey,
         address: &Place,
         register: Option<(Host, Beats)>,
+        via: NodeSet,
     ) -> Outcome {
         if let Some((id, at)) = self.beating_at(key, address) {
             let lived_ms = self.run_time_ms(now);
+            self.heartbeats.add_via(at, via);
             if self.heartbeats.beat(at, lived_ms, &mut self.wheel) {
                 let publisher = self.heartbeats.publisher(at);
                 self.set_healthy(now, id, publisher, true);
@@ -179,12 +185,17 @@ impl OwnerState {
         let repeated = register.map(|(host, beats)| {
             (host, beats, self.first_registration(key, &address.ip, address.port))
         });
-        let register = self.beating_elsewhere(now, key, address).or(repeated);
-        let Some((host, beats, registration)) = register else {
+        let mut taken_over = self.beating_elsewhere(now, key, address);
+        // The other node may have missed beats that went to this one.
+        let via = taken_over.as_mut().map_or(via, |(host, ..)| {
+            host.set_healthy(true);
+            NodeSet::ANY_PEER
+        });
+        let Some((host, beats, registration)) = taken_over.or(repeated) else {
             return Ok(Answer::UnknownInstance);
         };
         let interval_ms = self.beat_interval(self.times(beats).interval);
-        self.register(now, key, (host, beats), registration)?;
+        self.register(now, key, (host, beats), registration, via)?;
         Ok(Answer::Beaten { interval_ms })
     }
 

@@ -6,6 +6,7 @@
 
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;
+use crate::distro::NodeSet;
 use crate::distro::registration::Registration;
 use crate::key::ClientKey;
 use crate::limits::BEATING_PER_CORE_MAX;
@@ -81,6 +82,8 @@ struct Record {
     name: Registration,
     registered: Registration,
     tick: Tick,
+    /// The nodes to which its client has sent requests.
+    via: NodeSet,
     healthy: bool,
 }
 
@@ -155,6 +158,7 @@ impl HeartbeatTable {
             name: registered,
             registered,
             tick: NO_TICK,
+            via: NodeSet::EMPTY,
             healthy,
         });
         self.index.insert(&(service, ip, port), at);
@@ -232,6 +236,22 @@ impl HeartbeatTable {
         true
     }
 
+    /// Notes that its client sends requests to these nodes.
+    pub fn add_via(&mut self, at: u32, nodes: NodeSet) {
+        self.records[at].via.extend(nodes);
+    }
+
+    /// Whether its beats may have gone to these nodes, which were unreachable until `until_ms`, and
+    /// its client has not had a full timeout since.
+    pub fn is_excused(&self, at: u32, (nodes, until_ms): (NodeSet, u64), now_ms: u64) -> bool {
+        self.records.get(at).is_some_and(|record| {
+            let timeout_ms = u64::from(record.times.timeout.min(record.times.delete));
+            // A client that has used several nodes may use any.
+            let via = if record.via.has_several() { NodeSet::ALL } else { record.via };
+            via.intersects(nodes) && now_ms <= until_ms.saturating_add(timeout_ms)
+        })
+    }
+
     pub fn remove(&mut self, at: u32) {
         let Some(record) = self.records.remove(at) else { return };
         self.index.remove(&record.key(), at);
@@ -252,7 +272,7 @@ impl HeartbeatTable {
         }
     }
 
-    /// A timer entry expired while health checks are switched off.
+    /// A timer entry expired while missing beats must have no consequence.
     pub fn look_later(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
         if let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) {
             record.tick = wheel.insert(now_ms + LATER_MS, Timer::Heartbeat(at));

@@ -4,12 +4,16 @@
 use crate::auth::resource::of_service;
 use crate::auth::{Action, Subject};
 use crate::config::table::Tables;
+use crate::distro::{NodeSet, Reachability};
 use crate::key::ClientKey;
-use crate::limits::{DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX, LOOKS_PER_TURN_MAX};
+use crate::limits::{
+    DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX, DISTRO_FORGET_MS, LOOKS_PER_TURN_MAX,
+};
 use crate::message::effect::Effect;
 use crate::message::event::Cause;
 use crate::naming::host::Publication;
 use crate::naming::services::{Service, ServiceId};
+use crate::naming::version::Flags;
 use crate::owner::beat::{Silent, Verdict};
 use crate::owner::poller::Ready;
 use crate::owner::{OwnerState, events, showing};
@@ -57,7 +61,9 @@ impl OwnerState {
                 Timer::Check(at) => {
                     self.with_checks(now, |checks, means| checks.look(at, tick, means));
                 }
-                Timer::Heartbeat(at) if !judges => {
+                Timer::Heartbeat(at)
+                    if !judges || self.heartbeats.is_excused(at, self.last_partition, lived_ms) =>
+                {
                     self.heartbeats.look_later(at, tick, lived_ms, &mut self.wheel);
                 }
                 Timer::Heartbeat(at) => {
@@ -77,6 +83,22 @@ impl OwnerState {
             }
         }
         changed
+    }
+
+    /// Notes which members are unreachable. Beats that clients send to them do not arrive here.
+    pub(super) fn set_reachability(&mut self, now: Now, reachability: Reachability) {
+        let before = std::mem::replace(&mut self.retention.reachability, reachability);
+        let lived_ms = self.run_time_ms(now);
+        let (nodes, until_ms) = &mut self.last_partition;
+        if reachability.is_partitioned() && reachability.has_started {
+            if lived_ms > until_ms.saturating_add(DISTRO_FORGET_MS) {
+                *nodes = NodeSet::EMPTY;
+            }
+            nodes.extend(reachability.unreachable);
+            *until_ms = u64::MAX;
+        } else if before.is_partitioned() && before.has_started {
+            *until_ms = lived_ms;
+        }
     }
 
     fn missed_beats(&mut self, now: Now, silent: Silent) {
@@ -120,8 +142,9 @@ impl OwnerState {
         let publication = service.publishers.get_mut(publisher);
         if publication.is_some_and(change) {
             if let Some(distro) = &mut self.distro {
-                let version = distro.next_version();
-                let before = service.publishers.set_version(publisher, version);
+                let before = service.publishers.versioned(publisher).map_or(0, |of| of.0);
+                let version = Flags::from_version(before).to_version(distro.next_version());
+                service.publishers.set_version(publisher, version);
                 distro.changed(&service.key, publisher, before, version);
             }
             self.changes.change(now, id, service);

@@ -1,17 +1,16 @@
 //! How the owner core exchanges publications with other nodes ([`crate::distro`]).
 
 use crate::distro::item::{Change, Items, Origin};
-use crate::distro::{Part, Peer, REPLY_BYTES, Reply, Request, item};
+use crate::distro::{NodeSet, Peer, REPLY_BYTES, Reply, Request, item};
 use crate::key::{ClientKey, Core, Home, ServiceKey};
-use crate::limits::{CLEANED_PER_TICK_MAX, REPLACED_SEARCHED_MAX};
+use crate::limits::CLEANED_PER_TICK_MAX;
 use crate::message::CoreReply;
 use crate::message::answer::{Answer, Refused};
 use crate::message::effect::Effect;
-use crate::message::event::Cause;
 use crate::message::order::CheckedCall;
 use crate::message::waiter::Waiter;
-use crate::naming::host::{Host, Publication};
 use crate::naming::services::{Service, ServiceId};
+use crate::naming::version::Flags;
 use crate::owner::exchange::{Exchange, Waiting};
 use crate::owner::{OwnerState, handover};
 use crate::time::Now;
@@ -48,7 +47,16 @@ impl OwnerState {
                 self.distro.as_mut()?.members = members;
                 Reply::Done
             }
-            Request::Carry { call } => Reply::Carried { answer: self.carry(now, &call) },
+            Request::Reachability(reachability) => {
+                self.set_reachability(now, reachability);
+                Reply::Done
+            }
+            Request::IsPartitioned => {
+                Reply::IsPartitioned(self.retention.reachability.is_partitioned())
+            }
+            Request::Carry { from, call } => {
+                Reply::Carried { answer: self.carry(now, from, &call) }
+            }
             Request::Ask { to, question } => {
                 let distro = self.distro.as_mut();
                 if distro.is_some_and(|distro| distro.ask_node(from, waiter, to, question)) {
@@ -80,10 +88,7 @@ impl OwnerState {
                 }
                 Reply::Done
             }
-            Request::Forget { peer, from, part } => {
-                let (next, halved) = self.forget_some(now, peer, from, part);
-                Reply::Forgotten { next, halved }
-            }
+            Request::Forget { peer, from, part } => self.forget_some(now, peer, from, part),
         };
         Some(CoreReply::Opened { waiter, answer: Answer::Distro(Box::new(reply)) })
     }
@@ -106,9 +111,9 @@ impl OwnerState {
     }
 
     /// Carries out a call that another node has handed over.
-    fn carry(&mut self, now: Now, call: &[u8]) -> Bytes {
+    fn carry(&mut self, now: Now, from: u64, call: &[u8]) -> Bytes {
         let answer = match handover::decode(call) {
-            Ok(order) => self.open(now, order),
+            Ok(order) => self.open_via(now, order, NodeSet::from_node(from)),
             Err(why) => Answer::Refused(Refused::busy(why)),
         };
         handover::encode_answer(&answer).into()
@@ -222,14 +227,16 @@ impl OwnerState {
                 Change::Ended { service, ip, port, end } => {
                     self.end(now, &service, (&ip, port), end);
                 }
+                Change::Released { service, ip, port } => {
+                    self.release(now, &service, &ip, port);
+                }
                 Change::Put { service, client, version, publication } => {
                     let client = remote(peer, client);
                     if let Some(left) = left.get_mut(slot).filter(|left| **left > 0) {
                         *left -= 1;
                         whole.entry(*slot).or_default().insert((service.clone(), client));
                     }
-                    if self.departed.contains(&peer) && self.has_moved(&service, peer, &publication)
-                    {
+                    if self.rejects_retained(now, &service, (client, version), &publication) {
                         continue;
                     }
                     if !self.is_latest(now, &service, client, &publication) {
@@ -239,9 +246,7 @@ impl OwnerState {
                     let put = self.put_version(now, &service, client, publication, version);
                     let Ok(id) = put else { continue };
                     self.replace_earlier(now, id, client);
-                    if !self.departed.contains(&peer) {
-                        self.replace_departed(now, id, client);
-                    }
+                    self.supersede(now, id, client);
                 }
             }
         }
@@ -261,107 +266,15 @@ impl OwnerState {
             let Some(service) = self.services.look(id) else { continue };
             let Some(kept) = whole.get(&(service.key.slot() as u16)) else { continue };
             for (_, client, _) in service.publishers.from(0) {
-                if is_of(client, peer) && !kept.contains(&(service.key.clone(), client)) {
+                if client.is_from(peer) && !kept.contains(&(service.key.clone(), client)) {
                     gone.push((id, client));
                 }
             }
         }
         for (id, client) in gone {
-            self.lose(now, id, client);
+            self.orphan(now, id, client);
         }
     }
-
-    /// A client has registered: drops what is shown at its addresses from nodes that are gone.
-    pub(super) fn replace_departed(&mut self, now: Now, id: ServiceId, client: ClientKey) {
-        if self.departed.is_empty() {
-            return;
-        }
-        let Some(service) = self.services.look(id) else { return };
-        if service.publishers.len() > REPLACED_SEARCHED_MAX {
-            return;
-        }
-        let Some(publication) = service.publishers.get(client) else { return };
-        let is_replaced = |other: &Publication| {
-            let there = |host: &Host| {
-                publication.hosts().iter().any(|new| new.is_at(host.ip(), host.port()))
-            };
-            other.hosts().iter().any(there)
-        };
-        let all = service.publishers.from(0);
-        let gone = all.filter(|(_, of, other)| self.is_departed(*of) && is_replaced(other));
-        for client in gone.map(|(_, client, _)| client).collect::<Vec<_>>() {
-            self.take(now, id, client, Cause::Node);
-        }
-    }
-
-    /// Drops what a peer has sent, in the services of some positions. Returns where to continue,
-    /// and how many services lose too much at once.
-    fn forget_some(&mut self, now: Now, peer: Peer, from: u32, part: Part) -> (Option<u32>, u32) {
-        let mut halved = 0;
-        let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32);
-        for slot in from..end.min(self.services.slots()) {
-            let Some(service) = self.services.at(slot) else { continue };
-            let clients = service.publishers.from(0);
-            let of_peer = clients.filter(|(_, client, _)| is_of(*client, peer));
-            let gone =
-                of_peer.filter(|(_, _, of)| part != Part::Moved || self.moved(service, peer, of));
-            let gone: Vec<ClientKey> = gone.map(|(_, client, _)| client).collect();
-            if gone.is_empty() {
-                continue;
-            }
-            let is_sudden = part != Part::Moved && loss(service, peer) > self.rules.sudden_loss;
-            halved += u32::from(is_sudden);
-            let Some(id) = self.services.find(&service.key.clone()) else { continue };
-            for client in gone.into_iter().filter(|_| !is_sudden || part == Part::All) {
-                self.take(now, id, client, Cause::Node);
-            }
-        }
-        if end < self.services.slots() {
-            return (Some(end), halved);
-        }
-        if part == Part::All {
-            self.departed.retain(|other| *other != peer);
-            if let Some(distro) = &mut self.distro {
-                distro.forgotten(peer);
-            }
-        }
-        (None, halved)
-    }
-
-    /// Whether an item of a node that is gone comes too late.
-    fn has_moved(&self, key: &ServiceKey, peer: Peer, publication: &Publication) -> bool {
-        let service = self.services.find(key).and_then(|id| self.services.look(id));
-        service.is_some_and(|service| self.moved(service, peer, publication))
-    }
-
-    /// Whether clients of other nodes that are there publish all these addresses. That this peer is
-    /// gone may not be noted here yet.
-    fn moved(&self, service: &Service, peer: Peer, publication: &Publication) -> bool {
-        let is_there = |host: &Host| {
-            let others = service.publishers.from(0);
-            let is_other = |client| !is_of(client, peer) && !self.is_departed(client);
-            let mut there = others.filter(|(_, client, _)| is_other(*client));
-            there.any(|(_, _, of)| of.hosts().iter().any(|of| of.is_at(host.ip(), host.port())))
-        };
-        service.publishers.len() <= REPLACED_SEARCHED_MAX
-            && publication.hosts().iter().all(is_there)
-    }
-
-    fn is_departed(&self, client: ClientKey) -> bool {
-        let is_gone = |peer| peer == Peer::MOVING || self.departed.contains(&peer);
-        matches!(client, ClientKey::Remote { peer, .. } if is_gone(peer))
-    }
-}
-
-/// The share of a service's instances that only clients of one other node publish.
-fn loss(service: &Service, peer: Peer) -> f32 {
-    let (mut lost, mut left) = (HashSet::new(), HashSet::new());
-    for (_, client, publication) in service.publishers.from(0) {
-        let side = if is_of(client, peer) { &mut lost } else { &mut left };
-        side.extend(publication.hosts().iter().map(|host| (host.ip(), host.port())));
-    }
-    lost.retain(|address| !left.contains(address));
-    lost.len() as f32 / (lost.len() + left.len()).max(1) as f32
 }
 
 /// Appends what the clients of one other node publish for a service, with the names it gave them.
@@ -380,8 +293,11 @@ fn put_of(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usize) {
 /// Appends what all clients publish for a service, and what is still shown of the last run. It is
 /// read back as if one node had all of them, so they get new names.
 fn put_any(service: &Service, items: &mut Items, bytes: &mut usize) {
-    for (slot, (_, _, publication)) in (0..).zip(service.publishers.from(0)) {
-        let item = item::put(&service.key, Origin { core: 0, slot, generation: 0 }, 0, publication);
+    for (slot, (_, version, publication)) in (0..).zip(service.publishers.versions()) {
+        let is_slow = Flags::SLOW_REDO.are_in(version);
+        let version = if is_slow { Flags::SLOW_REDO.to_version(0) } else { 0 };
+        let origin = Origin { core: 0, slot, generation: 0 };
+        let item = item::put(&service.key, origin, version, publication);
         *bytes += item.len();
         items.push((service.key.slot() as u16, item.into()));
     }
@@ -389,10 +305,6 @@ fn put_any(service: &Service, items: &mut Items, bytes: &mut usize) {
 
 fn remote(peer: Peer, Origin { core, slot, generation }: Origin) -> ClientKey {
     ClientKey::Remote { peer, core, slot, generation }
-}
-
-fn is_of(client: ClientKey, of: Peer) -> bool {
-    matches!(client, ClientKey::Remote { peer, .. } if peer == of)
 }
 
 #[cfg(test)]

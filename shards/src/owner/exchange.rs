@@ -9,6 +9,7 @@ use crate::limits::{DISTRO_CHANGES_MAX, DISTRO_COMPARE_MS, HANDOVERS_MAX};
 use crate::message::order::CheckedCall;
 use crate::message::waiter::Waiter;
 use crate::naming::services::Services;
+use crate::naming::version;
 use crate::owner::endings::Endings;
 use crate::owner::handover;
 use crate::time::Now;
@@ -22,8 +23,8 @@ pub struct Exchange {
     map: Map,
     /// Publications that changed. Encoded when they are sent, so that the latest state wins.
     waiting: VecDeque<(ServiceKey, ClientKey)>,
-    /// Addresses that clients have deregistered, encoded.
-    ended: VecDeque<Item>,
+    /// Items that a later change must not replace. They are sent before those that wait.
+    encoded: VecDeque<Item>,
     /// The last version given to a publication.
     version: u32,
     own: SlotDigests,
@@ -59,7 +60,7 @@ impl Exchange {
             core,
             map,
             waiting: VecDeque::new(),
-            ended: VecDeque::new(),
+            encoded: VecDeque::new(),
             version: 0,
             own: SlotDigests::new(map, core),
             others: HashMap::new(),
@@ -115,7 +116,7 @@ impl Exchange {
 
     /// A version for a publication that a client of this node has changed.
     pub fn next_version(&mut self) -> u32 {
-        self.version = self.version.wrapping_add(1).max(1);
+        self.version = version::next(self.version);
         self.version
     }
 
@@ -154,9 +155,13 @@ impl Exchange {
     /// Tells the other nodes that whatever was registered at an address up to this is over.
     pub fn tell_end(&mut self, service: &ServiceKey, ip: &str, port: i32, end: Registration) {
         // Untold, it is shown for as long as something that may have moved.
-        if self.ended.len() < DISTRO_CHANGES_MAX {
-            let item = item::ended(service, ip, port, end);
-            self.ended.push_back((service.slot() as u16, item.into()));
+        self.send_first(service, item::ended(service, ip, port, end));
+    }
+
+    /// Sends an item before the changes that wait, unless too many are queued.
+    pub fn send_first(&mut self, service: &ServiceKey, item: Vec<u8>) {
+        if self.encoded.len() < DISTRO_CHANGES_MAX {
+            self.encoded.push_back((service.slot() as u16, item.into()));
         }
     }
 
@@ -199,7 +204,7 @@ impl Exchange {
 
     /// Whether [`Exchange::answer`] has something to say.
     pub fn pending(&self) -> bool {
-        let waits = !self.waiting.is_empty() || !self.ended.is_empty() || !self.calls.is_empty();
+        let waits = !self.waiting.is_empty() || !self.encoded.is_empty() || !self.calls.is_empty();
         self.asked.is_some() && (self.is_due || waits)
     }
 
@@ -217,7 +222,7 @@ impl Exchange {
         let (from, waiter) = self.asked.take()?;
         let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);
         while bytes < REPLY_BYTES
-            && let Some(item) = self.ended.pop_front()
+            && let Some(item) = self.encoded.pop_front()
         {
             bytes += item.1.len();
             items.push(item);
@@ -235,7 +240,8 @@ impl Exchange {
             bytes += item.len();
             items.push((key.slot() as u16, item.into()));
         }
-        let digests = (self.is_due && self.waiting.is_empty()).then(|| {
+        let is_drained = self.waiting.is_empty() && self.encoded.is_empty();
+        let digests = (self.is_due && is_drained).then(|| {
             self.is_due = false;
             self.compare_at_ms = now.tick_ms + DISTRO_COMPARE_MS;
             self.own.all()

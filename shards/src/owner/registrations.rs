@@ -223,8 +223,11 @@ impl OwnerState {
         }
     }
 
-    /// Ends what was not heard of elsewhere in time.
+    /// Ends what was not heard of elsewhere in time, unless a member is unreachable.
     pub(super) fn end_moves(&mut self, now: Now) {
+        if self.retention.reachability.is_partitioned() {
+            return;
+        }
         while let Some(distro) = &mut self.distro
             && let Some((service, client)) = distro.endings.next_due(now.tick_ms)
         {

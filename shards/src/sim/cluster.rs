@@ -12,15 +12,22 @@ pub mod events;
 pub mod faults;
 pub mod host;
 pub mod links;
+pub mod maintenance;
 pub mod node;
 pub mod phases;
 pub mod post;
+pub mod sdk;
 pub mod truth;
 pub mod world;
 
 use crate::settings::PlantedBug;
 use crate::sim::Failure;
+use crate::sim::random::Random;
+use faults::Faults;
 use world::World;
+
+/// One seed in so many is a [`maintenance`] run.
+const MAINTENANCE_EVERY: u64 = 5;
 
 /// Counters of a run, to verify that runs exercise what they should.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -28,6 +35,7 @@ pub struct Summary {
     pub nodes: u64,
     pub crashes: u64,
     pub stops: u64,
+    pub redirects: u64,
     pub cuts: u64,
     pub stalls: u64,
     pub jumps: u64,
@@ -47,6 +55,7 @@ impl std::ops::AddAssign for Summary {
         self.nodes += other.nodes;
         self.crashes += other.crashes;
         self.stops += other.stops;
+        self.redirects += other.redirects;
         self.cuts += other.cuts;
         self.stalls += other.stalls;
         self.jumps += other.jumps;
@@ -62,8 +71,12 @@ impl std::ops::AddAssign for Summary {
 
 /// Runs one seed. With `verbose` a failure contains the full trace.
 pub fn run(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Result<Summary, Box<Failure>> {
-    let mut world = World::new(seed, bug, verbose);
-    let outcome = world.run();
+    let mut random = Random::new(seed);
+    let is_maintenance = seed % MAINTENANCE_EVERY == MAINTENANCE_EVERY - 1;
+    let draw = if is_maintenance { Faults::draw_maintenance } else { Faults::draw };
+    let faults = draw(&mut random);
+    let mut world = World::new(random, faults, bug, verbose);
+    let outcome = if is_maintenance { world.run_maintenance() } else { world.run() };
     let trace = std::mem::take(&mut world.trace);
     let failure = |text| Box::new(Failure { seed, test: "clusters", text, trace });
     outcome.map(|()| world.summary).map_err(failure)

@@ -80,7 +80,10 @@ impl World {
         let Some(online) = &mut self.clients[client] else { return };
         online.set_up = true;
         let conn = online.conn;
-        self.send_to_server(client, Input::Setup { conn, abilities });
+        self.send_to_server(
+            client,
+            Input::Setup { conn, abilities, client_version: "Simulated:v1" },
+        );
         self.clock.at(self.clock.now_ms + self.life_ms(), Event::Health(client, conn));
     }
 

@@ -12,6 +12,8 @@ pub struct List {
     pub revision: u64,
     /// `ip:port:cluster` of each instance.
     pub hosts: BTreeSet<String>,
+    /// Those of them that are unhealthy.
+    pub unhealthy: BTreeSet<String>,
 }
 
 /// A decoded message.
@@ -54,10 +56,12 @@ impl Read {
         let host = |host: &Value| {
             format!("{}:{}:{}", text(&host["ip"]), host["port"], text(&host["clusterName"]))
         };
+        let is_unhealthy = |host: &&Value| host["healthy"] == false;
         Some(List {
             grouped: format!("{}@@{}", text(&info["groupName"]), text(&info["name"])),
             revision: info["lastRefTime"].as_u64()?,
             hosts: info["hosts"].as_array()?.iter().map(host).collect(),
+            unhealthy: info["hosts"].as_array()?.iter().filter(is_unhealthy).map(host).collect(),
         })
     }
 

@@ -28,6 +28,7 @@ pub enum Input {
     Setup {
         conn: ConnKey,
         abilities: bool,
+        client_version: &'static str,
     },
     Call {
         conn: ConnKey,
@@ -94,11 +95,11 @@ impl Input {
                 let peer = SocketAddr::from(([10, 1, 0, 1], 5_000));
                 Message::Connected { conn: *conn, peer, id_ms: *id_ms }
             }
-            Input::Setup { conn, abilities } => Message::Setup {
+            Input::Setup { conn, abilities, client_version } => Message::Setup {
                 conn: *conn,
                 client_ip: "10.1.0.1",
                 setup: ConnectionSetupRequest {
-                    client_version: Some("Simulated:v1".into()),
+                    client_version: Some((*client_version).into()),
                     tenant: None,
                     labels: Pairs(vec![
                         ("source".into(), "sdk".into()),

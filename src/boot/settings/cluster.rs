@@ -29,6 +29,8 @@ pub struct ClusterSettings {
     pub secret: Secret,
     /// Its file, if it is in one; read again while the node runs.
     pub secret_file: Option<PathBuf>,
+    /// How long the instances of an unreachable member are retained.
+    pub unreachable_retention_ms: u64,
     /// Send clients to nodes that have fewer.
     pub balances: bool,
     pub bootstrap: Policy,
@@ -126,6 +128,7 @@ pub(super) fn read(
         members: members.into_iter().collect(),
         secret,
         secret_file: secret_file(reader),
+        unreachable_retention_ms: reader.whole(&keys::UNREACHABLE_RETENTION),
         balances: reader.flag(&keys::BALANCE),
         bootstrap: match reader.text(&keys::BOOTSTRAP).0.to_ascii_lowercase().as_str() {
             "all" => Policy::All,

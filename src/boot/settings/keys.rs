@@ -325,6 +325,10 @@ keys! {
         "Silence after which a client that lives by beats is gone, whatever its metadata says.";
     SUDDEN_LOSS = "nacre.naming.sudden-loss", [], Shape::Share, "0.5",
         "If a member that is gone would take a larger share of a service, that stays 15 s more.";
+    REDIRECT_GRACE = "nacre.naming.redirect-grace-ms", [], ms(0, DAY_MS), "30000",
+        "How long the instances of a redirected client stay listed unless it registers again.";
+    UNREACHABLE_RETENTION = "nacre.naming.unreachable-retention-ms", [], ms(0, DAY_MS), "180000",
+        "How long the instances of an unreachable member stay listed; without a quorum, forever.";
     PROBE_TARGETS = "nacre.health.allow-targets", [],
         Shape::Text("networks like 127.0.0.0/8, separated by commas"), "",
         "Loopback addresses health checks may ask; all if the server itself listens on one.";

@@ -54,10 +54,18 @@ pub struct Feed {
     differ: BTreeMap<(u16, u16), usize>,
     /// Whether a comparison has found no difference in any slot since that run was told.
     pub knew_all: bool,
+    /// The id of the node that was last in contact from this address.
+    pub node: Option<u64>,
+    /// The node has announced its shutdown or refused a connection since it was last in contact.
+    pub is_down: bool,
+    /// Until then no retained instance expires if the node is unreachable.
+    pub retained_until_ms: u64,
+    /// The earliest time of the next relay request.
+    pub relay_request_ms: u64,
 }
 
 impl Feed {
-    pub fn new(number: u32) -> Self {
+    pub fn new(number: u32, retained_until_ms: u64) -> Self {
         Self {
             number,
             link: Link::Broken { until_ms: 0 },
@@ -70,6 +78,10 @@ impl Feed {
             parked: Vec::new(),
             differ: BTreeMap::new(),
             knew_all: false,
+            node: None,
+            is_down: false,
+            retained_until_ms,
+            relay_request_ms: 0,
         }
     }
 

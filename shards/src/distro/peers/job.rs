@@ -1,5 +1,6 @@
 //! Requests to owner cores that belong together, one after the other.
 
+use super::take_over::Introduction;
 use crate::distro::item::Run;
 use crate::distro::{Digests, Part, Request};
 use crate::key::{Core, Peer};
@@ -23,9 +24,9 @@ pub enum What {
     /// Carry out a call of another node, and answer it.
     Carry { number: u64 },
     /// Tell a node that has started what is held of another one that is gone, then of the rest.
-    Introduce { feed: u32, to: Run, of: (Peer, Run), left_ms: u32, rest: Vec<Peer> },
+    Introduce { introduction: Introduction, of: (Peer, Run), left_ms: u32 },
     /// Send slots again that differ.
     Repair { feed: u32, slots: Vec<u16> },
     /// Drop what a node has sent that is gone. How many services lose too much at once.
-    Forget { peer: Peer, part: Part, halved: u32 },
+    Forget { peer: Peer, part: Part, halved: u32, kept: u32 },
 }

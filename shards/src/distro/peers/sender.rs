@@ -1,27 +1,37 @@
 //! What is known about a run of another node that has sent something.
 
 use crate::distro::Digests;
+use crate::distro::control::{Expiry, HeldEnd, Stage};
 use crate::distro::item::Run;
 use crate::key::SLOTS;
-use crate::limits::{DISTRO_FORGET_MS, MEMBER_SILENCE_MS};
+use crate::limits::{DISTRO_FORGET_MS, MEMBER_SILENCE_MS, SLOW_REDO_MS, SYNC_MS_MAX};
 
 #[derive(Debug)]
 pub struct Sender {
     pub run: Run,
     /// Where it listens. Empty if only others have told of it.
     pub address: String,
-    /// When what it has sent is dropped, unless it is heard before.
+    /// Which of its publications are listed, and until when unless it is heard before.
+    pub stage: Stage,
     until_ms: u64,
+    slow_until_ms: u64,
+    /// When it was last heard, and since when without an interruption.
+    heard_ms: u64,
+    pub since_ms: u64,
     /// The latest connection on which it was heard.
     connection: u64,
     /// Slots of which this node knows as much as that one.
     equal: Vec<bool>,
+    /// All slots were equal at some time since `since_ms`.
+    was_equal: bool,
     /// It has told what it holds of others that are gone.
     pub has_told: bool,
-    /// Its connection has ended. It may be back soon.
+    /// What it has reported at the end of that; `None` if it is an older node.
+    pub held_end: Option<HeldEnd>,
+    /// Its connection has ended, it is idle for too long, or it is shutting down.
     pub is_gone: bool,
-    /// The removal of its clients' instances was put off, because services would lose too much.
-    pub is_spared: bool,
+    /// It has announced its shutdown, so it stays gone although it is heard.
+    pub is_stopping: bool,
     /// What it has sent is being dropped. Whatever it sends now counts as of another node.
     pub is_dropped: bool,
 }
@@ -32,26 +42,43 @@ impl Sender {
         Self {
             run,
             address,
+            stage: Stage::All,
             until_ms: now_ms + DISTRO_FORGET_MS,
+            slow_until_ms: now_ms + SLOW_REDO_MS,
+            heard_ms: now_ms,
+            since_ms: now_ms,
             connection: 0,
             equal: vec![false; SLOTS as usize],
+            was_equal: false,
             has_told: false,
+            held_end: None,
             is_gone: false,
-            is_spared: false,
+            is_stopping: false,
             is_dropped: false,
         }
     }
 
     /// One that is gone, as others say.
-    pub fn gone(run: Run, until_ms: u64) -> Self {
-        Self { until_ms, is_gone: true, ..Self::new(run, String::new(), 0) }
+    pub fn gone(run: Run, now_ms: u64, expiry: Expiry) -> Self {
+        Self {
+            stage: expiry.stage,
+            until_ms: now_ms + u64::from(expiry.left_ms),
+            slow_until_ms: now_ms + u64::from(expiry.slow_left_ms),
+            is_gone: true,
+            ..Self::new(run, String::new(), now_ms)
+        }
     }
 
     /// Notes a message.
     pub fn hear(&mut self, connection: u64, now_ms: u64) {
-        self.connection = connection;
+        // Changes may have been lost.
+        if connection != self.connection || self.is_gone && !self.is_stopping {
+            self.equal.fill(false);
+            (self.was_equal, self.since_ms) = (false, now_ms);
+        }
+        (self.connection, self.heard_ms, self.stage) = (connection, now_ms, Stage::All);
         self.until_ms = now_ms + DISTRO_FORGET_MS;
-        self.is_spared = false;
+        self.slow_until_ms = now_ms + SLOW_REDO_MS;
     }
 
     /// Whether this was its latest connection.
@@ -62,16 +89,25 @@ impl Sender {
     /// This process did not run for that time.
     pub fn stalled(&mut self, gap_ms: u64) {
         self.until_ms += gap_ms;
+        self.slow_until_ms += gap_ms;
+        self.heard_ms += gap_ms;
+        self.since_ms += gap_ms;
     }
 
     /// Whether its HTTP clients are still its own.
     pub fn answers(&self, now_ms: u64) -> bool {
-        now_ms + DISTRO_FORGET_MS < self.until_ms + MEMBER_SILENCE_MS
+        now_ms < self.heard_ms + MEMBER_SILENCE_MS && !self.is_stopping
     }
 
-    /// How long its clients' instances are still shown.
-    pub fn left_ms(&self, now_ms: u64) -> u32 {
-        self.until_ms.saturating_sub(now_ms) as u32
+    /// Whether it is connected, and has sent what this node missed before or had time to.
+    pub fn is_in_contact(&self, now_ms: u64) -> bool {
+        !self.is_gone && (self.was_equal || now_ms >= self.since_ms + SYNC_MS_MAX)
+    }
+
+    pub fn expiry(&self, now_ms: u64) -> Expiry {
+        let left_ms = |until_ms: u64| until_ms.saturating_sub(now_ms) as u32;
+        let (left_ms, slow_left_ms) = (left_ms(self.until_ms), left_ms(self.slow_until_ms));
+        Expiry { stage: self.stage, left_ms, slow_left_ms }
     }
 
     pub fn is_lost(&self, now_ms: u64) -> bool {
@@ -81,7 +117,13 @@ impl Sender {
     /// Its clients get that time once more to connect elsewhere.
     pub fn spare(&mut self, now_ms: u64) {
         self.until_ms = now_ms + DISTRO_FORGET_MS;
-        (self.is_spared, self.is_dropped) = (true, false);
+        (self.stage, self.is_dropped) = (Stage::Spared, false);
+    }
+
+    /// Only the publications of clients that register again late are left.
+    pub fn await_slow_redo(&mut self) {
+        self.until_ms = self.slow_until_ms;
+        (self.stage, self.is_dropped) = (Stage::SlowRedo, false);
     }
 
     /// Notes which of the slots differ.
@@ -91,6 +133,7 @@ impl Sender {
         for slot in differ {
             self.equal[usize::from(*slot)] = false;
         }
+        self.was_equal = self.was_equal || self.is_known();
     }
 
     /// Whether this node knows all that its clients publish, as far as it has said.

@@ -1,6 +1,6 @@
 use super::*;
 use crate::distro::message::encode;
-use crate::limits::GREET_AGAIN_MS;
+use crate::limits::{GREET_AGAIN_MS, UNREACHABLE_RETENTION_MS};
 
 const MAP: Map = Map { cores: 1 };
 
@@ -18,7 +18,7 @@ fn is_taken(peers: &mut Peers, life: u64, connection: u64) -> bool {
 
 #[test]
 fn what_arrives_on_an_older_connection_is_not_taken() {
-    let mut peers = Peers::new(MAP, 0);
+    let mut peers = Peers::new(MAP, 0, UNREACHABLE_RETENTION_MS);
     assert!(is_taken(&mut peers, 1, 4));
     assert!(is_taken(&mut peers, 1, 5));
     assert!(!is_taken(&mut peers, 1, 4));
@@ -30,7 +30,7 @@ fn what_arrives_on_an_older_connection_is_not_taken() {
 /// Clients may have moved meanwhile, and the cores may not have noticed.
 #[test]
 fn after_a_stall_all_nodes_are_met_again() {
-    let mut peers = Peers::new(MAP, 0);
+    let mut peers = Peers::new(MAP, 0, UNREACHABLE_RETENTION_MS);
     peers.send_to(0, &["other".to_owned()]);
     let greeted = |peers: &mut Peers| {
         let mut acts = std::iter::from_fn(|| peers.next_act());

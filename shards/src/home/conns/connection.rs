@@ -29,7 +29,7 @@ pub enum Waiting {
     Nothing,
     /// To a detection request, which checks whether the client is alive.
     Detection,
-    /// To the request to reconnect to another server, because this one is stopping.
+    /// To the request to reconnect to another server; after that, the end of the connection.
     Reset,
 }
 

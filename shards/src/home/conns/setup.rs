@@ -8,10 +8,10 @@ use crate::home::push::fuzzy::{Configs, Services};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
 use crate::limits::CLIENT_IP_BYTES_MAX;
-use crate::message::CoreRequest;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::{Module, Profile, Source};
 use crate::message::waiter::Waiter;
+use crate::message::{CoreRequest, Retain};
 use crate::response;
 use crate::settings::PlantedBug;
 use nacre_proto::link::ConnectionSetupRequest;
@@ -113,14 +113,16 @@ impl HomeState {
         turn.effects.push(Effect::Close { conn, reason });
     }
 
-    /// Withdraws everything the connection publishes and subscribes to. Its record stays, as
-    /// `Closing`.
+    /// Withdraws everything the connection publishes and subscribes to; the instances of a
+    /// redirected client are retained instead. Its record stays, as `Closing`.
     fn release(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
         let Some(connection) = self.table.get_mut(conn) else { return };
         connection.stage = Stage::Closing;
         let profile = std::mem::replace(&mut connection.profile, END);
         let user = std::mem::replace(&mut connection.user, END);
         let links = connection.links.take();
+        let is_redirected = connection.waiting == Waiting::Reset
+            && !self.settings.has_bug(PlantedBug::RedirectWithdraws);
         if profile != END {
             self.counters.modules[place(self.profiles.get(profile).module)] -= 1;
             self.profiles.give_back(profile);
@@ -128,11 +130,17 @@ impl HomeState {
         self.connection_users.forget(user);
         self.unfollow_all(conn, turn);
         if let Some(links) = links {
-            self.withdraw_all(conn, *links, turn);
+            self.withdraw_all(conn, *links, is_redirected, turn);
         }
     }
 
-    fn withdraw_all(&mut self, conn: ConnKey, links: Links, turn: &mut Turn<'_>) {
+    fn withdraw_all(
+        &mut self,
+        conn: ConnKey,
+        links: Links,
+        is_redirected: bool,
+        turn: &mut Turn<'_>,
+    ) {
         let waiter = Waiter { conn, stream: 0 };
         self.unlisten_all(links.listeners);
         if let Some(fuzzy) = links.config_fuzzy {
@@ -149,7 +157,11 @@ impl HomeState {
             {
                 continue;
             }
-            self.lanes.send_or_queue(owner, CoreRequest::Withdraw { waiter, service }, turn);
+            let request = match is_redirected {
+                true => CoreRequest::Retain { conn, service, why: Retain::Disconnected },
+                false => CoreRequest::Withdraw { waiter, service },
+            };
+            self.lanes.send_or_queue(owner, request, turn);
         }
         for (namespace, pattern) in watches.into_iter().flatten() {
             let directory = self.map.directory(&namespace);

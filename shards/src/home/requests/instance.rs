@@ -10,9 +10,9 @@ use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ServiceKey;
 use crate::limits::PUBLISHED_PER_CONNECTION_MAX;
-use crate::message::CoreRequest;
 use crate::message::order::CheckedCall;
 use crate::message::waiter::{Purpose, Waiter};
+use crate::message::{CoreRequest, Retain};
 use crate::naming::check;
 use crate::naming::check::Params;
 use crate::naming::host::{Beats, Host, Ids, Publication};
@@ -42,10 +42,16 @@ impl UnaryRequest for InstanceRequest<'_> {
             }
             InstanceOp::Deregister { service } => {
                 let owner = home.owner_with_room(&service, turn)?;
-                if let Some(links) = home.links(waiter) {
-                    links.published.remove(&service);
-                }
-                home.lanes.send(owner, CoreRequest::Withdraw { waiter, service }, turn);
+                let published = home.links(waiter).map(|links| &mut links.published);
+                let request = match (published.filter(|of| of.contains(&service)), address(self)) {
+                    (Some(published), _) => {
+                        published.remove(&service);
+                        CoreRequest::Withdraw { waiter, service }
+                    }
+                    (None, Some(address)) => CoreRequest::Release { waiter, service, address },
+                    (None, None) => CoreRequest::Withdraw { waiter, service },
+                };
+                home.lanes.send(owner, request, turn);
                 Ok(None)
             }
         }
@@ -66,6 +72,12 @@ impl UnaryRequest for BatchInstanceRequest<'_> {
             check_batch(self, &home.settings.naming, turn.now, &mut home.ids)?;
         publish(home, call.waiter, service, publication, turn)
     }
+}
+
+/// The IP address and port of the request's instance.
+fn address(request: &InstanceRequest<'_>) -> Option<Box<(Box<str>, i32)>> {
+    let instance = request.instance.as_ref()?;
+    Some(Box::new((instance.ip.as_deref()?.into(), i32::try_from(instance.port).ok()?)))
 }
 
 /// The owner core checks conflicts with ephemeral instances, the replicated state decides the rest
@@ -99,7 +111,12 @@ fn publish(
         return Err(over_limit("Too many services published by this connection."));
     }
     published.insert(&service, &home.hasher);
+    let slow = home.profiles.get(connection.profile).redoes_slowly().then(|| service.clone());
     home.lanes.send(owner, CoreRequest::Publish { waiter, service, publication }, turn);
+    if let Some(service) = slow {
+        let request = CoreRequest::Retain { conn: waiter.conn, service, why: Retain::SlowRedo };
+        home.lanes.send_or_queue(owner, request, turn);
+    }
     Ok(None)
 }
 

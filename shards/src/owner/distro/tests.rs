@@ -1,7 +1,8 @@
 use super::*;
-use crate::distro::Members;
+use crate::distro::{Members, Part};
 use crate::key::{Map, Owner};
 use crate::message::CoreRequest;
+use crate::message::event::Cause;
 use crate::message::order::Place;
 use crate::naming::host::{Beats, Host, Ids, Publication};
 use crate::naming::rules::Rules;
@@ -128,7 +129,7 @@ fn the_clients_of_a_lost_node_are_forgotten_and_no_others() {
     take(&mut there, changes(&mut here));
     assert_eq!(ports(&there, 1), [81, 80]);
     let forgotten = reply(&mut there, Request::Forget { peer: PEER, from: 0, part: Part::All });
-    assert_eq!(forgotten, Reply::Forgotten { next: None, halved: 0 });
+    assert_eq!(forgotten, Reply::Forgotten { next: None, halved: 0, kept: 0 });
     assert_eq!(ports(&there, 1), [81]);
     assert_eq!(CORES.owner(&service(1)), Owner(Core(0)));
 }
@@ -142,7 +143,7 @@ fn what_clients_publish_nowhere_else_has_not_moved() {
     publish(&mut there, 2, 7, 80);
     take(&mut there, changes(&mut here));
     let moved = Request::Forget { peer: PEER, from: 0, part: Part::Moved };
-    assert_eq!(reply(&mut there, moved), Reply::Forgotten { next: None, halved: 0 });
+    assert_eq!(reply(&mut there, moved), Reply::Forgotten { next: None, halved: 0, kept: 1 });
     assert_eq!([1, 2].map(|n| ports(&there, n)), [vec![80], vec![80]]);
     let publishers = |n| there.service(&service(n)).map(|service| service.publishers.len());
     assert_eq!([1, 2].map(publishers), [Some(1), Some(1)]);
@@ -157,7 +158,7 @@ fn services_that_lose_more_than_half_are_counted() {
     publish(&mut there, 3, 3, 81);
     take(&mut there, changes(&mut here));
     let forgotten = reply(&mut there, Request::Forget { peer: PEER, from: 0, part: Part::All });
-    assert_eq!(forgotten, Reply::Forgotten { next: None, halved: 2 });
+    assert_eq!(forgotten, Reply::Forgotten { next: None, halved: 2, kept: 0 });
 }
 
 #[test]
@@ -202,7 +203,7 @@ fn a_call_goes_to_the_node_that_is_responsible_and_its_answer_back() {
     let [handover] = &calls[..] else { panic!("{calls:?}") };
     assert_eq!(handover.to, 2);
     let Reply::Carried { answer } =
-        reply(&mut there, Request::Carry { call: handover.bytes.clone() })
+        reply(&mut there, Request::Carry { from: 1, call: handover.bytes.clone() })
     else {
         panic!("a call is carried out")
     };

@@ -24,6 +24,8 @@ const CLUSTERS: [&str; 10] = ["DEFAULT", "c1", "c2", "c3", "c4", "c5", "c6", "c7
 pub struct Beater {
     pub service: ServiceKey,
     pub instance: Instance,
+    /// The host to which it sends its calls while that serves.
+    pub prefers: Option<usize>,
     /// Whether it wants to be registered, and whether it is, as it was told.
     pub is_wanted: bool,
     pub is_there: bool,
@@ -47,6 +49,7 @@ impl Beater {
         Self {
             service,
             instance,
+            prefers: None,
             is_wanted: true,
             is_there: false,
             confirmed: None,
@@ -122,7 +125,10 @@ impl World {
         of.call += 1;
         of.is_answered = false;
         let number = of.call;
-        let host = self.random.pick(&serving);
+        // Nodes cannot tell a client that has used only one of them from one that always will.
+        let in_turn = (self.healed && number <= 3).then(|| number as usize % self.hosts.len());
+        let preferred = of.prefers.or(in_turn).filter(|host| serving.contains(host));
+        let host = preferred.unwrap_or_else(|| self.random.pick(&serving));
         let late_ms = self.random.pick(&[0, 0, 0, LATE_MS_MAX]);
         let late_ms = if is_beat { self.random.between(0, late_ms) } else { 0 };
         self.note(|_| format!("beater {beater} asks node {host} in {late_ms} ms: {call:?}"));

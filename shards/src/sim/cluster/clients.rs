@@ -4,6 +4,7 @@
 use crate::key::{Core, ServiceKey};
 use crate::sim::client::{Instance, Online, Op, Reaction, Wire};
 use crate::sim::cluster::events::{Event, Life};
+use crate::sim::cluster::sdk::Sdk;
 use crate::sim::cluster::world::World;
 use crate::sim::reading::List;
 use crate::sim::server::Input;
@@ -17,6 +18,11 @@ const HEALTH_MS: u64 = 5_000;
 pub struct Client {
     /// The node it always connects to, if it only watches.
     pub watches: Option<usize>,
+    pub sdk: Sdk,
+    /// It is opening a connection that will replace the current one.
+    pub is_switching: bool,
+    /// Until then it does not register again.
+    redo_ms: u64,
     pub at: Option<Life>,
     pub online: Option<Online>,
     /// Differs for each connection.
@@ -71,7 +77,7 @@ impl Client {
             let is_there = published
                 .get(service)
                 .is_some_and(|there| there.iter().any(|there| there.text() == instance.text()));
-            if !is_there && !is_asked(service) {
+            if !is_there && !is_asked(service) && now_ms >= self.redo_ms {
                 return Some(Op::Register(service.clone(), instance.clone()));
             }
         }
@@ -99,6 +105,10 @@ impl World {
         if !self.healed && self.clients[client].watches.is_none() {
             self.change_mind(client);
         }
+        self.send_requests(client);
+    }
+
+    pub(super) fn send_requests(&mut self, client: usize) {
         while let Some(op) = self.clients[client].next_op(self.clock.now_ms) {
             self.call(client, op);
         }
@@ -135,7 +145,7 @@ impl World {
         self.clients[client].wants.insert(service.clone(), instance);
     }
 
-    fn want_no_more(&mut self, client: usize, service: &ServiceKey) {
+    pub(super) fn want_no_more(&mut self, client: usize, service: &ServiceKey) {
         if let Some(instance) = self.clients[client].wants.remove(service) {
             self.truth.over(&instance.text());
         }
@@ -143,7 +153,7 @@ impl World {
 
     /// A client without a connection looks for a node that serves.
     pub(super) fn connect(&mut self, client: usize) {
-        if self.clients[client].online.is_some() {
+        if self.clients[client].online.is_some() || self.clients[client].is_switching {
             return;
         }
         let serving = (0..self.hosts.len()).filter(|host| {
@@ -166,13 +176,16 @@ impl World {
         let mut online = Online::new(conn, core, now_ms);
         online.set_up = true;
         of.online = Some(online);
+        if !of.confirmed.is_empty() && of.sdk != Sdk::Prompt {
+            of.redo_ms = of.sdk.redo_at_ms(client, now_ms);
+            self.clock.at(of.redo_ms, Event::Redo(client));
+        }
+        let client_version = of.sdk.client_version();
         let id_ms = EPOCH_MS + self.sessions;
         self.note(|_| format!("client {client} connects to node {host}"));
         self.clock.at(now_ms, Event::Input { at, core, input: Input::Connected { conn, id_ms } });
-        self.send_input(client, Input::Setup { conn, abilities: false });
-        while let Some(op) = self.clients[client].next_op(now_ms) {
-            self.call(client, op);
-        }
+        self.send_input(client, Input::Setup { conn, abilities: false, client_version });
+        self.send_requests(client);
     }
 
     fn call(&mut self, client: usize, op: Op) {
@@ -197,7 +210,7 @@ impl World {
     }
 
     /// A client ends its connection.
-    fn disconnect(&mut self, client: usize) {
+    pub(super) fn disconnect(&mut self, client: usize) {
         let conn = self.clients[client].online.as_ref().map(|online| online.conn);
         if let Some(conn) = conn {
             self.send_input(client, Input::Disconnected { conn });
@@ -211,7 +224,7 @@ impl World {
         let of = &mut self.clients[client];
         if of.online.take().is_some() {
             of.wants.values().for_each(|instance| self.truth.lost(&instance.text(), now_ms));
-            let at_ms = now_ms + self.random.between(1, 1_000);
+            let at_ms = now_ms + self.reconnect_delay_ms(client);
             self.clock.at(at_ms, Event::Connect(client));
         }
     }
@@ -252,11 +265,14 @@ impl World {
             self.confirmed(client, &op);
         }
         self.note(|_| format!("client {client} reads {}: {}", read.kind, read.json));
-        if let Reaction::Ack(request_id) | Reaction::Alive(request_id) = reaction {
+        let is_reset = read.kind == "ConnectResetRequest";
+        if let Reaction::Ack(request_id) | Reaction::Alive(request_id) = reaction
+            && !(is_reset && self.clients[client].sdk == Sdk::Python)
+        {
             self.send_input(client, Input::Ack { conn, request_id, accepted: true });
         }
-        if read.kind == "ConnectResetRequest" {
-            self.disconnect(client);
+        if is_reset {
+            self.redirected(client);
         }
         Ok(())
     }

@@ -42,6 +42,10 @@ pub enum Event {
     Act(usize),
     /// A client without a connection looks for a node.
     Connect(usize),
+    /// A client replaces its connection.
+    Switch(usize),
+    /// A client registers and subscribes again.
+    Redo(usize),
     /// A client over HTTP sends its next call.
     Beat(usize),
     /// A message arrives at a client, if it still has that connection.

@@ -35,6 +35,8 @@ pub enum Fault {
     Kill { down_ms: u64 },
     /// It is stopped in order, and started again.
     Stop,
+    /// It redirects its clients.
+    Redirect,
     /// It does not run for this time.
     Stall { ms: u64 },
     /// For this time nothing it sends arrives at other nodes, or nothing they send at it, or both.
@@ -66,6 +68,23 @@ impl Faults {
         }
     }
 
+    /// Draws the parameters of a maintenance run.
+    pub fn draw_maintenance(random: &mut Random) -> Self {
+        let nodes = random.pick(&[3, 3, 3, 5]);
+        let (clients, beaters) = (random.between(6, 16), random.between(1, 4));
+        Self {
+            cores: (0..nodes).map(|_| random.pick(&[1, 1, 2])).collect(),
+            clients,
+            beaters,
+            services: clients + beaters,
+            pause_ms_max: 1_000,
+            loss_per_myriad: 0,
+            clocks_agree: true,
+            is_calm: true,
+            ..Self::draw(random)
+        }
+    }
+
     /// The pause before the next fault.
     pub fn pause_ms(&self, random: &mut Random) -> u64 {
         // Longer than clients need to find another node.
@@ -77,7 +96,8 @@ impl Faults {
     pub fn next(&self, random: &mut Random) -> Fault {
         let ms = random.between(100, if self.is_calm { 6_000 } else { 25_000 });
         match random.below(100) {
-            0..35 => Fault::Kill { down_ms: random.pick(&[0, 50, ms]) },
+            0..7 => Fault::Redirect,
+            7..35 => Fault::Kill { down_ms: random.pick(&[0, 50, ms]) },
             35..50 => Fault::Stop,
             50..62 => Fault::Stall { ms },
             62..85 => {

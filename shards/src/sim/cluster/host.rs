@@ -1,6 +1,7 @@
 //! A host: what stays when its node ends.
 
 use crate::distro::item::{Items, Run};
+use crate::settings::PlantedBug;
 use crate::sim::cluster::node::Node;
 use crate::sim::random::Random;
 
@@ -39,9 +40,9 @@ impl Host {
     }
 
     /// Starts a node. `life` differs each time.
-    pub fn start(&mut self, life: u64, now_ms: u64) -> &mut Node {
+    pub fn start(&mut self, life: u64, now_ms: u64, bug: Option<PlantedBug>) -> &mut Node {
         let run = Run { node: self.id, life };
-        let node = Node::new(run, self.cores, now_ms, self.ahead_ms, self.revision);
+        let node = Node::new(run, self.cores, now_ms, self.ahead_ms, self.revision, bug);
         self.node.insert(node)
     }
 

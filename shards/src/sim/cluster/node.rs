@@ -4,9 +4,11 @@ use crate::distro::item::{Items, Run};
 use crate::distro::peers::Peers;
 use crate::distro::{Part, Reply, Request};
 use crate::key::{Core, Map, Peer};
+use crate::limits::{SLOW_REDO_MS, UNREACHABLE_RETENTION_MS};
 use crate::message::call::Call;
 use crate::message::effect::{Effect, Effects};
-use crate::settings::Settings;
+use crate::message::reset::{Reset, Which};
+use crate::settings::{PlantedBug, Settings};
 use crate::shard::{Room, Shard};
 use crate::sim::net::{Net, Parcel, Place};
 use crate::sim::random::Random;
@@ -48,6 +50,8 @@ pub enum Asked {
     Chore { core: Core, request: Request },
     /// A client over HTTP, and the number of its call.
     Beater(usize, u64),
+    /// The redirect of a core's clients.
+    Redirect,
 }
 
 /// Requests to the cores, one after the other.
@@ -72,6 +76,8 @@ pub struct Node {
     pub phase: Phase,
     /// It shows instances of its last run, until this time.
     pub earlier_until_ms: Option<u64>,
+    /// The part of them that is being dropped, or was last.
+    cleared: Part,
     pub asked: BTreeMap<u32, Asked>,
     last_ticket: u32,
     pub chore: Option<Chore>,
@@ -81,9 +87,18 @@ pub struct Node {
 
 impl Node {
     /// `revision`: the highest one that the last run may have shown.
-    pub fn new(run: Run, cores: u16, began_ms: u64, ahead_ms: u64, revision: u64) -> Self {
+    pub fn new(
+        run: Run,
+        cores: u16,
+        began_ms: u64,
+        ahead_ms: u64,
+        revision: u64,
+        planted: Option<PlantedBug>,
+    ) -> Self {
         let map = Map { cores };
-        let settings = Settings { has_peers: true, ..Settings::default() };
+        let settings = Settings { has_peers: true, planted, ..Settings::default() };
+        let mut peers = Peers::new(map, 0, UNREACHABLE_RETENTION_MS);
+        peers.planted = planted;
         let server = |core| {
             let shard = Shard::new(Core(core), map, settings.clone(), run.life);
             Server::new(Core(core), shard.with_revisions_above(revision))
@@ -95,9 +110,10 @@ impl Node {
             map,
             servers: (0..cores).map(server).collect(),
             net: Net::new(map, None),
-            peers: Peers::new(map, 0),
+            peers,
             phase: Phase::Loads,
             earlier_until_ms: None,
+            cleared: Part::All,
             asked: BTreeMap::new(),
             last_ticket: 0,
             chore: None,
@@ -154,9 +170,25 @@ impl Node {
         has_some
     }
 
-    /// Begins to drop the instances of the last run.
-    pub fn clear(&mut self, now_ms: u64) {
-        let forget = Request::Forget { peer: Peer::EARLIER, from: 0, part: Part::All };
+    /// Redirects the clients of a core.
+    pub fn redirect(&mut self, core: Core, now_ms: u64) {
+        let reset = Box::new(Reset { which: Which::Any(usize::MAX), to: None });
+        self.ask(Asked::Redirect, Call::Reset { core, reset }, now_ms);
+    }
+
+    /// Begins to drop the instances of the last run that are due.
+    pub fn expire_earlier(&mut self, now_ms: u64) {
+        if self.cleared == Part::PromptRedo {
+            return self.clear(Part::All, now_ms);
+        }
+        self.clear(Part::PromptRedo, now_ms);
+        self.earlier_until_ms = Some(self.began_ms + SLOW_REDO_MS);
+    }
+
+    /// Begins to drop a part of the instances of the last run.
+    pub fn clear(&mut self, part: Part, now_ms: u64) {
+        self.cleared = part;
+        let forget = Request::Forget { peer: Peer::EARLIER, from: 0, part };
         let steps = (0..self.map.cores).map(|core| (Core(core), forget.clone())).collect();
         self.chore = Some(Chore { steps, ..Chore::default() });
         self.earlier_until_ms = None;
@@ -189,7 +221,8 @@ impl Node {
                 rest.into_iter().for_each(|step| chore.steps.push_front(step));
             }
             Reply::Forgotten { next, .. } => {
-                let forget = |from| Request::Forget { peer: Peer::EARLIER, from, part: Part::All };
+                let forget =
+                    |from| Request::Forget { peer: Peer::EARLIER, from, part: self.cleared };
                 let rest = next.map(|from| (core, forget(from)));
                 rest.into_iter().for_each(|step| chore.steps.push_front(step));
             }

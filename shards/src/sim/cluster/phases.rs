@@ -27,7 +27,7 @@ const FIRST_MS: u64 = 4_000;
 const SPREAD_MS: u64 = 1_000;
 
 /// How long a stopping node waits for its clients, ms.
-const DRAIN_MS: u64 = 1_500;
+const DRAIN_MS: u64 = 3_500;
 
 /// How long a client may take to notice that its host has vanished, ms.
 const NOTICED_MS_MAX: u64 = 6_000;
@@ -100,6 +100,11 @@ impl World {
         self.clock.at(next_ms, Event::Fault);
         let host = self.random.below(self.hosts.len() as u64) as usize;
         let fault = self.faults.next(&mut self.random);
+        self.inject(host, fault);
+    }
+
+    pub(super) fn inject(&mut self, host: usize, fault: Fault) {
+        let now_ms = self.clock.now_ms;
         self.note(|_| format!("node {host}: {fault:?}"));
         let mut lasts_ms = 0;
         match fault {
@@ -115,6 +120,7 @@ impl World {
                     self.clock.at(now_ms + down_ms, Event::Start { host });
                 }
             }
+            Fault::Redirect => self.redirect(host),
             Fault::Stop => self.stop(host),
             // A pause neither ends early nor grows: what waits for its end would be overtaken by
             // what comes later.
@@ -202,7 +208,7 @@ impl World {
         let at = Life { host, life: node.run.life };
         self.summary.stops += 1;
         self.clock.at(now_ms + DRAIN_MS, Event::End { at });
-        self.plan(host);
+        self.carry_on(host);
     }
 
     /// A node that was stopped ends, and is started again.
@@ -237,7 +243,7 @@ impl World {
         instances.map(|instance| instance.text()).collect()
     }
 
-    fn judge(&self) -> Result<(), String> {
+    pub(super) fn judge(&self) -> Result<(), String> {
         for (number, host) in self.hosts.iter().enumerate() {
             let node = host.node.as_ref().filter(|node| node.serves());
             let Some(node) = node else { return Err(format!("node {number} does not serve")) };

@@ -1,6 +1,7 @@
 //! Calls from node to node.
 
-use crate::distro::item::{self, Change, Held};
+use crate::distro::control::Control;
+use crate::distro::item::{self, Change};
 use crate::distro::message;
 use crate::distro::peers::{Caller, Met};
 use crate::naming::host::Host;
@@ -30,7 +31,11 @@ impl World {
         self.calls.insert(call, Pending { from, to, wanted });
         self.summary.messages += 1;
         let Some(life) = self.node(to).map(|node| node.run.life) else {
-            return self.give_up(call, now_ms + 1);
+            let is_cut = self.links[host][to].is_cut(now_ms) || self.links[to][host].is_cut(now_ms);
+            if let (Wanted::Greet { feed }, Some(node), false) = (wanted, self.node(host), is_cut) {
+                node.peers.refused(feed);
+            }
+            return self.give_up(call, now_ms + if is_cut { SILENCE_MS } else { 1 });
         };
         let is_call = matches!(wanted, Wanted::Call { .. });
         self.give_up(call, now_ms + if is_call { CALL_PATIENCE_MS } else { PATIENCE_MS });
@@ -85,7 +90,7 @@ impl World {
         match letter {
             Letter::Greet => self.answer(at.host, call, Bytes::new()),
             Letter::Changes(message) => node.peers.delivered(tick_ms, from, call, message),
-            Letter::Call(message) => node.peers.carry(call, message),
+            Letter::Call(message) => node.peers.carry(from.run.node, call, message),
         }
         self.carry_on(at.host);
     }
@@ -139,9 +144,9 @@ fn shown(message: &Bytes) -> String {
     let Some((items, digests)) = message::decode(message.clone()) else {
         return "what it cannot read".to_owned();
     };
-    let item = |(_, bytes): &(u16, Bytes)| match item::read_held(bytes) {
-        Some(Held::Item { run, item, .. }) => format!("of {}: {}", run.node, change(&item)),
-        Some(Held::All) => "no more of others".to_owned(),
+    let item = |(_, bytes): &(u16, Bytes)| match Control::decode(bytes) {
+        Some(Control::Held { run, item, .. }) => format!("of {}: {}", run.node, change(&item)),
+        Some(control) => format!("{control:?}"),
         None => change(bytes),
     };
     let mut shown: Vec<String> = items.iter().map(item).collect();

@@ -30,6 +30,8 @@ impl Fate {
 /// All instances by their texts, and the last list of each service that each host has shown.
 #[derive(Debug, Default)]
 pub struct Truth {
+    /// An instance that a host has listed must stay listed and healthy while its client wants it.
+    pub is_strict: bool,
     fates: BTreeMap<String, Fate>,
     shown: BTreeMap<(usize, ServiceKey), BTreeSet<String>>,
     /// The last list of each service on each connection.
@@ -96,6 +98,11 @@ impl Truth {
             && let Some(text) = before.iter().find(is_live)
         {
             return Err(format!("node {host} empties {service:?}, though {text} is there"));
+        }
+        let is_wanted = |text: &&String| fates.get(*text).is_some_and(|fate| !fate.is_over);
+        let mut lost = before.difference(&list.hosts).chain(&list.unhealthy);
+        if let Some(text) = lost.find(is_wanted).filter(|_| self.is_strict) {
+            return Err(format!("node {host} has lost the live {text} of {service:?}: {list:?}"));
         }
         for text in &list.hosts {
             let removed_ms = fates.get(text).and_then(|fate| fate.removed_ms);

@@ -1,5 +1,6 @@
 //! The run itself: the event loop, the nodes' turns, and what comes of them.
 
+use crate::distro::Part;
 use crate::distro::peers::{Act, Instances};
 use crate::key::{ConnKey, Core, ServiceKey};
 use crate::message::answer::Answer;
@@ -69,9 +70,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Self {
-        let mut random = Random::new(seed);
-        let faults = Faults::draw(&mut random);
+    pub fn new(mut random: Random, faults: Faults, bug: Option<PlantedBug>, verbose: bool) -> Self {
         let services = workload::services(faults.services);
         let hosts = (0..).zip(&faults.cores);
         let ahead_ms: &[u64] = if faults.clocks_agree { &[0] } else { &[0, 0, 5_000, 3_600_000] };
@@ -180,6 +179,8 @@ impl World {
             Event::Fault => self.fault(),
             Event::Act(client) => self.act(client),
             Event::Connect(client) => self.connect(client),
+            Event::Switch(client) => self.switch(client),
+            Event::Redo(client) => self.send_requests(client),
             Event::Beat(beater) => self.beat(beater),
             Event::Deliver { client, session, wire } => {
                 return self.deliver(client, session, &wire);
@@ -296,6 +297,7 @@ impl World {
                     self.chore_done(at.host, chore);
                 }
             }
+            (Some(Asked::Redirect), _) => {}
             (Some(asked), _) => self.clock.at(now_ms + BUSY_MS, Event::Ask { at, asked }),
             (None, _) => {}
         }
@@ -323,6 +325,9 @@ impl World {
                     self.summary.spared += u64::from(services);
                     self.note(|_| format!("node {host} spares {services} services of {node}"));
                 }
+                Act::Unreachable { addresses } => {
+                    self.note(|_| format!("node {host} cannot reach {addresses:?}"));
+                }
                 Act::Dropped { node, services } => {
                     let text = format!("node {host} drops {node}; {services} services lose much");
                     self.note(|_| text);
@@ -340,8 +345,7 @@ impl World {
         let (life, now_ms, bug) = (self.lives, self.clock.now_ms, self.bug);
         let of = &mut self.hosts[host];
         let file = of.file.clone();
-        let node = of.start(life, now_ms);
-        node.peers.planted = bug;
+        let node = of.start(life, now_ms, bug);
         let loads = node.load(file, now_ms);
         self.note(|_| format!("node {host} starts, life {life}"));
         let at = Life { host, life };
@@ -378,24 +382,25 @@ impl World {
         {
             if instances == Instances::Known && node.earlier_until_ms.is_some() {
                 node.phase = Phase::Clears;
-                node.clear(now_ms);
+                node.clear(Part::All, now_ms);
             } else {
-                self.serve(at.host);
+                self.serve(at.host, instances);
             }
         } else if node.earlier_until_ms.is_some_and(|until_ms| until_ms <= now_ms)
             && node.chore.is_none()
+            && !node.peers.is_partitioned()
         {
-            node.clear(now_ms);
+            node.expire_earlier(now_ms);
         }
         self.carry_on(at.host);
     }
 
-    fn serve(&mut self, host: usize) {
+    fn serve(&mut self, host: usize, instances: Instances) {
         let now_ms = self.clock.now_ms;
         self.note(|_| format!("node {host} serves"));
         let Some(node) = self.node(host) else { return };
         node.phase = Phase::Serves;
-        node.peers.serve();
+        node.peers.serve(instances);
         node.earlier_until_ms = node.earlier_until_ms.map(|_| now_ms + REDO_MS);
         for core in (0..node.map.cores).map(Core) {
             node.put(core, Input::Started, now_ms);
@@ -406,7 +411,7 @@ impl World {
         let phase = self.node(host).map(|node| node.phase);
         match phase {
             Some(Phase::Loads) => self.take_over(host),
-            Some(Phase::Clears) => self.serve(host),
+            Some(Phase::Clears) => self.serve(host, Instances::Known),
             _ if chore.writes => self.hosts[host].file = chore.pages,
             _ => {}
         }

@@ -1,0 +1,156 @@
+//! Items about nodes instead of publications. [`Peers`](super::peers::Peers) handles them; they do
+//! not reach the owner cores. Older nodes skip the kinds and trailing fields they do not know.
+
+use super::Item;
+use super::item::Run;
+use bytes::{Buf, BufMut, Bytes};
+
+// The kinds share one number space with those of `item`.
+const HELD: u8 = 5;
+const HELD_ALL: u8 = 6;
+const HELD_EXPIRY: u8 = 10;
+const RELAY_REQUEST: u8 = 11;
+const SHUTDOWN: u8 = 12;
+
+/// Which of a departed node's publications are still listed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    All,
+    /// Those of services that would lose too much at once, and those of [`Stage::SlowRedo`].
+    Spared,
+    /// Those whose clients register again late.
+    SlowRedo,
+}
+
+/// When a departed node's publications expire.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Expiry {
+    pub stage: Stage,
+    /// Time until the stage ends.
+    pub left_ms: u32,
+    /// Time until [`Stage::SlowRedo`] ends.
+    pub slow_left_ms: u32,
+}
+
+/// The end of the held items.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HeldEnd {
+    /// The sender received every instance from its peers when it started.
+    pub is_complete: bool,
+    /// The items were the response to a [`Control::RelayRequest`].
+    pub is_relay: bool,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Control {
+    /// For a starting node: precedes the items of a departed node.
+    HeldExpiry { run: Run, expiry: Expiry },
+    /// For a starting node: an item of a departed node, to be listed for this time.
+    Held { run: Run, left_ms: u32, item: Bytes },
+    /// All held items were sent. `None` if the sender is an older node, which cannot relay.
+    HeldAll(Option<HeldEnd>),
+    /// From a starting node: requests the publications of all nodes but these, which it has.
+    RelayRequest { synced: Vec<u64> },
+    /// The sender is shutting down and redirects its clients.
+    Shutdown,
+}
+
+impl Control {
+    /// Encodes it as an item. Only [`Control::Held`] has a meaningful slot.
+    pub fn to_item(&self, slot: u16) -> Item {
+        let mut bytes = Vec::new();
+        match self {
+            Self::HeldExpiry { run, expiry } => {
+                put_head(&mut bytes, HELD_EXPIRY, *run, expiry.left_ms);
+                bytes.put_u32_le(expiry.slow_left_ms);
+                bytes.put_u8(expiry.stage as u8);
+            }
+            Self::Held { run, left_ms, item } => {
+                put_head(&mut bytes, HELD, *run, *left_ms);
+                bytes.put_slice(item);
+            }
+            Self::HeldAll(end) => {
+                bytes.put_u8(HELD_ALL);
+                bytes
+                    .extend(end.map(|end| u8::from(end.is_complete) | u8::from(end.is_relay) << 1));
+            }
+            Self::RelayRequest { synced } => {
+                bytes.put_u8(RELAY_REQUEST);
+                synced.iter().for_each(|node| bytes.put_u64_le(*node));
+            }
+            Self::Shutdown => bytes.put_u8(SHUTDOWN),
+        }
+        (slot, bytes.into())
+    }
+
+    /// `None` for any other item, and for a truncated one.
+    pub fn decode(item: &Bytes) -> Option<Self> {
+        let mut item = item.clone();
+        match item.try_get_u8().ok()? {
+            HELD_EXPIRY => {
+                let (run, left_ms) = take_head(&mut item)?;
+                let slow_left_ms = item.try_get_u32_le().ok()?;
+                let stages = [Stage::All, Stage::Spared, Stage::SlowRedo];
+                let stage = *stages.get(usize::from(item.try_get_u8().ok()?))?;
+                Some(Self::HeldExpiry { run, expiry: Expiry { stage, left_ms, slow_left_ms } })
+            }
+            HELD => {
+                let (run, left_ms) = take_head(&mut item)?;
+                Some(Self::Held { run, left_ms, item })
+            }
+            HELD_ALL => {
+                let end =
+                    |bits: u8| HeldEnd { is_complete: bits & 1 != 0, is_relay: bits & 2 != 0 };
+                Some(Self::HeldAll(item.try_get_u8().ok().map(end)))
+            }
+            RELAY_REQUEST => {
+                let synced = std::iter::from_fn(|| item.try_get_u64_le().ok()).collect();
+                Some(Self::RelayRequest { synced })
+            }
+            SHUTDOWN => Some(Self::Shutdown),
+            _ => None,
+        }
+    }
+}
+
+fn put_head(bytes: &mut Vec<u8>, kind: u8, run: Run, left_ms: u32) {
+    bytes.put_u8(kind);
+    bytes.put_u64_le(run.node);
+    bytes.put_u64_le(run.life);
+    bytes.put_u32_le(left_ms);
+}
+
+fn take_head(item: &mut Bytes) -> Option<(Run, u32)> {
+    let (node, life) = (item.try_get_u64_le().ok()?, item.try_get_u64_le().ok()?);
+    Some((Run { node, life }, item.try_get_u32_le().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::distro::item;
+
+    #[test]
+    fn the_encoding_is_stable_and_is_no_publication() {
+        let run = Run { node: 7, life: 8 };
+        let head = |kind: u8, rest: &[u8]| {
+            [&[kind, 7, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0], rest].concat()
+        };
+        let expiry = Expiry { stage: Stage::Spared, left_ms: 9, slow_left_ms: 258 };
+        for (control, bytes) in [
+            (Control::Held { run, left_ms: 9, item: Bytes::from_static(b"x") }, head(5, b"x")),
+            (Control::HeldExpiry { run, expiry }, head(10, &[2, 1, 0, 0, 1])),
+            (Control::HeldAll(None), vec![6]),
+            (Control::HeldAll(Some(HeldEnd { is_complete: false, is_relay: true })), vec![6, 2]),
+            (Control::RelayRequest { synced: vec![3] }, vec![11, 3, 0, 0, 0, 0, 0, 0, 0]),
+            (Control::Shutdown, vec![12]),
+        ] {
+            assert_eq!(control.to_item(0).1, bytes);
+            assert!(item::read(&bytes).is_err(), "{control:?}");
+            assert_eq!(Control::decode(&bytes.into()), Some(control));
+        }
+        let whole = Bytes::from(head(10, &[2, 1, 0, 0, 1]));
+        assert!((0..whole.len()).all(|length| Control::decode(&whole.slice(..length)).is_none()));
+        assert_eq!(Control::decode(&item::shown(1).into()), None);
+    }
+}

@@ -1,0 +1,155 @@
+//! When the publications of a member expire, by the reason of its absence.
+
+use super::*;
+use crate::distro::Digests;
+use crate::distro::control::HeldEnd;
+use crate::limits::{DISTRO_FORGET_MS, MISSING_MS, UNREACHABLE_RETENTION_MS};
+
+const TICK_MS: u64 = 100;
+
+/// Node 1 of three, with one core that has nothing to report.
+struct Node {
+    peers: Peers,
+    now_ms: u64,
+    /// The peers that send digests, and those whose hosts refuse connections.
+    heard: Vec<Run>,
+    refusing: Vec<u64>,
+    /// When the publications of each node were first dropped.
+    dropped_ms: BTreeMap<u64, u64>,
+}
+
+fn run(node: u64) -> Run {
+    Run { node, life: 1 }
+}
+
+impl Node {
+    fn starting(heard: &[u64]) -> Self {
+        let mut peers = Peers::new(Map { cores: 1 }, 0, UNREACHABLE_RETENTION_MS);
+        peers.start(1);
+        peers.send_to(0, &["2".to_owned(), "3".to_owned()]);
+        let heard = heard.iter().copied().map(run).collect();
+        Self { peers, now_ms: 0, heard, refusing: Vec::new(), dropped_ms: BTreeMap::new() }
+    }
+
+    /// One that serves, and has last heard both peers at `TICK_MS`.
+    fn serving() -> Self {
+        let mut node = Self::starting(&[2, 3]);
+        node.run_for(TICK_MS);
+        node.peers.serve(Instances::Known);
+        node
+    }
+
+    fn deliver(&mut self, run: Run, items: &Items, digests: &[Encoded]) {
+        let from = Caller { run, address: run.node.to_string(), connection: run.life };
+        let message = message::encode(vec![item::pack(items).into()], digests);
+        self.peers.delivered(self.now_ms, &from, 0, message);
+        self.execute();
+    }
+
+    fn run_for(&mut self, ms: u64) {
+        let digests = [Encoded::new(&Digests { first: 0, digests: vec![0; SLOTS as usize] })];
+        for step in 0..ms / TICK_MS {
+            self.now_ms += TICK_MS;
+            for run in self.heard.clone().into_iter().filter(|_| step % 30 == 0) {
+                self.deliver(run, &Vec::new(), &digests);
+            }
+            self.peers.tick(self.now_ms);
+            self.execute();
+        }
+    }
+
+    fn execute(&mut self) {
+        while let Some(act) = self.peers.next_act() {
+            match act {
+                Act::Ask { request: Request::Changes, .. } => {}
+                Act::Ask { job, core, .. } => {
+                    self.peers.replied(self.now_ms, job, core, Reply::Done)
+                }
+                Act::Greet { feed, to } => {
+                    let node: u64 = to.parse().expect("a node");
+                    if self.refusing.contains(&node) {
+                        self.peers.refused(feed);
+                    }
+                    let run = self.heard.iter().find(|run| run.node == node);
+                    let met = run.map(|run| Met { run: *run, is_settled: true, serves: true });
+                    self.peers.greeted(self.now_ms, feed, met);
+                }
+                Act::Dropped { node, .. } => _ = self.dropped_ms.entry(node).or_insert(self.now_ms),
+                _ => {}
+            }
+        }
+    }
+
+    /// A peer stops responding.
+    fn lose(&mut self, node: u64) {
+        self.heard.retain(|run| run.node != node);
+        let feed = self.peers.feeds[&node.to_string()].number;
+        self.peers.sent(self.now_ms, feed, None);
+    }
+
+    /// Runs for an hour. Returns how long after the last message of node 3 it was dropped.
+    fn expiry_ms(mut self) -> Option<u64> {
+        self.run_for(3_600_000);
+        self.dropped_ms.get(&3).map(|at_ms| at_ms - TICK_MS)
+    }
+}
+
+#[test]
+fn an_unreachable_member_is_retained_for_the_retention_time() {
+    let mut node = Node::serving();
+    node.lose(3);
+    let expiry_ms = node.expiry_ms().expect("it expires");
+    assert!((0..10_000).contains(&(expiry_ms - UNREACHABLE_RETENTION_MS)), "{expiry_ms}");
+}
+
+#[test]
+fn a_member_that_is_down_expires_early() {
+    let reasons: [fn(&mut Node); 4] = [
+        |node| node.refusing.push(3),
+        |node| node.deliver(run(3), &vec![Control::Shutdown.to_item(0)], &[]),
+        |node| node.peers.send_to(node.now_ms, &["2".to_owned()]),
+        |node| node.heard.push(Run { node: 3, life: 2 }),
+    ];
+    for (number, reason) in reasons.into_iter().enumerate() {
+        let mut node = Node::serving();
+        node.lose(3);
+        reason(&mut node);
+        assert_eq!(node.expiry_ms(), Some(DISTRO_FORGET_MS), "reason {number}");
+    }
+}
+
+#[test]
+fn nothing_expires_without_a_quorum_nor_immediately_after_it_returns() {
+    let mut node = Node::serving();
+    node.lose(2);
+    node.lose(3);
+    node.run_for(3_600_000);
+    node.heard.push(run(2));
+    node.run_for(DISTRO_FORGET_MS - 1_000);
+    assert_eq!(node.dropped_ms, BTreeMap::new());
+    assert!(node.expiry_ms().is_some());
+}
+
+#[test]
+fn a_start_without_a_quorum_waits_for_unreachable_members_only() {
+    let mut node = Node::starting(&[]);
+    node.run_for(60_000);
+    assert_eq!(node.peers.taken_over(60_000), None);
+    assert_eq!(node.peers.taken_over(UNREACHABLE_RETENTION_MS), Some(Instances::Unknown));
+    node.refusing = vec![2, 3];
+    node.run_for(1_000);
+    assert_eq!(node.peers.taken_over(61_000), Some(Instances::Unknown));
+}
+
+#[test]
+fn a_start_with_a_quorum_waits_for_the_relay_unless_the_peer_is_older() {
+    let end = |is_relay| Some(HeldEnd { is_complete: true, is_relay });
+    let mut node = Node::starting(&[2]);
+    node.run_for(2 * MISSING_MS);
+    for (end, expected) in
+        [(None, Some(Instances::Unknown)), (end(false), None), (end(true), Some(Instances::Known))]
+    {
+        node.deliver(run(2), &vec![Control::HeldAll(end).to_item(0)], &[]);
+        assert_eq!(node.peers.taken_over(60_000), expected, "{end:?}");
+    }
+}

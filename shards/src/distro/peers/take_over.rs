@@ -1,0 +1,199 @@
+//! How a starting node obtains all instances before it serves.
+//!
+//! Each peer sends what it holds of departed nodes, then what its own clients publish. If a member
+//! sends nothing, the starting node requests that member's publications from the other peers.
+
+use super::feed::Feed;
+use super::job::What;
+use super::queue::Waiting;
+use super::sender::Sender;
+use super::{Instances, Peers};
+use crate::distro::Request;
+use crate::distro::control::{Control, Expiry, HeldEnd, Stage};
+use crate::distro::item::{Items, Run};
+use crate::key::{Core, Peer};
+use crate::limits::{MISSING_MS, TAKE_OVER_MS};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The publications of departed or unreachable nodes, on their way to a starting node.
+#[derive(Debug)]
+pub struct Introduction {
+    pub feed: u32,
+    pub to: Run,
+    /// The nodes whose publications are still to be sent.
+    pub rest: Vec<Peer>,
+    /// It is the response to a [`Control::RelayRequest`].
+    pub is_relay: bool,
+}
+
+impl Peers {
+    /// Whether a node that starts may serve now, and what it knows. `waited_ms`: since it has begun
+    /// to send.
+    pub fn taken_over(&self, waited_ms: u64) -> Option<Instances> {
+        let (mut synced, mut is_partitioned, mut is_known) = (Vec::new(), false, true);
+        for (address, feed) in &self.feeds {
+            match self.connected_sender(address, feed) {
+                Some(sender) => {
+                    if !sender.is_known() && self.ticked_ms < sender.since_ms + TAKE_OVER_MS {
+                        return None;
+                    }
+                    let is_complete = sender.held_end.is_some_and(|end| end.is_complete)
+                        || feed.met.is_some_and(|met| met.is_settled);
+                    is_known &= is_complete && sender.has_told && sender.is_known();
+                    synced.push((sender, feed));
+                }
+                // A node that is starting too has no clients.
+                None => is_partitioned |= !feed.is_down && feed.met.is_none_or(|met| met.serves),
+            }
+        }
+        let has_quorum = (synced.len() + 1) * 2 > self.feeds.len() + 1;
+        let has_relayed = |sender: &Sender| sender.held_end.is_some_and(|end| end.is_relay);
+        let is_relayed = synced.iter().all(|(sender, _)| has_relayed(sender));
+        if synced.len() == self.feeds.len() || has_quorum && is_relayed {
+            let is_known = is_known && !synced.is_empty();
+            return Some(if is_known { Instances::Known } else { Instances::Unknown });
+        }
+        let can_relay = |(sender, feed): &(&Sender, &Feed)| {
+            sender.held_end.is_some() && !has_relayed(sender) && !feed.is_broken()
+        };
+        let must_wait = is_partitioned && (!has_quorum || synced.iter().any(can_relay));
+        let timeout_ms = if must_wait { self.retention_ms.max(TAKE_OVER_MS) } else { TAKE_OVER_MS };
+        (waited_ms >= timeout_ms).then_some(Instances::Unknown)
+    }
+
+    /// From now on this node serves, with these instances.
+    pub fn serve(&mut self, instances: Instances) {
+        self.is_starting = false;
+        self.is_complete = instances == Instances::Known;
+    }
+
+    /// The run that sends from the address of a feed now.
+    fn connected_sender(&self, address: &str, feed: &Feed) -> Option<&Sender> {
+        let is_current = |sender: &Sender| feed.met.is_none_or(|met| met.run == sender.run);
+        let is_it = |of: &&Sender| of.address == address && !of.is_gone && is_current(of);
+        self.senders.values().find(is_it)
+    }
+
+    /// While this node starts: asks its peers for the publications of members that send nothing.
+    pub(super) fn request_relay(&mut self, now_ms: u64) {
+        if !self.is_starting {
+            return;
+        }
+        let since_ms = *self.first_tick_ms.get_or_insert(now_ms);
+        let connected = |(address, feed): (&String, &Feed)| {
+            let sender = self.connected_sender(address, feed)?;
+            let can_relay = sender.held_end.is_some_and(|end| !end.is_relay) && !feed.is_broken();
+            Some((sender.run.node, feed.number, can_relay && now_ms >= feed.relay_request_ms))
+        };
+        let connected: Vec<_> = self.feeds.iter().filter_map(connected).collect();
+        if now_ms < since_ms + MISSING_MS || connected.len() == self.feeds.len() {
+            return;
+        }
+        let synced = connected.iter().map(|(node, ..)| *node).collect();
+        let request = Control::RelayRequest { synced };
+        for (_, number, _) in connected.into_iter().filter(|(.., is_due)| *is_due) {
+            if let Some(feed) = self.feed(number) {
+                feed.relay_request_ms = now_ms + TAKE_OVER_MS;
+            }
+            self.send_control(number, &request);
+        }
+    }
+
+    /// Sends a starting node the publications of all nodes that it has no connection from.
+    fn relay(&mut self, to: Peer, synced: &[u64]) {
+        let Some(Sender { run, address, .. }) = self.senders.get(&to) else { return };
+        // Otherwise the request is repeated.
+        let Some(feed) = self.feeds.get(address).filter(|feed| feed.told == Some(*run)) else {
+            return;
+        };
+        let is_missing =
+            |of: &Sender| of.run != *run && (of.is_gone || !synced.contains(&of.run.node));
+        let rest = self.senders.iter().filter(|(_, of)| is_missing(of)).map(|(peer, _)| *peer);
+        let rest = rest.collect();
+        self.introduce(Introduction { feed: feed.number, to: *run, rest, is_relay: true });
+    }
+
+    /// Sends the publications of the next node of an introduction, or its end.
+    pub(super) fn introduce(&mut self, mut introduction: Introduction) {
+        let Introduction { feed: number, to, is_relay, .. } = introduction;
+        if self.feed(number).is_none_or(|feed| feed.met.map(|met| met.run) != Some(to)) {
+            return;
+        }
+        while let Some(peer) = introduction.rest.pop() {
+            let Some(sender) = self.senders.get(&peer) else { continue };
+            let (run, expiry) = (sender.run, sender.expiry(self.ticked_ms));
+            self.send_control(number, &Control::HeldExpiry { run, expiry });
+            let steps =
+                (0..self.map.cores).map(|core| (Core(core), Request::Held { peer, from: 0 }));
+            let steps: Vec<_> = steps.collect();
+            let (of, left_ms) = ((peer, run), expiry.left_ms);
+            self.begin(What::Introduce { introduction, of, left_ms }, steps);
+            return;
+        }
+        let end = HeldEnd { is_complete: self.is_complete, is_relay };
+        self.send_control(number, &Control::HeldAll(Some(end)));
+        if let Some(feed) = self.feed(number).filter(|_| !is_relay) {
+            (feed.told, feed.knew_all) = (Some(to), false);
+            self.compare();
+        }
+    }
+
+    pub(super) fn send_control(&mut self, number: u32, control: &Control) {
+        if let Some(feed) = self.feed(number) {
+            feed.queue(Waiting::page(&vec![control.to_item(0)]));
+        }
+        self.send_next(number);
+    }
+
+    /// Handles the control items of a message, and returns the others.
+    pub(super) fn take_control(
+        &mut self,
+        now_ms: u64,
+        from: Peer,
+        items: Items,
+        steps: &mut VecDeque<(Core, Request)>,
+    ) -> Items {
+        let mut own = Vec::with_capacity(items.len());
+        let mut held: BTreeMap<(Peer, Core), Items> = BTreeMap::new();
+        for (slot, bytes) in items {
+            match Control::decode(&bytes) {
+                None => own.push((slot, bytes)),
+                Some(Control::Shutdown) => self.announced_shutdown(from),
+                Some(Control::RelayRequest { synced }) => self.relay(from, &synced),
+                Some(Control::HeldAll(end)) => {
+                    if let Some(sender) = self.senders.get_mut(&from) {
+                        (sender.has_told, sender.held_end) = (true, end);
+                    }
+                }
+                // It has been told when it started, and its clients may have registered since.
+                Some(_) if !self.is_starting => {}
+                Some(Control::HeldExpiry { run, expiry }) => {
+                    self.peer_gone(now_ms, run, expiry);
+                }
+                Some(Control::Held { run, left_ms, item }) => {
+                    // An older node sends no expiry before.
+                    let expiry = Expiry { stage: Stage::All, left_ms, slow_left_ms: left_ms };
+                    let Some(peer) = self.peer_gone(now_ms, run, expiry) else { continue };
+                    let core = self.map.core_of_slot(u32::from(slot));
+                    held.entry((peer, core)).or_default().push((slot, item));
+                }
+            }
+        }
+        for ((peer, core), items) in held {
+            steps.push_back((core, Request::Take { peer, items, digests: None }));
+        }
+        own
+    }
+
+    /// The number of a node that is gone, as another one says. `None` if this node hears it.
+    fn peer_gone(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<Peer> {
+        let same = self.senders.iter().find(|(_, sender)| sender.run == run);
+        if let Some((peer, sender)) = same {
+            return (sender.is_gone && !sender.is_dropped).then_some(*peer);
+        }
+        let peer = self.free_peer()?;
+        self.senders.insert(peer, Sender::gone(run, now_ms, expiry));
+        self.tell(|| Request::Departed { peer, is_gone: true });
+        Some(peer)
+    }
+}

@@ -1,0 +1,69 @@
+//! Versions of publications: a counter and flags.
+//!
+//! The flags are part of the version, so digests cover them and every item that carries a
+//! publication carries them too. Older nodes store and compare versions without interpreting them.
+
+use std::ops::BitOr;
+
+/// The top six bits of a version with flags. A version without flags is lower.
+const PREFIX: u32 = 0xfc00_0000;
+const COUNTER: u32 = 0x00ff_ffff;
+
+/// What all nodes need to know about the client of a publication.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Flags(u32);
+
+impl Flags {
+    /// The client was redirected. The publication stays listed until the client has registered
+    /// again or a grace period ends.
+    pub const RETAINED: Self = Self(1 << 24);
+
+    /// The client's SDK registers again only long after it has reconnected.
+    pub const SLOW_REDO: Self = Self(1 << 25);
+
+    const NONE: Self = Self(0);
+
+    pub fn from_version(version: u32) -> Self {
+        if version >= PREFIX { Self(version & !PREFIX & !COUNTER) } else { Self::NONE }
+    }
+
+    /// Whether a version has all of these flags.
+    pub fn are_in(self, version: u32) -> bool {
+        Self::from_version(version).0 & self.0 == self.0
+    }
+
+    /// The version that has this counter and these flags.
+    pub fn to_version(self, counter: u32) -> u32 {
+        if self == Self::NONE { counter } else { PREFIX | self.0 | counter & COUNTER }
+    }
+}
+
+impl BitOr for Flags {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+/// The counter that follows this one. It is never 0 and has no flags.
+pub fn next(counter: u32) -> u32 {
+    if counter < PREFIX - 1 { counter + 1 } else { 1 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counters_have_no_flags_and_flags_survive_any_counter() {
+        for counter in [0, 1, COUNTER, 1 << 24, 1 << 31, PREFIX - 1] {
+            assert_eq!(Flags::from_version(counter), Flags::NONE);
+            assert_eq!(Flags::from_version(next(counter)), Flags::NONE);
+            assert_ne!(next(counter), 0);
+            let version = Flags::RETAINED.to_version(counter);
+            assert!(Flags::RETAINED.are_in(version) && !Flags::SLOW_REDO.are_in(version));
+        }
+        assert_eq!((Flags::RETAINED | Flags::SLOW_REDO).to_version(7), 0xff00_0007);
+    }
+}

@@ -1,0 +1,276 @@
+//! Retained publications: those that stay listed while their clients move to another node.
+//!
+//! A publication is retained if its client was redirected ([`Flags::RETAINED`]) or its node has
+//! departed. A registration of the same addresses supersedes it, on each node by itself. A retained
+//! publication never supersedes another one, and never adds an address to the list of a node that
+//! serves: its client may have registered elsewhere and deregistered since.
+
+use crate::distro::item::{self, Origin};
+use crate::distro::{Part, Reachability, Reply};
+use crate::key::{ClientKey, Peer, ServiceKey};
+use crate::limits::{CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACED_SEARCHED_MAX, SLOW_REDO_MS};
+use crate::message::Retain;
+use crate::message::event::Cause;
+use crate::naming::host::{Host, Publication};
+use crate::naming::services::{Service, ServiceId};
+use crate::naming::version::Flags;
+use crate::owner::OwnerState;
+use crate::time::Now;
+use std::collections::{BTreeMap, HashSet};
+
+/// The deadlines of retained publications on one owner core.
+#[derive(Debug, Default)]
+pub struct Retention {
+    pub reachability: Reachability,
+    /// By running time of the process in ms, and a sequence number.
+    deadlines: BTreeMap<(u64, u32), (ServiceId, ClientKey)>,
+    sequence: u32,
+}
+
+impl Retention {
+    fn next_sequence(&mut self) -> u32 {
+        self.sequence = self.sequence.wrapping_add(1);
+        self.sequence
+    }
+
+    fn expire_at(&mut self, lived_ms: u64, id: ServiceId, client: ClientKey) {
+        let sequence = self.next_sequence();
+        self.deadlines.insert((lived_ms, sequence), (id, client));
+    }
+}
+
+impl OwnerState {
+    /// Flags what a client of this node publishes, and starts the grace period if it has left.
+    pub(super) fn retain(&mut self, now: Now, key: &ServiceKey, client: ClientKey, why: Retain) {
+        let Some(id) = self.services.find(key) else { return };
+        let Some(service) = self.services.get(id) else { return };
+        let Some((before, _)) = service.publishers.versioned(client) else { return };
+        let added = if why == Retain::SlowRedo { Flags::SLOW_REDO } else { Flags::RETAINED };
+        if !added.are_in(before) {
+            let counter = self.distro.as_mut().map_or(0, |distro| distro.next_version());
+            let version = (Flags::from_version(before) | added).to_version(counter);
+            service.publishers.set_version(client, version);
+            if let Some(distro) = &mut self.distro {
+                distro.changed(key, client, before, version);
+            }
+        }
+        if why == Retain::Disconnected {
+            let least_ms = if Flags::SLOW_REDO.are_in(before) { SLOW_REDO_MS } else { 0 };
+            let until_ms = self.run_time_ms(now) + self.rules.redirect_grace_ms.max(least_ms);
+            self.retention.expire_at(until_ms, id, client);
+        }
+    }
+
+    /// Removes publications whose grace period has ended, unless a member is unreachable.
+    pub(super) fn expire_retained(&mut self, now: Now) {
+        let lived_ms = self.run_time_ms(now);
+        let mut left = CLEANED_PER_TICK_MAX;
+        while left > 0
+            && let Some(first) = self.retention.deadlines.first_entry()
+            && first.key().0 <= lived_ms
+        {
+            let (id, client) = first.remove();
+            let service = self.services.look(id);
+            if service.is_none_or(|service| service.publishers.get(client).is_none()) {
+                continue;
+            }
+            left -= 1;
+            if self.retention.reachability.is_partitioned() {
+                self.retention.expire_at(lived_ms + DISTRO_COMPARE_MS, id, client);
+            } else if matches!(client, ClientKey::Remote { .. }) {
+                self.take(now, id, client, Cause::Node);
+            } else {
+                self.take(now, id, client, Cause::Disconnect);
+            }
+        }
+    }
+
+    /// A client of this node has registered: drops the retained publications that it supersedes.
+    pub(super) fn supersede_locally(&mut self, now: Now, id: ServiceId, client: ClientKey) {
+        if !self.supersede(now, id, client) {
+            return;
+        }
+        let Some((distro, service)) = self.distro.as_mut().zip(self.services.look(id)) else {
+            return;
+        };
+        // Other nodes must see this registration even if it ends before changes are sent next.
+        let origin = Origin::of(client, self.core).filter(|_| !client.beats());
+        if let Some((origin, (version, publication))) =
+            origin.zip(service.publishers.versioned(client))
+        {
+            distro.send_first(&service.key, item::put(&service.key, origin, version, publication));
+        }
+    }
+
+    /// Drops the retained publications whose addresses a client publishes now. Returns whether
+    /// there were any.
+    pub(super) fn supersede(&mut self, now: Now, id: ServiceId, client: ClientKey) -> bool {
+        let Some(service) = self.services.look(id).filter(|of| self.may_have_retained(of)) else {
+            return false;
+        };
+        let Some((version, new)) = service.publishers.versioned(client) else { return false };
+        if self.is_retained(client, version) {
+            return false;
+        }
+        let superseded = self.retained_at(service, |host| has_address(new, host));
+        superseded.iter().for_each(|client| self.take(now, id, *client, Cause::Node));
+        !superseded.is_empty()
+    }
+
+    /// A client of this node has deregistered an address before it registered it again.
+    pub(super) fn release_locally(&mut self, now: Now, key: &ServiceKey, ip: &str, port: i32) {
+        if self.release(now, key, ip, port)
+            && let Some(distro) = &mut self.distro
+        {
+            distro.send_first(key, item::released(key, ip, port));
+        }
+    }
+
+    /// Drops the retained publications of an address. Returns whether there were any.
+    pub(super) fn release(&mut self, now: Now, key: &ServiceKey, ip: &str, port: i32) -> bool {
+        let Some(id) = self.services.find(key) else { return false };
+        let Some(service) = self.services.look(id) else { return false };
+        let released = self.retained_at(service, |host| host.is_at(ip, port));
+        released.iter().for_each(|client| self.take(now, id, *client, Cause::Node));
+        !released.is_empty()
+    }
+
+    fn may_have_retained(&self, service: &Service) -> bool {
+        !self.departed.is_empty() || service.publishers.retained() > 0
+    }
+
+    /// The clients of the retained publications all of whose instances match.
+    fn retained_at(&self, service: &Service, matches: impl Fn(&Host) -> bool) -> Vec<ClientKey> {
+        let publishers = &service.publishers;
+        let is_small = publishers.len() <= REPLACED_SEARCHED_MAX;
+        if !is_small && !(1..=REPLACED_SEARCHED_MAX).contains(&publishers.retained()) {
+            return Vec::new();
+        }
+        let retained = publishers.versions().filter(|(client, version, _)| {
+            Flags::RETAINED.are_in(*version) || is_small && self.is_departed(*client)
+        });
+        let matching = retained.filter(|(.., of)| of.hosts().iter().all(&matches));
+        matching.map(|(client, ..)| client).collect()
+    }
+
+    /// Whether a publication that another node has sent is retained and must not be listed. If an
+    /// earlier version is listed, it is dropped.
+    pub(super) fn rejects_retained(
+        &mut self,
+        now: Now,
+        key: &ServiceKey,
+        (client, version): (ClientKey, u32),
+        publication: &Publication,
+    ) -> bool {
+        if !self.is_retained(client, version) {
+            return false;
+        }
+        let has_started = self.retention.reachability.has_started;
+        let Some(id) = self.services.find(key) else { return has_started };
+        let Some(service) = self.services.look(id) else { return has_started };
+        let is_listed = || service.publishers.hosts().any(|host| has_address(publication, host));
+        let rejects = self.has_moved(service, client, publication) || has_started && !is_listed();
+        if rejects {
+            self.take(now, id, client, Cause::Node);
+        }
+        rejects
+    }
+
+    /// A peer no longer has a publication, and has not said why. Its client may have registered on
+    /// a node whose changes have not arrived yet.
+    pub(super) fn orphan(&mut self, now: Now, id: ServiceId, client: ClientKey) {
+        let Some(service) = self.services.look(id) else { return };
+        let Some((version, publication)) = service.publishers.versioned(client) else { return };
+        let may_move =
+            Flags::RETAINED.are_in(version) || self.retention.reachability.is_partitioned();
+        if client.beats() || !may_move || self.has_moved(service, client, publication) {
+            return self.lose(now, id, client);
+        }
+        let until_ms = self.run_time_ms(now) + DISTRO_COMPARE_MS;
+        let slot = self.retention.next_sequence();
+        let orphan = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
+        let Some((distro, service)) = self.distro.as_mut().zip(self.services.get(id)) else {
+            return;
+        };
+        let retained = Flags::RETAINED.to_version(1);
+        service.publishers.rename(client, orphan);
+        service.publishers.set_version(orphan, retained);
+        distro.note(&service.key, client, version, 0);
+        distro.note(&service.key, orphan, 0, retained);
+        self.retention.expire_at(until_ms, id, orphan);
+    }
+
+    /// Drops a part of what a peer has sent, in the services of some positions.
+    pub(super) fn forget_some(&mut self, now: Now, peer: Peer, from: u32, part: Part) -> Reply {
+        let (mut halved, mut kept) = (0, 0);
+        let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32);
+        for slot in from..end.min(self.services.slots()) {
+            let Some(service) = self.services.at(slot) else { continue };
+            let mut gone = Vec::new();
+            let all = service.publishers.versions();
+            for (client, version, publication) in all.filter(|(of, ..)| of.is_from(peer)) {
+                let is_in_part = match part {
+                    Part::Moved => self.has_moved(service, client, publication),
+                    Part::Bearable | Part::PromptRedo => !Flags::SLOW_REDO.are_in(version),
+                    Part::All => true,
+                };
+                kept += u32::from(!is_in_part);
+                gone.extend(is_in_part.then_some(client));
+            }
+            if gone.is_empty() {
+                continue;
+            }
+            let is_sudden = part != Part::Moved && loss(service, peer) > self.rules.sudden_loss;
+            halved += u32::from(is_sudden);
+            let Some(id) = self.services.find(&service.key.clone()) else { continue };
+            for client in gone.into_iter().filter(|_| !is_sudden || part != Part::Bearable) {
+                self.take(now, id, client, Cause::Node);
+            }
+        }
+        let next = (end < self.services.slots()).then_some(end);
+        if next.is_none() && part == Part::All {
+            self.departed.retain(|other| *other != peer);
+            if let Some(distro) = &mut self.distro {
+                distro.forgotten(peer);
+            }
+        }
+        Reply::Forgotten { next, halved, kept }
+    }
+
+    /// Whether connected clients publish all addresses of a remote client's publication. That its
+    /// node is gone may not be noted here yet.
+    fn has_moved(&self, service: &Service, client: ClientKey, publication: &Publication) -> bool {
+        let ClientKey::Remote { peer, .. } = client else { return false };
+        let is_there = |host: &Host| {
+            service.publishers.versions().any(|(other, version, of)| {
+                !other.is_from(peer) && !self.is_retained(other, version) && has_address(of, host)
+            })
+        };
+        service.publishers.len() <= REPLACED_SEARCHED_MAX
+            && publication.hosts().iter().all(is_there)
+    }
+
+    fn is_retained(&self, client: ClientKey, version: u32) -> bool {
+        Flags::RETAINED.are_in(version) || self.is_departed(client)
+    }
+
+    fn is_departed(&self, client: ClientKey) -> bool {
+        let is_gone = |peer| peer == Peer::MOVING || self.departed.contains(&peer);
+        matches!(client, ClientKey::Remote { peer, .. } if is_gone(peer))
+    }
+}
+
+fn has_address(publication: &Publication, host: &Host) -> bool {
+    publication.hosts().iter().any(|of| of.is_at(host.ip(), host.port()))
+}
+
+/// The share of a service's instances that only clients of one other node publish.
+fn loss(service: &Service, peer: Peer) -> f32 {
+    let (mut lost, mut left) = (HashSet::new(), HashSet::new());
+    for (_, client, publication) in service.publishers.from(0) {
+        let side = if client.is_from(peer) { &mut lost } else { &mut left };
+        side.extend(publication.hosts().iter().map(|host| (host.ip(), host.port())));
+    }
+    lost.retain(|address| !left.contains(address));
+    lost.len() as f32 / (lost.len() + left.len()).max(1) as f32
+}

@@ -1,0 +1,132 @@
+//! Runs in which no live instance may disappear from any list: rolling restarts, redirects, single
+//! crashes and long partitions, with one service for each provider.
+
+use crate::key::Core;
+use crate::limits::SLOW_REDO_MS;
+use crate::sim::cluster::beats::Beater;
+use crate::sim::cluster::clients::Client;
+use crate::sim::cluster::events::Event;
+use crate::sim::cluster::faults::Fault;
+use crate::sim::cluster::sdk::Sdk;
+use crate::sim::cluster::world::World;
+
+/// By then the nodes have started and all providers are listed, ms.
+const SETUP_MS: u64 = 12_000;
+
+/// Interval of the restarts of a rolling restart, ms.
+const RESTART_MS: u64 = 8_000;
+
+/// Disruptions of one run.
+const STEPS: usize = 3;
+
+/// Longest partition, ms: less than the retention time.
+const PARTITION_MS_MAX: u64 = 170_000;
+
+impl World {
+    /// Runs all phases.
+    pub fn run_maintenance(&mut self) -> Result<(), String> {
+        self.note(|world| format!("{:?}", world.faults));
+        self.set_up_providers();
+        self.run_until(SETUP_MS)?;
+        self.truth.is_strict = true;
+        for _ in 0..STEPS {
+            self.disrupt()?;
+            let pause_ms = self.random.between(1_000, 20_000);
+            self.pause(pause_ms)?;
+        }
+        // What was retained for clients that have ended expires.
+        let until_ms = self.clock.now_ms + SLOW_REDO_MS + 30_000;
+        while let Err(text) = self.judge() {
+            if self.clock.now_ms >= until_ms {
+                return Err(text);
+            }
+            self.pause(5_000)?;
+        }
+        Ok(())
+    }
+
+    fn set_up_providers(&mut self) {
+        self.summary.nodes = self.hosts.len() as u64;
+        // Clients do only what this file tells them.
+        self.healed = true;
+        let services = self.services.clone();
+        let (connected, beating) = services.split_at(self.clients.len());
+        for (client, service) in connected.iter().enumerate() {
+            self.clients[client].sdk =
+                self.random.pick(&[Sdk::Java, Sdk::Java, Sdk::Java, Sdk::Python, Sdk::Prompt]);
+            self.want(client, service);
+        }
+        for (beater, service) in beating.iter().enumerate() {
+            self.beaters[beater] = Beater::new(service.clone(), beater as u64);
+            let host = self.random.below(self.hosts.len() as u64) as usize;
+            self.beaters[beater].prefers = self.random.pick(&[None, Some(host)]);
+            self.clock.at(self.random.between(3_000, 5_000), Event::Beat(beater));
+        }
+        for host in 0..self.hosts.len() {
+            self.clock.at(self.random.below(500), Event::Start { host });
+            self.clients.push(Client::watching(host, services.iter().cloned().collect()));
+        }
+        for client in 0..self.clients.len() {
+            self.clock.at(2_000, Event::Connect(client));
+            self.clock.at(2_000, Event::Act(client));
+        }
+    }
+
+    fn disrupt(&mut self) -> Result<(), String> {
+        let hosts = self.hosts.len();
+        let host = self.random.below(hosts as u64) as usize;
+        match self.random.below(100) {
+            0..35 => {
+                for next in 0..self.random.between(3, 6) as usize {
+                    self.inject((host + next) % hosts, Fault::Stop);
+                    self.pause(RESTART_MS)?;
+                }
+            }
+            35..55 => self.inject(host, Fault::Redirect),
+            55..65 => {
+                let down_ms = self.random.below(40_000);
+                self.inject(host, Fault::Kill { down_ms });
+                self.pause(down_ms)?;
+            }
+            _ => self.partition(host)?,
+        }
+        // A provider ends its service, possibly before it has registered again.
+        if self.random.percent(50) {
+            let delay_ms = self.random.below(5_000);
+            self.pause(delay_ms)?;
+            let client = self.random.below(self.faults.clients) as usize;
+            self.want_no_more(client, &self.services[client].clone());
+        }
+        Ok(())
+    }
+
+    /// Partitions a node. Meanwhile clients may be redirected, or a node may restart.
+    fn partition(&mut self, host: usize) -> Result<(), String> {
+        let ms = self.random.pick(&[20_000, 50_000, PARTITION_MS_MAX]);
+        let ms = self.random.between(ms / 2, ms);
+        self.inject(host, Fault::Cut { sends: true, hears: true, ms });
+        self.pause(ms / 2)?;
+        let other = self.random.below(self.hosts.len() as u64) as usize;
+        match self.random.below(3) {
+            0 => self.inject(other, Fault::Redirect),
+            1 => self.inject(other, Fault::Stop),
+            _ => {}
+        }
+        self.pause(ms / 2)
+    }
+
+    fn pause(&mut self, ms: u64) -> Result<(), String> {
+        self.run_until(self.clock.now_ms + ms)
+    }
+
+    /// A node redirects all of its clients, as an unready node does.
+    pub(super) fn redirect(&mut self, host: usize) {
+        let now_ms = self.clock.now_ms;
+        let Some(node) = self.node(host).filter(|node| node.serves()) else { return };
+        for core in (0..node.map.cores).map(Core) {
+            node.redirect(core, now_ms);
+        }
+        self.summary.redirects += 1;
+        self.plan(host);
+    }
+}

@@ -1,0 +1,78 @@
+//! How clients react when they are redirected or lose their connection, as real SDKs do.
+
+use crate::sim::cluster::events::Event;
+use crate::sim::cluster::world::World;
+
+/// Time that the Java SDK takes to open a connection, ms.
+const JAVA_CONNECT_MS: (u64, u64) = (20, 600);
+
+/// Interval of the Python SDK's health check, by which it notices a closed connection, ms.
+const PYTHON_HEALTH_MS: u64 = 5_000;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Sdk {
+    /// Closes its connection when it is redirected, and registers as soon as it has another one.
+    #[default]
+    Prompt,
+    /// Acknowledges a redirect, opens a new connection, and closes the old one. If the server
+    /// closes the old one first, it reconnects twice. A task registers again every 3 s.
+    Java,
+    /// Ignores a redirect. A task registers again every 30 s.
+    Python,
+}
+
+impl Sdk {
+    pub fn client_version(self) -> &'static str {
+        match self {
+            Self::Prompt => "Simulated:v1",
+            Self::Java => "Nacos-Java-Client:v2.5.1",
+            Self::Python => "Nacos-Python-Client:v3.2.0",
+        }
+    }
+
+    /// When a client that has reconnected now registers again.
+    pub fn redo_at_ms(self, client: usize, now_ms: u64) -> u64 {
+        let period_ms = match self {
+            Self::Prompt => return now_ms,
+            Self::Java => 3_000,
+            Self::Python => 30_000,
+        };
+        let phase_ms = client as u64 * 7_919 % period_ms;
+        (now_ms + phase_ms).next_multiple_of(period_ms) - phase_ms
+    }
+}
+
+impl World {
+    /// A client has acknowledged a redirect.
+    pub(super) fn redirected(&mut self, client: usize) {
+        match self.clients[client].sdk {
+            Sdk::Prompt => self.disconnect(client),
+            Sdk::Java => self.switch_later(client),
+            Sdk::Python => {}
+        }
+    }
+
+    /// The time until a client that has lost its connection opens another one, ms.
+    pub(super) fn reconnect_delay_ms(&mut self, client: usize) -> u64 {
+        let of = &self.clients[client];
+        let longest_ms = if of.sdk == Sdk::Python { PYTHON_HEALTH_MS } else { 1_000 };
+        self.random.between(1, longest_ms)
+    }
+
+    pub(super) fn switch_later(&mut self, client: usize) {
+        self.clients[client].is_switching = true;
+        let at_ms = self.clock.now_ms + self.random.between(JAVA_CONNECT_MS.0, JAVA_CONNECT_MS.1);
+        self.clock.at(at_ms, Event::Switch(client));
+    }
+
+    /// A Java client has opened its new connection.
+    pub(super) fn switch(&mut self, client: usize) {
+        self.clients[client].is_switching = false;
+        let was_closed = self.clients[client].online.is_none();
+        self.disconnect(client);
+        self.connect(client);
+        if was_closed {
+            self.switch_later(client);
+        }
+    }
+}
