@@ -11,6 +11,7 @@ pub mod clock_file;
 pub mod cluster;
 pub mod command;
 pub mod commit;
+pub mod consistency;
 pub mod core;
 pub mod data;
 pub mod durable;

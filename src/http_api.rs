@@ -47,6 +47,7 @@ use crate::http1::{Ends, Incoming, Method, Request, StatusCode, header, limits, 
 use crate::plugins::limits::Limits;
 use crate::plugins::{Plugins, audit};
 use crate::reactor::core_query::CoreQuery;
+use crate::reactor::read_barrier::ReadBarrier;
 use crate::reactor::shard_client::ShardClient;
 use crate::telemetry::counter::Counter;
 use crate::telemetry::health::{Probe, Readiness, Shape};
@@ -267,6 +268,8 @@ pub struct Api {
     routes: Rc<Routes>,
     shard_client: ShardClient,
     authenticator: Authenticator,
+    /// `None` on a standalone node.
+    read_barrier: Option<ReadBarrier>,
     room: Room,
     searches: config::Permits,
     exports: config::Permits,
@@ -298,6 +301,7 @@ impl Api {
             routes,
             shard_client,
             authenticator,
+            read_barrier: None,
             room: Room::new(limits::BODY_BYTES_CORE_MAX),
             searches: config::Permits::of_searches(counted.0.clone()),
             exports: config::Permits::of_exports(counted.0.clone()),
@@ -306,6 +310,11 @@ impl Api {
             core_query,
             counted,
         }
+    }
+
+    /// Makes config reads wait for this barrier.
+    pub fn with_read_barrier(self, read_barrier: Option<ReadBarrier>) -> Self {
+        Self { read_barrier, ..self }
     }
 
     /// Answers a question that another node of the cluster asks. Empty: it is not understood.

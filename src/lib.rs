@@ -6,6 +6,7 @@ pub mod auth;
 pub mod boot;
 pub mod clock;
 pub mod cluster;
+pub mod consistency;
 pub mod console;
 pub mod dns;
 pub mod engine;

@@ -16,6 +16,7 @@ mod link;
 pub mod node;
 pub mod parker;
 mod protocol_deadlines;
+pub mod read_barrier;
 pub mod replica;
 pub mod report;
 mod secured;

@@ -22,6 +22,7 @@ use crate::executor::sleep;
 use crate::grpc::{Kind, Method, Status};
 use crate::plugins::Plugins;
 use crate::plugins::limits::{Limits, Point};
+use crate::reactor::read_barrier::ReadBarrier;
 use crate::reactor::shard_client::ShardClient;
 use crate::reactor::task_calls::{Call, Client, Handler, Reply, Said};
 use crate::telemetry::health::{Readiness, State};
@@ -108,6 +109,8 @@ pub struct TypedApi {
     pub plugins: Arc<Plugins>,
     pub limits: Arc<Limits>,
     pub readiness: Readiness,
+    /// `None` on a standalone node.
+    pub read_barrier: Option<ReadBarrier>,
     pub lists: Lists,
     pub feeds: Rc<Feeds>,
     pub metrics: metrics::Core,

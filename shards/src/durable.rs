@@ -18,6 +18,7 @@ pub mod services;
 pub mod state;
 pub mod stored;
 mod switches;
+pub mod version;
 
 use bytes::Bytes;
 
@@ -44,17 +45,28 @@ pub enum Table {
     Global = 9,
     /// Contents of config history.
     HistoryRow = 10,
+    /// The cluster version.
+    Cluster = 11,
 }
 
 impl Table {
-    /// Tables from this number on are not loaded into memory; only queries read them. They have the
-    /// highest numbers, so that a start can stop reading here.
-    pub const LOADED_BELOW: u8 = Table::HistoryRow as u8;
+    /// All tables, in the order of their numbers.
+    pub const ALL: [Table; 11] = [
+        Table::Config,
+        Table::Gray,
+        Table::History,
+        Table::Namespace,
+        Table::Capacity,
+        Table::Instance,
+        Table::Metadata,
+        Table::Identity,
+        Table::Global,
+        Table::HistoryRow,
+        Table::Cluster,
+    ];
 
-    /// Whether the records of this table are loaded into memory.
-    pub const fn is_loaded(self) -> bool {
-        (self as u8) < Self::LOADED_BELOW
-    }
+    /// The only table that is not loaded into memory; queries read it from disk.
+    pub const DISK_ONLY: Table = Table::HistoryRow;
 }
 
 /// One record of the applied state, as in a checkpoint or snapshot. The storage adds a checksum.

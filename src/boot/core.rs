@@ -15,11 +15,13 @@ use crate::reactor::held::HeldCalls;
 use crate::reactor::limits::PUSHES_IN_A_ROW;
 use crate::reactor::node::Node;
 use crate::reactor::parker::Parker;
+use crate::reactor::read_barrier::ReadBarrier;
 use crate::reactor::replica::Durable;
 use crate::reactor::report::Report;
 use crate::reactor::shard_client::ShardClient;
 use crate::reactor::task_calls::TaskCalls;
 use crate::reactor::turn::Turn;
+use crate::telemetry::health::Readiness;
 use crate::telemetry::metrics::Core as CoreMetrics;
 use nacre_shards::config;
 use nacre_shards::config::rules::Quotas;
@@ -65,6 +67,7 @@ pub struct Parts {
     pub node: Arc<Node>,
     pub epoch: Epoch,
     pub metrics: CoreMetrics,
+    pub readiness: Readiness,
     pub stop: Stop,
     pub policy: Arc<Policy>,
     pub passwords: worker::Counter,
@@ -76,13 +79,19 @@ pub struct Parts {
 /// # Errors
 /// What the host lacks, and how to solve it.
 pub fn make(parts: Parts, settings: &Settings) -> Result<Turn, EngineError> {
-    let Parts { core, tables, port, node, epoch, metrics, stop, policy, passwords } = parts;
+    let Parts { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
+        parts;
     let core_waker = Arc::clone(port.core_waker());
     let mut engine = Engine::new(&engine_config(settings), &*core_waker)?;
     let shard_client = ShardClient::new(Arc::clone(&core_waker));
     let authenticator =
         Authenticator::new(policy, Arc::clone(&tables), passwords, Arc::clone(&core_waker), epoch);
-    let held = HeldCalls::new(Arc::clone(&core_waker));
+    // Reads on a standalone node are linearizable anyway.
+    let read_barrier = settings.cluster.as_ref().map(|_| {
+        let is_linearizable = settings.consistency.linearizable_reads;
+        ReadBarrier::new(shard_client.clone(), metrics.clone(), readiness, is_linearizable)
+    });
+    let held = HeldCalls::new(Arc::clone(&core_waker), read_barrier);
     let prober = Prober::new(Arc::clone(&core_waker));
     let task_calls = TaskCalls::new(Arc::clone(&core_waker));
     let durable = (core + 1 == usize::from(node.cores))

@@ -181,7 +181,7 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
             replica.state().history().oldest_ms().is_some_and(|oldest_ms| oldest_ms < before_ms)
         };
         let command = Command::SweepHistory { before_ms }.encode();
-        while group.with(is_old) && group.put(command.clone()).await.is_ok() {
+        while group.try_with(is_old) == Some(true) && group.put(command.clone()).await.is_ok() {
             tracing::debug!("dropped up to {SWEPT_MAX} rows of history");
         }
     }

@@ -9,6 +9,7 @@ use crate::auth::worker::Elsewhere;
 use crate::auth::{Policy, worker};
 use crate::boot::certificates::Certificates;
 use crate::boot::cluster::{self, Answering};
+use crate::boot::consistency::{self, Halt};
 use crate::boot::core::{self, MeshPort};
 use crate::boot::durable::{self, Stores};
 use crate::boot::kubernetes::Kubernetes;
@@ -92,6 +93,7 @@ struct Shared {
     /// Of all cores.
     core_wakers: Arc<[Arc<CoreWaker>]>,
     webhook: Option<Arc<Queue>>,
+    halt: Halt,
 }
 
 impl Shared {
@@ -158,6 +160,7 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
         gate: Arc::new(Gate { all: Barrier::new(count), failed: AtomicBool::new(false) }),
         tables,
         webhook: webhook.queue(),
+        halt: Halt::default(),
     };
     let disk = durable::start(&settings, &vault)
         .map_err(|error| Failure::new(exit::DATA, format!("the store cannot start: {error}")))?;
@@ -192,7 +195,7 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     webhook.stop();
     socket::close(&settings.data);
     drop((time, vault, data));
-    why.map_or_else(|| outcome(ended, ending), Err)
+    shared.halt.failure().or(why).map_or_else(|| outcome(ended, ending), Err)
 }
 
 fn failed(what: &str, error: &dyn std::fmt::Display) -> Failure {
@@ -433,7 +436,8 @@ async fn serve(seat: Seat, shared: Shared, started: Started) -> io::Result<()> {
         Arc::clone(&shared.tables),
         (shard_client.clone(), authenticator),
         counted,
-    );
+    )
+    .with_read_barrier(turn.core_state.held.read_barrier());
     offer_typed_api(&turn, &shared);
     offer_xds(&turn, &shared, core);
     serve_dns(of_dns, &turn, &shared);
@@ -516,6 +520,7 @@ fn offer_typed_api(turn: &Turn, shared: &Shared) {
         plugins: Arc::clone(&shared.facts.plugins),
         limits: Arc::clone(&shared.facts.limits),
         readiness: shared.readiness.clone(),
+        read_barrier: turn.core_state.held.read_barrier(),
         lists: Lists::default(),
         feeds: Feeds::new(turn.core_state.shard_client.clone()),
         metrics: turn.core_state.metrics.clone(),
@@ -646,6 +651,9 @@ async fn open_store(
     let cluster = of.map(|of| cluster::Node::new(of, node, peers, console));
     let cluster = cluster.transpose();
     let cluster = cluster.map_err(|error| Failure::new(exit::MACHINE, error.to_string()))?;
+    if let Some(me) = cluster.as_ref().map(|node| node.me.clone()) {
+        durable.on_cluster_version(move |version| me.cluster_version.set(version));
+    }
     let others = (cluster, remembered);
     let (stop, of) = (shared.stop.clone(), durable.clone());
     let core = shared.settings.cores.len() - 1;
@@ -657,12 +665,16 @@ async fn open_store(
         }
     })
     .detach();
+    executor::spawn(shared.halt.clone().watch(durable.clone(), shared.stop.clone())).detach();
     let opened = durable::open(disk, &shared.settings, &shared.policy, durable, others).await;
     opened.map_err(|fault| Failure::new(exit::DATA, fault.text()))?;
     if !shared.tables.is_ready() {
         // Stopped before it found the other members.
         return Ok(());
     }
+    let members = shared.facts.members.clone();
+    let health = (shared.readiness.clone(), members, shared.metrics.core(core));
+    consistency::start(durable, &shared.settings, health)?;
     // Wake the cores, so that each opens its gRPC port.
     shared.core_wakers.iter().for_each(|core_waker| core_waker.wake());
     let days = shared.settings.config.retention_days;
@@ -688,6 +700,7 @@ fn open_all(
         node: Arc::clone(&shared.node),
         epoch: shared.epoch,
         metrics: shared.metrics.core(core),
+        readiness: shared.readiness.clone(),
         stop: shared.stop.clone(),
         policy: Arc::clone(&shared.policy),
         passwords: shared.passwords.clone(),

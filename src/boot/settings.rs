@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 mod auth;
 mod backup;
 mod cluster;
+mod consistency;
 mod database;
 mod dns;
 mod ext_authz;
@@ -27,6 +28,7 @@ mod xds;
 
 pub use auth::{AuthSettings, key_of_file};
 pub use cluster::{AddressServer, ClusterSettings, read_secret};
+pub use consistency::ConsistencySettings;
 pub use database::DatabaseSettings;
 pub use tls::TlsSettings;
 pub use xds::XdsSettings;
@@ -86,6 +88,7 @@ pub struct Settings {
     pub database: Option<DatabaseSettings>,
     /// `None` if the node runs alone.
     pub cluster: Option<ClusterSettings>,
+    pub consistency: ConsistencySettings,
     /// Where the members are listed, if not in the settings.
     pub address_server: Option<AddressServer>,
     /// What it said.
@@ -240,6 +243,7 @@ impl Settings {
         settings.address_server = cluster::address_server(&mut reader, &settings);
         settings.cluster = cluster::read(&mut reader, sources, &settings);
         settings.database = database::read(&mut reader);
+        consistency::check_database(&mut reader, &settings);
         settings.tls = tls::read(&mut reader);
         settings.xds = xds::read(&mut reader, &settings);
         settings.dns = dns::read(&mut reader, &settings);
@@ -336,6 +340,7 @@ impl Reader<'_> {
             plugins: Plugins::default(),
             database: None,
             cluster: None,
+            consistency: consistency::read(self),
             address_server: None,
             listed: None,
             tls: TlsSettings::default(),

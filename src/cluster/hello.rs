@@ -12,7 +12,7 @@ const MAGIC: u32 = 0x6e63_7231;
 
 /// The highest cluster version that this binary supports. Fields appended to a message need no new
 /// version, because older nodes ignore them.
-pub const VERSION: u16 = 2;
+pub const VERSION: u16 = nacre_shards::durable::version::SUPPORTED;
 
 /// The oldest version this node speaks.
 const VERSION_OLDEST: u16 = 1;

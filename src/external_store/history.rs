@@ -63,7 +63,7 @@ pub fn answer(
             }
             StateReply::Row(read_all(rows, tenants, true).pop().map(Box::new))
         }
-        StateQuery::Namespaces | StateQuery::Capacity { .. } => {
+        StateQuery::Namespaces | StateQuery::Capacity { .. } | StateQuery::ReadIndex => {
             StateReply::DecodeError("this is known in memory".to_owned())
         }
     })

@@ -132,6 +132,49 @@ pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
     }
 }
 
+/// Whether the result depends on this node's copy of configs, their history or their quotas.
+/// Listeners are exempt: they are notified when the copy changes.
+fn reads_configs(op: Op) -> bool {
+    match op {
+        Op::Get
+        | Op::Content
+        | Op::ClientQuery
+        | Op::Detail
+        | Op::Catalog
+        | Op::Beta
+        | Op::List
+        | Op::Export
+        | Op::Clone
+        | Op::Import
+        | Op::Metadata
+        | Op::RemoveIds
+        | Op::History
+        | Op::HistoryList
+        | Op::HistoryRow
+        | Op::HistoryDetail
+        | Op::HistoryPrevious
+        | Op::Recent
+        | Op::Review
+        | Op::Find
+        | Op::Compare
+        | Op::NamespaceConfigs
+        | Op::Capacity => true,
+        Op::Post
+        | Op::Delete
+        | Op::Publish
+        | Op::Remove
+        | Op::StopBeta
+        | Op::SetCapacity
+        | Op::Poll
+        | Op::ConfigListeners
+        | Op::ClientListeners
+        | Op::Delivery
+        | Op::ClientMetrics
+        | Op::Health
+        | Op::LocalCache => false,
+    }
+}
+
 /// Handles frequent operations directly; the others are boxed, to keep the future small.
 async fn answered(api: &Api, op: Op, input: &Input<'_>) -> Answered {
     let is_client_read = || match op {
@@ -141,6 +184,12 @@ async fn answered(api: &Api, op: Op, input: &Input<'_>) -> Answered {
     if api.facts.readiness.get() == State::Impaired && is_client_read() {
         // HTTP clients do not check readiness, but they try the next server after a 503.
         return Err(Refused::busy("this node is not ready; use another node").into());
+    }
+    if let Some(barrier) = &api.read_barrier
+        && barrier.is_active()
+        && reads_configs(op)
+    {
+        Box::pin(barrier.wait()).await.map_err(Refused::from)?;
     }
     match op {
         Op::Get if !is_variant(input) => read::content(api, input),

@@ -9,6 +9,7 @@ use crate::telemetry::health;
 use crate::telemetry::members::{Member, Standing};
 use crate::telemetry::process::Process;
 use nacre_shards::counts::Counts;
+use nacre_shards::durable::version;
 use nacre_shards::limits::{
     BEATING_PER_CORE_MAX, LANE_REQUESTS_PER_CORE, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX,
     POLLS_PER_CORE_MAX, SUBSCRIPTIONS_PER_CORE_MAX,
@@ -52,6 +53,8 @@ pub async fn of(handler: &AdminHandler) -> Value {
         "fine": state == "up" && writes && cores.iter().all(Option::is_some) && alerts.is_empty(),
         "alerts": *alerts,
         "version": env!("CARGO_PKG_VERSION"),
+        "cluster_version": parts.durable.cluster_version(),
+        "cluster_version_supported": version::SUPPORTED,
         "state": state,
         "pid": std::process::id(),
         "uptime_s": process.uptime_seconds as u64,
@@ -232,6 +235,7 @@ pub fn text(status: &Value) -> String {
         ],
         vec!["pushes waiting".to_owned(), field("pushes_waiting")],
     ];
+    lines.push(vec!["cluster version".to_owned(), version_line(status)]);
     lines.push(vec!["store".to_owned(), store_line(store)]);
     if let Some(why) = store["why"].as_str() {
         lines.push(vec![String::new(), display::safe(why)]);
@@ -278,6 +282,12 @@ fn engine_line(status: &Value) -> String {
         Some(why) => format!("{engine}: {}", display::safe(why)),
         None => engine,
     }
+}
+
+fn version_line(status: &Value) -> String {
+    let field = |name: &str| display::plain(&status[name]);
+    let (current, supported) = (field("cluster_version"), field("cluster_version_supported"));
+    format!("{current} (this node supports {supported})")
 }
 
 fn clients_line(status: &Value) -> String {

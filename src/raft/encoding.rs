@@ -5,6 +5,7 @@
 use super::limits::{ADDRESS_BYTES_MAX, BATCH_COMMANDS_MAX};
 use super::types::{Batch, LogId, Membership, Payload, StoredMembership, Vote, log_id, term_of};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use nacre_shards::durable::command::Command;
 use nacre_shards::durable::{Record, Table};
 use openraft::impls::{BasicNode, leader_id_std};
 use openraft::vote::RaftVote;
@@ -12,6 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Version of a batch's encoding. Other versions are refused.
 const BATCH_VERSION: u8 = 1;
+
+/// Version of a batch that raises the cluster version; the layout is the same. Releases of cluster
+/// version 1 skip commands that they do not know, but they cannot get past such a batch.
+const BARRIER_VERSION: u8 = 2;
 
 /// Bytes before the first command of a packed batch: version and count.
 const BATCH_HEAD_BYTES: usize = 5;
@@ -24,7 +29,8 @@ pub fn pack(commands: &[Bytes]) -> Batch {
     debug_assert!(commands.len() <= BATCH_COMMANDS_MAX);
     let bytes: usize = commands.iter().map(|command| COMMAND_HEAD_BYTES + command.len()).sum();
     let mut packed = BytesMut::with_capacity(BATCH_HEAD_BYTES + bytes);
-    packed.put_u8(BATCH_VERSION);
+    let is_barrier = commands.iter().any(|command| Command::is_raise_version(command));
+    packed.put_u8(if is_barrier { BARRIER_VERSION } else { BATCH_VERSION });
     packed.put_u32_le(commands.len() as u32);
     for command in commands {
         packed.put_u32_le(command.len() as u32);
@@ -43,8 +49,8 @@ pub fn unpack(batch: &Batch) -> Result<Vec<Bytes>, String> {
         return Err(format!("a batch of {} bytes", rest.len()));
     }
     let version = rest.get_u8();
-    if version != BATCH_VERSION {
-        return Err(format!("a batch of version {version}; this program knows {BATCH_VERSION}"));
+    if !matches!(version, BATCH_VERSION | BARRIER_VERSION) {
+        return Err(format!("a batch of version {version}; this program knows {BARRIER_VERSION}"));
     }
     let count = rest.get_u32_le() as usize;
     if count > BATCH_COMMANDS_MAX {
@@ -79,6 +85,9 @@ enum Kind {
     Blank = 0,
     Batch = 1,
     Membership = 2,
+    /// A batch of [`BARRIER_VERSION`]. Releases of cluster version 1 reject it from a leader, and
+    /// do not start with it in their log.
+    Barrier = 3,
 }
 
 /// A log entry in its stored form.
@@ -121,6 +130,9 @@ impl Stored {
     pub fn new(id: &LogId, payload: &Payload) -> Self {
         let (kind, body) = match payload {
             Payload::Blank => (Kind::Blank, Bytes::new()),
+            Payload::Normal(batch) if batch.0.first() == Some(&BARRIER_VERSION) => {
+                (Kind::Barrier, batch.0.clone())
+            }
             Payload::Normal(batch) => (Kind::Batch, batch.0.clone()),
             Payload::Membership(membership) => (Kind::Membership, put_membership(membership)),
         };
@@ -243,7 +255,9 @@ impl Stored {
     pub fn payload(&self) -> Result<Payload, String> {
         match self.kind {
             kind if kind == Kind::Blank as u8 => Ok(Payload::Blank),
-            kind if kind == Kind::Batch as u8 => Ok(Payload::Normal(Batch(self.body.clone()))),
+            kind if kind == Kind::Batch as u8 || kind == Kind::Barrier as u8 => {
+                Ok(Payload::Normal(Batch(self.body.clone())))
+            }
             kind if kind == Kind::Membership as u8 => {
                 Ok(Payload::Membership(take_membership(&mut self.body.clone())?))
             }
@@ -461,19 +475,7 @@ pub fn record_checksum(table: Table, key: &[u8], value: &[u8]) -> u32 {
 
 /// The family ([`Table`]) of a record, from the first byte of its key.
 pub fn table(byte: u8) -> Option<Table> {
-    const ALL: [Table; 10] = [
-        Table::Config,
-        Table::Gray,
-        Table::History,
-        Table::Namespace,
-        Table::Capacity,
-        Table::Instance,
-        Table::Metadata,
-        Table::Identity,
-        Table::Global,
-        Table::HistoryRow,
-    ];
-    ALL.into_iter().find(|table| *table as u8 == byte)
+    Table::ALL.into_iter().find(|table| *table as u8 == byte)
 }
 
 /// The number of records of each family, and a checksum over them that does not depend on their
@@ -508,7 +510,9 @@ impl Totals {
 
     /// The totals of the families that are loaded at the start.
     pub fn loaded(&self) -> Self {
-        Self(self.0.range(..Table::LOADED_BELOW).map(|(table, total)| (*table, *total)).collect())
+        let mut loaded = self.clone();
+        loaded.0.remove(&(Table::DISK_ONLY as u8));
+        loaded
     }
 
     /// The number of records in all families.
@@ -582,7 +586,9 @@ pub fn take_chunk(mut bytes: Bytes) -> Result<Vec<Record>, String> {
     let mut records = Vec::new();
     while !bytes.is_empty() {
         let family = bytes.try_get_u8().map_err(cut)?;
-        let table = table(family).ok_or_else(|| format!("records of unknown family {family}"))?;
+        let table = table(family).ok_or_else(|| {
+            format!("records of unknown family {family}, written by a newer nacre")
+        })?;
         let key = bytes.try_get_u32_le().map_err(cut)? as usize;
         let value = bytes.try_get_u32_le().map_err(cut)? as usize;
         if key.saturating_add(value) > bytes.len() {

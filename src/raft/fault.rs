@@ -13,17 +13,28 @@ pub enum Fault {
     Latched(String),
     /// The data on the disk is invalid or belongs to another node: the node does not start.
     Damaged(String),
+    /// The log or a snapshot has data of a newer release: the node halts.
+    Unsupported(String),
     /// The request was invalid; the disk is fine.
     Refused(String),
 }
 
 impl Fault {
+    /// `what` says which data this binary cannot interpret.
+    pub fn unsupported(what: impl fmt::Display) -> Self {
+        Fault::Unsupported(format!(
+            "{what}; it was written by a newer nacre: upgrade this node and start it on the same \
+             data directory"
+        ))
+    }
+
     /// The text for the operator.
     pub fn text(&self) -> &str {
         match self {
             Fault::Full(text)
             | Fault::Latched(text)
             | Fault::Damaged(text)
+            | Fault::Unsupported(text)
             | Fault::Refused(text) => text,
         }
     }

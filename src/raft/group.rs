@@ -5,6 +5,7 @@
 //! fsync and openraft's cost for an entry.
 
 mod admission;
+mod consistency;
 mod forward;
 mod join;
 mod leadership;
@@ -12,8 +13,10 @@ mod maintenance;
 mod majority;
 mod members;
 mod queue;
+mod read_index;
 mod status;
 
+pub use consistency::Roster;
 pub use join::{AdminError, JoinError, Standing};
 pub use queue::ProposeError;
 pub use status::{Role, State, Status};

@@ -94,6 +94,17 @@ pub const GIVE_BACK_LOG_BYTES: usize = 1 << 20;
 /// Bytes of records in one piece of a snapshot, unless a single record is larger.
 pub const CHUNK_BYTES: usize = 1 << 20;
 
+/// State digests that a node keeps for members that lag. A member that lags by more checks is
+/// compared once it has caught up.
+pub const DIGESTS_KEPT: usize = 16;
+
+/// Timeout of a query for a member's version or state digest. The query is repeated later.
+pub const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a linearizable read waits for a leader, its quorum and this node's state machine. Then
+/// it is rejected. Clients wait 3 s for a response, and a rejection is delayed by 1 s.
+pub const READ_INDEX_TIMEOUT: Duration = Duration::from_millis(1_800);
+
 /// Snapshots that may be read at the same time: one for each member of a large group. More are
 /// refused.
 pub const READERS_MAX: usize = 16;

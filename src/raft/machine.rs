@@ -3,6 +3,7 @@
 
 mod awaited;
 mod checkpoint;
+mod digests;
 mod installed;
 
 pub use awaited::Awaiting;
@@ -15,13 +16,15 @@ use super::log::Log;
 use super::runtime::{LocalGuard, LocalMutex, Sleepers};
 use super::snapshot::Parcel;
 use super::store::{StateFile, Store};
-use super::types::{Batch, Entry, LogId, Payload, Reply, SnapshotMeta, StoredMembership, Types};
+use super::types::{Entry, LogId, Payload, Reply, SnapshotMeta, StoredMembership, Types};
 use crate::executor;
 use awaited::Awaited;
 use bytes::Bytes;
 use checkpoint::Waiting;
+use digests::Digests;
 use futures_lite::{Stream, StreamExt};
-use nacre_shards::durable::{Record, Table};
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::{Record, Table, version};
 use openraft::OptionalSend;
 use openraft::async_runtime::Mutex;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
@@ -36,6 +39,14 @@ pub trait Machine: 'static {
     /// The result of a command. A command that cannot be carried out has an error as its answer;
     /// applying never fails.
     type Answer: Clone + Debug + 'static;
+
+    /// Called for all commands of a committed entry before the first of them is applied.
+    ///
+    /// # Errors
+    /// The command needs a newer binary; then the node halts before the entry.
+    fn check(&self, _command: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
 
     /// Applies one command. `at` is its position: the entry's index × 1,024 + its place in the
     /// entry. Positions grow strictly and are the same on every member. Changed records are pushed
@@ -74,6 +85,12 @@ pub struct Applied<M: Machine> {
     last: Cell<Option<LogId>>,
     membership: RefCell<StoredMembership>,
     waiting: RefCell<Waiting>,
+    /// Records of the entry that is being applied. A checkpoint must not contain them: it ends at
+    /// the previous entry, so this one is applied again after a restart or a snapshot.
+    partial: RefCell<Vec<Record>>,
+    pub(super) digests: Digests,
+    /// The highest cluster version that this node agrees to.
+    pub(super) max_version: Cell<u16>,
     awaited: Rc<Awaited<M::Answer>>,
     /// The last entry that the durable checkpoint contains.
     checkpointed: Cell<Option<LogId>>,
@@ -99,6 +116,8 @@ impl<M: Machine> Applied<M> {
         checkpointed: Option<LogId>,
         membership: StoredMembership,
     ) -> io::Result<Rc<Self>> {
+        let awaited = Rc::<Awaited<M::Answer>>::default();
+        awaited.settled(checkpointed);
         Ok(Rc::new(Self {
             store,
             log,
@@ -106,7 +125,10 @@ impl<M: Machine> Applied<M> {
             last: Cell::new(checkpointed),
             membership: RefCell::new(membership),
             waiting: RefCell::default(),
-            awaited: Rc::default(),
+            partial: RefCell::default(),
+            digests: Digests::default(),
+            max_version: Cell::new(version::INITIAL),
+            awaited,
             checkpointed: Cell::new(checkpointed),
             writing: Cell::new(false),
             written: RefCell::default(),
@@ -154,9 +176,19 @@ impl<M: Machine> Applied<M> {
         Awaiting::new(&self.awaited)
     }
 
+    /// Waits until readers see the entry with this index.
+    pub async fn visible(&self, index: u64) {
+        self.awaited.visible(index).await;
+    }
+
     /// Calls `look` with the machine.
     pub fn with<T>(&self, look: impl FnOnce(&mut M) -> T) -> T {
         look(&mut self.machine.borrow_mut())
+    }
+
+    /// Like [`with`](Self::with), but `None` while a snapshot is being loaded.
+    pub fn try_with<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
+        Some(read(&mut *self.machine.try_borrow_mut().ok()?))
     }
 
     /// Reads the current records of one family, in the order of `keys`: from those that wait for
@@ -171,8 +203,12 @@ impl<M: Machine> Applied<M> {
         read: impl Fn(usize, Option<&[u8]>) -> Result<T, String> + Send + 'static,
     ) -> Result<Vec<T>, Fault> {
         let waiting: Vec<Option<Option<Bytes>>> = {
-            let waiting = self.waiting.borrow();
-            keys.iter().map(|key| waiting.get(family, key)).collect()
+            let (partial, waiting) = (self.partial.borrow(), self.waiting.borrow());
+            let newest = |key: &Bytes| {
+                let found = partial.iter().rfind(|it| it.table == family && it.key == key);
+                found.map(|record| record.value.clone()).or_else(|| waiting.get(family, key))
+            };
+            keys.iter().map(newest).collect()
         };
         // A checkpoint that is being written is complete when the thread starts this job.
         let job = move |file: &mut StateFile| {
@@ -191,23 +227,37 @@ impl<M: Machine> Applied<M> {
         self.store.state(job).await
     }
 
+    /// The commands of an entry, if the machine supports all of them. Otherwise the node halts
+    /// before the entry.
+    fn supported_commands(&self, entry: &Entry) -> Result<Vec<Bytes>, Fault> {
+        let Payload::Normal(batch) = &entry.payload else { return Ok(Vec::new()) };
+        let checked = unpack(batch).and_then(|commands| {
+            let machine = self.machine.borrow();
+            commands.iter().try_for_each(|command| machine.check(command))?;
+            Ok(commands)
+        });
+        checked.map_err(|reason| {
+            let index = entry.log_id.index();
+            let fault =
+                Fault::unsupported(format_args!("cannot apply log entry {index}: {reason}"));
+            self.store.note(&fault);
+            fault
+        })
+    }
+
     /// Applies the commands of one entry in slices, and lets other tasks of the core run between
     /// them.
     async fn apply_batch(
         &self,
         index: u64,
-        batch: &Batch,
+        commands: &[Bytes],
         answers: &mut Option<Vec<M::Answer>>,
-    ) -> io::Result<usize> {
-        let commands = unpack(batch).map_err(|why| {
-            io::Error::other(format!("log entry {index} cannot be applied: {why}"))
-        })?;
-        let mut records = Vec::new();
+    ) {
         for (slice_at, slice) in commands.chunks(APPLY_SLICE).enumerate() {
             if slice_at > 0 {
                 executor::yield_now().await;
             }
-            let mut machine = self.machine.borrow_mut();
+            let (mut machine, mut records) = (self.machine.borrow_mut(), self.partial.borrow_mut());
             for (at, command) in slice.iter().enumerate() {
                 let place = slice_at * APPLY_SLICE + at;
                 let answer = machine.apply(position(index, place), command, &mut records);
@@ -215,25 +265,22 @@ impl<M: Machine> Applied<M> {
                     answers.push(answer);
                 }
             }
-            drop(machine);
-            self.waiting.borrow_mut().add(&mut records);
         }
         let counters = &self.store.shared.counters;
         counters.commands.add(commands.len() as u64);
         counters.command_bytes.add(commands.iter().map(|c| c.len() as u64).sum());
-        self.waiting.borrow_mut().commands += commands.len() as u64;
-        Ok(commands.len())
+        let mut waiting = self.waiting.borrow_mut();
+        waiting.add(&mut self.partial.take());
+        waiting.commands += commands.len() as u64;
     }
 
-    async fn apply_entry(&self, entry: &Entry, answered: bool) -> io::Result<(usize, Reply)> {
+    async fn apply_entry(&self, entry: &Entry, commands: &[Bytes], answered: bool) -> Reply {
         let is_awaited = self.awaited.is_wanted();
         let mut answers = (answered || is_awaited).then(Vec::new);
-        let index = entry.log_id.index();
-        let mut commands = 0;
         match &entry.payload {
             Payload::Blank => {}
-            Payload::Normal(batch) => {
-                commands = self.apply_batch(index, batch, &mut answers).await?;
+            Payload::Normal(_) => {
+                self.apply_batch(entry.log_id.index(), commands, &mut answers).await;
             }
             Payload::Membership(membership) => {
                 let stored = StoredMembership::new(Some(entry.log_id), membership.clone());
@@ -245,7 +292,7 @@ impl<M: Machine> Applied<M> {
         if is_awaited && let Some(answers) = &answers {
             self.awaited.keep(entry.log_id, answers.clone());
         }
-        Ok((commands, Reply(answers.map(|answers| Box::new(answers) as _))))
+        Reply(answers.map(|answers| Box::new(answers) as _))
     }
 
     /// Publishes what was applied, then answers the commands.
@@ -296,11 +343,17 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
         let mut unsettled = 0;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
-            let (commands, reply) = self.applied.apply_entry(&entry, responder.is_some()).await?;
+            let commands = self.applied.supported_commands(&entry);
+            let commands = commands.inspect_err(|_| self.applied.settle(&mut replies))?;
+            let reply = self.applied.apply_entry(&entry, &commands, responder.is_some()).await;
             if let Some(responder) = responder {
                 replies.push((responder, reply));
             }
-            unsettled += commands;
+            unsettled += commands.len();
+            if commands.iter().any(|command| Command::is_check_state(command)) {
+                self.applied.settle(&mut replies);
+                Applied::start_digest(&self.applied, entry.log_id.index()).await;
+            }
             if unsettled >= SETTLE_COMMANDS_MAX {
                 self.applied.settle(&mut replies);
                 unsettled = 0;

@@ -30,6 +30,14 @@ pub enum Request {
         meta: SnapshotMeta,
         totals: Option<Totals>,
     },
+    /// To the leader: requests its commit index, confirmed by a quorum.
+    ReadIndex,
+    /// Queries the highest cluster version that the member agrees to.
+    MaxVersion,
+    /// Queries the digest of the member's state after this log entry.
+    StateDigest {
+        index: u64,
+    },
     SnapshotPiece(Bytes),
     /// The snapshot is complete. Answered when it is installed.
     SnapshotEnd,
@@ -68,6 +76,10 @@ pub enum Response {
     Voted(VoteResponse<Types>),
     /// The receiver's vote. If it is higher than that of the sender, nothing was installed.
     Snapshot(Vote),
+    ReadIndex(u64),
+    MaxVersion(u16),
+    /// `None`: the member has no digest for that entry.
+    StateDigest(Option<Totals>),
     /// Done; there is nothing to return.
     Done,
     /// The commands were written as this entry, and it is committed.
@@ -103,6 +115,12 @@ impl Request {
             Self::SnapshotBegin { vote, meta, totals } => {
                 bytes.put_u8(4);
                 put_snapshot(&mut bytes, vote, meta, totals.as_ref());
+            }
+            Self::ReadIndex => bytes.put_u8(22),
+            Self::MaxVersion => bytes.put_u8(20),
+            Self::StateDigest { index } => {
+                bytes.put_u8(21);
+                bytes.put_u64_le(*index);
             }
             Self::SnapshotPiece(piece) => {
                 bytes.put_u8(5);
@@ -157,6 +175,9 @@ impl Request {
                 let meta = SnapshotMeta { last_log_id, last_membership };
                 Self::SnapshotBegin { vote, meta, totals: has_totals.then_some(totals) }
             }
+            20 => Self::MaxVersion,
+            22 => Self::ReadIndex,
+            21 => Self::StateDigest { index: bytes.try_get_u64_le().map_err(cut)? },
             5 => Self::SnapshotPiece(bytes),
             6 => Self::SnapshotEnd,
             7 => Self::Propose(Batch(bytes)),
@@ -206,6 +227,19 @@ impl Response {
                 bytes.put_u8(3);
                 bytes.put_slice(&put_vote(vote));
             }
+            Self::MaxVersion(version) => {
+                bytes.put_u8(20);
+                bytes.put_u16_le(*version);
+            }
+            Self::ReadIndex(index) => {
+                bytes.put_u8(23);
+                bytes.put_u64_le(*index);
+            }
+            Self::StateDigest(None) => bytes.put_u8(21),
+            Self::StateDigest(Some(digest)) => {
+                bytes.put_u8(22);
+                bytes.put_slice(&digest.put());
+            }
             Self::Done => bytes.put_u8(4),
             Self::Written(id) => {
                 bytes.put_u8(5);
@@ -253,6 +287,10 @@ impl Response {
                 Self::Voted(VoteResponse::new(vote, take_log_id(&mut bytes)?, is_granted))
             }
             3 => Self::Snapshot(vote(&mut bytes)?),
+            20 => Self::MaxVersion(bytes.try_get_u16_le().map_err(cut)?),
+            21 => Self::StateDigest(None),
+            23 => Self::ReadIndex(bytes.try_get_u64_le().map_err(cut)?),
+            22 => Self::StateDigest(Some(Totals::take(bytes)?)),
             4 => Self::Done,
             5 => Self::Written(take_log_id(&mut bytes)?.ok_or("an entry without an id")?),
             6 => {

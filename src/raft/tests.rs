@@ -10,6 +10,7 @@ mod from_backup;
 mod life;
 mod suite;
 mod toy;
+mod versions;
 
 use crate::raft::files::sim::SimFiles;
 use crate::raft::runtime::CoreRuntime;

@@ -3,7 +3,7 @@
 
 use super::datagram::Datagrams;
 use super::delayed::DelayedReplies;
-use super::held::{Decision, HeldCalls};
+use super::held::{Decision, Held, HeldCalls, read_rejection};
 use super::incoming::{Arrival, Incoming, Postponed, UNKNOWN_PEER};
 use super::link::{Link, Links, conn_key};
 use super::node::Node;
@@ -155,13 +155,34 @@ impl CoreState {
         while let Some((held, decision)) = self.held.take() {
             taken += 1;
             let gate = match &decision {
-                Decision::Proved => Gate::Authenticator(&self.authenticator, self.now),
-                Decision::Consulted(said) => Gate::Consulted(&self.authenticator, self.now, said),
+                Decision::ReadFailed(error) => {
+                    self.effects.push(read_rejection(held.conn, held.stream, *error));
+                    self.carry_out(sends);
+                    continue;
+                }
+                Decision::Proved | Decision::Linearized(None) => {
+                    Gate::Authenticator(&self.authenticator, self.now)
+                }
+                Decision::Consulted(said) | Decision::Linearized(Some(said)) => {
+                    Gate::Consulted(&self.authenticator, self.now, said)
+                }
                 Decision::Denied(denial) => Gate::Denied(*denial),
             };
             let (conn, stream, started) = (held.conn, held.stream, self.shard.started());
             let message = match unary::translate(conn, stream, started, gate, &held.bytes) {
-                (_, Unary::Message(message)) => message,
+                (kind, Unary::Message(message)) => match self.held.barrier_for(kind, &message) {
+                    Some(barrier) if !matches!(decision, Decision::Linearized(_)) => {
+                        let held = Held { conn, stream, bytes: held.bytes.clone() };
+                        let consulted = match decision {
+                            Decision::Consulted(said) => Some(said),
+                            _ => None,
+                        };
+                        self.effects.list.extend(self.held.linearize(&barrier, held, consulted));
+                        self.carry_out(sends);
+                        continue;
+                    }
+                    _ => message,
+                },
                 (_, Unary::Subscription(claims, message)) => {
                     let user = &claims.user;
                     self.shard.handle(self.now, Message::Known { conn, user }, &mut self.effects);

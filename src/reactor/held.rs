@@ -1,14 +1,24 @@
 //! Calls that wait for somebody else's decision: their bytes, and then the result. The password
-//! thread and the policy service have room of their own, so that one does not hold up the other.
+//! thread, the policy service and the read barrier have separate limits, so that none blocks
+//! another.
 
-use super::limits::{CONSULTED_BYTES_MAX, CONSULTED_CALLS_MAX, HELD_BYTES_MAX, HELD_CALLS_MAX};
+use super::limits::{
+    CONSULTED_BYTES_MAX, CONSULTED_CALLS_MAX, HELD_BYTES_MAX, HELD_CALLS_MAX,
+    READS_WAITING_BYTES_MAX, READS_WAITING_MAX,
+};
+use super::read_barrier::{ReadBarrier, ReadError};
 use crate::auth::Authenticator;
 use crate::auth::credentials::Kept;
 use crate::auth::ext_authz::Question;
 use crate::executor;
 use crate::mesh::CoreWaker;
+use nacre_proto::request::Kind;
 use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
+use nacre_shards::limits::REFUSED_DELAY_MS;
+use nacre_shards::message::Message;
+use nacre_shards::message::effect::Effect;
+use nacre_shards::response;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -31,6 +41,9 @@ pub enum Decision {
     /// What the policy service allows, in the order of the questions.
     Consulted(Box<[bool]>),
     Denied(Denial),
+    /// The read barrier has passed. Holds the policy service's earlier decision, if there was one.
+    Linearized(Option<Box<[bool]>>),
+    ReadFailed(ReadError),
 }
 
 /// Who decides.
@@ -38,6 +51,7 @@ pub enum Decision {
 enum Decider {
     Passwords,
     Policy,
+    ReadIndex,
 }
 
 impl Decider {
@@ -46,8 +60,15 @@ impl Decider {
         match self {
             Decider::Passwords => (HELD_CALLS_MAX, HELD_BYTES_MAX),
             Decider::Policy => (CONSULTED_CALLS_MAX, CONSULTED_BYTES_MAX),
+            Decider::ReadIndex => (READS_WAITING_MAX, READS_WAITING_BYTES_MAX),
         }
     }
+}
+
+/// The response to a config query that has not passed the read barrier.
+pub fn read_rejection(conn: ConnKey, stream: u32, error: ReadError) -> Effect {
+    let body = response::naming::typed_error(Kind::ConfigQuery, 503, error.text());
+    Effect::Reply { conn, stream, body, delay_ms: REFUSED_DELAY_MS }
 }
 
 /// The held calls of one core; cheap to clone.
@@ -57,6 +78,7 @@ pub struct HeldCalls(Rc<Shared>);
 #[derive(Debug)]
 struct Shared {
     core_waker: Arc<CoreWaker>,
+    read_barrier: Option<ReadBarrier>,
     inner: RefCell<Inner>,
 }
 
@@ -64,13 +86,43 @@ struct Shared {
 struct Inner {
     ready: VecDeque<(Decider, Held, Decision)>,
     /// Calls and bytes, by who decides.
-    waiting: [(usize, usize); 2],
+    waiting: [(usize, usize); 3],
 }
 
 impl HeldCalls {
-    /// `core_waker` wakes the core's reactor.
-    pub fn new(core_waker: Arc<CoreWaker>) -> Self {
-        Self(Rc::new(Shared { core_waker, inner: RefCell::default() }))
+    /// `core_waker` wakes the core's reactor. `read_barrier` is `None` on a standalone node.
+    pub fn new(core_waker: Arc<CoreWaker>, read_barrier: Option<ReadBarrier>) -> Self {
+        Self(Rc::new(Shared { core_waker, read_barrier, inner: RefCell::default() }))
+    }
+
+    /// The core's read barrier; `None` on a standalone node.
+    pub fn read_barrier(&self) -> Option<ReadBarrier> {
+        self.0.read_barrier.clone()
+    }
+
+    /// The barrier that this message must pass before the shard handles it, if any.
+    #[inline]
+    pub fn barrier_for(&self, kind: Kind, message: &Message<'_>) -> Option<ReadBarrier> {
+        let is_read = kind == Kind::ConfigQuery && matches!(message, Message::Call { .. });
+        self.0.read_barrier.as_ref().filter(|barrier| is_read && barrier.is_active()).cloned()
+    }
+
+    /// Keeps an authorized config query until it has passed the barrier. Returns the rejection if
+    /// the limit is reached.
+    pub fn linearize(
+        &self,
+        barrier: &ReadBarrier,
+        held: Held,
+        consulted: Option<Box<[bool]>>,
+    ) -> Option<Effect> {
+        let (conn, stream, waiting) = (held.conn, held.stream, barrier.clone());
+        let is_held = self.hold(Decider::ReadIndex, held, async move {
+            waiting
+                .wait()
+                .await
+                .map_or_else(Decision::ReadFailed, |()| Decision::Linearized(consulted))
+        });
+        (!is_held).then(|| read_rejection(conn, stream, barrier.count(ReadError::QueueFull)))
     }
 
     /// Keeps a call while its credentials are proved. Returns false if the limit is reached.

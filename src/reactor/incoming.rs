@@ -172,7 +172,13 @@ impl Incoming<'_> {
                     self.tell(Message::Denied { conn: self.conn, stream, kind, denial });
                 }
             }
-            unary::Unary::Message(message) => self.tell(message),
+            unary::Unary::Message(message) => match self.held.barrier_for(kind, &message) {
+                None => self.tell(message),
+                Some(barrier) => {
+                    let held = Held { conn: self.conn, stream, bytes: bytes.to_vec() };
+                    self.effects.list.extend(self.held.linearize(&barrier, held, None));
+                }
+            },
             unary::Unary::Subscription(claims, message) => {
                 self.tell(Message::Known { conn: self.conn, user: &claims.user });
                 self.tell(message);

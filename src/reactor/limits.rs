@@ -108,4 +108,9 @@ pub const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const CONSULTED_CALLS_MAX: usize = crate::auth::limits::POLICY_QUESTIONS_MAX;
 pub const CONSULTED_BYTES_MAX: usize = 64 * 1024 * 1024;
 
+/// Linearizable reads of one core that wait for a read-index round, and the bytes of those that
+/// came over Nacos' gRPC. Further ones are rejected with 503.
+pub const READS_WAITING_MAX: usize = 8_192;
+pub const READS_WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
+
 const _: () = assert!(RELIEVED_BYTES < CONGESTED_BYTES, "or congestion would flap");

@@ -6,6 +6,7 @@
 
 use super::history;
 use super::limits::LOOKS_UNDER_WAY_MAX;
+use super::read_barrier::ReadError;
 use crate::executor;
 use crate::external_store::{Database, Ends};
 use crate::mesh::CoreWaker;
@@ -13,13 +14,15 @@ use crate::plugins::webhook::Queue;
 use crate::plugins::webhook::event::Write;
 use crate::raft::{self, Group, Machine, ProposeError};
 use bytes::Bytes;
+use nacre_proto::code::Code;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::Record;
 use nacre_shards::durable::answer::Answer as Decision;
-use nacre_shards::durable::answer::Uncommitted;
+use nacre_shards::durable::answer::{self, Uncommitted};
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::question::{Lookup, StateQuery};
+use nacre_shards::durable::question::{Lookup, StateQuery, StateReply};
 use nacre_shards::durable::state::{Change, Part, Removal, State};
+use nacre_shards::durable::version;
 use nacre_shards::key::Core;
 use nacre_shards::message::Message;
 use nacre_shards::message::answer::{Answer, Refused};
@@ -68,10 +71,26 @@ impl Outbox {
     }
 }
 
+/// The cluster version as of the last settled batch.
+struct ClusterVersion {
+    current: Cell<u16>,
+    listener: OnceCell<Box<dyn Fn(u16)>>,
+}
+
+impl ClusterVersion {
+    fn set(&self, version: u16) {
+        if self.current.replace(version) != version {
+            tracing::info!(version, "cluster version is in effect");
+            self.listener.get().inspect(|listener| listener(version));
+        }
+    }
+}
+
 /// The replicated state, as the group drives it.
 pub struct Replica {
     state: State,
     outbox: Rc<Outbox>,
+    version: Rc<ClusterVersion>,
     /// Holds configs, namespaces and users instead of the log.
     database: Option<Rc<Database>>,
 }
@@ -86,6 +105,10 @@ impl Replica {
 impl Machine for Replica {
     type Answer = Decision;
 
+    fn check(&self, command: &[u8]) -> Result<(), String> {
+        version::check_supported(command).map_err(|error| error.to_string())
+    }
+
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> Decision {
         self.state.apply(position, command, records)
     }
@@ -94,6 +117,7 @@ impl Machine for Replica {
         let removals = self.state.take_removals();
         let changes = self.state.settle();
         self.outbox.put_changes(changes, removals, self.state.touched_slots());
+        self.version.set(self.state.cluster_version());
         self.share_signing_key();
     }
 
@@ -108,6 +132,7 @@ impl Machine for Replica {
     fn loaded(&mut self) {
         let changes = self.state.loaded();
         self.outbox.put_changes(changes, Vec::new(), self.state.touched_slots());
+        self.version.set(self.state.cluster_version());
         self.share_signing_key();
     }
 }
@@ -122,11 +147,19 @@ impl Replica {
     }
 }
 
+/// Why a command was not committed.
+enum SubmitError {
+    /// It needs a higher cluster version.
+    Version,
+    Group(ProposeError),
+}
+
 /// Access to the Raft group, on its core. The group is opened once the log was replayed.
 pub struct Durable {
     /// The tables that all cores read.
     pub tables: Arc<Tables>,
     outbox: Rc<Outbox>,
+    version: Rc<ClusterVersion>,
     group: RefCell<Option<Group<Replica>>>,
     database: RefCell<Option<Rc<Database>>>,
     /// Proposals without an answer yet.
@@ -144,7 +177,9 @@ impl Durable {
         let (proposals, state_reads) = (Rc::default(), Rc::default());
         let (group, database) = (RefCell::default(), RefCell::default());
         let webhook = OnceCell::new();
-        Rc::new(Self { tables, outbox, group, database, proposals, state_reads, webhook })
+        let current = Cell::new(version::INITIAL);
+        let version = Rc::new(ClusterVersion { current, listener: OnceCell::new() });
+        Rc::new(Self { tables, outbox, version, group, database, proposals, state_reads, webhook })
     }
 
     /// Has a webhook told of the changes of configs that this node takes.
@@ -152,12 +187,23 @@ impl Durable {
         let _ = self.webhook.set(webhook);
     }
 
+    /// The cluster version, as far as this node has applied the log.
+    pub fn cluster_version(&self) -> u16 {
+        self.version.current.get()
+    }
+
+    /// Calls `listener` whenever the cluster version changes. Call it once, before the group is
+    /// opened.
+    pub fn on_cluster_version(&self, listener: impl Fn(u16) + 'static) {
+        let _ = self.version.listener.set(Box::new(listener));
+    }
+
     /// The state machine for [`Group::open`].
     pub fn replica(&self) -> Replica {
         let database = self.database();
         let part = if database.is_some() { Part::Naming } else { Part::Whole };
         let state = State::of_part(self.tables.clone(), part);
-        Replica { state, outbox: self.outbox.clone(), database }
+        Replica { state, outbox: self.outbox.clone(), version: self.version.clone(), database }
     }
 
     /// Keeps configs, namespaces and users in a database from now on. Call it before the group is
@@ -190,9 +236,16 @@ impl Durable {
     /// Why it was not carried out, or may not have been.
     pub async fn put(&self, command: Bytes) -> Result<Decision, String> {
         let Some(database) = self.database_for(&command) else {
-            let starting = || ProposeError::Starting.to_string();
-            let group = self.group().ok_or_else(starting)?;
-            return group.put(command).await.map_err(|error| error.to_string());
+            let (done, outcome) = raft::runtime::once();
+            self.propose_to_group(command, move |result| {
+                // The caller may have stopped waiting.
+                let _ = done.put(result);
+            });
+            return match outcome.await.unwrap_or(Err(SubmitError::Group(ProposeError::Stopped))) {
+                Ok(decision) => Ok(decision),
+                Err(SubmitError::Group(error)) => Err(error.to_string()),
+                Err(SubmitError::Version) => Err(Uncommitted::ClusterVersion.sentence().to_owned()),
+            };
         };
         let (done, outcome) = raft::runtime::once();
         database.change(command, move |result| {
@@ -229,13 +282,48 @@ impl Durable {
         if let Some(database) = self.database_for(&command) {
             return database.change(command, answer);
         }
-        let answer = move |outcome: Result<Decision, ProposeError>| {
-            answer(outcome.map_err(unready));
+        self.propose_to_group(command, move |outcome| {
+            answer(outcome.map_err(|error| match error {
+                SubmitError::Group(error) => unready(error),
+                SubmitError::Version => Uncommitted::ClusterVersion,
+            }));
+        });
+    }
+
+    /// Proposes a command only if all members can apply it.
+    fn propose_to_group(
+        &self,
+        command: Bytes,
+        respond: impl FnOnce(Result<Decision, SubmitError>) + 'static,
+    ) {
+        let Some(group) = self.group() else {
+            return respond(Err(SubmitError::Group(ProposeError::Starting)));
         };
-        match &*self.group.borrow() {
-            Some(group) => group.propose(command, answer),
-            None => answer(Err(ProposeError::Starting)),
+        let version = match Command::decode(&command) {
+            Ok(command) => command.required_version(),
+            // In the log it could halt every member.
+            Err(reason) => {
+                let refused = answer::Refused { code: Code::ServerError, text: reason.into() };
+                return respond(Ok(Decision::Refused(refused)));
+            }
+        };
+        if version <= self.cluster_version() {
+            return group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)));
         }
+        let roster = group.roster();
+        if version > group.max_version() || roster.voters.is_empty() || !roster.peers.is_empty() {
+            return respond(Err(SubmitError::Version));
+        }
+        // The only member raises the version when a command first needs it.
+        group.clone().propose(
+            Command::RaiseVersion { version }.encode(),
+            move |raised| match raised {
+                Ok(_) => {
+                    group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)))
+                }
+                Err(error) => respond(Err(SubmitError::Group(error))),
+            },
+        );
     }
 
     /// Answers a question, from memory or from the disk. The answer comes through
@@ -244,14 +332,30 @@ impl Durable {
         let ReadState { from, waiter, question } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
         let answer = move |answer| outbox.put(Message::StateRead { to: from, waiter, answer });
+        if question == StateQuery::ReadIndex {
+            let group = self.group();
+            // Bounded: each core has one in flight.
+            return executor::spawn(async move {
+                answer(match group {
+                    Some(group) if group.linearize().await => {
+                        Answer::StateReply(Box::new(StateReply::Current))
+                    }
+                    _ => Answer::Refused(ReadError::Unconfirmed.into()),
+                });
+            })
+            .detach();
+        }
         if let Some(database) = self.database() {
             return database
                 .look(&question, move |reply| answer(Answer::StateReply(Box::new(reply))));
         }
-        let Some(group) = self.group() else {
+        let found = self.group().and_then(|group| {
+            Some((group.try_with(|replica| replica.state.look(&question))?, group))
+        });
+        let Some((lookup, group)) = found else {
             return answer(Answer::Refused(Refused::busy(Uncommitted::Starting.sentence())));
         };
-        let rows = match group.with(|replica| replica.state.look(&question)) {
+        let rows = match lookup {
             Lookup::StateReply(known) => return answer(Answer::StateReply(Box::new(known))),
             Lookup::Rows(rows) => rows,
         };

@@ -11,6 +11,7 @@ use crate::raft::{Counted, Role, Status};
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
 use nacre_shards::counts::{Counts, ServiceCounts};
+use nacre_shards::durable::version;
 use nacre_shards::health::check::Tally;
 
 /// When the next update is due, and what was collected for it.
@@ -70,6 +71,8 @@ impl Report {
         health_counters(metrics, &counts.checks);
         if let Some(durable) = durable {
             metrics.gauge(Gauge::Configs, durable.tables.configs() as u64);
+            metrics.gauge(Gauge::ClusterVersion, durable.cluster_version().into());
+            metrics.gauge(Gauge::ClusterVersionSupported, version::SUPPORTED.into());
             if let Some(database) = durable.database() {
                 database_counters(metrics, &database);
             }

@@ -178,6 +178,15 @@ entries! {
         StoreRefusedTooLarge ["reason" = "too_large"],
         StoreInterrupted ["reason" = "interrupted"],
     }
+    "nacre_linearizable_reads", "Linearizable config reads, by outcome" {
+        ReadsConfirmed ["outcome" = "confirmed"],
+        ReadsUnconfirmed ["outcome" = "unconfirmed"],
+        ReadsQueueFull ["outcome" = "queue_full"],
+    }
+    "nacre_read_index_rounds", "Read-index rounds; concurrent reads share one" { ReadIndexRounds [] }
+    "nacre_cluster_state_checks", "Comparisons of this node's state with other members" {
+        StateChecks []
+    }
     "nacre_database_commands", "Commands given to the external database" { DatabaseCommands [] }
     "nacre_database_refused", "Commands that the external database did not take, by reason" {
         DatabaseRefusedFull ["reason" = "queue_full"],
@@ -344,6 +353,16 @@ entries! {
     "nacre_store_log_bytes", "Bytes of the log's file" { StoreLogBytes [] }
     "nacre_store_state_bytes", "Bytes of the state's file" { StoreStateBytes [] }
     "nacre_store_free_bytes", "Free bytes of the file system" { StoreFreeBytes [] }
+    "nacre_cluster_version", "The cluster version in effect" { ClusterVersion [] }
+    "nacre_cluster_version_supported", "The highest cluster version that this binary supports" {
+        ClusterVersionSupported []
+    }
+    "nacre_cluster_state_mismatch", "Members whose state digest differs from this node's" {
+        StateMismatch []
+    }
+    "nacre_cluster_state_diverged", "1 if a quorum has contradicted this node's state" {
+        StateDiverged []
+    }
     "nacre_database_up", "1 while the external database takes writes" { DatabaseUp [] }
     "nacre_pushes_pending", "Subscriptions with a newer state than was sent or acknowledged" {
         PushesPending []

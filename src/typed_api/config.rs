@@ -49,6 +49,16 @@ impl Caller<'_> {
         Ok(By { client_ip, user: user.into(), purpose: Purpose::OpenTyped })
     }
 
+    /// Waits until this node's configs are current, if reads are linearizable.
+    async fn linearize(&self) -> Outcome<()> {
+        match &self.api.read_barrier {
+            Some(barrier) if barrier.is_active() => {
+                Ok(barrier.wait().await.map_err(Refused::from)?)
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn find(&self, key: &ConfigKey) -> Outcome<Found> {
         let ConfigName { data_id, group, namespace } = key.name();
         let question = ReadParams {
@@ -115,6 +125,7 @@ pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let key = named(read::<ConfigRequest>(message)?.key)?;
     caller.may(Action::Read, &of_config(&key)).await?;
+    caller.linearize().await?;
     let found = caller.find(&key)?;
     let absent = || Refusal::new(Status::NotFound, "there is no such configuration");
     let variant = found.variant().ok_or_else(absent)?;
@@ -133,9 +144,13 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
     let mut known = request.after_md5;
     // An absent one is told once, and to who has a copy.
     let mut is_told = !known.is_empty();
+    let mut is_first = true;
     loop {
         // A user may lose the right, or his token run out, while he watches.
         caller.may(Action::Read, &of_config(&key)).await?;
+        if std::mem::take(&mut is_first) {
+            caller.linearize().await?;
+        }
         let found = caller.find(&key)?;
         let md5 = found.variant().map(|variant| hex(variant.md5)).unwrap_or_default();
         if md5 != known || !is_told {

@@ -10,11 +10,11 @@ use std::path::Path;
 use std::process::Command;
 
 /// A data directory with that store.
-fn unpacked() -> Directory {
+fn unpacked(version: &str) -> Directory {
     let home = Directory::new("released");
     let store = home.path().join("data/raft");
     fs::create_dir_all(&store).expect("make a data directory");
-    let packed = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data/0.1.0");
+    let packed = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data").join(version);
     for name in ["log.wal", "state.redb"] {
         let file = File::open(packed.join(format!("{name}.gz"))).expect("a packed file");
         let mut unpacked = File::create(store.join(name)).expect("make a file");
@@ -62,7 +62,7 @@ fn holds_all(server: &Server) {
 
 #[test]
 fn what_0_1_0_stored_is_there() {
-    let home = unpacked();
+    let home = unpacked("0.1.0");
     assert!(tool(&home, &["verify"]).contains("15 entries with 13 commands"));
     let settings = ["-D", "nacre.store.reserve-bytes=0"];
     let mut server = Server::start_in(home.clone(), &settings, &[]);
@@ -72,6 +72,16 @@ fn what_0_1_0_stored_is_there() {
     tool(&home, &["verify"]);
     server.start_again();
     holds_all(&server);
+}
+
+/// The store of 0.1.0 after its cluster version was raised and a state check was committed.
+#[test]
+fn a_store_of_cluster_version_2_is_loaded() {
+    let home = unpacked("cluster-version-2");
+    tool(&home, &["verify"]);
+    let server = Server::start_in(home.clone(), &["-D", "nacre.store.reserve-bytes=0"], &[]);
+    holds_all(&server);
+    assert!(tool(&home, &["status", "--json"]).replace(' ', "").contains("\"cluster_version\":2"));
 }
 
 /// Whoever subscribes before the clients have registered again is told the instances they had.

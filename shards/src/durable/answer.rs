@@ -47,6 +47,8 @@ pub enum Uncommitted {
     Database,
     /// The external database takes no writes.
     DatabaseReadOnly,
+    /// The command needs a higher cluster version.
+    ClusterVersion,
     /// The node is stopping.
     Stopping,
     /// It was accepted, but the store stopped before the result was known.
@@ -66,6 +68,10 @@ impl Uncommitted {
             Uncommitted::NoLeader => "The cluster has no leader, please try again later.",
             Uncommitted::Database => "The database does not answer, nothing can be written.",
             Uncommitted::DatabaseReadOnly => "The database is read-only, nothing can be written.",
+            Uncommitted::ClusterVersion => {
+                "This operation needs a higher cluster version: upgrade all members, and check \
+                 nacre.cluster.max-version."
+            }
             Uncommitted::Unknown => {
                 "The server stopped writing, it is unknown whether this was done."
             }

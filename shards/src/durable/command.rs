@@ -1,7 +1,7 @@
 //! Commands: proposed to Raft, stored in its log, and applied once.
 //!
-//! The first two bytes are version and kind. A node refuses commands of a version or kind that it
-//! does not know. So a new kind may only be proposed once all nodes know it.
+//! The first two bytes are version and kind. A node halts on a committed command that it does not
+//! know, so a new kind needs a new [cluster version](super::version).
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::details::Details;
@@ -15,6 +15,13 @@ use bytes::Bytes;
 
 /// First byte of every command.
 const VERSION: u8 = 1;
+
+/// The kinds that the log itself must recognize.
+const RAISE_VERSION: u8 = 33;
+const CHECK_STATE: u8 = 34;
+
+pub(super) const INVALID_CONFIG_NAME: DecodeError =
+    "a config's name over 65,535 bytes, or with a NUL";
 
 /// Initial capacity for a command's bytes, besides its content.
 const OVERHEAD_BYTES: usize = 256;
@@ -44,6 +51,12 @@ pub enum Command<'a> {
         entry: &'a str,
         value: &'a str,
     },
+    /// Raises the cluster version.
+    RaiseVersion {
+        version: u16,
+    },
+    /// Changes nothing. Each member takes a digest of its state after the entry that contains it.
+    CheckState,
 }
 
 /// Publishes the formal config or a gray variant.
@@ -131,7 +144,19 @@ impl<'a> Command<'a> {
             Command::Identity(_) => 16,
             Command::Naming(_) => 17,
             Command::SetSwitch { .. } => 32,
+            Command::RaiseVersion { .. } => RAISE_VERSION,
+            Command::CheckState => CHECK_STATE,
         }
+    }
+
+    /// Whether the bytes encode [`Command::RaiseVersion`].
+    pub fn is_raise_version(bytes: &[u8]) -> bool {
+        bytes.starts_with(&[VERSION, RAISE_VERSION])
+    }
+
+    /// Whether the bytes encode [`Command::CheckState`].
+    pub fn is_check_state(bytes: &[u8]) -> bool {
+        bytes == [VERSION, CHECK_STATE]
     }
 
     /// The bytes for the log. Copies the content once.
@@ -158,6 +183,8 @@ impl<'a> Command<'a> {
                 writer.text(entry);
                 writer.text(value);
             }
+            Command::RaiseVersion { version } => writer.u64((*version).into()),
+            Command::CheckState => {}
         }
         writer.finish().into()
     }
@@ -181,6 +208,10 @@ impl<'a> Command<'a> {
             16 => Command::Identity(Change::read(reader)?),
             17 => Command::Naming(naming::Change::read(reader)?),
             32 => Command::SetSwitch { entry: reader.text()?, value: reader.text()? },
+            RAISE_VERSION => Command::RaiseVersion {
+                version: reader.u64()?.try_into().map_err(|_| "a number beyond 16 bits")?,
+            },
+            CHECK_STATE => Command::CheckState,
             _ => return Err("a command of a kind this build does not know"),
         };
         reader.finish()?;
@@ -197,7 +228,7 @@ pub(crate) fn write_name(name: ConfigName<'_>, writer: &mut Writer) {
 pub(crate) fn read_name<'a>(reader: &mut Reader<'a>) -> Result<ConfigName<'a>, DecodeError> {
     let name =
         ConfigName { data_id: reader.text()?, group: reader.text()?, namespace: reader.text()? };
-    if name.fits() { Ok(name) } else { Err("a config's name over 65,535 bytes, or with a NUL") }
+    if name.fits() { Ok(name) } else { Err(INVALID_CONFIG_NAME) }
 }
 
 impl<'a> Publish<'a> {

@@ -143,7 +143,7 @@ impl<'a> Named<'a> {
             Self { namespace: reader.text()?, group: reader.text()?, service: reader.text()? };
         let longest = named.namespace.len().max(named.group.len()).max(named.service.len());
         if longest > PART_BYTES_MAX {
-            return Err("a service's name longer than 65,535 bytes");
+            return Err(INVALID_SERVICE_NAME);
         }
         Ok(named)
     }
@@ -171,6 +171,8 @@ impl Flip<'_> {
         writer.finish()
     }
 }
+
+pub(super) const INVALID_SERVICE_NAME: DecodeError = "a service's name longer than 65,535 bytes";
 
 /// Estimated bytes of one entry.
 const FLIP_BYTES: usize = 64;

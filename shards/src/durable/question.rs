@@ -43,6 +43,8 @@ pub enum StateQuery {
         id: u64,
     },
     Namespaces,
+    /// Responds once the tables contain every write that was committed before the query.
+    ReadIndex,
     /// The quota of a namespace or group.
     Capacity {
         scope: Scope,
@@ -61,6 +63,8 @@ pub enum StateReply {
     /// By id, `public` first. Each with its number of formal configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
+    /// The response to [`StateQuery::ReadIndex`].
+    Current,
     /// The rows cannot be read now.
     DecodeError(String),
 }
@@ -216,6 +220,8 @@ impl State {
                 self.rows(key, numbers)
             }
             StateQuery::Previous { key, .. } => self.rows(key, newest_first(key)),
+            // Only a replica can lag, and it handles this query itself.
+            StateQuery::ReadIndex => Lookup::StateReply(StateReply::Current),
             StateQuery::Namespaces => {
                 Lookup::StateReply(StateReply::Namespaces(self.all_namespaces()))
             }

@@ -16,7 +16,7 @@ use crate::durable::identity::Identity;
 use crate::durable::namespace::Namespaces;
 use crate::durable::services::Services;
 use crate::durable::switches::SwitchState;
-use crate::durable::{Record, Table, record};
+use crate::durable::{Record, Table, record, version};
 use crate::key::{ConfigKey, SLOTS};
 use crate::naming::fuzzy::NameChange;
 use nacre_proto::code::Code;
@@ -83,6 +83,7 @@ pub struct State {
     pub(super) switches: SwitchState,
     /// Counts all changes. Numbers of history rows are taken from it.
     pub(super) revision: u64,
+    pub(super) cluster_version: u16,
     pub(super) touched: Vec<Touched>,
     /// What was removed since the last [`State::settle`].
     pub(super) removals: Vec<Removal>,
@@ -147,6 +148,7 @@ impl State {
             services: Services::default(),
             switches: SwitchState::default(),
             revision: 0,
+            cluster_version: version::INITIAL,
             touched: Vec::new(),
             removals: Vec::new(),
             unsorted: Vec::new(),
@@ -154,7 +156,7 @@ impl State {
     }
 
     /// Applies one committed command. Adds the changed records to `records`. Takes about 5 µs for a
-    /// KiB.
+    /// KiB. The command must have passed [`version::check_supported`].
     pub fn apply(&mut self, _index: u64, command: &[u8], records: &mut Vec<Record>) -> Answer {
         let before = self.revision;
         let answer = match Command::decode(command) {
@@ -171,6 +173,8 @@ impl State {
             Ok(Command::Identity(change)) => self.change_identity(&change, records),
             Ok(Command::Naming(change)) => self.change_services(&change, records),
             Ok(Command::SetSwitch { entry, value }) => self.set_switch(entry, value, records),
+            Ok(Command::RaiseVersion { version }) => self.raise_version(version, records),
+            Ok(Command::CheckState) => self.done(),
             Err(why) => Answer::refused(Code::ServerError, why),
         };
         if self.revision != before {
@@ -238,6 +242,7 @@ impl State {
         self.services.clear();
         self.switches = SwitchState { touched: true, ..SwitchState::default() };
         self.revision = 0;
+        self.cluster_version = version::INITIAL;
         self.touched.clear();
         self.unsorted.clear();
     }
@@ -289,6 +294,7 @@ impl State {
             Table::Identity => self.identity.load(&record.key, value)?,
             Table::Instance => self.services.load_instance(&record.key, value)?,
             Table::Metadata => self.services.load_metadata(&record.key, value)?,
+            Table::Cluster => self.cluster_version = version::read_record(&record.key, value)?,
             // Not kept in memory. The caller could have skipped it.
             Table::HistoryRow => {}
         }

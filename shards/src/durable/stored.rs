@@ -91,7 +91,10 @@ impl<'a> Command<'a> {
             | Command::SweepHistory { .. }
             | Command::SetCapacity(_) => true,
             Command::Identity(change) => !matches!(change, Change::OfferKey { .. }),
-            Command::Naming(_) | Command::SetSwitch { .. } => false,
+            Command::Naming(_)
+            | Command::SetSwitch { .. }
+            | Command::RaiseVersion { .. }
+            | Command::CheckState => false,
         }
     }
 }
@@ -248,7 +251,7 @@ impl Scratch {
                     }));
                 }
                 Table::Identity => rows.push(self.identity_row(&record.key)?),
-                Table::Instance | Table::Metadata | Table::Global => {}
+                Table::Instance | Table::Metadata | Table::Global | Table::Cluster => {}
             }
         }
         for row in &mut history {

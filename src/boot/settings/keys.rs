@@ -418,6 +418,13 @@ keys! {
     CONFIG_MATCHES = "nacos.config.fuzzy.watch.max.pattern.match.config.count", [],
         count(1, 1_000_000), "500",
         "Configs one fuzzy watch pattern may match.";
+    MAX_VERSION = "nacre.cluster.max-version", [], count(0, 65_535), "0",
+        "Highest cluster version that this node agrees to; keeps rollback possible. 0: no limit.";
+    STATE_CHECK_INTERVAL = "nacre.cluster.state-check-interval-ms", [],
+        Shape::Whole { min: 0, max: 86_400_000, unit: "milliseconds" }, "60000",
+        "Interval of comparing the members' replicated state, at least 100. 0: no checks.";
+    LINEARIZABLE_READS = "nacre.config.linearizable-reads", [], Shape::Flag, "false",
+        "A config read on this node sees every acknowledged write, and fails without a quorum.";
     STORE_RESERVE = "nacre.store.reserve-bytes", [],
         Shape::Whole { min: 0, max: 1 << 50, unit: "bytes" }, "67108864",
         "Free space of the data directory's file system below which writes are refused.";

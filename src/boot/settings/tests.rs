@@ -257,6 +257,14 @@ fn what_is_not_built_and_would_hurt() {
 }
 
 #[test]
+fn linearizable_reads_are_rejected_with_an_external_database() {
+    let setting = "nacre.config.linearizable-reads=true";
+    assert!(read(setting).unwrap().consistency.linearizable_reads);
+    let database = "spring.sql.init.platform=mysql\ndb.user.0=u\ndb.url.0=jdbc:mysql://a/n";
+    assert!(refused(&format!("{setting}\n{database}")).contains("external database"));
+}
+
+#[test]
 fn an_external_database() {
     let file = "spring.sql.init.platform=mysql\ndb.num=2\ndb.user.0=nacos\n\
                 db.password.0=top-secret\ndb.url.0=jdbc:mysql://a:3307/nacos?useSSL=false\n\

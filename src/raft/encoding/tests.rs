@@ -95,8 +95,20 @@ fn any_flipped_bit_of_an_entry_is_found() {
 #[test]
 fn a_newer_batch_is_refused() {
     let mut bytes = pack(&[]).0.to_vec();
-    bytes[0] = 2;
-    assert!(unpack(&Batch(bytes.into())).unwrap_err().contains("version 2"));
+    bytes[0] = 3;
+    assert!(unpack(&Batch(bytes.into())).unwrap_err().contains("version 3"));
+}
+
+#[test]
+fn an_entry_that_raises_the_cluster_version_has_a_kind_and_batch_version_of_its_own() {
+    let form = |commands: &[Bytes]| {
+        let stored = Stored::new(&log_id(1, 1), &Payload::Normal(pack(commands)));
+        assert!(matches!(stored.payload(), Ok(Payload::Normal(_))));
+        (stored.kind, stored.body[0])
+    };
+    let other = Command::CheckState.encode();
+    assert_eq!(form(&[other.clone(), Command::RaiseVersion { version: 2 }.encode()]), (3, 2));
+    assert_eq!(form(&[other]), (1, 1));
 }
 
 #[test]

@@ -69,6 +69,9 @@ impl<M: Machine> Inner<M> {
                 };
                 begun.map_or_else(failed, begin)
             }
+            Request::ReadIndex => self.handle_read_index(&raft).await,
+            Request::MaxVersion => self.handle_max_version(),
+            Request::StateDigest { index } => self.handle_state_digest(index),
             Request::SnapshotPiece(piece) => self.take_piece(from, piece).await,
             Request::SnapshotEnd => self.install(from, &raft).await,
             Request::Propose(batch) => self.write_for_another(&raft, batch).await,

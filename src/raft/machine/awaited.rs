@@ -53,6 +53,18 @@ impl<A: Clone> Awaited<A> {
         self.settled.set(last);
         self.sleepers.borrow_mut().wake();
     }
+
+    /// Waits until readers see the entry with this index.
+    pub async fn visible(&self, index: u64) {
+        poll_fn(|cx| {
+            if self.settled.get().index() >= Some(index) {
+                return Poll::Ready(());
+            }
+            self.sleepers.borrow_mut().add(cx);
+            Poll::Pending
+        })
+        .await;
+    }
 }
 
 /// Keeps answers as long as it exists. Create it before the commands are sent to the leader: they
@@ -68,15 +80,9 @@ impl<A: Clone> Awaiting<A> {
     /// Waits until the entry is applied and visible, and returns its answers; `None` if they are
     /// not known, because this member got the entry as a part of a snapshot.
     pub async fn answers(&self, id: &LogId) -> Option<Vec<A>> {
-        poll_fn(|cx| {
-            if self.0.settled.get().index() < Some(id.index()) {
-                self.0.sleepers.borrow_mut().add(cx);
-                return Poll::Pending;
-            }
-            let kept = self.0.answers.borrow();
-            Poll::Ready(kept.iter().find(|(of, _)| of == id).map(|(_, answers)| answers.clone()))
-        })
-        .await
+        self.0.visible(id.index()).await;
+        let kept = self.0.answers.borrow();
+        kept.iter().find(|(of, _)| of == id).map(|(_, answers)| answers.clone())
     }
 }
 

@@ -2,8 +2,10 @@
 
 use super::{Applied, Machine};
 use crate::executor;
+use crate::raft::encoding::Totals;
 use crate::raft::fault::Fault;
 use crate::raft::limits::{CHECKPOINT_BYTES, CHECKPOINT_COMMANDS, CHECKPOINT_WAITING_BYTES_MAX};
+use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
 use nacre_shards::durable::{Record, Table};
 use std::collections::HashMap;
@@ -18,6 +20,14 @@ pub struct Waiting {
     bytes: usize,
     /// Commands applied since the last checkpoint was taken.
     pub commands: u64,
+}
+
+/// What one checkpoint writes: the changes of whole entries, up to `last`.
+pub(super) struct Changes {
+    records: Vec<Record>,
+    commands: u64,
+    last: Option<LogId>,
+    membership: StoredMembership,
 }
 
 fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
@@ -148,9 +158,18 @@ impl<M: Machine> Applied<M> {
     }
 
     async fn write_checkpoint(&self) -> Result<(), Fault> {
-        let (mut records, commands) = self.waiting.borrow_mut().take();
-        let last = self.last.get();
-        let membership = self.membership.borrow().clone();
+        self.write_changes(self.take_changes()).await.map(drop)
+    }
+
+    /// Call it after [`hold`](Self::hold), and pass the result to `write_changes`.
+    pub(super) fn take_changes(&self) -> Changes {
+        let (records, commands) = self.waiting.borrow_mut().take();
+        Changes { records, commands, last: self.last.get(), membership: self.membership() }
+    }
+
+    /// Writes a checkpoint and allows the next one. Returns its totals.
+    pub(super) async fn write_changes(&self, changes: Changes) -> Result<Totals, Fault> {
+        let Changes { mut records, commands, last, membership } = changes;
         let job = move |file: &mut crate::raft::store::StateFile| {
             let done = file.checkpoint(&mut records, last, membership);
             Ok((done, records))
@@ -159,7 +178,7 @@ impl<M: Machine> Applied<M> {
         // either.
         let (done, records) = self.store.state(job).await.unwrap_or_else(|f| (Err(f), Vec::new()));
         match &done {
-            Ok(()) => self.checkpointed.set(last),
+            Ok(_) => self.checkpointed.set(last),
             Err(fault) => {
                 self.store.note(fault);
                 self.waiting.borrow_mut().give_back(records, commands);

@@ -2,7 +2,7 @@
 
 use super::{Applied, Machine};
 use crate::process::memory;
-use crate::raft::encoding::Totals;
+use crate::raft::encoding::{Totals, table};
 use crate::raft::fault::Fault;
 use crate::raft::snapshot::{Parcel, Reading};
 use crate::raft::store::Store;
@@ -106,9 +106,8 @@ fn take_in<M: Machine>(machine: &mut M, records: Vec<Record>) -> Result<(), Faul
         let key = record.key.clone();
         machine.load(record).map_err(|why| {
             let key = key.escape_ascii();
-            Fault::Damaged(format!(
-                "state.redb: record {key} of {table:?} makes no sense: {why}; run `nacre verify`"
-            ))
+            // Its checksum is correct, so it is not damaged.
+            Fault::unsupported(format_args!("cannot load record {key} of table {table:?}: {why}"))
         })?;
     }
     Ok(())
@@ -119,15 +118,23 @@ impl<M: Machine> Applied<M> {
     /// log are not changed.
     ///
     /// # Errors
-    /// Disk errors; an invalid piece. Then the old state is kept.
+    /// Disk errors; an invalid piece. Then the old state is kept. After an unsupported record the
+    /// snapshot stays on disk, where a newer binary finds it.
     pub(super) async fn install(&self, meta: &SnapshotMeta, parcel: Parcel) -> Result<(), Fault> {
         self.hold().await;
         let done = self.install_held(meta, parcel).await;
         self.allow_next();
+        if let Err(fault @ Fault::Unsupported(_)) = &done {
+            self.store.note(fault);
+        }
         done
     }
 
     async fn install_held(&self, meta: &SnapshotMeta, mut parcel: Parcel) -> Result<(), Fault> {
+        let mut tables = parcel.totals.iter().flat_map(|totals| totals.0.keys());
+        if let Some(unknown) = tables.find(|number| table(**number).is_none()) {
+            return Err(Fault::unsupported(format_args!("a snapshot has unknown table {unknown}")));
+        }
         self.store.state(|file| file.begin_install()).await?;
         while let Some(piece) = parcel.pieces.next().await? {
             self.store.state(move |file| file.install_piece(piece)).await?;
@@ -145,8 +152,8 @@ impl<M: Machine> Applied<M> {
         Ok(())
     }
 
-    /// Holds the borrow across awaits: nothing else uses the machine meanwhile, because openraft
-    /// installs and applies in one task.
+    /// Holds the borrow across awaits: openraft installs and applies in one task, and other tasks
+    /// use [`Applied::try_with`].
     #[allow(clippy::await_holding_refcell_ref)]
     async fn load_again(&self) -> Result<(), Fault> {
         let mut machine = self.machine.borrow_mut();

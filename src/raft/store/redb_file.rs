@@ -21,11 +21,16 @@ pub const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 /// Key of the version of our encoding in the file.
 const FORMAT: &str = "format";
 
-/// The version this program writes. A newer one is refused. An older file can be read, and its
-/// version is raised by the first transaction that writes to it.
+/// The newest version this program reads and writes.
+///
+/// Version 3 has tables above 10, which releases of version 2 would silently not load. A file gets
+/// it with the record of the cluster version; until then those releases can still open the file.
+pub const FORMAT_VERSION: u32 = 3;
+
+/// The version of a new file. An older file gets it with the first transaction that writes to it.
 ///
 /// Version 2 stores contents of the history apart from its rows, and none for inserts.
-pub const FORMAT_VERSION: u32 = 2;
+pub const FORMAT_BASE: u32 = 2;
 
 /// The oldest version this program reads.
 const FORMAT_OLDEST: u32 = 1;
@@ -140,8 +145,8 @@ impl StoreFile {
         let file = self.place().create(&draft).map_err(|error| self.blame.io("create", &error))?;
         self.open_with(file, None)?;
         self.write("create", false, |txn| {
-            put_format(txn)?;
             let mut meta = txn.open_table(META)?;
+            put_format(&mut meta, FORMAT_BASE)?;
             let mut bytes = identity.node.to_le_bytes().to_vec();
             bytes.extend_from_slice(&identity.cluster.to_le_bytes());
             put_meta(&mut meta, IDENTITY, &bytes)?;
@@ -199,7 +204,7 @@ impl StoreFile {
             let meta = txn.open_table(META)?;
             Ok((read_identity(&meta)?, read_format(&meta)?))
         })?;
-        self.is_older = format < FORMAT_VERSION;
+        self.is_older = format < FORMAT_BASE;
         Ok(identity)
     }
 
@@ -218,7 +223,7 @@ impl StoreFile {
             let mut txn = self.database()?.begin_write()?;
             txn.set_quick_repair(quick);
             if self.is_older {
-                put_format(&txn)?;
+                put_format(&mut txn.open_table(META)?, FORMAT_BASE)?;
             }
             let done = work(&txn)?;
             txn.commit()?;
@@ -240,7 +245,7 @@ impl StoreFile {
     pub fn begin(&mut self, what: &str) -> Result<WriteTransaction, Fault> {
         let begun = self.database().and_then(|open| {
             let txn = open.begin_write()?;
-            put_format(&txn)?;
+            put_format(&mut txn.open_table(META)?, FORMAT_BASE)?;
             Ok(txn)
         });
         begun.map_err(|broken| self.note(what, broken))
@@ -298,8 +303,12 @@ fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result
     }
 }
 
-fn put_format(txn: &WriteTransaction) -> Result<(), Broken> {
-    put_meta(&mut txn.open_table(META)?, FORMAT, &FORMAT_VERSION.to_le_bytes())
+/// Writes the format version of the file.
+pub fn put_format(
+    meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
+    version: u32,
+) -> Result<(), Broken> {
+    put_meta(meta, FORMAT, &version.to_le_bytes())
 }
 
 /// The owner of the file. Also checks the format version.

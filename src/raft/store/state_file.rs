@@ -4,7 +4,9 @@ mod install;
 
 use super::Shared;
 use super::early_open::Verified;
-use super::redb_file::{Broken, Identity, META, StoreFile, get_meta, put_meta};
+use super::redb_file::{
+    Broken, FORMAT_VERSION, Identity, META, StoreFile, get_meta, put_format, put_meta,
+};
 use super::worker::Keeper;
 use crate::executor::now;
 use crate::process::memory;
@@ -126,7 +128,8 @@ impl StateFile {
         self.open(Identity { node: 0, cluster: 0 }, false, None).map(|(_, head)| head)
     }
 
-    /// Writes the changes since the last checkpoint, in one durable transaction.
+    /// Writes the changes since the last checkpoint, in one durable transaction. Returns the
+    /// totals.
     ///
     /// # Errors
     /// Disk errors.
@@ -135,12 +138,12 @@ impl StateFile {
         records: &mut [Record],
         applied: Option<LogId>,
         membership: StoredMembership,
-    ) -> Result<(), Fault> {
+    ) -> Result<Totals, Fault> {
         self.install = None;
         let start = now();
         // In key order, so that neighbours in the tree are written one after the other.
         records.sort_unstable_by(|a, b| (a.table, &a.key).cmp(&(b.table, &b.key)));
-        self.book.write("write a checkpoint", true, |txn| {
+        let totals = self.book.write("write a checkpoint", true, |txn| {
             let mut meta = txn.open_table(META)?;
             let mut head = Head { applied, membership, totals: read_head(&meta)?.totals };
             let mut table = txn.open_table(RECORDS)?;
@@ -149,7 +152,8 @@ impl StateFile {
                 write_record(&mut table, &mut head.totals, &mut key, record)?;
             }
             drop(table);
-            write_head(&mut meta, &head)
+            write_head(&mut meta, &head)?;
+            Ok(head.totals)
         })?;
         self.to_give_back = true;
         let micros = (now() - start).as_micros() as u64;
@@ -158,7 +162,7 @@ impl StateFile {
         counters.checkpoint_records.add(records.len() as u64);
         counters.checkpoint_us.add(micros);
         counters.checkpoint_last_us.set(micros);
-        Ok(())
+        Ok(totals)
     }
 
     /// Reads one piece of the families that are loaded at the start. Takes the cursor and totals
@@ -302,8 +306,9 @@ pub struct Checked<'a> {
 /// The record is cut off, its checksum is wrong, or its family is unknown.
 pub fn check_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<Checked<'a>, String> {
     let (family, rest) = key.split_first().ok_or("a record without a family")?;
-    let family =
-        table(*family).ok_or_else(|| format!("record {} is of unknown family", shown(key)))?;
+    let family = table(*family).ok_or_else(|| {
+        format!("record {} is of unknown family, written by a newer nacre", shown(key))
+    })?;
     let cut = || format!("record {} is cut off", shown(key));
     let (checksum, value) = stored.split_at_checked(RECORD_HEAD_BYTES).ok_or_else(cut)?;
     let checksum = u32::from_le_bytes(checksum.try_into().map_err(|_| cut())?);
@@ -352,8 +357,9 @@ fn rows(
     cursor: Option<Cursor>,
     part: Part,
 ) -> Result<(Vec<Row>, Option<Cursor>), Broken> {
-    use std::ops::Bound::{Excluded, Unbounded};
-    const BELOW: &[u8] = &[Table::LOADED_BELOW];
+    use std::ops::Bound::{Excluded, Included, Unbounded};
+    const SKIPPED: &[u8] = &[Table::DISK_ONLY as u8];
+    const AFTER_SKIPPED: &[u8] = &[Table::DISK_ONLY as u8 + 1];
     let table = txn.open_table(RECORDS)?;
     // One allocation for each piece instead of two for each record, which another thread would have
     // to free one by one.
@@ -361,8 +367,13 @@ fn rows(
     let mut places: Vec<(usize, u32, usize)> = Vec::new();
     let mut next = None;
     let from = cursor.as_deref().map_or(Unbounded, Excluded);
-    let upto = if part == Part::All { Unbounded } else { Excluded(BELOW) };
-    for row in table.range::<&[u8]>((from, upto))? {
+    let (first, second) = if part == Part::Loaded && cursor.as_deref() < Some(SKIPPED) {
+        ((from, Excluded(SKIPPED)), Some((Included(AFTER_SKIPPED), Unbounded)))
+    } else {
+        ((from, Unbounded), None)
+    };
+    let second = second.map(|range| table.range::<&[u8]>(range)).transpose()?;
+    for row in table.range::<&[u8]>(first)?.chain(second.into_iter().flatten()) {
         let (key, stored) = row?;
         let (key, stored) = (key.value(), stored.value());
         if piece.len() > CHUNK_BYTES {
@@ -468,6 +479,9 @@ fn write_head(
 ) -> Result<(), Broken> {
     let mut applied = Vec::new();
     put_log_id(&mut applied, head.applied.as_ref());
+    if head.totals.0.contains_key(&(Table::Cluster as u8)) {
+        put_format(meta, FORMAT_VERSION)?;
+    }
     put_meta(meta, APPLIED, &applied)?;
     put_meta(meta, MEMBERSHIP, &put_stored_membership(&head.membership))?;
     put_meta(meta, TOTALS, &head.totals.put())

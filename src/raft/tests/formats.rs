@@ -7,7 +7,9 @@ use crate::raft::encoding::{put_log_id, put_vote};
 use crate::raft::files::Guard;
 use crate::raft::files::sim::Seed;
 use crate::raft::store::log_file::{self, older};
-use crate::raft::store::redb_file::{FORMAT_VERSION, Identity, META, get_meta, put_meta};
+use crate::raft::store::redb_file::{
+    FORMAT_BASE, FORMAT_VERSION, Identity, META, get_meta, put_meta,
+};
 use crate::raft::store::{LogFile, Shared};
 use nacre_shards::durable::Table;
 use redb::{Database, ReadableDatabase};
@@ -91,7 +93,7 @@ fn make_log_older(place: &SimFiles) {
     let open = file(place, older::NAME);
     let txn = open.begin_write().unwrap();
     let mut meta = txn.open_table(META).unwrap();
-    put_meta(&mut meta, "format", &FORMAT_VERSION.to_le_bytes()).unwrap();
+    put_meta(&mut meta, "format", &FORMAT_BASE.to_le_bytes()).unwrap();
     let Identity { node, cluster } = opened.identity;
     let whose = [&node.to_le_bytes()[..], &cluster.to_le_bytes()].concat();
     put_meta(&mut meta, "identity", &whose).unwrap();
@@ -159,7 +161,7 @@ fn the_log_of_earlier_versions_is_kept_as_it_is_now() {
 #[test]
 fn an_older_format_is_read_and_becomes_this_one_with_the_first_write() {
     let place = stopped_node();
-    set_format(&place, "state.redb", FORMAT_VERSION - 1);
+    set_format(&place, "state.redb", FORMAT_BASE - 1);
     assert_eq!(look(&place, Thoroughness::Thorough).unwrap().findings, []);
     on_a_core(async {
         let group = open(&place).await.unwrap();
@@ -167,7 +169,7 @@ fn an_older_format_is_read_and_becomes_this_one_with_the_first_write() {
         put(&group, &[("a", "1")]).await.unwrap();
         within(group.stop()).await;
     });
-    assert_eq!(format_of(&place, "state.redb"), FORMAT_VERSION);
+    assert_eq!(format_of(&place, "state.redb"), FORMAT_BASE);
     on_a_core(async {
         let group = open(&place).await.unwrap();
         assert_eq!(group.with(|toy| toy.values.len()), 301);

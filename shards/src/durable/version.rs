@@ -1,0 +1,173 @@
+//! The cluster version: the replicated number that gates new commands.
+//!
+//! To add a command, a variant of one, a table or a record format: increment [`SUPPORTED`] (once
+//! per release) and return it from [`Command::required_version`] for the commands that use the
+//! addition.
+
+use crate::codec::DecodeError;
+use crate::durable::answer::Answer;
+use crate::durable::command::{Command, INVALID_CONFIG_NAME};
+use crate::durable::naming::INVALID_SERVICE_NAME;
+use crate::durable::record::{read_value, there, value};
+use crate::durable::state::State;
+use crate::durable::{Record, Table};
+use bytes::Bytes;
+use std::fmt;
+
+/// The version of a state that has no version record.
+pub const INITIAL: u16 = 1;
+
+/// The highest cluster version that this binary supports.
+pub const SUPPORTED: u16 = 2;
+
+/// The key of the record in [`Table::Cluster`].
+const KEY: &[u8] = b"version";
+
+impl Command<'_> {
+    /// The lowest cluster version at which this command may be proposed.
+    pub const fn required_version(&self) -> u16 {
+        match self {
+            Command::Publish(_)
+            | Command::Remove(_)
+            | Command::CreateNamespace(_)
+            | Command::UpdateNamespace(_)
+            | Command::DeleteNamespace { .. }
+            | Command::SweepHistory { .. }
+            | Command::SetCapacity(_)
+            | Command::Identity(_)
+            | Command::Naming(_)
+            | Command::SetSwitch { .. }
+            | Command::RaiseVersion { .. } => INITIAL,
+            Command::CheckState => 2,
+        }
+    }
+}
+
+/// Why this binary cannot apply a committed command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UnsupportedError {
+    /// The command, or a part of it, has an unknown encoding.
+    Encoding(DecodeError),
+    /// The command raises the cluster version above [`SUPPORTED`].
+    Version(u16),
+}
+
+impl fmt::Display for UnsupportedError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Encoding(reason) => write!(f, "unknown command ({reason})"),
+            Self::Version(version) => {
+                write!(f, "cluster version {version} (this binary supports up to {SUPPORTED})")
+            }
+        }
+    }
+}
+
+impl std::error::Error for UnsupportedError {}
+
+/// Checks that this binary applies a committed command as its proposer does.
+///
+/// # Errors
+/// It does not, so the node must halt: skipping the command would make its state diverge.
+pub fn check_supported(command: &[u8]) -> Result<(), UnsupportedError> {
+    match Command::decode(command) {
+        Ok(Command::RaiseVersion { version }) if version > SUPPORTED => {
+            Err(UnsupportedError::Version(version))
+        }
+        // Every release rejects these names in the same way. They come from clients, which must not
+        // be able to halt a node.
+        Ok(_) | Err(INVALID_CONFIG_NAME | INVALID_SERVICE_NAME) => Ok(()),
+        Err(reason) => Err(UnsupportedError::Encoding(reason)),
+    }
+}
+
+impl State {
+    /// The cluster version. It never decreases.
+    pub fn cluster_version(&self) -> u16 {
+        self.cluster_version
+    }
+
+    pub(super) fn raise_version(&mut self, version: u16, records: &mut Vec<Record>) -> Answer {
+        if version > self.cluster_version {
+            self.cluster_version = version;
+            let mut writer = value(3);
+            writer.u64(version.into());
+            records.push(there(Table::Cluster, Bytes::from_static(KEY), writer));
+        }
+        self.done()
+    }
+}
+
+/// Decodes the record of the cluster version.
+pub(super) fn read_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
+    if key != KEY {
+        return Err("unknown key");
+    }
+    let mut reader = read_value(value)?;
+    let version = u16::try_from(reader.u64()?).ok().filter(|version| *version <= SUPPORTED);
+    reader.finish()?;
+    version.ok_or("the cluster version is higher than this binary supports")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+
+    fn raise(state: &mut State, version: u16) -> Vec<Record> {
+        let mut records = Vec::new();
+        state.apply(1, &Command::RaiseVersion { version }.encode(), &mut records);
+        records
+    }
+
+    #[test]
+    fn the_version_only_rises_and_is_loaded_from_its_record() {
+        let mut state = State::new(Arc::default());
+        assert_eq!((state.cluster_version(), raise(&mut state, INITIAL)), (INITIAL, vec![]));
+        let records = raise(&mut state, 2);
+        assert_eq!((raise(&mut state, 1), raise(&mut state, 2)), (vec![], vec![]));
+        assert_eq!((state.cluster_version(), state.revision()), (2, 0));
+        state.clear();
+        assert_eq!(state.cluster_version(), INITIAL);
+        records.into_iter().for_each(|record| state.load(record).unwrap());
+        assert_eq!(state.cluster_version(), 2);
+    }
+
+    #[test]
+    fn the_encoding_is_the_released_one() {
+        assert_eq!(Command::RaiseVersion { version: 2 }.encode(), &b"\x01\x21\x02"[..]);
+        assert_eq!(Command::CheckState.encode(), &b"\x01\x22"[..]);
+        let [record] = &raise(&mut State::new(Arc::default()), 2)[..] else { panic!() };
+        assert_eq!((record.table as u8, &record.key[..]), (11, &b"version"[..]));
+        assert_eq!(record.value.as_deref(), Some(&b"\x01\x02"[..]));
+    }
+
+    #[test]
+    fn commands_and_records_of_a_newer_release_are_unsupported() {
+        let unknown: [&[u8]; 6] =
+            [b"", b"\x02\x01", b"\x01\x7f", b"\x01\x10\x7f", b"\x01\x11\x7f", b"\x01\x22\x00"];
+        for command in unknown {
+            let checked = check_supported(command);
+            assert!(matches!(checked, Err(UnsupportedError::Encoding(_))), "{command:?}");
+        }
+        let newer = SUPPORTED + 1;
+        let command = Command::RaiseVersion { version: newer }.encode();
+        assert_eq!(check_supported(&command), Err(UnsupportedError::Version(newer)));
+        assert!(read_record(KEY, &[1, newer as u8]).is_err());
+        assert!(read_record(b"other", &[1, 2]).is_err());
+    }
+
+    #[test]
+    fn an_invalid_name_does_not_halt_a_node() {
+        use crate::config::rules::Limits;
+        use crate::durable::command::Remove;
+        use crate::key::ConfigName;
+        let limits =
+            Limits { grays_max: 1, history_entries_max: 1, history_bytes_max: 1, quotas: None };
+        let name = ConfigName { data_id: "a\0b", group: "g", namespace: "public" };
+        let remove = Remove { at_ms: 1, limits, name, gray: "", source_user: "", source_ip: "" };
+        let command = Command::Remove(remove).encode();
+        assert!(Command::decode(&command).is_err());
+        assert_eq!(check_supported(&command), Ok(()));
+    }
+}

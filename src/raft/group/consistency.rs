@@ -1,0 +1,127 @@
+//! Queries between members that keep their states consistent: supported version and state digest.
+
+use super::{Group, Inner};
+use crate::raft::encoding::Totals;
+use crate::raft::fault::Fault;
+use crate::raft::limits::QUERY_TIMEOUT;
+use crate::raft::machine::Machine;
+use crate::raft::messages::{Request, Response};
+use crate::raft::network::Lane;
+use crate::raft::runtime::spawn;
+use nacre_shards::durable::version;
+use openraft::async_runtime::WatchReceiver;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The members according to the newest membership in the log, committed or not.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Roster {
+    /// Addresses of the voters and learners other than this node.
+    pub peers: BTreeMap<u64, String>,
+    /// The sets of voters: two during a joint consensus, else one.
+    pub voters: Vec<BTreeSet<u64>>,
+}
+
+impl Roster {
+    /// Whether these members are a quorum.
+    pub fn is_quorum(&self, members: &BTreeSet<u64>) -> bool {
+        let has_majority =
+            |voters: &BTreeSet<u64>| voters.intersection(members).count() * 2 > voters.len();
+        !self.voters.is_empty() && self.voters.iter().all(has_majority)
+    }
+}
+
+impl<M: Machine> Group<M> {
+    /// The error with which this node stopped applying the log, if it needs a newer binary.
+    pub fn unsupported(&self) -> Option<Fault> {
+        self.0.store.first_error().filter(|fault| matches!(fault, Fault::Unsupported(_)))
+    }
+
+    /// Like [`Group::with`], but `None` while a snapshot is being loaded into the machine.
+    pub fn try_with<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
+        self.0.applied.try_with(read)
+    }
+
+    /// Empty while the Raft instance is not running.
+    pub fn roster(&self) -> Roster {
+        let Some(raft) = &*self.0.raft.borrow() else { return Roster::default() };
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let peers = membership.nodes().filter(|(id, _)| **id != self.0.identity.node);
+        Roster {
+            peers: peers.map(|(id, node)| (*id, node.addr.clone())).collect(),
+            voters: membership.get_joint_config().clone(),
+        }
+    }
+
+    /// The highest cluster version that this node agrees to.
+    pub fn max_version(&self) -> u16 {
+        self.0.applied.max_version.get()
+    }
+
+    pub fn set_max_version(&self, version: u16) {
+        self.0.applied.max_version.set(version);
+    }
+
+    /// The highest cluster version that each of these members agrees to now. Members that do not
+    /// respond are left out.
+    pub async fn query_max_versions(&self, peers: &BTreeMap<u64, String>) -> BTreeMap<u64, u16> {
+        let responses = self.query(peers, || Request::MaxVersion).await.into_iter();
+        let version = |(node, response)| match response {
+            Response::MaxVersion(version) => Some((node, version)),
+            // Releases of the initial version do not know the request.
+            Response::Failed(_) => Some((node, version::INITIAL)),
+            _ => None,
+        };
+        responses.filter_map(version).collect()
+    }
+
+    /// This node's most recent state digest, and its log index.
+    pub fn latest_digest(&self) -> Option<(u64, Totals)> {
+        self.0.applied.digests.latest()
+    }
+
+    /// The state digests of these members at a log index. Members that have none are left out.
+    pub async fn query_digests(
+        &self,
+        peers: &BTreeMap<u64, String>,
+        index: u64,
+    ) -> BTreeMap<u64, Totals> {
+        let responses = self.query(peers, || Request::StateDigest { index }).await.into_iter();
+        let digest = |(node, response)| match response {
+            Response::StateDigest(digest) => Some((node, digest?)),
+            _ => None,
+        };
+        responses.filter_map(digest).collect()
+    }
+
+    /// Sends a request to all these members concurrently.
+    async fn query(
+        &self,
+        peers: &BTreeMap<u64, String>,
+        request: impl Fn() -> Request,
+    ) -> Vec<(u64, Response)> {
+        let calls = peers.iter().map(|(&node, address)| {
+            let peer = self.0.peers.member(node, address);
+            let request = request();
+            spawn(async move {
+                Some((node, peer.call(Lane::Control, &request, QUERY_TIMEOUT).await.ok()?))
+            })
+        });
+        let mut responses = Vec::new();
+        for call in calls.collect::<Vec<_>>() {
+            responses.extend(call.await.ok().flatten());
+        }
+        responses
+    }
+}
+
+impl<M: Machine> Inner<M> {
+    pub(super) fn handle_max_version(&self) -> Response {
+        Response::MaxVersion(self.applied.max_version.get())
+    }
+
+    pub(super) fn handle_state_digest(&self, index: u64) -> Response {
+        Response::StateDigest(self.applied.digests.at(index))
+    }
+}

@@ -1,0 +1,252 @@
+//! The cluster version, unknown commands, and the comparison of the members' states.
+
+use crate::nodes::{Nodes, WAIT};
+use crate::server::{Server, binary, http_get};
+use crate::wait::until;
+use bytes::Bytes;
+use nacre::raft::encoding::{Stored, pack};
+use nacre::raft::store::redb_file::Identity;
+use nacre::raft::store::{LogFile, Shared, StateFile};
+use nacre::raft::types::{Payload, log_id};
+use nacre::raft::{FOLDER, Folder};
+use nacre_shards::durable::Table;
+use std::fs;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+const FREQUENT_CHECKS: &str = "nacre.cluster.state-check-interval-ms=200";
+const CHECKS: &str = "nacre_cluster_state_checks_total";
+const MISMATCH: &str = "nacre_cluster_state_mismatch";
+
+/// Existing files keep their own identity.
+const ANY: Identity = Identity { node: 0, cluster: 0 };
+
+fn metric(node: &Server, name: &str) -> Option<u64> {
+    let page = http_get(node.http_port(), "/metrics")?;
+    page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
+}
+
+fn has_version(node: &Server, version: u64) -> bool {
+    metric(node, "nacre_cluster_version") == Some(version)
+}
+
+fn is_ready(node: &Server) -> bool {
+    let response = http_get(node.http_port(), "/nacos/v1/console/health/readiness");
+    response.is_some_and(|response| response.starts_with("HTTP/1.1 200"))
+}
+
+fn log(node: &Server) -> String {
+    fs::read_to_string(node.home().join("log")).expect("read the log")
+}
+
+/// The output of `nacre status`, and whether it succeeded.
+fn status(node: &Server) -> (String, bool) {
+    let mut command = Command::new(binary());
+    let output = command.arg("status").arg("--data").arg(node.home().join("data")).output();
+    let output = output.expect("run nacre");
+    (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
+}
+
+/// The Raft files of a stopped node.
+fn files(node: &Server) -> Shared {
+    let folder = Folder::new(&node.home().join("data").join(FOLDER)).expect("the Raft folder");
+    Shared { place: Arc::new(folder), health: Arc::default(), counters: Arc::default() }
+}
+
+fn await_checks(node: &Server, count: u64) {
+    let target = metric(node, CHECKS).expect("the counter") + count;
+    until("the node compares its state", || metric(node, CHECKS) >= Some(target));
+}
+
+#[test]
+fn the_version_rises_only_when_every_member_is_up_and_agrees() {
+    let settings = ["nacre.cluster.max-version=1", "nacre.log=nacre::consistency=info"];
+    let mut nodes = Nodes::start_with(3, &settings);
+    until("the cluster accepts writes", || nodes.publish(0, "kept", "before"));
+    nodes.nodes[2].kill();
+    for node in &mut nodes.nodes {
+        node.leave_out("nacre.cluster.max-version");
+    }
+    nodes.nodes[..2].iter_mut().for_each(Server::kill);
+    nodes.nodes[..2].iter_mut().for_each(Server::begin_again);
+    let blocked = format!("[\"{}\"]", nodes.nodes[2].address());
+    until("the leader reports the member that is down", || {
+        nodes.nodes[..2].iter().any(|node| log(node).contains(&blocked))
+    });
+    until("the version stays", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
+    nodes.nodes[2].start_again();
+    until("the version rises", || nodes.nodes.iter().all(|node| has_version(node, 2)));
+    let (text, _) = status(&nodes.nodes[0]);
+    assert!(text.contains("2 (this node supports 2)"), "{text}");
+}
+
+#[test]
+fn the_previous_release_can_return_only_until_the_version_has_risen() {
+    let Some(old) = std::env::var_os("NACRE_OLD_BIN") else {
+        crate::skip::skipped("NACRE_OLD_BIN is not set; see tests/cluster/upgrade");
+        return;
+    };
+    let mut nodes = Nodes::start_as(old.clone().into(), 3);
+    let restart = |node: &mut Server, binary| {
+        node.kill();
+        node.replace_by(binary);
+        node.begin_again();
+    };
+    for binary in [binary(), old.clone().into(), binary()] {
+        restart(&mut nodes.nodes[0], binary);
+        nodes.nodes[0].wait();
+        until("the cluster accepts writes", || nodes.publish(0, "kept", "mixed"));
+    }
+    assert!(has_version(&nodes.nodes[0], 1));
+    for node in &mut nodes.nodes[1..] {
+        restart(node, binary());
+        node.wait();
+    }
+    let node = &mut nodes.nodes[0];
+    until("the version rises", || has_version(node, 2));
+    // First with the entry most likely in the log only, then with a checkpoint that contains it.
+    for _ in 0..2 {
+        restart(node, old.clone().into());
+        assert_eq!(node.wait_ended(WAIT).and_then(|status| status.code()), Some(5));
+        node.replace_by(binary());
+        node.start_again();
+        assert!(node.terminate().success());
+    }
+}
+
+#[test]
+fn a_committed_command_of_a_newer_release_halts_the_node() {
+    let mut nodes = Nodes::start(3);
+    until("the cluster accepts writes", || nodes.publish(0, "kept", "before"));
+    nodes.nodes.iter_mut().for_each(Server::kill);
+    // Appended to each log in a later term, so that it is committed whichever node is elected.
+    for (term, node) in (1_000..).zip(&nodes.nodes) {
+        let mut file = LogFile::new(&files(node));
+        let last = file.open(ANY, true).expect("open the log").entries.last().map(|it| it.index);
+        let batch = Payload::Normal(pack(&[Bytes::from_static(b"\x01\x7f")]));
+        let entry = Stored::new(&log_id(term, last.expect("an entry") + 1), &batch);
+        file.save_vote(&nacre::raft::types::Vote::new(term, 1)).expect("save the term");
+        file.append(&[entry]).expect("append");
+        file.close().expect("close");
+    }
+    nodes.nodes.iter_mut().for_each(Server::begin_again);
+    // The leader halts first, so the others may never learn that the entry is committed.
+    let mut halted = None;
+    until("a node halts", || {
+        let ended = |node: &mut Server| node.wait_ended(std::time::Duration::ZERO).is_some();
+        halted = nodes.nodes.iter_mut().position(ended);
+        halted.is_some()
+    });
+    let node = &mut nodes.nodes[halted.expect("a node")];
+    assert_eq!(node.wait_ended(WAIT).and_then(|status| status.code()), Some(5));
+    let text = log(node);
+    assert!(text.contains("unknown command") && text.contains("upgrade this node"), "{text}");
+}
+
+/// Changes a config in the checkpoint of a stopped node, with valid checksums.
+fn alter_config(node: &Server, from: &str, to: &str) {
+    let mut file = StateFile::new(&files(node));
+    let (_, head) = file.open(ANY, false, None).expect("open the state");
+    let (mut records, ..) = file.load(None, Default::default()).expect("read the state");
+    records.retain(|record| record.table == Table::Config);
+    let [record] = &mut records[..] else { panic!("one config") };
+    let value = record.value.take().expect("a value");
+    let details = value.strip_suffix(from.as_bytes()).expect("the content comes last");
+    record.value = Some([details, to.as_bytes()].concat().into());
+    file.checkpoint(&mut records, head.applied, head.membership).expect("write the state");
+    file.close().expect("close");
+}
+
+#[test]
+fn a_node_that_a_quorum_contradicts_leaves_service_until_its_data_is_replaced() {
+    let mut nodes = Nodes::start_with(3, &[FREQUENT_CHECKS]);
+    until("the cluster accepts writes", || nodes.publish(2, "kept", "right"));
+    await_checks(&nodes.nodes[2], 1);
+    assert!(nodes.nodes[2].terminate().success());
+    alter_config(&nodes.nodes[2], "right", "wrong");
+    nodes.nodes[2].begin_again();
+    let is_out = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1);
+    until("it finds that it has diverged", || is_out(&nodes.nodes[2]));
+    assert_eq!(metric(&nodes.nodes[2], MISMATCH), Some(2));
+    assert!(!is_ready(&nodes.nodes[2]) && log(&nodes.nodes[2]).contains("tables=[Config]"));
+    assert_eq!(nodes.content(2, "kept"), None, "it does not serve its copy");
+    for node in &nodes.nodes[..2] {
+        until("the others alert", || metric(node, MISMATCH) == Some(1));
+        let (text, is_fine) = status(node);
+        assert!(!is_fine && text.contains("differs from this node's"), "{text}");
+        assert!(!is_out(node));
+        until("and stay in service", || is_ready(node));
+    }
+    // With the content corrected, only the marker can keep it out of service.
+    assert!(nodes.nodes[2].terminate().success());
+    alter_config(&nodes.nodes[2], "wrong", "right");
+    nodes.nodes[2].begin_again();
+    until("it is still out of service", || is_out(&nodes.nodes[2]));
+    assert!(!is_ready(&nodes.nodes[2]));
+    nodes.nodes[2].kill();
+    fs::remove_dir_all(nodes.nodes[2].home().join("data")).expect("remove the data");
+    nodes.nodes[2].start_again();
+    await_checks(&nodes.nodes[2], 1);
+    assert_eq!(nodes.content(2, "kept").as_deref(), Some("right"));
+    until("the alerts clear", || nodes.nodes.iter().all(|node| metric(node, MISMATCH) == Some(0)));
+}
+
+#[test]
+fn writes_restarts_and_snapshots_raise_no_alert() {
+    let mut nodes = Nodes::start_with(3, &[FREQUENT_CHECKS]);
+    let ports: Vec<u16> = nodes.nodes.iter().map(Server::http_port).collect();
+    let is_done = Arc::new(AtomicBool::new(false));
+    let write = |port: u16| {
+        let is_done = is_done.clone();
+        thread::spawn(move || {
+            for n in (0..20_000).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+                let config = format!("cs/configs?dataId=d{}&group=g&content={n}", n % 7);
+                let instance = format!(
+                    "ns/instance?serviceName=s&ephemeral=false&ip=127.0.0.1&port=1&healthy=false&weight={}",
+                    n % 5 + 1
+                );
+                let method = if n % 5 == 4 { "DELETE" } else { "POST" };
+                for target in [config, instance] {
+                    // Writes to a node that is down fail; the others go on.
+                    crate::nodes::ask(port, method, &format!("/nacos/v1/{target}"), "");
+                }
+                thread::sleep(std::time::Duration::from_millis(10));
+            }
+        })
+    };
+    let writers: Vec<_> = ports.into_iter().map(write).collect();
+    for node in &mut nodes.nodes {
+        await_checks(node, 2);
+        node.kill();
+        node.start_again();
+    }
+    // More than the log keeps, so that an empty node needs a snapshot.
+    let client = nodes.client(0);
+    let large =
+        serde_json::json!({"dataId": "large", "group": "g", "content": "x".repeat(3 << 20)});
+    until("the log is purged", || {
+        client
+            .call_raw("ConfigPublishRequest", large.to_string().as_bytes(), &[])
+            .expect("a response");
+        nodes.nodes[..2].iter().all(has_purged)
+    });
+    nodes.nodes[2].kill();
+    fs::remove_dir_all(nodes.nodes[2].home().join("data")).expect("remove the data");
+    nodes.nodes[2].start_again();
+    nodes.nodes.iter().for_each(|node| await_checks(node, 3));
+    is_done.store(true, Ordering::Relaxed);
+    writers.into_iter().for_each(|writer| writer.join().expect("a writer"));
+    for node in &nodes.nodes {
+        assert!(!log(node).contains("state mismatch"), "{}", node.log_tail());
+    }
+}
+
+fn has_purged(node: &Server) -> bool {
+    let mut command = Command::new(binary());
+    command.args(["status", "--json", "--data"]).arg(node.home().join("data"));
+    let output = command.output().expect("run nacre").stdout;
+    let status: serde_json::Value = serde_json::from_slice(&output).expect("JSON");
+    status["store"]["log_purged"].is_u64()
+}

@@ -1,0 +1,90 @@
+//! Linearizable config reads through every API.
+
+use crate::nodes::{Nodes, WAIT};
+use crate::server::{Server, http_get};
+use crate::wait::until;
+use nacre_client::http2::frame::{flag, kind};
+use nacre_client::raw::{RawPeer, header_block};
+use nacre_proto::typed::config::{ConfigRequest, Key};
+use prost::Message;
+use serde_json::json;
+
+const LINEARIZABLE: &str = "nacre.config.linearizable-reads=true";
+
+/// The result of a read: the response, or `None` for the retryable error of its API.
+type Read = Option<String>;
+
+const HTTP_PATHS: [&str; 5] = [
+    "v1/cs/configs?dataId=d&group=g",
+    "v2/cs/config?dataId=d&group=g",
+    "v3/client/cs/config?dataId=d&groupName=g",
+    "v3/admin/cs/config?dataId=d&groupName=g",
+    "v1/cs/configs?search=accurate&dataId=d&group=g&pageNo=1&pageSize=1",
+];
+
+/// The HTTP paths, Nacos' gRPC and the typed API.
+const APIS: usize = HTTP_PATHS.len() + 2;
+
+fn read_http(node: &Server, path: &str) -> Read {
+    let response = http_get(node.http_port(), &format!("/nacos/{path}")).expect("a response");
+    (!response.starts_with("HTTP/1.1 503")).then_some(response)
+}
+
+fn read_grpc(nodes: &Nodes, node: usize) -> Read {
+    let query = json!({"dataId": "d", "group": "g", "tenant": ""}).to_string();
+    let response = nodes.client(node).call_raw("ConfigQueryRequest", query.as_bytes(), &[]);
+    let response = response.expect("a response").json().expect("JSON");
+    (response["errorCode"] != 503).then(|| response.to_string())
+}
+
+fn read_typed(node: &Server) -> Read {
+    let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "d".to_owned() };
+    let request = ConfigRequest { key: Some(key), after_md5: String::new() }.encode_to_vec();
+    let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
+    let mut peer = RawPeer::greeted(node.grpc_address(), WAIT).expect("connect");
+    let headers = header_block("/nacre.config.v1.ConfigService/GetConfig");
+    peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &headers).expect("send");
+    peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).expect("send");
+    let response = peer.answer(1, WAIT).expect("a response");
+    let is_unavailable = response.header("grpc-status") == Some("14");
+    (!is_unavailable).then(|| String::from_utf8_lossy(&response.data).into_owned())
+}
+
+fn read(nodes: &Nodes, node: usize, api: usize) -> Read {
+    match HTTP_PATHS.get(api) {
+        Some(path) => read_http(&nodes.nodes[node], path),
+        None if api == HTTP_PATHS.len() => read_grpc(nodes, node),
+        None => read_typed(&nodes.nodes[node]),
+    }
+}
+
+#[test]
+fn a_read_right_after_a_publish_on_another_node_is_never_stale() {
+    let nodes = Nodes::start_with(3, &[LINEARIZABLE]);
+    for round in 0..APIS * 3 * 4 {
+        let (api, writer) = (round % APIS, round % 3);
+        let content = format!("content-{round}-end");
+        until("the cluster accepts the write", || nodes.publish(writer, "d", &content));
+        until("the read is confirmed", || {
+            let response = read(&nodes, (writer + 1 + round % 2) % 3, api);
+            response.inspect(|text| assert!(text.contains(&content), "{content}: {text}")).is_some()
+        });
+    }
+}
+
+#[test]
+fn without_a_quorum_every_api_returns_a_retryable_error() {
+    let mut nodes = Nodes::start_with(3, &[LINEARIZABLE]);
+    until("the cluster accepts the write", || nodes.publish(0, "d", "kept"));
+    nodes.nodes[1..].iter_mut().for_each(Server::kill);
+    std::thread::scope(|scope| {
+        for api in 0..APIS {
+            let nodes = &nodes;
+            scope.spawn(move || assert_eq!(read(nodes, 0, api), None, "API {api}"));
+        }
+    });
+    nodes.nodes[1].begin_again();
+    for api in 0..APIS {
+        until("reads succeed again", || read(&nodes, 0, api).is_some_and(|it| it.contains("kept")));
+    }
+}
