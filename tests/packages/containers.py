@@ -219,6 +219,9 @@ def cluster(image, path):
     [name] = [name for kind, name in manifests if kind == "StatefulSet"]
     service = manifests["Service", nodes["serviceName"]]["spec"]
     assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"]
+    assert nodes["podManagementPolicy"] == "Parallel"
+    settings = manifests["ConfigMap", name]["data"]["application.properties"]
+    assert "nacre.cluster.bootstrap=all" in settings.splitlines()
     pod = nodes["template"]["spec"]
     [container] = pod["containers"]
     addresses = {f"{name}-{number}": f"127.0.0.{number + 10}" for number in range(nodes["replicas"])}
@@ -234,6 +237,11 @@ def cluster(image, path):
             volumes = volumes_of(pod, manifests, f"{home}/{node}")
             given = expanded(container, {"metadata.name": node, "metadata.namespace": "shop"})
             given |= {"SERVER_ADDRESS": address, "NACOS_AUTH_ENABLE": "false"}
+            if len(running) == len(addresses) - 1:
+                # Until the last pod runs, the kubelet must neither restart the others nor send clients.
+                for waiting, other in running.items():
+                    other.ready(waiting, container["livenessProbe"]["httpGet"]["path"])
+                    assert answer(waiting, container["readinessProbe"]["httpGet"]["path"])[0] == 500
             running[f"{address}:8848"] = Container(image, given, volumes, user=user)
         for address, node in running.items():
             for probe in ["readinessProbe", "livenessProbe"]:

@@ -33,6 +33,7 @@ metadata:
 data:
   application.properties: |
     nacre.cluster.secret.file=/etc/nacre/cluster/secret
+    nacre.cluster.bootstrap=all
     nacre.engine=epoll
 
 ---
@@ -89,8 +90,10 @@ metadata:
 spec:
   replicas: 3
   serviceName: nacre-nodes
-  # A majority founds the cluster: the first node is not ready before the second one runs.
+  # Bootstrap needs every node, and a restarted node needs its peers: no pod becomes ready alone.
   podManagementPolicy: Parallel
+  # Time for the clients of a restarted node to register again before the next one stops.
+  minReadySeconds: 30
   selector:
     matchLabels:
       app.kubernetes.io/name: nacre
@@ -102,11 +105,11 @@ spec:
         app.kubernetes.io/instance: nacre
         app.kubernetes.io/version: "0.1.0"
       annotations:
-        checksum/settings: 11251b2948ef459cef644d6dc2ea12175fc4879ab6673beef00d2722902dbcd5
+        checksum/settings: ae2b98690c3f71dbfa1ad067396db3c0950f5deee78643966cee67ec8ada2b61
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # A stop waits for clients to leave, 10 s unless nacre.stop.drain-ms says otherwise.
+      # SIGTERM transfers leadership, then drains clients for nacre.stop.drain-ms (10 s).
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -136,6 +139,7 @@ spec:
           readinessProbe:
             httpGet: {path: /v3/console/health/readiness, port: http, scheme: HTTP}
             periodSeconds: 5
+          # Succeeds while the node waits for its peers or catches up, so neither causes a restart.
           livenessProbe:
             httpGet: {path: /v3/console/health/liveness, port: http, scheme: HTTP}
             periodSeconds: 10

@@ -29,8 +29,8 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- end -}}
 {{- end -}}
 
-{{/* Two new nodes with a list of three are a majority. They would found a cluster without the data of the
-one that runs, unless that one has the list already. */}}
+{{/* The running node needs the longer list first. Otherwise the new nodes would wait for it, or with
+nacre.cluster.bootstrap=majority bootstrap a cluster without its data. */}}
 {{- define "nacre.check" -}}
 {{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "nacre.name" .) -}}
 {{- if and $old (gt (int .Values.replicas) 1) -}}

@@ -8,8 +8,10 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "nacre.name" . }}-nodes
-  # A majority founds the cluster: the first node is not ready before the second one runs.
+  # Bootstrap needs every node, and a restarted node needs its peers: no pod becomes ready alone.
   podManagementPolicy: Parallel
+  # Time for the clients of a restarted node to register again before the next one stops.
+  minReadySeconds: 30
   selector:
     matchLabels:
       {{- include "nacre.selector" . | nindent 6 }}
@@ -30,7 +32,7 @@ spec:
       automountServiceAccountToken: false
       {{- end }}
       enableServiceLinks: false
-      # A stop waits for clients to leave, 10 s unless nacre.stop.drain-ms says otherwise.
+      # SIGTERM transfers leadership, then drains clients for nacre.stop.drain-ms (10 s).
       terminationGracePeriodSeconds: 60
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
@@ -69,6 +71,7 @@ spec:
           readinessProbe:
             httpGet: {path: /v3/console/health/readiness, port: http, scheme: {{ .Values.probeScheme }}}
             periodSeconds: 5
+          # Succeeds while the node waits for its peers or catches up, so neither causes a restart.
           livenessProbe:
             httpGet: {path: /v3/console/health/liveness, port: http, scheme: {{ .Values.probeScheme }}}
             periodSeconds: 10

@@ -7,6 +7,9 @@ metadata:
 data:
   application.properties: |
     nacre.cluster.secret.file=/etc/nacre/cluster/secret
+    {{- if not (hasKey .Values.settings "nacre.cluster.bootstrap") }}
+    nacre.cluster.bootstrap=all
+    {{- end }}
     nacre.engine={{ .Values.engine }}
     {{- if (.Values.backup).claimName }}
     nacre.backup.directory=/var/backups/nacre
