@@ -286,6 +286,27 @@ pub(super) mod tests {
         assert!(strange.contains("not that of a nacre node"), "{strange}");
     }
 
+    /// Fixtures of the wire format; see the README of this folder.
+    #[test]
+    fn the_hellos_of_both_versions_are_decoded() {
+        let head = |version: u8| {
+            let ids = [7, 8, 1, 2, 0].map(u64::to_le_bytes).concat();
+            [&b"1rcn"[..], &[version, 0, 0], b"\x03\0a:1", &ids].concat()
+        };
+        let status = b"\x01\x0a\0\0\0\0\0\0\0\x01";
+        let founders = b"\x01\0\x03\0b:2\x09\0\0\0\0\0\0\0";
+        let (hello, _) = Hello::decode([&head(1)[..], founders, status].concat().into()).unwrap();
+        assert_eq!(hello, Hello { version: 1, ..member("a:1", 1, 2) });
+
+        let view = b"\x03\0b:2\0\x01\x0b\0\0\0\0\0\0\0\x03\0\x05\0\0\0\0\0\0\0\0\0";
+        let version_2 = [&head(2)[..], b"\0\0", status, view].concat();
+        let (hello, _) = Hello::decode(version_2.into()).unwrap();
+        let View { leader, is_quorum_lost, is_ready, applied, voters, membership_index, nominee } =
+            hello.view;
+        assert_eq!((leader.as_deref(), is_quorum_lost, is_ready), (Some("b:2"), false, true));
+        assert_eq!((applied, voters, membership_index, nominee), (11, 3, 5, None));
+    }
+
     #[test]
     fn nodes_of_two_clusters_refuse_each_other() {
         let me = |cluster: Option<u128>| Me {

@@ -29,15 +29,19 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, Refusal> {
              recover from another member, or restore a backup",
         ));
     }
-    let kms = Envelope::read(&folder).map_err(failed)?.map(|envelope| Kms::new(envelope.kms));
-    let new_vault = || kms.as_ref().map(Vault::create).transpose().map_err(failed);
+    let envelope = Envelope::read(&folder).map_err(failed)?;
+    let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
+    // The backup gets a key of its own. The store keeps its key, which other files use too.
+    let backup_vault = kms.as_ref().map(Vault::create).transpose().map_err(failed)?;
+    let vault = kms.as_ref().zip(envelope).map(|(kms, envelope)| Vault::open_by(kms, envelope));
+    let vault = vault.transpose().map_err(failed)?;
     let backup = data.join(format!("recovery-{now_ms}.backup"));
-    let mut writer = Keeper::new(&backup, new_vault()?)?;
+    let mut writer = Keeper::new(&backup, backup_vault)?;
     let done = offline::answer(data, &Request::Backup, &mut writer)?;
     writer.finish(&done, now_ms, outside::named(data))?;
     let (manifest, key) = restore::verify(&backup, kms.as_ref())?;
     // The first member records its address when it starts.
-    let (address, vault) = (String::new(), new_vault()?);
+    let address = String::new();
     let draft = restore::create_draft(&backup, (&manifest, key), data, (address, vault.as_ref()))?;
     // Renamed first, because a later attempt deletes a draft.
     let previous = data.join(format!("recovery-{now_ms}.{FOLDER}"));

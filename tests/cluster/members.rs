@@ -87,6 +87,25 @@ fn no_member_is_removed_that_the_others_need() {
 }
 
 #[test]
+fn invitations_are_validated_and_limited() {
+    let nodes = Nodes::start(2);
+    let (said, is_done) = cluster(&nodes, 0, &["add", "no-port"]);
+    assert!(!is_done && said.contains("expected HOST:PORT"), "{said}");
+    for port in 1..=65 {
+        let (said, is_done) = cluster(&nodes, 0, &["add", &format!("127.0.0.1:{port}")]);
+        assert_eq!(is_done, port <= 64, "{said}");
+        assert_eq!(said.contains("64 invited nodes"), port > 64, "{said}");
+    }
+}
+
+#[test]
+fn an_election_timeout_of_too_few_heartbeats_is_rejected() {
+    let mut nodes = Nodes::begin_with(2, vec!["nacre.raft.heartbeat-ms=500".to_owned()]);
+    until("it exits", || nodes.nodes[0].wait_ended(Duration::ZERO).is_some());
+    assert!(nodes.nodes[0].log_tail().contains("at least 5 times nacre.raft.heartbeat-ms"));
+}
+
+#[test]
 fn a_member_that_is_started_alone_says_what_is_missing() {
     let mut nodes = Nodes::start(2);
     assert!(nodes.publish(0, "kept", "here"));

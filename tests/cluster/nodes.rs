@@ -50,7 +50,7 @@ impl Nodes {
         Self::begin_with(count, Vec::new())
     }
 
-    fn begin_with(count: usize, settings: Vec<String>) -> Self {
+    pub fn begin_with(count: usize, settings: Vec<String>) -> Self {
         Self::begin_all(binary(), count, settings)
     }
 

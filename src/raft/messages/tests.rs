@@ -104,6 +104,18 @@ fn messages_arrive_as_they_were() {
     }
 }
 
+/// Fixtures of the messages that version 2 added or extended.
+#[test]
+fn the_wire_format_of_membership_messages_is_stable() {
+    assert_eq!(Request::CanLead.encode(), b"\x0b"[..]);
+    assert_eq!(Request::MoveLeader { to: 2 }.encode(), b"\x0d\x02\0\0\0\0\0\0\0"[..]);
+    let transfer = Request::TransferLeader(TransferLeaderRequest::new(vote(), 2, None)).encode();
+    assert_eq!(transfer, [&[12][..], &put_vote(&vote()), &2_u64.to_le_bytes(), &[0]].concat());
+    assert_eq!(Response::Duplicate("a:1".to_owned()).encode(), b"\x0aa:1"[..]);
+    let version_1 = Response::decode(Bytes::from_static(b"\x09"));
+    assert!(matches!(version_1, Ok(Response::Removed(None))));
+}
+
 /// Nothing another node sends may make this one panic.
 #[test]
 fn cut_and_changed_messages_are_decoded_or_refused() {
