@@ -2,6 +2,7 @@
 //! tests/tools; see README.md beside this file.
 
 // Tests may wait and read the time; code on a core may not.
+mod alerts;
 #[path = "../process/certificates.rs"]
 mod certificates;
 mod console;
@@ -11,6 +12,9 @@ mod dns;
 mod envoy;
 #[allow(clippy::disallowed_methods)]
 mod health;
+#[path = "../cluster/nodes.rs"]
+#[allow(clippy::disallowed_methods)]
+mod nodes;
 #[allow(clippy::disallowed_methods)]
 mod oidc;
 #[path = "../process/prepared.rs"]

@@ -1,26 +1,22 @@
 //! Prometheus itself: `promtool` checks the metrics, and a real server scrapes them, discovers the
-//! registered instances, and answers every query of our dashboard.
+//! registered instances, and has data for every query of our dashboard and alert rules.
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::path::Path;
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nacre_client::{Client, Profile, ServiceName, instance};
 use serde_json::{Value, json};
 
-use crate::is_here;
-use crate::server::{Directory, Server, http_get};
+use crate::nodes::Nodes;
+use crate::server::{Directory, Server, free_port, http_get};
+use crate::wait::{WAIT, until};
+use crate::{alerts, is_here};
 
-/// Bound on a wait. Prometheus starts in a second and scrapes five times a second; a rate needs two
-/// scrapes.
-const WAIT: Duration = Duration::from_secs(60);
 /// Polling interval.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// How many ports are tried for a start.
-const START_TRIES: u32 = 5;
 
 /// Names that Nacos has and Prometheus' naming rules refuse: labels in camel case, a type or
 /// `_count` at the end of a name.
@@ -94,38 +90,25 @@ struct Prometheus {
 }
 
 impl Prometheus {
-    /// Scrapes the server, and discovers the instances that are registered there.
-    fn watching(server: &Server) -> Self {
+    /// Scrapes the nodes, and discovers the instances that are registered on the first one.
+    fn watching(nodes: &[Server]) -> Self {
         let home = Directory::new("prometheus");
         let config = home.path().join("prometheus.yml");
-        let address = server.address();
+        let targets: Vec<_> = nodes.iter().map(Server::address).collect();
+        let address = &targets[0];
         let text = format!(
-            "global: {{scrape_interval: 200ms, scrape_timeout: 200ms}}\n\
+            "global: {{scrape_interval: 2s, scrape_timeout: 2s}}\n\
              scrape_configs:\n\
              - job_name: nacre\n\
              \x20 metrics_path: /nacos/actuator/prometheus\n\
-             \x20 static_configs: [{{targets: ['{address}']}}]\n\
+             \x20 static_configs: [{{targets: {targets:?}}}]\n\
              - job_name: registered\n\
              \x20 metrics_path: /nacos/metrics\n\
              \x20 http_sd_configs:\n\
              \x20 - {{url: 'http://{address}/nacos/prometheus', refresh_interval: 1s}}\n"
         );
         fs::write(&config, text).expect("write the configuration");
-        for attempt in 1.. {
-            let mut prometheus = Self::start(home.clone(), &config);
-            if prometheus.is_ready() {
-                return prometheus;
-            }
-            // Another process may have taken the port.
-            assert!(attempt < START_TRIES, "{}", prometheus.log());
-        }
-        unreachable!("the last try returned or panicked")
-    }
-
-    fn start(home: Directory, config: &Path) -> Self {
-        let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let port = free.local_addr().expect("its address").port();
-        drop(free);
+        let port = free_port();
         let log = fs::File::create(home.path().join("log")).expect("make its log");
         let child = Command::new("prometheus")
             .arg(format!("--config.file={}", config.display()))
@@ -136,21 +119,13 @@ impl Prometheus {
             .stderr(log)
             .spawn()
             .expect("start prometheus");
-        Self { child, port, home }
-    }
-
-    fn is_ready(&mut self) -> bool {
-        let deadline = Instant::now() + WAIT;
-        while Instant::now() < deadline {
-            if self.child.try_wait().expect("look at it").is_some() {
-                return false;
-            }
-            if self.get("/-/ready").is_some_and(|answer| answer.contains(" 200 ")) {
-                return true;
-            }
-            std::thread::sleep(LOOK_AGAIN);
-        }
-        false
+        let mut prometheus = Self { child, port, home };
+        until("Prometheus is ready", || {
+            let exit = prometheus.child.try_wait().expect("poll Prometheus");
+            assert_eq!(exit, None, "{}", prometheus.log());
+            prometheus.get("/-/ready").is_some_and(|answer| answer.contains(" 200 "))
+        });
+        prometheus
     }
 
     fn log(&self) -> String {
@@ -206,20 +181,26 @@ fn queries() -> Vec<String> {
 }
 
 #[test]
-fn prometheus_scrapes_discovers_and_answers_the_dashboard() {
+fn a_cluster_exports_what_the_dashboard_and_the_alert_rules_query() {
     if !is_here("prometheus") {
         return;
     }
-    let server = Server::start();
-    let client = live(&server);
+    let backups = Directory::new("backups");
+    let setting = format!("nacre.backup.directory={}", backups.path().display());
+    let cluster = Nodes::start_with(3, &[&setting]);
+    let server = &cluster.nodes[0];
+    let client = live(server);
     // The server is registered as an instance itself, so that a discovered target can be scraped.
     let own = [("app.kubernetes.io/name", "shop"), ("1st-label", "x")];
     let own = instance("127.0.0.1", server.http_port(), &own);
     client.register(&ServiceName::public("itself"), &own).expect("register");
-    let prometheus = Prometheus::watching(&server);
+    let prometheus = Prometheus::watching(&cluster.nodes);
     let deadline = Instant::now() + WAIT;
     let mut empty = queries();
     assert!(empty.len() > 50, "{}", empty.len());
+    empty.extend(alerts::selectors());
+    // Each node has its own series of backups in the shared directory.
+    empty.push(r#"count(nacre_backup_retained{job="nacre"} == 1) == 3"#.to_owned());
     while !empty.is_empty() {
         assert!(Instant::now() < deadline, "no data: {empty:#?}\n{}", prometheus.log());
         empty.retain(|query| prometheus.query(query).is_empty());

@@ -1,0 +1,51 @@
+//! The alert rules of `tuning/prometheus`: their `promtool` tests pass, and each rule is tested and
+//! documented. `prometheus.rs` checks that a real cluster exports what they select.
+
+use crate::{is_here, run};
+use std::collections::BTreeSet;
+
+const RULES: &str = include_str!("../../tuning/prometheus/alerts.yml");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tuning/prometheus");
+
+/// The name of the alert or metric at the start of `text`.
+fn identifier(text: &str) -> &str {
+    text.split(|next: char| !next.is_ascii_alphanumeric() && next != '_').next().unwrap_or_default()
+}
+
+fn alerts_in(text: &str) -> BTreeSet<&str> {
+    text.match_indices("Nacre").map(|(start, _)| identifier(&text[start..])).collect()
+}
+
+/// Every series selector of nacre in the rules, with its label matchers.
+pub fn selectors() -> BTreeSet<String> {
+    let selector = |(start, _)| {
+        let rest = &RULES[start..];
+        let name = identifier(rest);
+        match rest[name.len()..].starts_with('{') {
+            true => rest[..=rest.find('}').expect("a closing brace")].to_owned(),
+            false => name.to_owned(),
+        }
+    };
+    let selectors: BTreeSet<_> = RULES.match_indices("nacre_").map(selector).collect();
+    assert!(selectors.len() >= alerts_in(RULES).len(), "{selectors:?}");
+    selectors
+}
+
+#[test]
+fn promtool_accepts_the_rules_and_their_tests_pass() {
+    if !is_here("promtool") {
+        return;
+    }
+    for (command, file) in [("check", "alerts.yml"), ("test", "alerts_test.yml")] {
+        let (succeeded, output) = run("promtool", &[command, "rules", &format!("{FOLDER}/{file}")]);
+        assert!(succeeded, "{output}");
+    }
+}
+
+#[test]
+fn every_alert_is_tested_and_documented() {
+    let alerts = alerts_in(RULES);
+    assert_eq!(alerts.len(), RULES.matches("- alert:").count());
+    assert_eq!(alerts_in(include_str!("../../tuning/prometheus/alerts_test.yml")), alerts);
+    assert_eq!(alerts_in(include_str!("../../docs/monitoring.md")), alerts);
+}

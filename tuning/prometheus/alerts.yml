@@ -1,0 +1,123 @@
+# Alert rules for nacre. docs/monitoring.md says what each alert means and what to do.
+# They assume one cluster per job, and "nacre" in the job's name.
+groups:
+  - name: nacre-cluster
+    rules:
+      - alert: NacreNodeDown
+        expr: up{job=~".*nacre.*"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped."
+      - alert: NacreNodeNotReady
+        expr: nacre_ready == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready."
+      - alert: NacreNoQuorum
+        expr: nacre_raft_has_quorum == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no quorum and rejects writes."
+      - alert: NacreMemberUnreachable
+        expr: count by (job, member) (nacre_member_up == 0)
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} is unreachable from {{ $value }} node(s)."
+      - alert: NacreNodeBehind
+        expr: nacre_raft_behind == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is behind the leader and serves no clients."
+      - alert: NacreFollowerLagging
+        expr: min_over_time(nacre_raft_follower_lag_entries[1m]) > 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Follower {{ $labels.member }} is {{ $value }} entries behind the leader."
+      - alert: NacreFrequentElections
+        expr: sum by (job) (changes(nacre_raft_leader[15m])) > 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader of {{ $labels.job }} changed more than 5 times in 15 minutes."
+      - alert: NacreForeignCluster
+        expr: nacre_cluster_foreign_members > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} found another cluster on the addresses of its peers."
+      - alert: NacreStateMismatch
+        expr: nacre_cluster_state_mismatch > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The state of {{ $labels.instance }} differs from that of {{ $value }} member(s)."
+      - alert: NacreUpgradeIncomplete
+        expr: >-
+          max by (job) (nacre_cluster_version_supported)
+          > min by (job) (nacre_cluster_version)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} still runs below cluster version {{ $value }}."
+      - alert: NacreInstancesLost
+        expr: increase(nacre_member_services_halved_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} dropped many instances of a service after losing a member."
+  - name: nacre-disk
+    rules:
+      - alert: NacreDiskFailed
+        expr: nacre_store_latched == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} failed to write to its disk and needs a restart."
+      - alert: NacreDiskFull
+        expr: nacre_store_read_only == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full."
+      - alert: NacreDiskFillingUp
+        expr: >-
+          predict_linear(nacre_store_free_bytes[1h], 4 * 3600) < 0
+          or ignoring (limit) nacre_limit_used_ratio{limit="store_reserve_bytes"} > 0.25
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will soon be full."
+      - alert: NacreDiskSlow
+        expr: >-
+          rate(nacre_store_fsync_seconds_total[5m]) / rate(nacre_store_fsyncs_total[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "fsync takes {{ $value | humanizeDuration }} on average on {{ $labels.instance }}."
+  - name: nacre-backup
+    rules:
+      - alert: NacreBackupFailing
+        expr: nacre_backup_failing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Scheduled backups of {{ $labels.instance }} fail."
+      - alert: NacreBackupStale
+        expr: >-
+          min by (job) (abs(time() - nacre_backup_last_success_timestamp_seconds)
+          - 2 * nacre_backup_interval_seconds) > 600
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} has a recent backup."
+  - name: nacre-node
+    rules:
+      - alert: NacreLimitNearlyReached
+        expr: nacre_limit_used_ratio{limit!="store_reserve_bytes"} > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the limit {{ $labels.limit }}."

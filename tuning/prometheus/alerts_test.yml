@@ -1,0 +1,257 @@
+# promtool test rules tuning/prometheus/alerts_test.yml
+# Each case checks one time at which the alert must be silent, and one at which it must fire.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: "NacreNodeDown: a short restart and other jobs are ignored"
+    interval: 1m
+    input_series:
+      - series: 'up{job="nacre",instance="a"}'
+        values: 1 0 1 1 0x10
+      - series: 'up{job="other",instance="x"}'
+        values: 0x14
+    alert_rule_test:
+      - {alertname: NacreNodeDown, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreNodeDown
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a}
+            exp_annotations: {summary: "a cannot be scraped."}
+  - name: "NacreNodeNotReady: a start is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_ready{job="nacre",instance="a"}'
+        values: 0 0 0 1 0x10
+    alert_rule_test:
+      - {alertname: NacreNodeNotReady, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreNodeNotReady
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations: {summary: "a is not ready."}
+  - name: "NacreNoQuorum: an election is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_raft_has_quorum{job="nacre",instance="a"}'
+        values: 1 0 1 0x5
+    alert_rule_test:
+      - {alertname: NacreNoQuorum, eval_time: 1m, exp_alerts: []}
+      - alertname: NacreNoQuorum
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a}
+            exp_annotations: {summary: "a has no quorum and rejects writes."}
+  - name: "NacreMemberUnreachable: one alert per member"
+    interval: 1m
+    input_series:
+      - series: 'nacre_member_up{job="nacre",instance="a",member="c"}'
+        values: 1 0 1 0x6
+      - series: 'nacre_member_up{job="nacre",instance="b",member="c"}'
+        values: 1 0 1 0x6
+      - series: 'nacre_member_up{job="nacre",instance="a",member="b"}'
+        values: 1x9
+    alert_rule_test:
+      - {alertname: NacreMemberUnreachable, eval_time: 1m, exp_alerts: []}
+      - alertname: NacreMemberUnreachable
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, member: c}
+            exp_annotations: {summary: "Member c is unreachable from 2 node(s)."}
+  - name: "NacreNodeBehind: catching up after a restart is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_raft_behind{job="nacre",instance="a"}'
+        values: 1 1 0 1x5
+    alert_rule_test:
+      - {alertname: NacreNodeBehind, eval_time: 1m, exp_alerts: []}
+      - alertname: NacreNodeBehind
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations: {summary: "a is behind the leader and serves no clients."}
+  - name: "NacreFollowerLagging: a burst of writes is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_raft_follower_lag_entries{job="nacre",instance="a",member="b"}'
+        values: 0 9000 0 0 0 0 0 2000x10
+    alert_rule_test:
+      - {alertname: NacreFollowerLagging, eval_time: 6m, exp_alerts: []}
+      - alertname: NacreFollowerLagging
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a, member: b}
+            exp_annotations: {summary: "Follower b is 2000 entries behind the leader."}
+  - name: "NacreFrequentElections: a rolling restart is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_raft_leader{job="nacre",instance="a"}'
+        values: 1 0 1 0x20 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1
+      - series: 'nacre_raft_leader{job="nacre",instance="b"}'
+        values: 0 1 0 1x20 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0
+    alert_rule_test:
+      - {alertname: NacreFrequentElections, eval_time: 10m, exp_alerts: []}
+      - alertname: NacreFrequentElections
+        eval_time: 38m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre}
+            exp_annotations: {summary: "The leader of nacre changed more than 5 times in 15 minutes."}
+  - name: "NacreForeignCluster: a survivor meets a newer cluster"
+    interval: 1m
+    input_series:
+      - series: 'nacre_cluster_foreign_members{job="nacre",instance="a"}'
+        values: 0 0 2x5
+    alert_rule_test:
+      - {alertname: NacreForeignCluster, eval_time: 1m, exp_alerts: []}
+      - alertname: NacreForeignCluster
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a}
+            exp_annotations: {summary: "a found another cluster on the addresses of its peers."}
+  - name: "NacreStateMismatch: fires without delay"
+    interval: 1m
+    input_series:
+      - series: 'nacre_cluster_state_mismatch{job="nacre",instance="a"}'
+        values: 0 0 2
+    alert_rule_test:
+      - {alertname: NacreStateMismatch, eval_time: 1m, exp_alerts: []}
+      - alertname: NacreStateMismatch
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a}
+            exp_annotations: {summary: "The state of a differs from that of 2 member(s)."}
+  - name: "NacreUpgradeIncomplete: a rolling upgrade is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_cluster_version_supported{job="nacre",instance="a"}'
+        values: 2x90
+      - series: 'nacre_cluster_version{job="nacre",instance="a"}'
+        values: 1x90
+    alert_rule_test:
+      - {alertname: NacreUpgradeIncomplete, eval_time: 30m, exp_alerts: []}
+      - alertname: NacreUpgradeIncomplete
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre}
+            exp_annotations: {summary: "nacre still runs below cluster version 2."}
+  - name: "NacreInstancesLost: an earlier loss is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_member_services_halved_total{job="nacre",instance="a"}'
+        values: 3x15 4
+    alert_rule_test:
+      - {alertname: NacreInstancesLost, eval_time: 12m, exp_alerts: []}
+      - alertname: NacreInstancesLost
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations: {summary: "a dropped many instances of a service after losing a member."}
+  - name: "NacreDiskFailed: fires without delay"
+    interval: 1m
+    input_series:
+      - series: 'nacre_store_latched{job="nacre",instance="a"}'
+        values: 0 0 1
+    alert_rule_test:
+      - {alertname: NacreDiskFailed, eval_time: 1m, exp_alerts: []}
+      - alertname: NacreDiskFailed
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a}
+            exp_annotations: {summary: "a failed to write to its disk and needs a restart."}
+  - name: "NacreDiskFull: the store is read-only"
+    interval: 1m
+    input_series:
+      - series: 'nacre_store_read_only{job="nacre",instance="a"}'
+        values: 0 0 1x3
+    alert_rule_test:
+      - {alertname: NacreDiskFull, eval_time: 1m, exp_alerts: []}
+      - alertname: NacreDiskFull
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a}
+            exp_annotations: {summary: "The disk of a is full."}
+  - name: "NacreDiskFillingUp: free space falls quickly"
+    interval: 1m
+    input_series:
+      - series: 'nacre_store_free_bytes{job="nacre",instance="a"}'
+        values: 10000x60 10000-100x60
+      - series: 'nacre_limit_used_ratio{job="nacre",instance="a",limit="store_reserve_bytes"}'
+        values: 0.01x120
+    alert_rule_test:
+      - {alertname: NacreDiskFillingUp, eval_time: 60m, exp_alerts: []}
+      - alertname: NacreDiskFillingUp
+        eval_time: 120m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations: {summary: "The disk of a will soon be full."}
+  - name: "NacreDiskFillingUp: free space stays near the reserve"
+    interval: 1m
+    input_series:
+      - series: 'nacre_store_free_bytes{job="nacre",instance="a"}'
+        values: 10000x50
+      - series: 'nacre_limit_used_ratio{job="nacre",instance="a",limit="store_reserve_bytes"}'
+        values: 0.1x20 0.3x29
+    alert_rule_test:
+      - {alertname: NacreDiskFillingUp, eval_time: 20m, exp_alerts: []}
+      - alertname: NacreDiskFillingUp
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a, limit: store_reserve_bytes}
+            exp_annotations: {summary: "The disk of a will soon be full."}
+  - name: "NacreDiskSlow: an idle disk is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_store_fsync_seconds_total{job="nacre",instance="a"}'
+        values: 0x20 0+25x30
+      - series: 'nacre_store_fsyncs_total{job="nacre",instance="a"}'
+        values: 0x20 0+100x30
+    alert_rule_test:
+      - {alertname: NacreDiskSlow, eval_time: 20m, exp_alerts: []}
+      - alertname: NacreDiskSlow
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations: {summary: "fsync takes 250ms on average on a."}
+  - name: "NacreBackupFailing: a successful retry is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_backup_failing{job="nacre",instance="a"}'
+        values: 0 1 1 0 1x15
+    alert_rule_test:
+      - {alertname: NacreBackupFailing, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreBackupFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations: {summary: "Scheduled backups of a fail."}
+  - name: "NacreBackupStale: one node with a recent backup is enough"
+    interval: 1m
+    input_series:
+      - series: 'nacre_backup_last_success_timestamp_seconds{job="nacre",instance="a"}'
+        values: 0x180
+      - series: 'nacre_backup_interval_seconds{job="nacre",instance="a"}'
+        values: 600x180
+      - series: 'nacre_backup_last_success_timestamp_seconds{job="nacre",instance="b"}'
+        values: 0+60x100 6000x79
+      - series: 'nacre_backup_interval_seconds{job="nacre",instance="b"}'
+        values: 600x180
+    alert_rule_test:
+      - {alertname: NacreBackupStale, eval_time: 120m, exp_alerts: []}
+      - alertname: NacreBackupStale
+        eval_time: 150m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre}
+            exp_annotations: {summary: "No node of nacre has a recent backup."}
+  - name: "NacreLimitNearlyReached: the disk reserve has its own alert"
+    interval: 1m
+    input_series:
+      - series: 'nacre_limit_used_ratio{job="nacre",instance="a",limit="connections"}'
+        values: 0.5x15 0.9x15
+      - series: 'nacre_limit_used_ratio{job="nacre",instance="a",limit="store_reserve_bytes"}'
+        values: 0.9x31
+    alert_rule_test:
+      - {alertname: NacreLimitNearlyReached, eval_time: 15m, exp_alerts: []}
+      - alertname: NacreLimitNearlyReached
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a, limit: connections}
+            exp_annotations: {summary: "a uses 90% of the limit connections."}
