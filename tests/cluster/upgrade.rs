@@ -3,12 +3,19 @@
 
 use crate::clients::{Clients, Place, is_whole};
 use crate::nodes::Nodes;
-use crate::server::binary;
+use crate::server::{Server, binary, http_get};
 use crate::wait::until;
+use nacre::cluster::hello::VERSION;
 use std::time::Instant;
 
 /// Names the binary of the older version.
 const OLD: &str = "NACRE_OLD_BIN";
+
+/// The cluster version in force on a node; `None` if its binary has no such metric.
+fn cluster_version(node: &Server) -> Option<u16> {
+    let page = http_get(node.http_port(), "/metrics").expect("the metrics");
+    page.lines().find_map(|line| line.strip_prefix("nacre_cluster_version ")?.parse().ok())
+}
 
 #[test]
 fn an_older_version_is_replaced_node_by_node() {
@@ -22,7 +29,19 @@ fn an_older_version_is_replaced_node_by_node() {
     let all_whole = |round| places.iter().all(|node| is_whole(*node, round));
     until("all instances are there", || all_whole(0));
     clients.begin();
-    for (round, node) in (1..).zip(&mut nodes.nodes) {
+    let initial = cluster_version(&nodes.nodes[0]).unwrap_or(1);
+    let mut written = Vec::new();
+    for (round, index) in (1..).zip(0..places.len()) {
+        // Every node, old or new, takes a write that must survive the rest of the upgrade.
+        for writer in 0..places.len() {
+            let name = format!("before-{round}-through-{writer}");
+            until("a write is acknowledged", || nodes.publish(writer, &name, &name));
+            written.push(name);
+        }
+        for upgraded in &nodes.nodes[..index] {
+            assert_eq!(cluster_version(upgraded), Some(initial), "an old member remains");
+        }
+        let node = &mut nodes.nodes[index];
         let began = Instant::now();
         node.replace_by(binary());
         node.terminate();
@@ -35,5 +54,14 @@ fn an_older_version_is_replaced_node_by_node() {
         );
         clients.are_content();
     }
+    until("the cluster version rises", || {
+        nodes.nodes.iter().all(|node| cluster_version(node) == Some(VERSION))
+    });
+    until("all nodes are whole at the new version", || all_whole(4));
     clients.finish();
+    for node in 0..places.len() {
+        for name in &written {
+            assert_eq!(nodes.content(node, name).as_ref(), Some(name), "on node {node}");
+        }
+    }
 }
