@@ -377,6 +377,10 @@ pub const UNREACHABLE_RETENTION_MS: u64 = 180_000;
 /// connection within 5 s and retries registrations every 30 s, so this covers three attempts.
 pub const SLOW_REDO_MS: u64 = 120_000;
 
+/// Milliseconds after the Python SDK has registered again in which its disconnect does not remove
+/// the instance. Several of its tasks reconnect after a failure, each replacing the connection.
+pub const SLOW_RECONNECT_MS: u64 = 5_000;
+
 /// Milliseconds after which a reconnected peer counts as in contact although slots still differ.
 pub const SYNC_MS_MAX: u64 = 10_000;
 

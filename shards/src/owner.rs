@@ -37,7 +37,7 @@ use crate::limits::{CHANGES_PER_TURN_MAX, CLEANED_PER_TICK_MAX};
 use crate::message::effect::Effect;
 use crate::message::event::Cause;
 use crate::message::waiter::{QueryPurpose, Waiter};
-use crate::message::{CoreReply, CoreRequest, ResponseWriter};
+use crate::message::{CoreReply, CoreRequest, ResponseWriter, Retain};
 use crate::naming::host::{Host, Publication};
 use crate::naming::publishers::Put;
 use crate::naming::rules::Rules;
@@ -378,7 +378,11 @@ impl OwnerState {
     fn withdraw(&mut self, now: Now, waiter: Waiter, key: &ServiceKey) -> CoreReply {
         if let Some(id) = self.services.find(key) {
             let cause = if waiter.stream == 0 { Cause::Disconnect } else { Cause::Request };
-            self.take(now, id, waiter.conn.into(), cause);
+            if cause == Cause::Disconnect && self.is_still_moving(id, waiter.conn.into()) {
+                self.retain(now, key, waiter.conn.into(), Retain::Disconnected);
+            } else {
+                self.take(now, id, waiter.conn.into(), cause);
+            }
         }
         done(waiter, response::naming::deregistered)
     }

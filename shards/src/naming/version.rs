@@ -29,7 +29,11 @@ impl Flags {
 
     /// Whether a version has all of these flags.
     pub fn are_in(self, version: u32) -> bool {
-        Self::from_version(version).0 & self.0 == self.0
+        Self::from_version(version).contains(self)
+    }
+
+    pub fn contains(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
     }
 
     /// The version that has this counter and these flags.

@@ -8,7 +8,9 @@
 use crate::distro::item::{self, Origin};
 use crate::distro::{Part, Reachability, Reply};
 use crate::key::{ClientKey, Peer, ServiceKey};
-use crate::limits::{CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACED_SEARCHED_MAX, SLOW_REDO_MS};
+use crate::limits::{
+    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACED_SEARCHED_MAX, SLOW_RECONNECT_MS, SLOW_REDO_MS,
+};
 use crate::message::Retain;
 use crate::message::event::Cause;
 use crate::naming::host::{Host, Publication};
@@ -16,7 +18,7 @@ use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
 use crate::owner::OwnerState;
 use crate::time::Now;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The deadlines of retained publications on one owner core.
 #[derive(Debug, Default)]
@@ -25,6 +27,9 @@ pub struct Retention {
     /// By running time of the process in ms, and a sequence number.
     deadlines: BTreeMap<(u64, u32), (ServiceId, ClientKey)>,
     sequence: u32,
+    /// Publications of slow SDKs that have superseded a retained one, and until when the end of
+    /// their connection counts as part of the same move.
+    resumed: HashMap<(ServiceId, ClientKey), u64>,
 }
 
 impl Retention {
@@ -61,9 +66,15 @@ impl OwnerState {
         }
     }
 
+    /// Whether a client that disconnects has only just moved here, and may be reconnecting again.
+    pub(super) fn is_still_moving(&mut self, id: ServiceId, client: ClientKey) -> bool {
+        self.retention.resumed.remove(&(id, client)).is_some()
+    }
+
     /// Removes publications whose grace period has ended, unless a member is unreachable.
     pub(super) fn expire_retained(&mut self, now: Now) {
         let lived_ms = self.run_time_ms(now);
+        self.retention.resumed.retain(|_, until_ms| lived_ms < *until_ms);
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0
             && let Some(first) = self.retention.deadlines.first_entry()
@@ -87,8 +98,9 @@ impl OwnerState {
 
     /// A client of this node has registered: drops the retained publications that it supersedes.
     pub(super) fn supersede_locally(&mut self, now: Now, id: ServiceId, client: ClientKey) {
-        if !self.supersede(now, id, client) {
-            return;
+        let Some(superseded) = self.supersede(now, id, client) else { return };
+        if superseded.contains(Flags::SLOW_REDO) {
+            self.retention.resumed.insert((id, client), self.run_time_ms(now) + SLOW_RECONNECT_MS);
         }
         let Some((distro, service)) = self.distro.as_mut().zip(self.services.look(id)) else {
             return;
@@ -102,19 +114,22 @@ impl OwnerState {
         }
     }
 
-    /// Drops the retained publications whose addresses a client publishes now. Returns whether
-    /// there were any.
-    pub(super) fn supersede(&mut self, now: Now, id: ServiceId, client: ClientKey) -> bool {
-        let Some(service) = self.services.look(id).filter(|of| self.may_have_retained(of)) else {
-            return false;
-        };
-        let Some((version, new)) = service.publishers.versioned(client) else { return false };
+    /// Drops the retained publications whose addresses a client publishes now. Returns their flags;
+    /// `None` if there were none.
+    pub(super) fn supersede(
+        &mut self,
+        now: Now,
+        id: ServiceId,
+        client: ClientKey,
+    ) -> Option<Flags> {
+        let service = self.services.look(id).filter(|of| self.may_have_retained(of))?;
+        let (version, new) = service.publishers.versioned(client)?;
         if self.is_retained(client, version) {
-            return false;
+            return None;
         }
         let superseded = self.retained_at(service, |host| has_address(new, host));
-        superseded.iter().for_each(|client| self.take(now, id, *client, Cause::Node));
-        !superseded.is_empty()
+        superseded.iter().for_each(|(client, _)| self.take(now, id, *client, Cause::Node));
+        superseded.into_iter().map(|(_, flags)| flags).reduce(|all, flags| all | flags)
     }
 
     /// A client of this node has deregistered an address before it registered it again.
@@ -131,7 +146,7 @@ impl OwnerState {
         let Some(id) = self.services.find(key) else { return false };
         let Some(service) = self.services.look(id) else { return false };
         let released = self.retained_at(service, |host| host.is_at(ip, port));
-        released.iter().for_each(|client| self.take(now, id, *client, Cause::Node));
+        released.iter().for_each(|(client, _)| self.take(now, id, *client, Cause::Node));
         !released.is_empty()
     }
 
@@ -139,8 +154,12 @@ impl OwnerState {
         !self.departed.is_empty() || service.publishers.retained() > 0
     }
 
-    /// The clients of the retained publications all of whose instances match.
-    fn retained_at(&self, service: &Service, matches: impl Fn(&Host) -> bool) -> Vec<ClientKey> {
+    /// The clients and flags of the retained publications all of whose instances match.
+    fn retained_at(
+        &self,
+        service: &Service,
+        matches: impl Fn(&Host) -> bool,
+    ) -> Vec<(ClientKey, Flags)> {
         let publishers = &service.publishers;
         let is_small = publishers.len() <= REPLACED_SEARCHED_MAX;
         if !is_small && !(1..=REPLACED_SEARCHED_MAX).contains(&publishers.retained()) {
@@ -150,7 +169,7 @@ impl OwnerState {
             Flags::RETAINED.are_in(*version) || is_small && self.is_departed(*client)
         });
         let matching = retained.filter(|(.., of)| of.hosts().iter().all(&matches));
-        matching.map(|(client, ..)| client).collect()
+        matching.map(|(client, version, _)| (client, Flags::from_version(version))).collect()
     }
 
     /// Whether a publication that another node has sent is retained and must not be listed. If an

@@ -44,10 +44,13 @@ impl Peers {
         let mut missing = Vec::new();
         let (members, mut in_contact) = (self.feeds.len() + 1, 1);
         for (address, feed) in &mut self.feeds {
-            let is_it = |of: &&Sender| of.address == *address && of.is_in_contact(now_ms);
-            if let Some(sender) = self.senders.values().find(is_it) {
-                (feed.node, feed.is_down) = (Some(sender.run.node), false);
+            let is_it = |of: &&Sender| of.address == *address && !of.is_gone;
+            let connected = self.senders.values().find(is_it);
+            if connected.is_some() {
                 feed.retained_until_ms = now_ms + self.retention_ms;
+            }
+            if let Some(sender) = connected.filter(|sender| sender.is_in_contact(now_ms)) {
+                (feed.node, feed.is_down) = (Some(sender.run.node), false);
                 in_contact += 1;
             } else if !feed.is_down {
                 missing.push((address, feed));

@@ -17,7 +17,8 @@ pub enum Sdk {
     /// Acknowledges a redirect, opens a new connection, and closes the old one. If the server
     /// closes the old one first, it reconnects twice. A task registers again every 3 s.
     Java,
-    /// Ignores a redirect. A task registers again every 30 s.
+    /// Ignores a redirect. A task registers again every 30 s. Another task may replace the
+    /// connection just after that.
     Python,
 }
 
@@ -52,6 +53,15 @@ impl World {
         }
     }
 
+    /// A client's task registers its instances again.
+    pub(super) fn redo(&mut self, client: usize) {
+        self.send_requests(client);
+        let of = &self.clients[client];
+        if of.sdk == Sdk::Python && of.online.is_some() && self.random.percent(10) {
+            self.switch_later(client);
+        }
+    }
+
     /// The time until a client that has lost its connection opens another one, ms.
     pub(super) fn reconnect_delay_ms(&mut self, client: usize) -> u64 {
         let of = &self.clients[client];
@@ -65,13 +75,13 @@ impl World {
         self.clock.at(at_ms, Event::Switch(client));
     }
 
-    /// A Java client has opened its new connection.
+    /// A client has opened its new connection.
     pub(super) fn switch(&mut self, client: usize) {
         self.clients[client].is_switching = false;
         let was_closed = self.clients[client].online.is_none();
         self.disconnect(client);
         self.connect(client);
-        if was_closed {
+        if was_closed && self.clients[client].sdk == Sdk::Java {
             self.switch_later(client);
         }
     }

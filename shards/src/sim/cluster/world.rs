@@ -180,7 +180,7 @@ impl World {
             Event::Act(client) => self.act(client),
             Event::Connect(client) => self.connect(client),
             Event::Switch(client) => self.switch(client),
-            Event::Redo(client) => self.send_requests(client),
+            Event::Redo(client) => self.redo(client),
             Event::Beat(beater) => self.beat(beater),
             Event::Deliver { client, session, wire } => {
                 return self.deliver(client, session, &wire);
