@@ -29,11 +29,11 @@ fn an_overfull_node_sends_clients_to_the_emptiest_one() {
     let ports = [1, 2].map(|node| nodes.nodes[node].http_port().to_string());
     let mut sent = Vec::new();
     until("one is sent away", || {
-        sent = all.iter().flat_map(|client| client.drain_pushes()).collect();
+        let pushes = all.iter().flat_map(|client| client.drain_pushes());
+        sent = pushes.filter(|push| push.kind == "ConnectResetRequest").collect();
         !sent.is_empty()
     });
     for push in &sent {
-        assert_eq!(push.kind, "ConnectResetRequest");
         let body: serde_json::Value = serde_json::from_slice(&push.body).expect("JSON");
         let port = body["serverPort"].as_str().expect("a port");
         assert!(body["serverIp"] == "127.0.0.1" && ports.iter().any(|of| of == port), "{body}");

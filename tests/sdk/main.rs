@@ -2,8 +2,9 @@
 //! named `sdk::property`. See README.md beside this file.
 
 // Tests may wait, read the time and start threads; code on a core may not.
-#![allow(clippy::disallowed_methods)]
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
+mod availability;
 #[path = "../process/certificates.rs"]
 mod certificates;
 mod encryption;
@@ -32,6 +33,8 @@ mod proxies;
 mod server;
 #[path = "../process/skip.rs"]
 mod skip;
+#[path = "../cluster/testbed/mod.rs"]
+mod testbed;
 #[path = "../process/wait.rs"]
 mod wait;
 

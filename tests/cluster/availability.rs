@@ -1,0 +1,128 @@
+//! A live provider stays listed through redirects, shutdowns and partitions. Timings are tested by
+//! the unit tests and the simulation of `nacre-shards`.
+
+use crate::testbed::network::Link;
+use crate::testbed::{DEADLINE, Testbed, throughout, wait_for, wait_until};
+use nacre_client::{Client, Profile, ServiceName, instance};
+use std::time::Duration;
+
+const ALL: [usize; 3] = [0, 1, 2];
+
+/// A grace period that no test outlasts.
+const LONG_GRACE: &str = "nacre.naming.redirect-grace-ms=3600000";
+
+/// Longer than the interval of digest comparisons, which repair or remove stale copies.
+const COMPARISON: Duration = Duration::from_secs(5);
+
+fn connect(bed: &Testbed, node: usize) -> Client {
+    let address = bed[node].endpoint().grpc();
+    let mut client = Client::connect(address, Profile::default()).expect("connect");
+    client.set_call_timeout(DEADLINE);
+    client
+}
+
+fn provide(bed: &Testbed, node: usize, service: &str) -> Client {
+    let client = connect(bed, node);
+    let own = instance("192.0.2.1", 80, &[]);
+    client.register(&ServiceName::public(service), &own).expect("register");
+    client
+}
+
+fn wait_listed(bed: &Testbed, nodes: &[usize], service: &str, count: usize) {
+    for &node in nodes {
+        let what = format!("node {node} to list {count} instances of {service}");
+        wait_until(&what, || bed[node].endpoint().instances(service) == Ok(count));
+    }
+}
+
+fn assert_listed(bed: &Testbed, nodes: &[usize], service: &str, count: usize) {
+    for &node in nodes {
+        assert_eq!(bed[node].endpoint().instances(service), Ok(count), "{service} on node {node}");
+    }
+}
+
+/// Redirects the clients of a node with the loader API, and waits until it has closed `client`.
+fn redirect(bed: &Testbed, node: usize, client: &Client) {
+    let id = client.connection_id().expect("a connection id");
+    let path = format!("/nacos/v2/core/loader/reloadClient?connectionId={id}");
+    assert_eq!(bed[node].endpoint().get(&path).map(|(status, _)| status), Ok(200));
+    client.wait_closed(DEADLINE).expect("the node closes the connection");
+}
+
+#[test]
+fn a_redirected_provider_is_listed_until_its_next_registration_ends() {
+    let (bed, _) = Testbed::running(&[LONG_GRACE]);
+    let provider = provide(&bed, 0, "orders");
+    wait_listed(&bed, &ALL, "orders", 1);
+    redirect(&bed, 0, &provider);
+    throughout(COMPARISON, || assert_listed(&bed, &ALL, "orders", 1));
+    let provider = provide(&bed, 1, "orders");
+    assert_listed(&bed, &ALL, "orders", 1);
+    provider.kill();
+    wait_listed(&bed, &ALL, "orders", 0);
+    throughout(COMPARISON, || assert_listed(&bed, &ALL, "orders", 0));
+}
+
+#[test]
+fn a_redirected_provider_can_deregister_before_it_has_registered_again() {
+    let (bed, _) = Testbed::running(&[LONG_GRACE]);
+    let provider = provide(&bed, 0, "orders");
+    wait_listed(&bed, &ALL, "orders", 1);
+    redirect(&bed, 0, &provider);
+    let own = instance("192.0.2.1", 80, &[]);
+    connect(&bed, 1).deregister(&ServiceName::public("orders"), &own).expect("deregister");
+    wait_listed(&bed, &ALL, "orders", 0);
+}
+
+#[test]
+fn a_redirected_provider_that_does_not_return_expires() {
+    let (bed, _) = Testbed::running(&["nacre.naming.redirect-grace-ms=500"]);
+    let provider = provide(&bed, 0, "orders");
+    wait_listed(&bed, &ALL, "orders", 1);
+    redirect(&bed, 0, &provider);
+    wait_listed(&bed, &ALL, "orders", 0);
+}
+
+/// The side with a quorum is the clock of this test: when it has dropped the partitioned node's
+/// instance, the retention time has passed on both sides.
+#[test]
+fn a_partitioned_node_empties_no_list_and_the_quorum_expires_its_instances() {
+    let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
+    let _providers = [provide(&bed, 0, "majority"), provide(&bed, 2, "minority")];
+    wait_listed(&bed, &ALL, "majority", 1);
+    wait_listed(&bed, &ALL, "minority", 1);
+    bed.network.set_links(&[2], &[0, 1], Link::CUT);
+    wait_listed(&bed, &[0, 1], "minority", 0);
+    throughout(COMPARISON, || assert_listed(&bed, &[2], "majority", 1));
+    bed.network.heal();
+    wait_until("the partition to heal", || {
+        assert_listed(&bed, &ALL, "majority", 1);
+        ALL.iter().all(|&node| bed[node].endpoint().instances("minority") == Ok(1))
+    });
+}
+
+#[test]
+fn a_restarted_node_obtains_the_instances_of_a_member_that_it_cannot_reach() {
+    let (mut bed, [leader, restarted, unreachable]) = Testbed::running(&[]);
+    bed[restarted].kill();
+    let _provider = provide(&bed, unreachable, "orders");
+    wait_listed(&bed, &[leader], "orders", 1);
+    bed.network.set_links(&[restarted], &[unreachable], Link::CUT);
+    bed[restarted].start();
+    let first = wait_for("the node to serve", || bed[restarted].endpoint().instances("orders"));
+    assert_eq!(first, 1);
+}
+
+#[test]
+fn a_node_that_restarts_in_a_partition_serves_no_short_list() {
+    let (mut bed, _) = Testbed::running(&[]);
+    bed[2].kill();
+    let _provider = provide(&bed, 0, "orders");
+    bed.network.set_links(&[2], &[0, 1], Link::CUT);
+    bed[2].start();
+    let list = || bed[2].endpoint().instances("orders");
+    // Longer than the timeouts of the Raft catch-up and of the take-over from connected members.
+    throughout(Duration::from_secs(25), || assert_ne!(list(), Ok(0)));
+    bed.network.heal();
+    assert_eq!(wait_for("node 2 to serve", list), 1);
+}

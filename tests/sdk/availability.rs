@@ -1,0 +1,233 @@
+//! Real SDKs provide single-instance services through rolling restarts, the rebalancing after them
+//! and a partition. No instance may disappear from a list, and no acknowledged write may be lost.
+//!
+//! `NACRE_AVAILABILITY=long` selects the long form (`docs/instance-availability.md`).
+
+use crate::judge::{Instance, Judge, set};
+use crate::testbed::endpoint::{Endpoint, HTTP_PORT};
+use crate::testbed::network::Link;
+use crate::testbed::{DEADLINE, POLL_INTERVAL, Testbed, throughout, wait_for, wait_until};
+use nacre_client::{Client, Profile, ServiceName};
+use serde_json::{Value, json};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+const SDKS: [&str; 3] = ["java-2.5.1", "go-2.3.2", "python-3.2.0"];
+
+/// Its instances live by heartbeats.
+const HTTP_SDK: &str = "java-1.4.8";
+
+/// The group in which judges register.
+const GROUP: &str = "JUDGED";
+
+const NODES: [usize; 3] = [0, 1, 2];
+
+/// From the start of one restart to the start of the next, unless the restart takes longer.
+const RESTART_INTERVAL: Duration = Duration::from_secs(8);
+
+struct Plan {
+    /// Providers of each of [`SDKS`], then of [`HTTP_SDK`].
+    providers: [u8; 4],
+    restarts: usize,
+    rebalancing: Duration,
+    partition: Duration,
+    /// Observation after the partition has healed.
+    recovery: Duration,
+}
+
+impl Plan {
+    fn from_environment() -> Self {
+        let seconds = Duration::from_secs;
+        match std::env::var("NACRE_AVAILABILITY").ok().as_deref() {
+            Some("long") => Self {
+                providers: [60, 15, 15, 3],
+                restarts: 10,
+                rebalancing: seconds(60),
+                partition: seconds(120),
+                recovery: seconds(40),
+            },
+            None => Self {
+                providers: [6, 2, 2, 1],
+                restarts: 3,
+                rebalancing: seconds(0),
+                partition: seconds(8),
+                recovery: seconds(5),
+            },
+            Some(other) => panic!("NACRE_AVAILABILITY is {other:?}, expected \"long\""),
+        }
+    }
+}
+
+/// Ends the background threads, also when the test fails.
+struct StopOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn no_live_instance_disappears_and_no_write_is_lost() {
+    if !SDKS.iter().chain([&HTTP_SDK]).all(|sdk| crate::prepared::has_sdk(sdk)) {
+        return;
+    }
+    let plan = Plan::from_environment();
+    let (mut bed, _) = Testbed::running(&[]);
+    let endpoints = NODES.map(|node| bed[node].endpoint().clone());
+    let servers = endpoints.each_ref().map(|of| format!("{}:{HTTP_PORT}", of.ip())).join(",");
+    let (_providers, services) = start_providers(&plan, &servers);
+    wait_all_listed(&endpoints, &services);
+    let mut subscribers = SDKS.map(|sdk| subscribe(sdk, &servers, &services));
+
+    let (is_over, began) = (AtomicBool::new(false), Instant::now());
+    let (mut losses, acknowledged) = thread::scope(|scope| {
+        let stop = StopOnDrop(&is_over);
+        let watchers =
+            endpoints.each_ref().map(|of| scope.spawn(|| watch(of, &services, began, &is_over)));
+        let writer = scope.spawn(|| write(&endpoints, &is_over));
+        disrupt(&mut bed, &plan, began);
+        drop(stop);
+        let losses = watchers.into_iter().flat_map(|watcher| watcher.join().expect("a watcher"));
+        (losses.collect::<Vec<_>>(), writer.join().expect("the writer"))
+    });
+    for (sdk, subscriber) in SDKS.iter().zip(&mut subscribers) {
+        for service in &services {
+            let empty = subscriber.told_already(service).into_iter().filter(|of| of.is_empty());
+            losses.extend(empty.map(|_| format!("the {sdk} subscriber lost {service}")));
+        }
+    }
+    assert!(losses.is_empty(), "{} losses: {losses:#?}", losses.len());
+    wait_all_listed(&endpoints, &services);
+    assert!(!acknowledged.is_empty(), "no write was acknowledged");
+    for data_id in &acknowledged {
+        bed.wait_content(&NODES, data_id, data_id);
+    }
+    println!("{} services stayed listed; {} writes were kept", services.len(), acknowledged.len());
+}
+
+fn disrupt(bed: &mut Testbed, plan: &Plan, began: Instant) {
+    let pause = |period| throughout(period, || {});
+    let report = |bed: &Testbed, what: &str| {
+        let series = "nacre_connections{module=\"naming\"}";
+        let clients = NODES.map(|node| bed[node].endpoint().metric(series).unwrap_or_default());
+        println!("{:.1?}: {what}; naming clients {clients:?}", began.elapsed());
+    };
+    for node in NODES.into_iter().cycle().take(plan.restarts) {
+        report(bed, &format!("restarting node {node}"));
+        let next = Instant::now() + RESTART_INTERVAL;
+        assert!(bed[node].terminate().success(), "node {node} shuts down in order");
+        bed[node].start();
+        wait_until("the restarted node to be ready", || bed[node].endpoint().is_ready());
+        pause(next.saturating_duration_since(Instant::now()));
+    }
+    report(bed, "rebalancing");
+    pause(plan.rebalancing);
+    report(bed, "partitioning node 2");
+    bed.network.set_links(&[2], &[0, 1], Link::CUT);
+    pause(plan.partition);
+    report(bed, "healing");
+    bed.network.heal();
+    bed.wait_healthy(&NODES);
+    pause(plan.recovery);
+    report(bed, "done");
+}
+
+fn start(sdk: &str, servers: &str) -> Judge {
+    let hosts = servers.replace(&format!(":{HTTP_PORT}"), "");
+    Judge::start_with(sdk, &[("no_proxy".to_owned(), hosts)])
+}
+
+fn own_instance() -> Instance {
+    Instance::new(1, "live")
+}
+
+/// Starts one process for each SDK, with one client for each service.
+fn start_providers(plan: &Plan, servers: &str) -> (Vec<Judge>, Vec<String>) {
+    let (mut judges, mut services) = (Vec::new(), Vec::new());
+    for (sdk, count) in SDKS.iter().chain([&HTTP_SDK]).zip(plan.providers) {
+        let mut judge = start(sdk, servers);
+        for number in 0..count {
+            let service = format!("{sdk}-{number}");
+            judge.must("connect", json!({"server": servers}));
+            // An SDK may return from its constructor before it is connected.
+            wait_for("a registration", || judge.try_register(&service, &own_instance()));
+            services.push(service);
+        }
+        judges.push(judge);
+    }
+    (judges, services)
+}
+
+fn subscribe(sdk: &str, servers: &str, services: &[String]) -> Judge {
+    let mut judge = start(sdk, servers);
+    judge.must("connect", json!({"server": servers}));
+    for service in services {
+        judge.subscribe(service);
+        judge.query_until(service, &set(&[&own_instance()]));
+    }
+    judge
+}
+
+fn wait_all_listed(endpoints: &[Endpoint], services: &[String]) {
+    for (endpoint, service) in endpoints.iter().flat_map(|of| services.iter().map(move |s| (of, s)))
+    {
+        let what = format!("{} to list {service}", endpoint.ip());
+        wait_until(&what, || endpoint.instances(&format!("{GROUP}@@{service}")) == Ok(1));
+    }
+}
+
+/// Subscribes to all services on one node, again after each restart. Returns each list without a
+/// healthy instance. Unlike an SDK, it hides no push.
+fn watch(
+    node: &Endpoint,
+    services: &[String],
+    began: Instant,
+    is_over: &AtomicBool,
+) -> Vec<String> {
+    let mut losses = Vec::new();
+    let mut lose = |service: &str| {
+        losses.push(format!("{:.1?}: {} lost {service}", began.elapsed(), node.ip()));
+    };
+    while !is_over.load(Ordering::Relaxed) {
+        thread::sleep(POLL_INTERVAL);
+        let Ok(mut client) = Client::connect(node.grpc(), Profile::default()) else { continue };
+        client.set_call_timeout(DEADLINE);
+        for service in services {
+            let name = ServiceName { group: GROUP.into(), ..ServiceName::public(service) };
+            let Ok(list) = client.subscribe(&name, "") else { break };
+            if !list.hosts.iter().any(|host| host.healthy) {
+                lose(service);
+            }
+        }
+        while !is_over.load(Ordering::Relaxed) && !client.is_closed() {
+            let Ok(push) = client.next_push(POLL_INTERVAL) else { continue };
+            if push.kind == "ConnectResetRequest" {
+                break;
+            }
+            let body: Value = serde_json::from_slice(&push.body).expect("JSON");
+            let Some(hosts) = body["serviceInfo"]["hosts"].as_array() else { continue };
+            if !hosts.iter().any(|host| host["healthy"] == true) {
+                lose(body["serviceInfo"]["name"].as_str().unwrap_or_default());
+            }
+        }
+    }
+    losses
+}
+
+/// Publishes new configs through each node in turn. Returns the data ids of those acknowledged.
+fn write(endpoints: &[Endpoint], is_over: &AtomicBool) -> Vec<String> {
+    let mut acknowledged = Vec::new();
+    for (number, endpoint) in endpoints.iter().cycle().enumerate() {
+        if is_over.load(Ordering::Relaxed) {
+            break;
+        }
+        let data_id = format!("write-{number}");
+        if endpoint.with_timeout(Duration::from_secs(2)).publish(&data_id, &data_id).is_ok() {
+            acknowledged.push(data_id);
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    acknowledged
+}
