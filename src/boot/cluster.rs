@@ -1,5 +1,6 @@
 //! Connects a node with the other members of its cluster, on the Raft core.
 
+use crate::boot::consistency::Halt;
 use crate::boot::remembered::REDO;
 use crate::boot::secret_file::SecretFile;
 use crate::boot::settings::ClusterSettings;
@@ -39,6 +40,7 @@ const SECRET_EVERY: Duration = Duration::from_secs(2);
 /// What the cluster's tasks share with the rest of the node.
 pub struct Shared {
     pub stop: Stop,
+    pub halt: Halt,
     pub readiness: Readiness,
     pub members: Members,
     pub transfers: TransferSlot,
@@ -148,9 +150,10 @@ impl Node {
         }))
     }
 
-    /// Starts to accept connections and to probe the listed nodes. A node with data calls it only
-    /// when its identity is set, or others would take it for an empty node.
-    pub fn listen(&self) {
+    /// Starts to accept connections and to probe the listed nodes. `has_data` keeps empty nodes
+    /// from bootstrapping while this one loads its store.
+    pub fn listen(&self, has_data: bool) {
+        self.me.view.borrow_mut().is_loading = has_data;
         for listener in self.listeners.take() {
             let port = self.port.clone();
             spawn(async move {

@@ -242,21 +242,21 @@ pub enum User {
 pub enum Cluster {
     /// Show the members, as `nacre status` does
     Status,
-    /// Let a node join: start it afterwards with an empty data directory, and with itself and
-    /// members in its list
+    /// Allow a node to join. Start it afterwards with an empty data directory, and a member list
+    /// that contains itself and a member
     Add {
         /// Its host and HTTP port
         address: String,
     },
-    /// Let a node take the place of a member: start it afterwards as after `add`. The other one
-    /// leaves when the new one has the data
+    /// Replace a member by a new node, which is started as after `add`. The old member is removed
+    /// when the new one has the data
     Replace {
         /// Host and HTTP port of the member that leaves
         member: String,
         /// Host and HTTP port of the new one
         address: String,
     },
-    /// Remove a member; rejected if the others would have no quorum
+    /// Remove a member or cancel an `add` or `replace`; rejected if the others would have no quorum
     Remove {
         /// Its host and HTTP port, or its id
         address: String,

@@ -17,7 +17,7 @@ use std::time::Duration;
 /// Interval of checking whether the node has halted.
 const HALT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Why the node stopped applying the log. Set on the Raft core, read by the main thread.
+/// Why the node must not continue with its data. Set on the Raft core, read by the main thread.
 #[derive(Debug, Clone, Default)]
 pub struct Halt(Arc<OnceLock<String>>);
 
@@ -27,10 +27,15 @@ impl Halt {
         loop {
             sleep(HALT_POLL_INTERVAL).await;
             if let Some(fault) = durable.group().and_then(|group| group.unsupported()) {
-                self.0.get_or_init(|| fault.to_string());
+                self.set(fault.to_string());
                 return stop.ask(Phase::Drain);
             }
         }
+    }
+
+    /// Makes the process exit with this error when it stops.
+    pub fn set(&self, reason: String) {
+        self.0.get_or_init(|| reason);
     }
 
     /// The failure with which the process exits, if the node has halted.

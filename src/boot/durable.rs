@@ -10,7 +10,9 @@ use crate::boot::vault::OpenVault;
 use crate::clock::{Clock, Epoch};
 use crate::executor;
 use crate::external_store;
-use crate::local_admin::outside;
+use crate::local_admin::{outside, restore};
+use crate::process::failure::{Failure, exit};
+use crate::process::stop::Stop;
 use crate::raft::files::sealed::files;
 use crate::raft::group::Beginning;
 use crate::raft::marker::Marker;
@@ -48,6 +50,22 @@ pub struct Stores {
     pub texts: Texts,
 }
 
+/// Call it before anything is written to the data directory, so that the restore can be repeated.
+///
+/// # Errors
+/// A restore was interrupted.
+pub fn check_restore(settings: &Settings) -> Result<(), Failure> {
+    if !restore::is_interrupted(&settings.data) {
+        return Ok(());
+    }
+    let data = settings.data.display();
+    let message = format!(
+        "a restore into {data} was interrupted; run `nacre restore` again, or delete raft.new to \
+         start empty"
+    );
+    Err(Failure::new(exit::DATA, message))
+}
+
 /// Starts the threads. Call it on the main thread before the cores start, because a thread inherits
 /// the CPU affinity of its creator.
 ///
@@ -77,7 +95,7 @@ pub async fn open(
     settings: &Settings,
     policy: &Arc<Policy>,
     durable: &Rc<Durable>,
-    (cluster, remembered): (Option<Rc<Node>>, Remembered),
+    (cluster, remembered, stop): (Option<Rc<Node>>, Remembered, &Stop),
 ) -> Result<(), Fault> {
     let database = database.map(|ends| durable.use_database(ends)).transpose();
     let database = database.map_err(|error| Fault::Refused(error.to_string()))?;
@@ -95,8 +113,10 @@ pub async fn open(
         (store.transport, store.timing) = (node.links.clone(), of.timing);
         store.initial_voters = of.bootstrap.initial_voters(of.members.len());
         store.beginning = Beginning::Existing;
-        if raft::is_new(&folder) {
-            let found = unless_stopped(node, startup::discover(node, &folder)).await;
+        let is_new = raft::is_new(&folder);
+        node.listen(!is_new);
+        if is_new {
+            let found = unless_stopped(stop, startup::discover(node, &folder)).await;
             let Some(found) = found else { return Ok(()) };
             store.beginning = found.map_err(|error| Fault::Refused(error.to_string()))?;
         }
@@ -109,15 +129,19 @@ pub async fn open(
     if cluster.is_none() && group.has_others().await? {
         return Err(Fault::Refused(UNLISTED.to_owned()));
     }
-    let mut shows_earlier = remembered.load().await;
-    if let Some(node) = &cluster {
-        let joined = unless_stopped(node, startup::join(node, &group)).await;
-        let Some(instances) = joined.transpose()? else { return Ok(()) };
-        if shows_earlier && instances == Instances::Known {
+    // These steps send requests to the other cores, which exit when the node is stopped.
+    let loaded = unless_stopped(stop, async {
+        let mut shows_earlier = remembered.load().await;
+        if let Some(node) = &cluster
+            && startup::join(node, &group).await? == Instances::Known
+            && shows_earlier
+        {
             remembered.forget().await;
             shows_earlier = false;
         }
-    }
+        Ok::<_, Fault>(shows_earlier)
+    });
+    let Some(shows_earlier) = loaded.await.transpose()? else { return Ok(()) };
     offer_key(durable, policy).await;
     if let (Some(database), Some(of)) = (database, &settings.database)
         && !database.ready(of.patience).await.map_err(Fault::Refused)?

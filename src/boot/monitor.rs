@@ -29,6 +29,13 @@ const UPDATE_EVERY: Duration = Duration::from_millis(100);
 /// Interval of redirecting clients to other nodes.
 const REDIRECT_SECONDS: u64 = 2;
 
+const BEHIND: &str = "this node has not stored or applied committed entries and is not ready; \
+                      check its disk and its network";
+
+const FORKED: &str = "the other members have lost committed entries that this node has applied, \
+                      and have continued without them; this node keeps its data and is not ready. \
+                      Back it up, then see \"Disaster recovery\" in the manual";
+
 pub struct Monitor {
     node: Rc<Node>,
     group: Group<Replica>,
@@ -85,11 +92,14 @@ impl Monitor {
 
     fn update_readiness(&mut self, cluster: &Assessment<'_>) {
         let readiness = &self.node.shared.readiness;
-        self.lag.observe(now(), cluster.status.applied.unwrap_or(0), cluster.committed());
+        let (applied, has_leader) =
+            (cluster.status.applied.unwrap_or(0), cluster.status.is_current);
+        self.lag.observe(now(), applied, cluster.committed(), has_leader);
         // A follower with a hung disk still applies some entries from memory, late and in bursts.
         let is_stalled = cluster.status.disk_stall >= LAG_MAX
             && (cluster.has_quorum() || readiness.has(Impairment::Behind));
         readiness.impair(Impairment::Behind, self.lag.is_behind() || is_stalled);
+        readiness.impair(Impairment::Forked, cluster.status.is_forked);
         if let Some(is_superseded) = cluster.is_superseded() {
             readiness.impair(Impairment::Foreign, is_superseded);
         }
@@ -110,25 +120,22 @@ impl Monitor {
         // A leadership transfer is not a loss of quorum.
         let grace = self.node.settings.timing.election_min();
         let has_quorum = self.quorum_at.is_some_and(|at| now() - at < grace);
-        let foreign: Vec<&str> = cluster.foreign().iter().map(|hello| &*hello.address).collect();
+        let (foreign, unreachable) = (cluster.foreign(), cluster.unreachable());
+        let is_forked = cluster.status.is_forked;
+        let addresses: Vec<&str> = foreign.iter().map(|hello| &*hello.address).collect();
+        let foreign_alert = format!(
+            "another cluster was found at the addresses of members [{}]; the clusters do not \
+             merge, and each keeps its data",
+            addresses.join(", ")
+        );
         let is_foreign = !foreign.is_empty() || shared.readiness.has(Impairment::Foreign);
-        let unreachable = cluster.unreachable();
-        let alerts = [
-            (!has_quorum).then(|| "no quorum; writes are rejected".to_owned()),
-            is_behind.then(|| {
-                "this node has not stored or applied committed entries and is not ready; check its \
-                 disk and its network"
-                    .to_owned()
-            }),
-            is_foreign.then(|| {
-                format!(
-                    "another cluster has been found at the addresses of members [{}]; the clusters \
-                     do not merge, and each keeps its data",
-                    foreign.join(", ")
-                )
-            }),
-        ];
-        for (name, alert) in ["quorum", "behind", "foreign-cluster"].into_iter().zip(alerts) {
+        for (name, is_raised, message) in [
+            ("quorum", !has_quorum && !is_forked, "no quorum; writes are rejected"),
+            ("behind", is_behind && !is_forked && self.node.is_member.get(), BEHIND),
+            ("forked", is_forked, FORKED),
+            ("foreign-cluster", is_foreign, &foreign_alert),
+        ] {
+            let alert = is_raised.then(|| message.to_owned());
             // Startup reports what it waits for by itself.
             let is_logged = self.node.me.serves.get() || name != "quorum";
             match (shared.members.set_alert(name, alert.clone()) && is_logged, alert) {
@@ -139,9 +146,13 @@ impl Monitor {
         }
         let message = || format!("members do not respond: {}", unreachable.join(", "));
         shared.members.set_alert("members", (!unreachable.is_empty()).then(message));
+        let unready = cluster.unready(now());
+        let message = || format!("members are not ready: {}", unready.join(", "));
+        shared.members.set_alert("members-not-ready", (!unready.is_empty()).then(message));
         shared.members.set_health(ClusterHealth {
             has_quorum,
             is_behind,
+            is_forked,
             foreign_members: foreign.len() as u64,
             leader_transfers: cluster.status.counters.leader_transfers,
         });
@@ -158,7 +169,7 @@ impl Monitor {
             applied: status.applied.unwrap_or(0),
             voters: status.voters() as u16,
             membership_index: status.membership_index.unwrap_or(0),
-            nominee: None,
+            ..View::default()
         });
         let clients = CONNECTIONS[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));
         node.me.clients.set(clients.sum());
@@ -172,9 +183,12 @@ impl Monitor {
             let differ = differences.iter().find(|(at, _)| at == address).and_then(|of| of.1);
             let hello =
                 cluster.peers().find(|hello| hello.identity.is_some_and(|of| of.node == *id));
-            let (standing, clients) = match (hello, differ) {
+            let (standing, clients) = match hello {
                 _ if *id == status.node => (Standing::Own, Some(node.me.clients.get())),
-                (Some(hello), Some(_)) => (Standing::Up, Some(hello.clients)),
+                // Instances are exchanged only once this node is a member.
+                Some(hello) if differ.is_some() || !node.is_member.get() => {
+                    (Standing::Up, Some(hello.clients))
+                }
                 _ => (Standing::Down, None),
             };
             let member = Member {
@@ -208,9 +222,9 @@ impl Monitor {
             let was_up = before.iter().any(|of| of.node == *node && of.standing == Standing::Up);
             if *standing == Standing::Down && was_up {
                 self.lost.insert(*node);
-                tracing::warn!("member {address} does not answer");
+                tracing::warn!(member = address, "a member is unreachable");
             } else if *standing == Standing::Up && self.lost.remove(node) {
-                tracing::warn!("member {address} answers again");
+                tracing::warn!(member = address, "a member is reachable again");
             }
         }
     }

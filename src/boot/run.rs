@@ -130,6 +130,7 @@ impl Gate {
 /// A core could not start, or ended by itself.
 pub fn run(ready: Ready) -> Result<(), Failure> {
     let Ready { settings, data, signals, mut console } = ready;
+    durable::check_restore(&settings)?;
     let (settings, has_console) = (Arc::new(settings), !console.is_empty());
     let count = settings.cores.len();
     let stop = Stop::new(count).map_err(|error| failed("no descriptor for the stop", &error))?;
@@ -636,6 +637,7 @@ async fn open_store(
     let remembered = Remembered::new(data, texts, shard_client.clone(), cores);
     let of = shared.settings.cluster.as_ref();
     let node = cluster::Shared {
+        halt: shared.halt.clone(),
         stop: shared.stop.clone(),
         readiness: shared.readiness.clone(),
         members: shared.facts.members.clone(),
@@ -654,7 +656,7 @@ async fn open_store(
     if let Some(me) = cluster.as_ref().map(|node| node.me.clone()) {
         durable.on_cluster_version(move |version| me.cluster_version.set(version));
     }
-    let others = (cluster, remembered);
+    let others = (cluster, remembered, &shared.stop);
     let (stop, of) = (shared.stop.clone(), durable.clone());
     let core = shared.settings.cores.len() - 1;
     executor::spawn(async move {

@@ -3,13 +3,13 @@
 
 use crate::boot::cluster::Node;
 use crate::boot::monitor::Monitor;
-use crate::cluster::assessment::Assessment;
+use crate::cluster::assessment::{Assessment, HistoryConflict};
 use crate::cluster::bootstrap::{Candidate, Decision};
 use crate::cluster::hello::Hello;
 use crate::cluster::limits::{BOOTSTRAP_DELAY, WARN_EVERY};
 use crate::cluster::probe::Outcome;
 use crate::executor::{now, sleep};
-use crate::process::stop::Phase;
+use crate::process::stop::{Phase, Stop};
 use crate::raft::group::{Beginning, JoinError, Standing, fresh_identity};
 use crate::raft::marker::Marker;
 use crate::raft::runtime::spawn;
@@ -70,9 +70,9 @@ impl Drop for Progress<'_> {
 }
 
 /// Runs a step of startup. `None` if the node is stopped first.
-pub async fn unless_stopped<T>(node: &Node, step: impl Future<Output = T>) -> Option<T> {
+pub async fn unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Option<T> {
     let stopped = async {
-        while node.shared.stop.phase() == Phase::Running {
+        while stop.phase() == Phase::Running {
             sleep(POLL).await;
         }
         None
@@ -86,8 +86,8 @@ pub async fn unless_stopped<T>(node: &Node, step: impl Future<Output = T>) -> Op
 /// The joining marker cannot be written, or the system has no random numbers.
 pub async fn discover(node: &Node, folder: &Path) -> io::Result<Beginning> {
     let listed = &node.settings.members;
-    tracing::info!(target: "nacre::start", members = listed.join(","), "looking for the other members");
-    node.listen();
+    let members = listed.join(",");
+    tracing::info!(target: "nacre::start", members, "looking for the other members");
     let mut progress = Progress::new(node);
     let mut is_joining = Marker::Joining.is_set(folder);
     let mut nominated_since = None;
@@ -128,7 +128,6 @@ pub async fn discover(node: &Node, folder: &Path) -> io::Result<Beginning> {
 pub async fn join(node: &Rc<Node>, group: &Group<Replica>) -> Result<Instances, Fault> {
     node.me.identity.set(Some(group.identity()));
     node.links.renew();
-    node.listen();
     check_history(node, group).await?;
     node.serve_raft(group);
     spawn(Monitor::new(node.clone(), group.clone()).run());
@@ -139,7 +138,13 @@ pub async fn join(node: &Rc<Node>, group: &Group<Replica>) -> Result<Instances, 
     let others = node.others(&group.status());
     node.distro.send_to(&others);
     node.is_member.set(true);
-    let is_stranger = |of: &&String| **of != node.me.address && !others.contains(of);
+    let (status, observations) = (group.status(), node.prober.observations());
+    let cluster = node.assess(&status, &observations);
+    let is_stranger = |address: &&String| {
+        **address != node.me.address
+            && !others.contains(address)
+            && cluster.peers().all(|hello| hello.address != **address)
+    };
     for address in node.settings.members.iter().filter(is_stranger) {
         tracing::warn!(address, "a listed node is not a member; add it with `nacre cluster add`");
     }
@@ -164,7 +169,10 @@ async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), Fault>
         if let Some(conflict) = node.assess(&status, &observations).conflict() {
             return Err(Fault::Refused(conflict.to_string()));
         }
-        let is_pending = observations.values().any(|seen| matches!(seen.outcome, Outcome::Pending));
+        let is_pending = observations.values().any(|seen| match &seen.outcome {
+            Outcome::Responded(hello) => hello.identity.is_none() && hello.view.is_loading,
+            outcome => matches!(outcome, Outcome::Pending),
+        });
         if !is_pending || group.is_joining() || group.has_others().await? {
             return Ok(());
         }
@@ -172,8 +180,8 @@ async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), Fault>
     }
 }
 
-/// Repeats the join request as long as the node runs, and stops the node when the leader rejects it
-/// for good.
+/// Repeats the join request as long as the node runs, and stops the node when it must not be a
+/// member any longer.
 async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
@@ -181,15 +189,27 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
         let others = cluster.same_cluster().filter_map(|hello| {
             Some((hello.identity?.node, hello.address.clone())).filter(|of| of.0 != status.node)
         });
-        let error = group.join(&others.collect::<Vec<_>>()).await.err();
+        let error = match cluster.original(&node.me) {
+            Some(address) => Some(JoinError::Duplicate(address.to_owned())),
+            None => group.join(&others.collect::<Vec<_>>()).await.err(),
+        };
         node.join_error.replace(error.clone());
-        if let Some(error @ (JoinError::Removed | JoinError::Duplicate(_))) = error {
-            // During startup, `catch_up` returns the error.
-            if node.is_member.get() {
-                tracing::error!("stopping: {error}");
-                node.shared.stop.ask(Phase::Drain);
+        // During startup, `catch_up` returns these errors.
+        let failure = match (error, cluster.conflict()) {
+            _ if !node.is_member.get() => None,
+            (Some(JoinError::Removed), _) => {
+                // An operator asked for it, so the exit code is 0.
+                tracing::error!("stopping: {}", JoinError::Removed);
+                return node.shared.stop.ask(Phase::Drain);
             }
-            return;
+            (Some(error @ JoinError::Duplicate(_)), _) => Some(error.to_string()),
+            (_, Some(conflict @ HistoryConflict::Outdated(_))) => Some(conflict.to_string()),
+            _ => None,
+        };
+        if let Some(failure) = failure {
+            tracing::error!("stopping: {failure}");
+            node.shared.halt.set(failure);
+            return node.shared.stop.ask(Phase::Drain);
         }
         sleep(if node.is_member.get() { JOIN_EVERY.1 } else { JOIN_EVERY.0 }).await;
     }
@@ -224,7 +244,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
         } else {
             group.note_joined().map_err(|error| Fault::Refused(error.to_string()))?;
             if status.is_current {
-                target.get_or_insert(cluster.committed());
+                target = Some(cluster.committed().min(target.unwrap_or(u64::MAX)));
             }
             obstacle(node, &cluster, target, now() - began)
         };
@@ -243,6 +263,9 @@ fn obstacle(
     waited: Duration,
 ) -> Option<String> {
     let applied = cluster.status.applied.unwrap_or(0);
+    if cluster.status.is_forked {
+        return Some("the leader's log contradicts this node's data".to_owned());
+    }
     if node.shared.readiness.has(Impairment::Foreign) || cluster.is_superseded() == Some(true) {
         return Some("the listed nodes belong to another cluster".to_owned());
     }

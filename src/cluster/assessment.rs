@@ -1,9 +1,11 @@
 //! Compares this node's Raft status with what the other nodes report.
 
-use super::hello::Hello;
+use super::hello::{Hello, Me};
+use super::limits::START_TIME;
 use super::probe::{Observations, Outcome};
 use crate::raft::Status;
 use std::fmt;
+use std::time::Instant;
 
 /// One moment's view of the cluster.
 pub struct Assessment<'a> {
@@ -27,15 +29,18 @@ impl fmt::Display for HistoryConflict {
         match self {
             Self::OtherCluster(address) => write!(
                 f,
-                "this node has the data of a restored, recovered or standalone node, but the \
-                 listed node {address} belongs to another running cluster"
+                "this node has the data of a new, restored, recovered or standalone node, but \
+                 the listed node {address} belongs to another running cluster"
             ),
             Self::Outdated(address) => write!(
                 f,
                 "this data directory is from before other members joined, as {address} reports"
             ),
         }?;
-        f.write_str("; its data is unchanged. To join that cluster, use an empty data directory")
+        f.write_str(
+            "; its data is unchanged. To keep this data, stop the other nodes, move their data \
+             aside, and start this node before them. To keep theirs, move this node's data aside",
+        )
     }
 }
 
@@ -73,8 +78,8 @@ impl<'a> Assessment<'a> {
             .collect()
     }
 
-    /// The addresses of the members that do not respond.
-    pub fn unreachable(&self) -> Vec<&'a str> {
+    /// The members that do not respond, as address and id. A replacement may be using the address.
+    pub fn unreachable(&self) -> Vec<String> {
         let is_missing = |node: u64, address: &String| {
             node != self.status.node
                 && self.peers().all(|hello| hello.identity.is_none_or(|of| of.node != node))
@@ -84,7 +89,17 @@ impl<'a> Assessment<'a> {
                     .is_none_or(|seen| !matches!(seen.outcome, Outcome::Pending))
         };
         let members = self.status.members.iter();
-        members.filter(|(node, at, _)| is_missing(*node, at)).map(|(_, at, _)| &**at).collect()
+        let missing = members.filter(|(node, at, _)| is_missing(*node, at));
+        missing.map(|(node, at, _)| format!("{at} (id {node:016x})")).collect()
+    }
+
+    /// The addresses of the members that respond but are not ready, and have had time to start.
+    pub fn unready(&self, now: Instant) -> Vec<&'a str> {
+        let has_started = |hello: &Hello| {
+            self.observations.get(&hello.address).is_some_and(|seen| now >= seen.since + START_TIME)
+        };
+        let unready = self.peers().filter(|hello| !hello.is_ready() && has_started(hello));
+        unready.map(|hello| hello.address.as_str()).collect()
     }
 
     /// Whether a member's address times out. A quorum may then be running behind a partition.
@@ -106,10 +121,25 @@ impl<'a> Assessment<'a> {
         !self.peers().any(reports_loss)
     }
 
-    /// The highest committed index that the leader or a responding member reports.
+    /// The cluster's commit index: the leader's, or without a leader the highest that a responding
+    /// member has applied. A member that contradicts the leader must not make others unready.
     pub fn committed(&self) -> u64 {
-        let applied = self.same_cluster().map(|hello| hello.view.applied);
+        let is_source = |hello: &&Hello| {
+            self.status
+                .leader
+                .is_none_or(|leader| hello.identity.is_some_and(|of| of.node == leader))
+        };
+        let applied = self.same_cluster().filter(is_source).map(|hello| hello.view.applied);
         applied.chain(self.status.leader_committed).max().unwrap_or(0)
+    }
+
+    /// This member's recorded address, if another process with its id is running there.
+    pub fn original(&self, me: &Me) -> Option<&'a str> {
+        let (_, recorded, _) =
+            self.status.members.iter().find(|(id, ..)| *id == self.status.node)?;
+        let hello = self.observations.get(recorded)?.hello()?;
+        (hello.identity == me.identity.get() && hello.life != me.life && hello.serves)
+            .then_some(recorded)
     }
 
     /// Whether clients with this member list may be using another cluster, which has replaced this

@@ -97,7 +97,7 @@ impl fmt::Display for Reason {
 impl<'a> Candidate<'a> {
     /// Whether a listed node belongs to a cluster. This node must then never bootstrap.
     pub fn has_found_cluster(&self) -> bool {
-        self.hellos.iter().any(|hello| hello.identity.is_some())
+        self.hellos.iter().any(|hello| hello.identity.is_some() || hello.view.is_loading)
     }
 
     /// The node that should bootstrap: the lowest address among those that may. `None` if this node
@@ -213,6 +213,9 @@ mod tests {
         let (b, c, survivor) = (empty("b", "a"), empty("c", "a"), member("c", 3, 7));
         let wait = Decision::Wait;
         assert_eq!(decide("a", Policy::Majority, false, &[&b, &survivor]), wait(Reason::NoLeader));
+        let mut loading = Hello { identity: None, ..member("c", 0, 0) };
+        loading.view.is_loading = true;
+        assert_eq!(decide("a", Policy::Majority, false, &[&b, &loading]), wait(Reason::NoLeader));
         assert_eq!(decide("a", Policy::Majority, true, &[&b, &c]), wait(Reason::Joining));
         assert_eq!(decide("a", Policy::Never, false, &[&b, &c]), wait(Reason::Disabled));
     }

@@ -56,6 +56,8 @@ pub struct View {
     pub membership_index: u64,
     /// While the node is empty and may take part in a bootstrap: the node that should perform it.
     pub nominee: Option<String>,
+    /// The node has data, and has no identity only because it is still loading it.
+    pub is_loading: bool,
 }
 
 /// What a node tells about itself.
@@ -204,6 +206,7 @@ impl View {
         into.put_u16_le(self.voters);
         into.put_u64_le(self.membership_index);
         put_text(into, self.nominee.as_deref().unwrap_or_default());
+        into.put_u8(u8::from(self.is_loading));
     }
 
     fn take(bytes: &mut Bytes) -> Result<Self, String> {
@@ -217,6 +220,7 @@ impl View {
             voters: bytes.try_get_u16_le().map_err(truncated)?,
             membership_index: bytes.try_get_u64_le().map_err(truncated)?,
             nominee: optional(take_text(bytes)?),
+            is_loading: bytes.try_get_u8().map_err(truncated)? != 0,
         })
     }
 }
@@ -264,6 +268,7 @@ pub(super) mod tests {
             voters: 3,
             membership_index: 5,
             nominee: None,
+            is_loading: true,
         };
         let mut encoded_view = Vec::new();
         view.put(&mut encoded_view);
@@ -298,13 +303,14 @@ pub(super) mod tests {
         let (hello, _) = Hello::decode([&head(1)[..], founders, status].concat().into()).unwrap();
         assert_eq!(hello, Hello { version: 1, ..member("a:1", 1, 2) });
 
-        let view = b"\x03\0b:2\0\x01\x0b\0\0\0\0\0\0\0\x03\0\x05\0\0\0\0\0\0\0\0\0";
+        let view = b"\x03\0b:2\0\x01\x0b\0\0\0\0\0\0\0\x03\0\x05\0\0\0\0\0\0\0\0\0\0";
         let version_2 = [&head(2)[..], b"\0\0", status, view].concat();
         let (hello, _) = Hello::decode(version_2.into()).unwrap();
-        let View { leader, is_quorum_lost, is_ready, applied, voters, membership_index, nominee } =
-            hello.view;
-        assert_eq!((leader.as_deref(), is_quorum_lost, is_ready), (Some("b:2"), false, true));
-        assert_eq!((applied, voters, membership_index, nominee), (11, 3, 5, None));
+        let (leader, is_ready) = (Some("b:2".to_owned()), true);
+        let (applied, voters, membership_index) = (11, 3, 5);
+        let expected =
+            View { leader, is_ready, applied, voters, membership_index, ..View::default() };
+        assert_eq!(hello.view, expected);
     }
 
     #[test]

@@ -12,12 +12,13 @@ pub struct Lag {
 }
 
 impl Lag {
-    /// `committed`: the highest committed index that responding members report.
-    pub fn observe(&mut self, now: Instant, applied: u64, committed: u64) {
+    /// `committed`: the leader's commit index, or the highest that a responding member reports.
+    pub fn observe(&mut self, now: Instant, applied: u64, committed: u64, has_leader: bool) {
         if let Some((index, since)) = self.target {
             let is_late = now - since >= LAG_MAX;
-            // If no responding member has the entry either, none could serve clients better.
-            if applied < index && (self.is_behind || committed >= index) {
+            // If no responding member has the entry either, none could serve clients better. A node
+            // that is already behind stays so until a leader says otherwise.
+            if applied < index && (committed >= index || (self.is_behind && !has_leader)) {
                 self.is_behind |= is_late;
                 return;
             }
@@ -43,7 +44,7 @@ mod tests {
     fn behind(observations: &[(u64, u64, u64)]) -> Vec<bool> {
         let (start, mut lag) = (now(), Lag::default());
         let observe = |&(second, applied, committed)| {
-            lag.observe(start + Duration::from_secs(second), applied, committed);
+            lag.observe(start + Duration::from_secs(second), applied, committed, committed > 0);
             lag.is_behind()
         };
         observations.iter().map(observe).collect()
@@ -64,6 +65,11 @@ mod tests {
     fn a_follower_with_a_constant_delay_does_not_flap() {
         let observations = [(0, 0, 20), (10, 10, 30), (20, 20, 40), (40, 40, 41), (41, 41, 42)];
         assert_eq!(behind(&observations), [false, true, true, true, false]);
+    }
+
+    #[test]
+    fn an_index_that_the_leader_does_not_have_is_forgotten() {
+        assert_eq!(behind(&[(0, 5, 50), (9, 5, 50), (10, 5, 5)]), [false, true, false]);
     }
 
     #[test]

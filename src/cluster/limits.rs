@@ -44,7 +44,7 @@ pub const READ_BYTES: usize = 16 << 10;
 /// Interval of probing another node.
 pub const PROBE_EVERY: Duration = Duration::from_millis(500);
 
-/// Interval of probing while this node is starting, and after a probe has failed.
+/// Interval of probing while either node is starting, and after a probe has failed.
 pub const PROBE_RETRY: Duration = Duration::from_millis(100);
 
 /// How long a majority of empty nodes waits for the other listed nodes before it bootstraps. One of
@@ -53,6 +53,9 @@ pub const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 
 /// How long a member's recorded address must time out before the member is accepted at another one.
 pub const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a member may take to become ready before the others raise an alert.
+pub const START_TIME: Duration = Duration::from_secs(10);
 
 /// How long a committed entry may stay unapplied before the node is not ready.
 pub const LAG_MAX: Duration = Duration::from_secs(8);

@@ -96,7 +96,8 @@ async fn poll(me: Rc<Me>, links: Rc<Links>, address: String, target: Weak<RefCel
             ) => Outcome::Down,
             (None, _) => Outcome::Unreachable,
         };
-        let is_steady = me.serves.get() && matches!(outcome, Outcome::Responded(_));
+        let is_steady =
+            me.serves.get() && matches!(&outcome, Outcome::Responded(hello) if hello.serves);
         if let Some(target) = target.upgrade() {
             let mut last = target.borrow_mut();
             let since = if is_same(&last.outcome, &outcome) { last.since } else { now() };

@@ -53,9 +53,10 @@ pub fn resolve<'a>(
 
 /// Whether a member that did not respond at its recorded address can be considered gone from it.
 fn is_vacated(home: &Observation) -> bool {
-    match home.outcome {
+    match &home.outcome {
         Outcome::Pending => false,
-        Outcome::Responded(_) | Outcome::Down => true,
+        Outcome::Responded(hello) => !hello.view.is_loading,
+        Outcome::Down => true,
         Outcome::Unreachable => home.probed >= home.since + MOVE_TIMEOUT,
     }
 }

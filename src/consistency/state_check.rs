@@ -25,10 +25,10 @@ const MARKER: &str = "diverged";
 /// Interval of querying the members whose digest is still missing.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
-const MISMATCH_ALERT: &str = "state mismatch";
+const MISMATCH_ALERT: &str = "state-mismatch";
 const DIVERGED_ALERT: &str = "diverged";
 const DIVERGED: &str = "this node's state differs from that of a quorum, so it is out of service; \
-                        stop it and start it with an empty data directory";
+                        back it up, then start it with an empty data directory";
 
 /// While this node is the leader, proposes a check at each interval.
 pub async fn propose_checks(durable: Rc<Durable>, group: Group<Replica>, interval: Duration) {

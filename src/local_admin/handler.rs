@@ -137,6 +137,14 @@ impl AdminHandler {
 async fn change_members(group: &Group<Replica>, change: &MemberChange) -> Answered {
     let failed = |error: AdminError| Refusal::no(error.to_string());
     let done = match change {
+        MemberChange::Add { address, replaces } if group.has_voter_at(address) => {
+            if let Some(other) = replaces.as_ref().filter(|other| *other != address) {
+                return Err(Refusal::no(format!(
+                    "{address} is already a member; to remove {other}, use `nacre cluster remove`"
+                )));
+            }
+            format!("{address} is already a member")
+        }
         MemberChange::Add { address, replaces } => {
             if peer_address(address).is_err() || address.len() > ADDRESS_BYTES_MAX {
                 return Err(Refusal::no(format!(
@@ -147,14 +155,15 @@ async fn change_members(group: &Group<Replica>, change: &MemberChange) -> Answer
             let then =
                 replaces.as_ref().map(|other| format!("; {other} leaves when it has the data"));
             format!(
-                "{address} may join: start it now, with an empty data directory and with itself in \
-                 its list of members{}",
+                "{address} may join: start it with an empty data directory, \
+                 nacre.cluster.bootstrap=never and a member list that contains itself and the \
+                 members{}",
                 then.unwrap_or_default()
             )
         }
         MemberChange::Remove { address } => {
             group.remove(address).await.map_err(failed)?;
-            format!("{address} is no member any more; if it runs, it ends")
+            format!("{address} was removed; it exits if it is running")
         }
         MemberChange::TransferLeader { address } => {
             group.transfer_leadership(address).await.map_err(failed)?;

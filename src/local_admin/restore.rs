@@ -26,6 +26,11 @@ const MAY_BE_THERE: [&str; 2] = ["conf", crate::local_admin::restore::LOCK_FILE]
 /// Name of the store until it is complete.
 const DRAFT: &str = "raft.new";
 
+/// Whether a restore into this data directory was interrupted. A node started there would be empty.
+pub fn is_interrupted(data: &Path) -> bool {
+    data.join(DRAFT).exists() && crate::raft::is_new(&data.join(FOLDER))
+}
+
 /// Checks a whole backup against its checksums. Returns its manifest.
 ///
 /// # Errors

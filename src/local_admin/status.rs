@@ -134,6 +134,10 @@ pub fn of_store(status: &raft::Status) -> Value {
     let members = status.members.iter().map(|(id, address, votes)| {
         json!({ "node": format!("{id:016x}"), "address": address, "votes": votes })
     });
+    let invitations = status.invitations.iter().map(|(address, replaced)| {
+        let replaces = status.members.iter().find(|(id, ..)| replaced.contains(id));
+        json!({ "address": address, "replaces": replaces.map(|(_, address, _)| address) })
+    });
     let behind = |of: Option<u64>, what: Option<u64>| {
         of.map_or(0, |of| of.saturating_sub(what.unwrap_or(0)))
     };
@@ -146,6 +150,7 @@ pub fn of_store(status: &raft::Status) -> Value {
         "node": format!("{:016x}", status.node),
         "cluster": format!("{:032x}", status.cluster),
         "members": members.collect::<Vec<_>>(),
+        "invitations": invitations.collect::<Vec<_>>(),
         "log_last": status.last_log,
         "log_purged": status.purged,
         "applied": status.applied,
@@ -338,7 +343,14 @@ pub fn members(status: &Value) -> String {
 fn member_lines(status: &Value) -> Vec<Vec<String>> {
     let members = status["members"].as_array().into_iter().flatten();
     let name = |member: &Value| format!("member {}", display::plain(&member["address"]));
-    members.map(|member| vec![name(member), member_line(member)]).collect()
+    let invitations = status["store"]["invitations"].as_array().into_iter().flatten();
+    let invitation_line = |invitation: &Value| {
+        let replaces = invitation["replaces"].as_str().map(|old| format!(", replaces {old}"));
+        let state = format!("not a voter yet{}", replaces.unwrap_or_default());
+        vec![format!("invited {}", display::plain(&invitation["address"])), display::safe(&state)]
+    };
+    let members = members.map(|member| vec![name(member), member_line(member)]);
+    members.chain(invitations.map(invitation_line)).collect()
 }
 
 fn member_line(member: &Value) -> String {
@@ -350,7 +362,7 @@ fn member_line(member: &Value) -> String {
     let learner = if member["voter"] == false { ", learner" } else { "" };
     let lag = match member["lag"].as_u64() {
         None | Some(0) => String::new(),
-        Some(entries) => format!(", {entries} entries behind"),
+        Some(entries) => format!(", replication lag {entries}"),
     };
     format!("{}{leads}{learner}{lag}{differ}", display::plain(&member["state"]))
 }

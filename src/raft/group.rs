@@ -6,6 +6,7 @@
 
 mod admission;
 mod consistency;
+mod fork;
 mod forward;
 mod join;
 mod leadership;
@@ -141,6 +142,8 @@ struct Inner<M: Machine> {
     /// This node has never been a voter.
     is_joining: Cell<bool>,
     has_forming_marker: Cell<bool>,
+    /// The leader's log contradicts applied entries.
+    is_forked: Cell<bool>,
 }
 
 impl<M: Machine> Group<M> {
@@ -207,6 +210,7 @@ impl<M: Machine> Group<M> {
             told: Cell::new(None),
             trimming: Cell::new(false),
             incoming: members::Incoming::default(),
+            is_forked: Cell::new(false),
             leader_contact: Cell::new(None),
             leadership: leadership::Leadership::default(),
             admission: admission::Admission::default(),

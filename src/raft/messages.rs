@@ -59,6 +59,10 @@ pub enum Request {
     Remove {
         address: String,
     },
+    /// Cancels an invitation.
+    Revoke {
+        address: String,
+    },
     /// From the leader: would the member accept a leadership transfer?
     CanLead,
     /// From the leader: its lease ends, and the named member starts an election.
@@ -145,6 +149,7 @@ impl Request {
                 bytes.put_u8(10);
                 bytes.put_slice(address.as_bytes());
             }
+            Self::Revoke { address } => bytes.extend([&[14], address.as_bytes()].concat()),
             Self::CanLead => bytes.put_u8(11),
             Self::TransferLeader(request) => {
                 bytes.put_u8(12);
@@ -190,6 +195,7 @@ impl Request {
                 Self::Invite { address: text(&bytes)?, replaces }
             }
             10 => Self::Remove { address: text(&bytes)? },
+            14 => Self::Revoke { address: text(&bytes)? },
             11 => Self::CanLead,
             12 => Self::TransferLeader(take_transfer(bytes)?),
             13 => Self::MoveLeader { to: bytes.try_get_u64_le().map_err(cut)? },

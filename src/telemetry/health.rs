@@ -37,6 +37,8 @@ pub enum Impairment {
     Diverged = 2,
     /// Another cluster has replaced its peers.
     Foreign = 4,
+    /// The leader's log contradicts entries that it has applied.
+    Forked = 8,
 }
 
 impl Readiness {

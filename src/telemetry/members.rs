@@ -39,6 +39,8 @@ pub enum Standing {
 pub struct ClusterHealth {
     pub has_quorum: bool,
     pub is_behind: bool,
+    /// The leader's log contradicts entries that this node has applied.
+    pub is_forked: bool,
     /// Members' addresses at which a node of another cluster responds.
     pub foreign_members: u64,
     pub leader_transfers: u64,

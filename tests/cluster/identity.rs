@@ -3,6 +3,7 @@
 
 use crate::testbed::disk::copy_directory;
 use crate::testbed::{Testbed, throughout, wait_for, wait_until};
+use rustix::process::Signal;
 use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -40,6 +41,72 @@ fn the_leader_changes_its_address() {
 #[test]
 fn all_members_change_their_addresses() {
     change_addresses(&ALL);
+}
+
+#[test]
+fn a_wiped_member_is_replaced_although_another_member_has_taken_its_address() {
+    let (mut bed, [leader, moved, wiped]) = Testbed::running(&[]);
+    bed.publish(leader, "before", "v1");
+    bed[moved].terminate();
+    bed[wiped].kill();
+    copy_directory(&bed[moved].data, &bed[wiped].data);
+    bed[moved].wipe();
+    bed[moved].start();
+    bed[wiped].start();
+    bed.wait_healthy(&ALL);
+    bed.wait_content(&ALL, "before", "v1");
+}
+
+#[test]
+fn a_clone_of_the_leader_exits() {
+    let (mut bed, [leader, ..]) = Testbed::running(&["nacre.raft.election-timeout-ms=5000"]);
+    let clone = bed.add_node();
+    bed[leader].signal(Signal::STOP);
+    copy_directory(&bed[leader].data, &bed[clone].data);
+    bed[leader].signal(Signal::CONT);
+    bed.set_list(clone, &[0, 1, 2, clone]);
+    bed[clone].start();
+    assert_eq!(bed[clone].wait_exit().code(), Some(5));
+    bed.wait_healthy(&ALL);
+}
+
+#[test]
+fn a_node_does_not_start_after_an_interrupted_restore() {
+    let mut bed = Testbed::new(3, &[]);
+    std::fs::create_dir_all(bed[0].data.join("raft.new")).expect("the draft of a restore");
+    bed[0].start();
+    assert_eq!(bed[0].wait_exit().code(), Some(5));
+    assert!(bed[0].log().contains("run `nacre restore` again"));
+}
+
+#[test]
+fn a_member_keeps_the_writes_that_a_rolled_back_majority_has_lost() {
+    // No election during the copy: the lost entries and the new ones must have different terms.
+    let (mut bed, [intact, second, third]) =
+        Testbed::running(&["nacre.raft.election-timeout-ms=5000"]);
+    let snapshots = [second, third].map(|node| (node, bed.path(&format!("snapshot-{node}"))));
+    bed.publish(intact, "common", "v1");
+    for (node, snapshot) in &snapshots {
+        bed[*node].signal(Signal::STOP);
+        copy_directory(&bed[*node].data, snapshot);
+        bed[*node].signal(Signal::CONT);
+    }
+    (0..20).for_each(|round| bed.publish(intact, "lost", &round.to_string()));
+    bed.wait_content(&ALL, "lost", "19");
+    bed[second].kill();
+    bed[third].kill();
+    bed[intact].terminate();
+    for (node, snapshot) in &snapshots {
+        copy_directory(snapshot, &bed[*node].data);
+        bed[*node].start();
+    }
+    bed.publish(second, "other", "history");
+    bed[intact].start();
+    wait_until("the alert", || bed[intact].endpoint().metric("nacre_raft_forked") == Some(1.0));
+    assert!(!bed[intact].endpoint().is_ready());
+    bed[intact].terminate();
+    let configs = bed[intact].run(&["inspect", "configs"]).expect("the stored configs");
+    assert!(configs.contains("lost") && !configs.contains("other"), "{configs}");
 }
 
 #[test]

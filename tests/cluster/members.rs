@@ -87,10 +87,18 @@ fn no_member_is_removed_that_the_others_need() {
 }
 
 #[test]
-fn invitations_are_validated_and_limited() {
+fn invitations_are_validated_shown_cancelled_and_limited() {
     let nodes = Nodes::start(2);
     let (said, is_done) = cluster(&nodes, 0, &["add", "no-port"]);
     assert!(!is_done && said.contains("expected HOST:PORT"), "{said}");
+    let (own, other) = (nodes.nodes[0].address(), nodes.nodes[1].address());
+    let (said, is_done) = cluster(&nodes, 0, &["replace", &own, &other]);
+    assert!(!is_done && said.contains("already a member"), "{said}");
+    assert!(cluster(&nodes, 0, &["replace", &other, "127.0.0.1:99"]).1);
+    let invited = |node| cluster(&nodes, node, &["status"]).0.contains("invited 127.0.0.1:99");
+    assert!(invited(0) && invited(1));
+    assert!(cluster(&nodes, 1, &["remove", "127.0.0.1:99"]).1);
+    assert!(!invited(0) && !invited(1));
     for port in 1..=65 {
         let (said, is_done) = cluster(&nodes, 0, &["add", &format!("127.0.0.1:{port}")]);
         assert_eq!(is_done, port <= 64, "{said}");

@@ -56,6 +56,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "grpc_api",
             "reactor",
             "cluster",
+            "consistency",
             "console",
             "typed_api",
             "xds",

@@ -83,7 +83,7 @@ pub struct State {
     pub(super) switches: SwitchState,
     /// Counts all changes. Numbers of history rows are taken from it.
     pub(super) revision: u64,
-    pub(super) cluster_version: u16,
+    cluster_version: u16,
     pub(super) touched: Vec<Touched>,
     /// What was removed since the last [`State::settle`].
     pub(super) removals: Vec<Removal>,
@@ -173,7 +173,10 @@ impl State {
             Ok(Command::Identity(change)) => self.change_identity(&change, records),
             Ok(Command::Naming(change)) => self.change_services(&change, records),
             Ok(Command::SetSwitch { entry, value }) => self.set_switch(entry, value, records),
-            Ok(Command::RaiseVersion { version }) => self.raise_version(version, records),
+            Ok(Command::RaiseVersion { version }) => {
+                version::raise(&mut self.cluster_version, version, records);
+                self.done()
+            }
             Ok(Command::CheckState) => self.done(),
             Err(why) => Answer::refused(Code::ServerError, why),
         };
@@ -381,6 +384,11 @@ impl State {
     /// Number of changes so far.
     pub fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// The cluster version. It never decreases.
+    pub fn cluster_version(&self) -> u16 {
+        self.cluster_version
     }
 }
 

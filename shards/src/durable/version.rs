@@ -5,11 +5,9 @@
 //! addition.
 
 use crate::codec::DecodeError;
-use crate::durable::answer::Answer;
 use crate::durable::command::{Command, INVALID_CONFIG_NAME};
 use crate::durable::naming::INVALID_SERVICE_NAME;
 use crate::durable::record::{read_value, there, value};
-use crate::durable::state::State;
 use crate::durable::{Record, Table};
 use bytes::Bytes;
 use std::fmt;
@@ -81,20 +79,13 @@ pub fn check_supported(command: &[u8]) -> Result<(), UnsupportedError> {
     }
 }
 
-impl State {
-    /// The cluster version. It never decreases.
-    pub fn cluster_version(&self) -> u16 {
-        self.cluster_version
-    }
-
-    pub(super) fn raise_version(&mut self, version: u16, records: &mut Vec<Record>) -> Answer {
-        if version > self.cluster_version {
-            self.cluster_version = version;
-            let mut writer = value(3);
-            writer.u64(version.into());
-            records.push(there(Table::Cluster, Bytes::from_static(KEY), writer));
-        }
-        self.done()
+/// Raises the cluster version `current` to `version`. It never decreases.
+pub(super) fn raise(current: &mut u16, version: u16, records: &mut Vec<Record>) {
+    if version > *current {
+        *current = version;
+        let mut writer = value(3);
+        writer.u64(version.into());
+        records.push(there(Table::Cluster, Bytes::from_static(KEY), writer));
     }
 }
 
@@ -112,6 +103,7 @@ pub(super) fn read_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::durable::state::State;
     use std::sync::Arc;
 
     fn raise(state: &mut State, version: u16) -> Vec<Record> {

@@ -12,6 +12,7 @@ use crate::raft::limits::{NODES_MAX, RPC_TIMEOUT};
 use crate::raft::machine::Machine;
 use crate::raft::messages::Response;
 use crate::raft::types::Membership;
+use openraft::errors::{ClientWriteError, RaftError};
 use openraft::impls::BasicNode;
 use openraft::{ChangeMembers, LogIdOptionExt, ReadPolicy};
 use std::cell::{Cell, RefCell};
@@ -29,6 +30,17 @@ pub(super) struct Admission {
     is_changing: Cell<bool>,
 }
 
+impl Admission {
+    pub fn invitations(&self) -> BTreeMap<String, BTreeSet<u64>> {
+        self.invited.borrow().clone()
+    }
+
+    /// Drops the invitations of nodes that are voters in the committed membership.
+    pub fn expire(&self, members: &Membership) {
+        self.invited.borrow_mut().retain(|address, _| !has_voter_at(members, address));
+    }
+}
+
 impl<M: Machine> Inner<M> {
     /// On every member, because any of them may be the leader when the node arrives.
     pub(super) fn invite(
@@ -40,15 +52,18 @@ impl<M: Machine> Inner<M> {
         let stored = Self::membership(raft);
         let members = stored.membership();
         let mut invited = self.admission.invited.borrow_mut();
-        invited.retain(|address, replaced| {
-            nodes_at(members, address).is_empty()
-                || replaced.iter().any(|node| members.get_node(node).is_some())
-        });
         if invited.len() >= NODES_MAX && !invited.contains_key(&address) {
             return Err(format!("{NODES_MAX} invited nodes have not joined yet"));
         }
         invited.insert(address, replaces.map(|old| nodes_at(members, old)).unwrap_or_default());
         Ok(Response::Done)
+    }
+
+    pub(super) fn revoke(&self, address: &str) -> Response {
+        match self.admission.invited.borrow_mut().remove(address) {
+            Some(_) => Response::Done,
+            None => Response::Failed(format!("{address} is not invited")),
+        }
     }
 
     /// Handles a join request.
@@ -70,20 +85,31 @@ impl<M: Machine> Inner<M> {
         if recorded.addr != address {
             return self.change_address(raft, (node, &recorded.addr), address).await;
         }
+        if members.voter_ids().any(|voter| voter == node) {
+            return Ok(Response::Done);
+        }
         let mut replaced =
             self.admission.invited.borrow().get(&address).cloned().unwrap_or_default();
         replaced.retain(|other| *other != node && members.get_node(other).is_some());
-        if members.voter_ids().any(|voter| voter == node) {
-            return match replaced.is_empty() {
-                true => Ok(Response::Done),
-                false => self.change_voters(raft, BTreeSet::new(), replaced, Vec::new()).await,
-            };
-        }
         // Another member with this address has lost its data, unless it was found elsewhere.
         let is_lost =
             |other: &u64| *other != node && self.peers.address(*other, &address) == address;
         replaced.extend(nodes_at(members, &address).into_iter().filter(is_lost));
+        if replaced.is_empty() {
+            replaced.extend(self.displaced(members));
+        }
         self.promote(raft, node, replaced).await
+    }
+
+    /// An unresponsive member whose address another member has taken. When addresses are reused,
+    /// the node that lost this member's data comes back at a different one.
+    fn displaced(&self, members: &Membership) -> Option<u64> {
+        let responds = |node| self.has_responded(node, self.settings.timing.quorum_timeout());
+        let located = || members.nodes().map(|(id, at)| (*id, self.peers.address(*id, &at.addr)));
+        let is_taken = |address: &str| located().any(|(id, at)| at == address && responds(id));
+        located()
+            .find(|(node, address)| !responds(*node) && is_taken(address))
+            .map(|(node, _)| node)
     }
 
     /// Responds with the committed membership that lacks the node, after a quorum has confirmed
@@ -191,7 +217,6 @@ impl<M: Machine> Inner<M> {
             let ids: Vec<String> = removed.into_iter().map(hex).collect();
             return Err(format!("several voters have this address; name one: {}", ids.join(", ")));
         }
-        self.admission.invited.borrow_mut().remove(member);
         self.change_voters(raft, BTreeSet::new(), removed, Vec::new()).await
     }
 
@@ -206,6 +231,9 @@ impl<M: Machine> Inner<M> {
     ) -> Outcome {
         let current: BTreeSet<u64> = Self::membership(raft).membership().voter_ids().collect();
         let voters = &(&current | &promoted) - &removed;
+        if voters.is_empty() {
+            return Err("the last voter cannot be removed".to_owned());
+        }
         let began = now();
         let responding =
             || voters.iter().filter(|node| self.has_responded(**node, now() - began)).count();
@@ -239,6 +267,9 @@ impl<M: Machine> Inner<M> {
         self.admission.is_changing.set(false);
         match changed {
             Some(Ok(_)) => Ok(Response::Done),
+            Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
+                Err("the leader has changed or has no quorum".to_owned())
+            }
             Some(Err(error)) => Err(format!("failed to change the membership: {error}")),
             None => Err("the change is not committed yet; see `nacre status`".into()),
         }
@@ -266,6 +297,10 @@ const CHANGING: &str = "another membership or leader change is in progress; retr
 /// The members that are recorded with this address.
 pub(super) fn nodes_at(members: &Membership, address: &str) -> BTreeSet<u64> {
     members.nodes().filter(|(_, at)| at.addr == address).map(|(node, _)| *node).collect()
+}
+
+pub(super) fn has_voter_at(members: &Membership, address: &str) -> bool {
+    members.voter_ids().any(|voter| members.get_node(&voter).is_some_and(|at| at.addr == address))
 }
 
 fn hex(node: u64) -> String {

@@ -1,6 +1,6 @@
 //! This node's own membership, and an operator's requests to the leader.
 
-use super::admission::nodes_at;
+use super::admission::{has_voter_at, nodes_at};
 use super::{Group, Inner};
 use crate::executor::{now, sleep};
 use crate::raft::limits::{LEADER_RETRY, RPC_TIMEOUT, WRITE_TIMEOUT};
@@ -43,8 +43,8 @@ impl fmt::Display for JoinError {
             ),
             Self::Duplicate(address) => write!(
                 f,
-                "this data directory is a copy of the member that is running at {address}; to add \
-                 a node, start it with an empty data directory"
+                "another node with this member's id is running at {address}: one data directory is \
+                 a copy of the other. To add this node, start it with an empty data directory"
             ),
             Self::NotYet(reason) => f.write_str(reason),
         }
@@ -80,7 +80,7 @@ impl<M: Machine> Group<M> {
         let leader = self.status().leader;
         let mut targets: Vec<_> = others.iter().chain([&own]).collect();
         targets.sort_by_key(|(node, _)| Some(*node) != leader);
-        let mut reason = "no leader is reachable".to_owned();
+        let mut reason = "no leader with a quorum is reachable".to_owned();
         for (node, at) in targets {
             match inner.call(*node, at, request()).await {
                 Ok(Response::Done) => return Ok(()),
@@ -135,37 +135,45 @@ impl<M: Machine> Group<M> {
         self.0.peers.set_routes(routes);
     }
 
+    /// Whether a voter is recorded with this address.
+    pub fn has_voter_at(&self, address: &str) -> bool {
+        has_voter_at(self.0.applied.membership().membership(), address)
+    }
+
     /// Allows the node at `address` to join, optionally in place of the member at `replaces`.
     ///
     /// # Errors
     /// There is no such member, or fewer than a quorum recorded the invitation.
     pub async fn invite(&self, address: &str, replaces: Option<&str>) -> Result<(), AdminError> {
         let members = self.0.applied.membership();
-        let members = members.membership();
-        if let Some(other) = replaces.filter(|other| nodes_at(members, other).is_empty()) {
+        if let Some(other) = replaces.filter(|at| nodes_at(members.membership(), at).is_empty()) {
             return Err(AdminError(format!("{other} is no member")));
         }
-        let (mut recorded, mut reason) = (0, String::new());
-        for (node, at) in members.voter_ids().filter_map(|id| Some((id, members.get_node(&id)?))) {
-            let (address, replaces) = (address.to_owned(), replaces.map(str::to_owned));
-            match self.0.call(node, &at.addr, Request::Invite { address, replaces }).await {
-                Ok(Response::Done) => recorded += 1,
-                Ok(Response::Failed(failure)) => reason = format!(": {failure}"),
-                _ => {}
-            }
-        }
-        let voters = members.voter_ids().count();
-        if recorded * 2 > voters {
+        let request = || Request::Invite {
+            address: address.to_owned(),
+            replaces: replaces.map(str::to_owned),
+        };
+        let (accepted, reason) = self.0.call_voters(request).await;
+        let voters = members.membership().voter_ids().count();
+        if accepted * 2 > voters {
             return Ok(());
         }
-        Err(AdminError(format!("only {recorded} of {voters} voters accepted the request{reason}")))
+        Err(AdminError(format!(
+            "only {accepted} of {voters} voters accepted the request: {reason}"
+        )))
     }
 
-    /// Removes the member with this address or id.
+    /// Removes the member with this address or id, and cancels an invitation of that address.
     ///
     /// # Errors
     /// There is no leader, no such member, or no quorum without it.
     pub async fn remove(&self, member: &str) -> Result<(), AdminError> {
+        if self.0.admission.invitations().contains_key(member) {
+            self.0.call_voters(|| Request::Revoke { address: member.to_owned() }).await;
+            if self.status().members.iter().all(|(_, address, _)| address != member) {
+                return Ok(());
+            }
+        }
         self.0.call_leader(|| Request::Remove { address: member.to_owned() }).await
     }
 
@@ -215,6 +223,22 @@ impl<M: Machine> Inner<M> {
         self.peers.member(node, at).call(Lane::Control, &request, timeout).await
     }
 
+    /// Sends a request to each voter. Returns how many accepted it, and the last error.
+    async fn call_voters(&self, request: impl Fn() -> Request) -> (usize, String) {
+        let members = self.applied.membership();
+        let members = members.membership();
+        let (mut accepted, mut reason) = (0, String::new());
+        for (node, at) in members.voter_ids().filter_map(|id| Some((id, members.get_node(&id)?))) {
+            match self.call(node, &at.addr, request()).await {
+                Ok(Response::Done) => accepted += 1,
+                Ok(Response::Failed(failure)) => reason = failure,
+                Ok(_) => reason = format!("{} is starting", at.addr),
+                Err(error) => reason = error.to_string(),
+            }
+        }
+        (accepted, reason)
+    }
+
     /// Sends a request to the leader, waiting for an election if there is none.
     async fn call_leader(&self, request: impl Fn() -> Request) -> Result<(), AdminError> {
         let deadline = now() + self.settings.timing.leader_timeout();
@@ -223,6 +247,12 @@ impl<M: Machine> Inner<M> {
             if let Some((node, peer)) = raft.and_then(|raft| self.leader(&raft)) {
                 match self.call(node, peer.address(), request()).await {
                     Ok(Response::Done) => return Ok(()),
+                    // The text with which version 1 rejects a request.
+                    Ok(Response::Failed(reason)) if reason.contains("request of unknown kind") => {
+                        return Err(AdminError(
+                            "the leader's version does not support this".into(),
+                        ));
+                    }
                     Ok(Response::Failed(reason)) => return Err(AdminError(reason)),
                     Err(CallError::Unanswered(reason)) => {
                         return Err(AdminError(format!("the outcome is unknown: {reason}")));

@@ -83,6 +83,7 @@ impl<M: Machine> Inner<M> {
             if raft.is_none() && *self.state.borrow() == State::Stopped {
                 return;
             }
+            self.admission.expire(self.applied.membership().membership());
             let raft = raft.filter(OpenRaft::<M>::is_leader);
             if raft.as_ref().is_none_or(|raft| self.has_majority(raft)) {
                 quorum_at = now();

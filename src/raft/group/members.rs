@@ -43,12 +43,15 @@ impl<M: Machine> Inner<M> {
     pub(super) async fn handle(&self, from: u64, address: &str, request: Request) -> Response {
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft else { return Response::Refused(ProposeError::Starting) };
+        if self.rejects_as_forked(&request) {
+            return failed("this member has applied entries that the leader's log contradicts");
+        }
         match request {
             Request::Vote(_) | Request::PreVote(_) if !self.is_at(&raft, from, address) => {
                 failed(format!("member {from:016x} has not been verified at {address}"))
             }
             Request::Join { .. } | Request::Remove { .. } | Request::MoveLeader { .. }
-                if !raft.is_leader() =>
+                if !raft.is_leader() || !self.has_majority(&raft) =>
             {
                 Response::NotLeader(self.leader(&raft).map(|(leader, _)| leader))
             }
@@ -84,6 +87,7 @@ impl<M: Machine> Inner<M> {
             Request::Remove { address } => {
                 self.remove(&raft, &address).await.unwrap_or_else(failed)
             }
+            Request::Revoke { address } => self.revoke(&address),
             Request::CanLead => self.offer_to_lead(),
             Request::TransferLeader(request) => match raft.handle_transfer_leader(request).await {
                 Ok(result) => result.map_or_else(failed, |()| Response::Done),

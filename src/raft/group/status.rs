@@ -6,7 +6,7 @@ use crate::raft::machine::Machine;
 use crate::raft::types::term_of;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{LogIdOptionExt, ServerState};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ pub struct Status {
     pub term: u64,
     /// The leader, if it is this member and has a quorum, or is in contact with this member.
     pub leader: Option<u64>,
-    /// The commit index that the leader has recently sent to this member.
+    /// The leader's commit index, if this member is the leader or has recently received it.
     pub leader_committed: Option<u64>,
     /// There is a leader and an entry of its term was applied, so its commit index is complete.
     pub is_current: bool,
@@ -55,6 +55,10 @@ pub struct Status {
     pub follower_lag: BTreeMap<u64, u64>,
     /// How long the log file has had a write pending without finishing one.
     pub disk_stall: Duration,
+    /// The leader's log contradicts entries that this member has applied.
+    pub is_forked: bool,
+    /// Addresses that may join and are not voters yet, with the ids of the members they replace.
+    pub invitations: BTreeMap<String, BTreeSet<u64>>,
     /// Index of the entry that set `members`.
     pub membership_index: Option<u64>,
     /// Id, address, and whether the member votes.
@@ -90,6 +94,8 @@ impl<M: Machine> Inner<M> {
             is_current: false,
             follower_lag: BTreeMap::new(),
             disk_stall: self.log.stalled_for(),
+            is_forked: self.is_forked.get(),
+            invitations: self.admission.invitations(),
             membership_index: None,
             members: Vec::new(),
             last_log: last.index(),
@@ -111,6 +117,9 @@ impl<M: Machine> Inner<M> {
                 ServerState::Learner => Role::Learner,
                 ServerState::Shutdown => Role::None,
             };
+            if status.leader == Some(status.node) {
+                status.leader_committed = metrics.local_committed.index();
+            }
             let followers = metrics.replication.iter().flatten();
             status.follower_lag = followers
                 .filter(|(node, _)| **node != status.node)

@@ -47,6 +47,7 @@ fn requests() -> Vec<Request> {
         Request::Invite { address: "10.0.0.1:8848".to_owned(), replaces: None },
         Request::Invite { address: "a:1".to_owned(), replaces: Some("b:2".to_owned()) },
         Request::Remove { address: "10.0.0.1:8848".to_owned() },
+        Request::Revoke { address: "10.0.0.1:8848".to_owned() },
         Request::CanLead,
         Request::TransferLeader(TransferLeaderRequest::new(vote(), 2, Some(log_id(3, 9)))),
         Request::MoveLeader { to: 2 },

@@ -21,6 +21,8 @@ pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result
     gauge("nacre_raft_has_quorum", help, health.has_quorum.into())?;
     let help = "Whether this node has not applied committed entries for several seconds";
     gauge("nacre_raft_behind", help, health.is_behind.into())?;
+    let help = "Whether the leader's log contradicts entries that this node has applied";
+    gauge("nacre_raft_forked", help, health.is_forked.into())?;
     let help = "Addresses of members at which a node of another cluster responds";
     gauge("nacre_cluster_foreign_members", help, health.foreign_members)?;
     let help = "Leadership transfers from this node";
