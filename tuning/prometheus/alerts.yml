@@ -51,6 +51,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} found another cluster on the addresses of its peers."
+      - alert: NacreForkedHistory
+        expr: nacre_raft_forked > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has committed writes that the other members have lost."
       - alert: NacreStateMismatch
         expr: nacre_cluster_state_mismatch > 0
         labels: {severity: critical}

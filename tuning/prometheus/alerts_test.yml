@@ -107,6 +107,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
             exp_annotations: {summary: "a found another cluster on the addresses of its peers."}
+  - name: "NacreForkedHistory: fires without delay"
+    interval: 1m
+    input_series:
+      - series: 'nacre_raft_forked{job="nacre",instance="a"}'
+        values: 0 0 1
+    alert_rule_test:
+      - {alertname: NacreForkedHistory, eval_time: 1m, exp_alerts: []}
+      - alertname: NacreForkedHistory
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a}
+            exp_annotations: {summary: "a has committed writes that the other members have lost."}
   - name: "NacreStateMismatch: fires without delay"
     interval: 1m
     input_series:
