@@ -200,10 +200,13 @@ async fn forward(state: Shared, mut client: TcpStream, to: usize, ip: Ipv4Addr) 
     else {
         unreachable!("the proxy listens on IPv4")
     };
-    let Some(inode) = socket_inode(source, proxy) else { return Ok(()) };
     let pids = state.lock().pids.clone();
-    let owner = pids.into_iter().find(|(_, pid)| owns_socket(*pid, inode));
-    let Some((from, _)) = owner else { return Ok(()) };
+    // On another thread: a burst of new connections must not delay the established ones.
+    let owner = tokio::task::spawn_blocking(move || {
+        let inode = socket_inode(source, proxy)?;
+        pids.into_iter().find(|(_, pid)| owns_socket(*pid, inode))
+    });
+    let Some((from, _)) = owner.await? else { return Ok(()) };
     if state.lock().firewalled == Some(to) {
         sleep(CUT_TIMEOUT).await;
         return Ok(());

@@ -1,0 +1,105 @@
+//! The steps of a plan. Nodes are indexes into the testbed.
+
+use crate::testbed::disk::DiskFault;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stop {
+    Terminate,
+    Kill,
+}
+
+/// A membership command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Change {
+    Add(usize),
+    Replace { old: usize, new: usize },
+    Remove(usize),
+}
+
+/// A fault that lasts until [`Action::Heal`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// All links have 10 Mbit/s and a round trip of 300 ms.
+    SlowNetwork,
+    SlowLinks(usize),
+    Isolated(usize),
+    CutLink(usize, usize),
+    /// The node can open connections, but receives none.
+    Firewalled(usize),
+    Disk(usize, DiskFault),
+    Down(usize),
+    /// SIGSTOP.
+    Paused(usize),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Victim {
+    Node(usize),
+    Leader,
+    All,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Action {
+    /// Names the operation that the next actions belong to.
+    Begin(&'static str),
+
+    // What an operator does.
+    /// Creates the next node, stopped and empty.
+    Provision,
+    /// Starts a node with a member list.
+    Start(usize, Vec<usize>),
+    Stop(usize, Stop),
+    Wipe(usize),
+    ChangeAddress(usize),
+    /// Copies the data directory of a stopped node.
+    TakeSnapshot(usize),
+    /// Replaces the data directory of a stopped node with that copy.
+    ApplySnapshot(usize),
+    Backup(usize),
+    Restore(usize),
+    Recover(usize),
+    /// The node's next start uses the binary under test.
+    Upgrade(usize),
+    /// Runs a membership command on a node, without waiting for its result.
+    Request(usize, Change),
+    /// Repeats a membership command on a node until it is accepted or has taken effect.
+    Ensure(usize, Change),
+    TransferLeader(usize),
+    /// Redirects all clients of a node through the loader API.
+    Redirect(usize),
+    PublishLarge(usize),
+
+    // What goes wrong.
+    Inject(Fault),
+    /// Ends all faults, and restarts the nodes that they stopped or latched.
+    Heal,
+    /// Stops running nodes and starts them again with the same settings.
+    Interrupt(Victim, Stop),
+    SleepMs(u64),
+
+    // What the checks need to know.
+    /// The node is no member until it is wiped: it must never be ready or acknowledge a write.
+    Outsider(usize),
+    /// The node may exit by itself until it is wiped.
+    MayExit(usize),
+    /// When the stopped node is next ready, it must serve all writes acknowledged until now.
+    RequireCurrent(usize),
+    /// All nodes are stopped. The history continues from the data of the last recovery or restore.
+    NewCluster,
+
+    // What must happen.
+    /// Each of these nodes acknowledges a write, and all serve everything acknowledged before.
+    AwaitWrites(Vec<usize>),
+    AwaitReady(usize),
+    AwaitUnready(usize),
+    /// `nacre status` exits 1 on the node.
+    AwaitAlert(usize),
+    AwaitExit(usize),
+    /// The node reports the cluster version of the old binary.
+    ExpectOldVersion(usize),
+    /// The node reports the highest cluster version that it supports.
+    AwaitNewVersion(usize),
+    /// Exactly these nodes are a healthy cluster with all writes and all instances.
+    Converge(Vec<usize>),
+}

@@ -1,0 +1,187 @@
+//! Checks that all nodes serve one history.
+//!
+//! Writers append tokens to one config with compare-and-swap, so its content is its own history.
+//! Of any two contents that are ever served or acknowledged, one must be a prefix of the other. A
+//! lost write, a split brain and a diverged replica all break that rule.
+
+use crate::testbed::endpoint::Endpoint;
+use crate::violation::{Invariant, Violation};
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread;
+use std::time::Duration;
+
+pub const DATA_ID: &str = "history";
+pub const FIRST: &str = "first.";
+const INTERVAL: Duration = Duration::from_millis(300);
+
+/// What the checks know about a node.
+#[derive(Default)]
+struct Expectation {
+    /// Rises with each start. An observation that spans a restart proves nothing.
+    incarnation: u64,
+    is_outsider: bool,
+    /// Length of the content that the node must serve once it is ready.
+    required: usize,
+}
+
+#[derive(Default)]
+pub struct History {
+    /// The longest content that was served or acknowledged.
+    longest: String,
+    /// The longest content that each node has served or acknowledged.
+    served: HashMap<usize, String>,
+    nodes: HashMap<usize, Expectation>,
+    tokens: u64,
+    pub acknowledged: u64,
+    pub violation: Option<Violation>,
+}
+
+impl History {
+    pub fn committed(&self) -> &str {
+        &self.longest
+    }
+
+    pub fn served_by(&self, node: usize) -> String {
+        self.served.get(&node).cloned().unwrap_or_default()
+    }
+
+    /// Discards everything after `base`, as a recovery or a restore may.
+    pub fn truncate(&mut self, base: String) {
+        self.longest = base;
+        self.served.clear();
+        for node in self.nodes.values_mut() {
+            *node = Expectation { incarnation: node.incarnation + 1, ..Expectation::default() };
+        }
+    }
+
+    /// Invalidates the node's requests in flight, and returns its expectations.
+    fn update(&mut self, node: usize) -> &mut Expectation {
+        let expectation = self.nodes.entry(node).or_default();
+        expectation.incarnation += 1;
+        expectation
+    }
+
+    pub fn set_outsider(&mut self, node: usize, is_outsider: bool) {
+        self.update(node).is_outsider = is_outsider;
+    }
+
+    pub fn require_current(&mut self, node: usize) {
+        self.update(node).required = self.longest.len();
+    }
+
+    pub fn observe(&mut self, node: usize, content: &str) -> Result<(), Violation> {
+        if content.starts_with(&self.longest) {
+            content.clone_into(&mut self.longest);
+        } else if !self.longest.starts_with(content) {
+            let common = content.bytes().zip(self.longest.bytes()).take_while(|(a, b)| a == b);
+            let fork = content[..common.count()].rfind('.').map_or(0, |dot| dot + 1);
+            let (own, other) = (&content[fork..], &self.longest[fork..]);
+            let detail = format!("node {node} has the writes {own:.60}, but {other:.60} exist");
+            return Err(Invariant::OneHistory.violated(detail));
+        }
+        let served = self.served.entry(node).or_default();
+        if content.len() > served.len() {
+            content.clone_into(served);
+        }
+        Ok(())
+    }
+
+    fn check_read(&mut self, node: usize, is_ready: bool, content: &str) -> Result<(), Violation> {
+        let Expectation { is_outsider, required, .. } = self.nodes[&node];
+        if is_ready && is_outsider {
+            return Err(Invariant::OneHistory.violated(format!("outsider {node} is ready")));
+        }
+        if is_ready && content.len() < required {
+            let length = content.len();
+            let detail = format!("node {node} is ready with {length} of {required} history bytes");
+            return Err(Invariant::HealthSignals.violated(detail));
+        }
+        if is_outsider { Ok(()) } else { self.observe(node, content) }
+    }
+
+    fn check_write(&mut self, node: usize, content: &str) -> Result<(), Violation> {
+        if self.nodes[&node].is_outsider {
+            let detail = format!("outsider {node} acknowledged a write");
+            return Err(Invariant::OneHistory.violated(detail));
+        }
+        self.acknowledged += 1;
+        self.observe(node, content)
+    }
+}
+
+/// One writer for each node, and the history that they have seen.
+#[derive(Default)]
+pub struct Writers {
+    history: Arc<Mutex<History>>,
+    stop_flags: HashMap<usize, Arc<AtomicBool>>,
+}
+
+impl Writers {
+    pub fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().expect("no writer has panicked")
+    }
+
+    /// Starts the writer of a node that has been started, in place of its previous one.
+    pub fn start(&mut self, node: usize, endpoint: Endpoint) {
+        self.stop(node);
+        self.history().update(node);
+        let (history, stop) = (self.history.clone(), Arc::<AtomicBool>::default());
+        self.stop_flags.insert(node, stop.clone());
+        thread::spawn(move || {
+            while !stop.load(Ordering::Relaxed) {
+                read_and_append(&history, node, &endpoint);
+                thread::sleep(INTERVAL);
+            }
+        });
+    }
+
+    pub fn stop(&mut self, node: usize) {
+        if let Some(stop) = self.stop_flags.remove(&node) {
+            stop.store(true, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Writers {
+    fn drop(&mut self) {
+        self.stop_flags.values().for_each(|stop| stop.store(true, Ordering::Relaxed));
+    }
+}
+
+fn read_and_append(history: &Mutex<History>, node: usize, endpoint: &Endpoint) {
+    let lock = || history.lock().expect("no check has panicked");
+    let incarnation = lock().nodes[&node].incarnation;
+    let record = |check: &dyn Fn(&mut History) -> Result<(), Violation>| {
+        let mut history = lock();
+        if history.nodes[&node].incarnation == incarnation
+            && let Err(violation) = check(&mut history)
+        {
+            history.violation.get_or_insert(violation);
+        }
+    };
+    let is_ready = endpoint.is_ready();
+    let Ok(config) = endpoint.read_with_md5(DATA_ID) else { return };
+    let content = config.as_ref().map_or("", |(content, _)| content);
+    record(&|history| history.check_read(node, is_ready, content));
+    let Some((content, md5)) = config else { return };
+    let appended = {
+        let mut history = lock();
+        history.tokens += 1;
+        format!("{content}{}.", history.tokens)
+    };
+    if endpoint.publish_with(&[("casMd5", &md5)], DATA_ID, &appended).is_ok() {
+        record(&|history| history.check_write(node, &appended));
+    }
+}
+
+#[test]
+fn a_stale_read_is_accepted_and_a_fork_is_not() {
+    let mut history = History::default();
+    for content in ["first.1.", "first.1.3.", "first.", ""] {
+        assert!(history.observe(0, content).is_ok(), "{content}");
+    }
+    let violation = history.observe(1, "first.1.4.").expect_err("write 3 is lost");
+    assert_eq!(violation.to_string(), "OneHistory: node 1 has the writes 4., but 3. exist");
+}

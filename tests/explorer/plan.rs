@@ -1,0 +1,433 @@
+//! Turns a seed into a list of actions, without any I/O.
+//!
+//! A plan stays within what Raft survives. Crashes, cuts and disk faults may hit any nodes,
+//! because they end. Data is destroyed on one member at a time, with a healthy cluster in between,
+//! unless a disaster recovery runbook follows.
+
+use crate::action::Action::{self, *};
+use crate::action::{Change, Fault, Stop, Victim};
+use crate::random::Random;
+use crate::testbed::disk::DiskFault;
+
+const MEMBERS_MIN: usize = 3;
+const MEMBERS_MAX: usize = 5;
+/// Seeds that are a multiple of this begin on the old binary.
+const UPGRADE_EVERY: u64 = 5;
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Plan {
+    /// Nodes at the bootstrap.
+    pub size: usize,
+    pub upgrades: bool,
+    pub actions: Vec<Action>,
+}
+
+impl Plan {
+    pub fn generate(seed: u64, operations: usize) -> Self {
+        let mut random = Random::new(seed);
+        let size = if random.below(8) == 0 { MEMBERS_MAX } else { MEMBERS_MIN };
+        let members = (0..size).collect();
+        let mut generator = Generator { random, members, nodes: size, actions: Vec::new() };
+        let upgrades = seed.is_multiple_of(UPGRADE_EVERY);
+        generator.bootstrap(upgrades);
+        if upgrades {
+            generator.upgrade();
+        }
+        for _ in usize::from(upgrades)..operations {
+            generator.operation();
+        }
+        Self { size, upgrades, actions: generator.actions }
+    }
+}
+
+struct Generator {
+    random: Random,
+    /// The membership once the current operation has completed.
+    members: Vec<usize>,
+    /// Nodes created so far.
+    nodes: usize,
+    actions: Vec<Action>,
+}
+
+/// Random choices.
+impl Generator {
+    fn below(&mut self, end: usize) -> usize {
+        self.random.below(end as u64) as usize
+    }
+
+    fn one_in(&mut self, count: usize) -> bool {
+        self.below(count) == 0
+    }
+
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len())]
+    }
+
+    /// The members in random order.
+    fn shuffled(&mut self) -> Vec<usize> {
+        let mut rest = self.members.clone();
+        (1..=rest.len()).rev().map(|left| rest.swap_remove(self.below(left))).collect()
+    }
+
+    /// A random member, and the others in random order.
+    fn subject(&mut self) -> (usize, Vec<usize>) {
+        let mut others = self.shuffled();
+        (others.remove(0), others)
+    }
+
+    fn how(&mut self) -> Stop {
+        self.pick(&[Stop::Terminate, Stop::Kill])
+    }
+
+    fn stop(&mut self, node: usize) -> Action {
+        Action::Stop(node, self.how())
+    }
+
+    fn sleep(&mut self, max_ms: u64) -> Action {
+        SleepMs(self.random.below(max_ms))
+    }
+
+    /// A fault of any node in `nodes`. Only `bystanders`, which the operation neither starts nor
+    /// stops, may be down or paused.
+    fn fault(&mut self, nodes: &[usize], bystanders: &[usize]) -> Fault {
+        let at = self.below(nodes.len());
+        let (node, peer) = (nodes[at], nodes[(at + 1) % nodes.len()]);
+        match self.below(if bystanders.is_empty() { 8 } else { 11 }) {
+            0 => Fault::SlowNetwork,
+            1 => Fault::SlowLinks(node),
+            2 => Fault::Isolated(node),
+            3 => Fault::CutLink(node, peer),
+            4 => Fault::Firewalled(node),
+            5 => Fault::Disk(node, DiskFault::Hung),
+            6 => Fault::Disk(node, DiskFault::Slow),
+            7 => Fault::Disk(node, self.pick(&[DiskFault::SyncError, DiskFault::NoSpace])),
+            8 => Fault::Paused(self.pick(bystanders)),
+            _ => Fault::Down(self.pick(bystanders)),
+        }
+    }
+}
+
+/// Building blocks.
+impl Generator {
+    fn push(&mut self, actions: impl IntoIterator<Item = Action>) {
+        self.actions.extend(actions);
+    }
+
+    fn start(&self, node: usize) -> Action {
+        Start(node, self.members.clone())
+    }
+
+    fn provision(&mut self) -> usize {
+        self.push([Provision]);
+        self.nodes += 1;
+        self.nodes - 1
+    }
+
+    fn converge(&mut self) {
+        self.push([Converge(self.members.clone())]);
+    }
+
+    /// Emits `steps` with a fault and up to two interruptions at random positions, then heals.
+    /// Returns whether it left the steps undisturbed.
+    fn disturb(&mut self, mut steps: Vec<Action>, bystanders: &[usize]) -> bool {
+        let members = self.members.clone();
+        let subjects: Vec<usize> =
+            members.iter().copied().filter(|node| !bystanders.contains(node)).collect();
+        let (has_fault, interruptions) = (!self.one_in(3), self.pick(&[0, 1, 1, 2]));
+        if has_fault {
+            let (at, fault) = (self.below(steps.len()), self.fault(&members, bystanders));
+            steps.insert(at, Inject(fault));
+        }
+        for _ in 0..interruptions {
+            let victim = match self.below(6) {
+                0 => Victim::All,
+                1 => Victim::Leader,
+                2..5 if !subjects.is_empty() => Victim::Node(self.pick(&subjects)),
+                _ => Victim::Node(self.pick(&members)),
+            };
+            // Most of an operation's work follows its last step.
+            let at = if self.one_in(2) { steps.len() } else { 1 + self.below(steps.len()) };
+            let interruption = [self.sleep(900), Interrupt(victim, self.how())];
+            steps.splice(at..at, interruption);
+        }
+        if has_fault {
+            steps.extend([self.sleep(4_000), Heal]);
+        }
+        self.push(steps);
+        !has_fault && interruptions == 0
+    }
+
+    /// Starts all members in random order, with pauses.
+    fn staggered_starts(&mut self) -> Vec<Action> {
+        let order = self.shuffled();
+        order.into_iter().flat_map(|node| [self.sleep(400), self.start(node)]).collect()
+    }
+
+    fn stop_all(&mut self) {
+        for node in self.shuffled() {
+            let stop = self.stop(node);
+            self.push([stop]);
+        }
+    }
+
+    /// Emits a membership command and the start of its new node, in either order.
+    fn change(&mut self, change: Change, start: Option<Action>, bystanders: &[usize]) {
+        let via = bystanders[0];
+        let mut steps = vec![Request(via, change)];
+        if let Some(start) = start {
+            let at = self.below(2);
+            steps.insert(at, start);
+        }
+        self.disturb(steps, bystanders);
+        self.push([Ensure(via, change)]);
+    }
+}
+
+/// A name, and the function that emits the operation.
+type Operation = (&'static str, fn(&mut Generator));
+
+/// Operations. Each begins with a healthy cluster and must end with one.
+impl Generator {
+    const OPERATIONS: &[Operation] = &[
+        ("restart", Self::restart),
+        ("rolling restart", Self::rolling_restart),
+        ("wipe", Self::wipe),
+        ("wipe", Self::wipe),
+        ("restore a member", Self::restore_member),
+        ("roll back", Self::roll_back),
+        ("clone", Self::clone_member),
+        ("move one", Self::move_one),
+        ("move all", Self::move_all),
+        ("resize", Self::resize),
+        ("resize", Self::resize),
+        ("replace", Self::replace),
+        ("recover", Self::recover),
+        ("restore the cluster", Self::restore_cluster),
+        ("redirect and transfer", Self::redirect_and_transfer),
+        ("slow network", Self::slow_network),
+        ("faulty member", Self::faulty_member),
+    ];
+
+    fn operation(&mut self) {
+        let (name, emit) = self.pick(Self::OPERATIONS);
+        self.push([Begin(name)]);
+        emit(self);
+        self.converge();
+    }
+
+    fn bootstrap(&mut self, is_old: bool) {
+        self.push([Begin("bootstrap")]);
+        let starts = self.staggered_starts();
+        if is_old || !self.one_in(3) {
+            self.push(starts);
+        } else {
+            self.disturb(starts, &[]);
+        }
+        self.converge();
+    }
+
+    /// No faults are injected, because the old binary does not survive them.
+    fn upgrade(&mut self) {
+        self.push([Begin("upgrade")]);
+        let order = self.shuffled();
+        for (done, &node) in order.iter().enumerate() {
+            if done > 0 {
+                self.push([ExpectOldVersion(order[0])]);
+            }
+            let stop = self.stop(node);
+            self.push([stop, Upgrade(node), self.start(node)]);
+            if self.one_in(2) {
+                let interruption = [self.sleep(900), Interrupt(Victim::Node(node), self.how())];
+                self.push(interruption);
+            }
+            self.push([AwaitReady(node), AwaitWrites(self.members.clone())]);
+        }
+        self.push(order.into_iter().map(AwaitNewVersion));
+        self.converge();
+    }
+
+    fn restart(&mut self) {
+        let (node, others) = self.subject();
+        let steps = vec![self.stop(node), self.sleep(2_000), self.start(node)];
+        self.disturb(steps, &others);
+    }
+
+    fn rolling_restart(&mut self) {
+        for node in self.shuffled() {
+            let restart = [Action::Stop(node, Stop::Terminate), RequireCurrent(node)];
+            self.push(restart.into_iter().chain([self.start(node), AwaitReady(node)]));
+        }
+    }
+
+    fn wipe(&mut self) {
+        let (node, others) = self.subject();
+        let steps = vec![self.stop(node), Wipe(node), RequireCurrent(node), self.start(node)];
+        self.disturb(steps, &others);
+    }
+
+    /// An operator's mistake, followed by the runbook for a damaged member.
+    fn restore_member(&mut self) {
+        let (node, others) = self.subject();
+        let stop = self.stop(node);
+        self.push([Backup(others[0]), stop, Wipe(node), Restore(node)]);
+        self.push([Outsider(node), MayExit(node)]);
+        self.disturb(vec![self.start(node)], &others);
+        self.push([AwaitExit(node), Wipe(node), RequireCurrent(node), self.start(node)]);
+    }
+
+    fn roll_back(&mut self) {
+        let (node, others) = self.subject();
+        let (first, second) = (self.stop(node), self.stop(node));
+        self.push([first, TakeSnapshot(node), self.start(node), AwaitReady(node)]);
+        // The member forgets entries that it has acknowledged. Raft survives that only if all
+        // other members have them.
+        self.push([AwaitWrites(self.members.clone()), second, AwaitWrites(others.clone())]);
+        self.push([ApplySnapshot(node)]);
+        let at = self.actions.len();
+        if self.disturb(vec![self.start(node)], &others) {
+            self.actions.insert(at, RequireCurrent(node));
+        }
+    }
+
+    /// The original stays reachable; otherwise the clone would be a member that has moved.
+    fn clone_member(&mut self) {
+        let (node, mut list) = self.subject();
+        let (clone, stop) = (self.provision(), self.stop(node));
+        self.push([stop, TakeSnapshot(node), self.start(node), Converge(self.members.clone())]);
+        list.push(clone);
+        if self.one_in(2) {
+            list.push(node);
+        }
+        if self.one_in(3) {
+            self.push([Inject(Fault::SlowNetwork)]);
+        }
+        self.push([ApplySnapshot(clone), Outsider(clone), MayExit(clone), Start(clone, list)]);
+        let interruption = [self.sleep(2_000), Interrupt(Victim::Node(clone), self.how())];
+        self.push(interruption);
+        self.push([SleepMs(3_000), AwaitWrites(self.members.clone())]);
+        self.push([Action::Stop(clone, Stop::Kill), Heal]);
+    }
+
+    fn move_one(&mut self) {
+        let (node, others) = self.subject();
+        let steps = vec![self.stop(node), ChangeAddress(node), self.start(node)];
+        self.disturb(steps, &others);
+    }
+
+    fn move_all(&mut self) {
+        self.stop_all();
+        self.push(self.members.clone().into_iter().map(ChangeAddress));
+        let starts = self.staggered_starts();
+        self.disturb(starts, &[]);
+    }
+
+    fn resize(&mut self) {
+        let size = self.members.len();
+        if size == MEMBERS_MIN || (size < MEMBERS_MAX && self.one_in(3)) {
+            let (old, new) = (self.shuffled(), self.provision());
+            self.members.push(new);
+            self.push([RequireCurrent(new)]);
+            self.change(Change::Add(new), Some(self.start(new)), &old);
+        } else {
+            let (old, others) = self.subject();
+            self.push([MayExit(old)]);
+            self.change(Change::Remove(old), None, &others);
+            self.push([AwaitExit(old)]);
+            self.members.retain(|&node| node != old);
+        }
+    }
+
+    fn replace(&mut self) {
+        let ((old, others), new) = (self.subject(), self.provision());
+        self.members.push(new);
+        let is_dead = self.one_in(3);
+        self.push([MayExit(old), RequireCurrent(new)]);
+        if is_dead {
+            self.push([Action::Stop(old, Stop::Kill)]);
+        }
+        self.change(Change::Replace { old, new }, Some(self.start(new)), &others);
+        let list = self.members.clone();
+        self.members.retain(|&node| node != old);
+        if is_dead {
+            // The replaced member returns, and must learn that it was removed.
+            self.push([Converge(self.members.clone()), Start(old, list)]);
+        }
+        self.push([AwaitExit(old)]);
+    }
+
+    fn recover(&mut self) {
+        let (survivor, lost) = self.subject();
+        let returns = self.one_in(3).then_some(lost[0]);
+        self.push(lost.iter().map(|&node| Action::Stop(node, Stop::Kill)));
+        self.push(returns.map(TakeSnapshot));
+        self.push(lost.iter().copied().map(Wipe));
+        if self.one_in(2) {
+            // The lost members restart empty before an operator acts.
+            for &node in &lost {
+                self.push([Outsider(node), self.start(node)]);
+            }
+            self.push([AwaitAlert(survivor), SleepMs(1_000)]);
+            self.push(lost.iter().flat_map(|&node| [Action::Stop(node, Stop::Kill), Wipe(node)]));
+        }
+        let stop = self.stop(survivor);
+        self.push([stop, Recover(survivor)]);
+        self.rebuild();
+        if let Some(node) = returns {
+            // A member of the old cluster returns with its data.
+            self.converge();
+            self.push([Action::Stop(node, Stop::Kill), ApplySnapshot(node), Outsider(node)]);
+            self.push([self.start(node), SleepMs(2_000), AwaitAlert(node)]);
+            self.push([Action::Stop(node, Stop::Kill), Wipe(node), self.start(node)]);
+        }
+    }
+
+    fn restore_cluster(&mut self) {
+        let (source, target) = (self.subject().0, self.subject().0);
+        self.push([Backup(source)]);
+        self.stop_all();
+        self.push(self.members.clone().into_iter().map(Wipe));
+        self.push([Restore(target)]);
+        self.rebuild();
+    }
+
+    fn rebuild(&mut self) {
+        self.push([NewCluster]);
+        self.push(self.members.clone().into_iter().map(RequireCurrent));
+        let starts = self.staggered_starts();
+        self.disturb(starts, &[]);
+    }
+
+    fn redirect_and_transfer(&mut self) {
+        let (node, others) = self.subject();
+        self.push([Redirect(node), TransferLeader(others[0])]);
+    }
+
+    fn slow_network(&mut self) {
+        let (node, others) = self.subject();
+        let stop = self.stop(node);
+        self.push([Inject(Fault::SlowNetwork), stop, PublishLarge(others[0]), self.start(node)]);
+        self.push([AwaitWrites(self.members.clone()), Heal]);
+    }
+
+    fn faulty_member(&mut self) {
+        let (node, others) = self.subject();
+        let (fault, signal) = match self.below(6) {
+            0 | 1 => (Fault::Disk(node, DiskFault::Hung), AwaitUnready(node)),
+            2 => (Fault::Disk(node, DiskFault::SyncError), AwaitAlert(node)),
+            3 => (Fault::Isolated(node), AwaitAlert(node)),
+            4 => (Fault::Paused(node), AwaitAlert(others[0])),
+            _ => (Fault::Down(node), AwaitAlert(others[0])),
+        };
+        self.push([Inject(fault), AwaitWrites(others), signal, Heal]);
+    }
+}
+
+#[test]
+fn two_hundred_seeds_are_reproducible_and_cover_every_operation() {
+    let plans: Vec<Plan> = (1..=200).map(|seed| Plan::generate(seed, 3)).collect();
+    assert_eq!(plans[6], Plan::generate(7, 3));
+    for name in Generator::OPERATIONS.iter().map(|(name, _)| *name).chain(["upgrade"]) {
+        let count = plans.iter().filter(|plan| plan.actions.contains(&Begin(name))).count();
+        assert!(count >= 15, "only {count} seeds contain {name}");
+    }
+}

@@ -1,0 +1,196 @@
+//! Providers of single-instance services, and subscribers that check that none disappears.
+//!
+//! The clients behave like the Java SDK: they reconnect immediately after a redirect or a lost
+//! connection, and register again only when the redo task runs, up to 3 s later.
+
+use crate::random::Random;
+use crate::testbed::endpoint::Endpoint;
+use crate::testbed::network::advertised;
+use crate::violation::{Invariant, Violation};
+use nacre_client::{Client, Profile, Push, ServiceName, instance};
+use serde_json::Value;
+use std::collections::HashSet;
+use std::net::{Ipv4Addr, TcpStream};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread;
+use std::time::{Duration, Instant};
+
+pub const PROVIDERS: usize = 3;
+const SUBSCRIBERS: usize = 3;
+const REDO_DELAY: Duration = Duration::from_secs(3);
+/// Nodes keep the instances of a lost connection for 15 s. A provider that could not register
+/// with the whole cluster for longer than this may disappear.
+const GRACE: Duration = Duration::from_secs(12);
+const INTERVAL: Duration = Duration::from_millis(100);
+
+pub fn service(provider: usize) -> String {
+    format!("service-{provider}")
+}
+
+#[derive(Default)]
+pub struct Registry {
+    /// The server list of the clients.
+    pub servers: Vec<Endpoint>,
+    /// Whether all instances have reached all nodes of the current cluster.
+    pub is_checked: bool,
+    /// Whether a fault may keep a new registration from reaching all nodes.
+    pub has_fault: bool,
+    /// When each provider was last known to be registered, while there was no fault.
+    registered_at: [Option<Instant>; PROVIDERS],
+    pub lists: u64,
+    pub violation: Option<Violation>,
+    is_over: bool,
+}
+
+impl Registry {
+    fn check_list(&mut self, server: Ipv4Addr, name: &str, instances: usize) {
+        let provider = (0..PROVIDERS).find(|&provider| service(provider) == name);
+        let registered_at = self.registered_at[provider.expect("a subscribed service")];
+        let Some(age) = registered_at.map(|at| at.elapsed()) else { return };
+        if !self.is_checked || age > GRACE {
+            return;
+        }
+        self.lists += 1;
+        if instances == 0 {
+            let server = advertised(server);
+            let detail = format!("{server} sent {name} empty; it was registered {age:.1?} ago");
+            self.violation.get_or_insert(Invariant::LiveProviders.violated(detail));
+        }
+    }
+}
+
+#[derive(Clone, Default)]
+struct Shared(Arc<Mutex<Registry>>);
+
+/// The clients run until this is dropped.
+#[derive(Default)]
+pub struct Clients(Shared);
+
+impl Clients {
+    pub fn start(&self) {
+        for index in 0..PROVIDERS {
+            let shared = self.0.clone();
+            thread::spawn(move || shared.provide(index));
+        }
+        for index in 0..SUBSCRIBERS {
+            let shared = self.0.clone();
+            thread::spawn(move || shared.subscribe(index));
+        }
+    }
+
+    pub fn registry(&self) -> MutexGuard<'_, Registry> {
+        self.0.lock()
+    }
+}
+
+impl Drop for Clients {
+    fn drop(&mut self) {
+        self.0.lock().is_over = true;
+    }
+}
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, Registry> {
+        self.0.lock().expect("no client has panicked")
+    }
+
+    /// Runs `session` on one connection after another. A session returns the push that redirected
+    /// it, if any.
+    fn reconnect(&self, index: usize, mut session: impl FnMut(&Client, Ipv4Addr) -> Option<Push>) {
+        let mut random = Random::new(index as u64);
+        let (mut position, mut target) = (index, Value::Null);
+        // After a redirect, the old connection stays open until the new one is established.
+        let mut _previous = None;
+        while !self.lock().is_over {
+            let servers = self.lock().servers.clone();
+            let is_target = |server: &Endpoint| target == advertised(server.ip()).to_string();
+            position = servers.iter().position(is_target).unwrap_or(position) % servers.len();
+            target = Value::Null;
+            let server = &servers[position];
+            position += 1 + random.below(servers.len() as u64 - 1) as usize;
+            let Some(client) = connect(server) else {
+                thread::sleep(INTERVAL);
+                continue;
+            };
+            _previous = None;
+            match session(&client, server.ip()) {
+                Some(redirect) => target = body(&redirect)["serverIp"].take(),
+                None => thread::sleep(INTERVAL),
+            }
+            _previous = Some(client);
+        }
+    }
+
+    fn provide(&self, index: usize) {
+        let name = ServiceName::public(service(index));
+        let own = instance("127.0.0.1", 8_000 + index as u16, &[]);
+        let mut redo_delay = Duration::ZERO;
+        self.reconnect(index, |client, _| {
+            let redo_at = Instant::now() + std::mem::replace(&mut redo_delay, REDO_DELAY);
+            let mut is_registered = false;
+            while !self.lock().is_over && !client.is_closed() {
+                if !is_registered && Instant::now() >= redo_at {
+                    client.register(&name, &own).ok()?;
+                    is_registered = true;
+                }
+                let mut registry = self.lock();
+                if is_registered && !registry.has_fault {
+                    registry.registered_at[index] = Some(Instant::now());
+                }
+                drop(registry);
+                if let Some(redirect) = client.next_push(INTERVAL).ok().filter(is_redirect) {
+                    return Some(redirect);
+                }
+            }
+            None
+        });
+    }
+
+    fn subscribe(&self, index: usize) {
+        self.reconnect(index, |client, server| {
+            // A list may have been sent before the instance existed, and be read only after the
+            // checks have begun. So a service is checked once it is known to have had an instance.
+            let mut existing = HashSet::new();
+            if self.lock().is_checked {
+                existing.extend((0..PROVIDERS).map(service));
+            }
+            let mut check = |name: &str, instances: usize| {
+                if instances > 0 {
+                    existing.insert(name.to_owned());
+                }
+                if existing.contains(name) {
+                    self.lock().check_list(server, name, instances);
+                }
+            };
+            for name in (0..PROVIDERS).map(service) {
+                check(&name, client.subscribe(&ServiceName::public(&name), "").ok()?.hosts.len());
+            }
+            while !self.lock().is_over && !client.is_closed() {
+                let Ok(push) = client.next_push(INTERVAL) else { continue };
+                if is_redirect(&push) {
+                    return Some(push);
+                }
+                let list = &body(&push)["serviceInfo"];
+                if let (Some(name), Some(hosts)) = (list["name"].as_str(), list["hosts"].as_array())
+                {
+                    check(name, hosts.len());
+                }
+            }
+            None
+        });
+    }
+}
+
+fn connect(server: &Endpoint) -> Option<Client> {
+    // A `Client` allocates megabytes before it connects, too much for each refused attempt.
+    TcpStream::connect(server.grpc()).ok()?;
+    Client::connect(server.grpc(), Profile::default()).ok()
+}
+
+fn is_redirect(push: &Push) -> bool {
+    push.kind == "ConnectResetRequest"
+}
+
+fn body(push: &Push) -> Value {
+    serde_json::from_slice(&push.body).expect("a push is JSON")
+}

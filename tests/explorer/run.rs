@@ -1,0 +1,293 @@
+//! Executes the actions of a plan on a testbed.
+
+mod checks;
+mod faults;
+
+use crate::action::{Action, Change, Fault, Stop};
+use crate::history::Writers;
+use crate::registry::Clients;
+use crate::server::binary;
+use crate::testbed::Testbed;
+use crate::testbed::disk::{DiskFault, copy_directory, remove_directory};
+use crate::violation::{Invariant, Violation};
+use rustix::process::Signal;
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant, SystemTime};
+
+/// A node with a faulty disk gets SIGKILL this long after SIGTERM, as from a service manager.
+const FAULTY_STOP_TIMEOUT: Duration = Duration::from_secs(2);
+/// About half a second on a slow link.
+const LARGE_CONFIG_BYTES: usize = 600 << 10;
+
+type Outcome<T = ()> = Result<T, Violation>;
+
+pub struct Run {
+    /// The actions so far, with the time of day in UTC as in the nodes' logs.
+    pub journal: String,
+    writers: Writers,
+    clients: Clients,
+    pub bed: Testbed,
+    /// `None` until the current cluster has converged for the first time.
+    cluster_id: Option<String>,
+    earlier_cluster_ids: Vec<String>,
+    /// The membership at the last convergence.
+    members: Vec<usize>,
+    old_nodes: BTreeSet<usize>,
+    may_exit: BTreeSet<usize>,
+    faults: Vec<Fault>,
+    /// Nodes that a fault has stopped, and that start again when it ends.
+    stopped_by_fault: BTreeSet<usize>,
+    /// The history that the last backup or recovery is known to contain.
+    saved_history: String,
+    /// The membership command that is running.
+    request: Option<Child>,
+}
+
+impl Run {
+    pub fn new(size: usize, old_binary: Option<PathBuf>) -> Self {
+        let mut bed = Testbed::new(size, &["nacre.cluster.bootstrap=all"]);
+        if let Some(old) = &old_binary {
+            bed.nodes.iter_mut().for_each(|node| node.binary.clone_from(old));
+        }
+        Self {
+            journal: String::new(),
+            writers: Writers::default(),
+            clients: Clients::default(),
+            bed,
+            cluster_id: None,
+            earlier_cluster_ids: Vec::new(),
+            members: Vec::new(),
+            old_nodes: (0..size).filter(|_| old_binary.is_some()).collect(),
+            may_exit: BTreeSet::new(),
+            faults: Vec::new(),
+            stopped_by_fault: BTreeSet::new(),
+            saved_history: String::new(),
+            request: None,
+        }
+    }
+
+    /// Returns a summary of the run.
+    pub fn execute(&mut self, actions: &[Action]) -> Outcome<String> {
+        let mut operations = Vec::new();
+        for action in actions {
+            self.note(&format!("{action:?}"));
+            if let Action::Begin(name) = action {
+                operations.push(*name);
+            }
+            self.apply(action).and_then(|()| self.poll()).inspect_err(|_| self.note("failed"))?;
+        }
+        let (writes, lists) = (self.writers.history().acknowledged, self.clients.registry().lists);
+        Ok(format!("{}; {writes} writes, {lists} lists", operations.join(", ")))
+    }
+
+    fn note(&mut self, text: &str) {
+        let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set");
+        let (seconds, ms) = (now.as_secs(), now.subsec_millis());
+        let (h, m, s) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
+        let _ = writeln!(self.journal, "{h:02}:{m:02}:{s:02}.{ms:03} {}", text.trim_end());
+    }
+
+    fn apply(&mut self, action: &Action) -> Outcome {
+        match *action {
+            Action::Begin(_) => {}
+            Action::Provision => drop(self.bed.add_node()),
+            Action::Start(node, ref list) => {
+                self.bed.set_list(node, list);
+                self.start(node);
+            }
+            Action::Stop(node, how) => {
+                self.stop(&[node], how)?;
+                self.stopped_by_fault.remove(&node);
+            }
+            Action::Wipe(node) => self.wipe(node),
+            Action::ChangeAddress(node) => {
+                self.bed[node].change_address();
+                self.publish_server_list();
+            }
+            Action::TakeSnapshot(node) => copy_directory(&self.bed[node].data, &self.snapshot()),
+            Action::ApplySnapshot(node) => copy_directory(&self.snapshot(), &self.bed[node].data),
+            Action::Backup(node) => self.backup(node)?,
+            Action::Restore(node) => self.command(node, &["restore", &self.backup_path()])?,
+            Action::Recover(node) => {
+                self.saved_history = self.writers.history().served_by(node);
+                self.command(node, &["cluster", "recover"])?;
+            }
+            Action::Upgrade(node) => {
+                self.bed[node].binary = binary();
+                self.old_nodes.remove(&node);
+            }
+            Action::Request(via, change) => {
+                let mut command = self.change_command(via, change);
+                let command = command.stdout(Stdio::null()).stderr(Stdio::null());
+                self.request = Some(command.spawn().expect("run nacre cluster"));
+            }
+            Action::Ensure(via, change) => self.ensure(via, change)?,
+            Action::TransferLeader(node) => self.transfer_leader(node)?,
+            Action::Redirect(node) => self.redirect(node)?,
+            Action::PublishLarge(node) => {
+                let content = "x".repeat(LARGE_CONFIG_BYTES);
+                self.wait(Invariant::Progress, |run| {
+                    run.bed[node].endpoint().publish("large", &content)
+                })?;
+            }
+            Action::Inject(fault) => self.inject(fault)?,
+            Action::Heal => self.heal()?,
+            Action::Interrupt(victim, how) => self.interrupt(victim, how)?,
+            Action::SleepMs(ms) => self.sleep(Duration::from_millis(ms))?,
+            Action::Outsider(node) => self.writers.history().set_outsider(node, true),
+            Action::MayExit(node) => drop(self.may_exit.insert(node)),
+            Action::RequireCurrent(node) => self.writers.history().require_current(node),
+            Action::NewCluster => {
+                self.earlier_cluster_ids.extend(self.cluster_id.take());
+                self.writers.history().truncate(self.saved_history.clone());
+                self.clients.registry().is_checked = false;
+            }
+            Action::AwaitWrites(ref nodes) => self.await_writes(nodes)?,
+            Action::AwaitReady(node) => self.await_readiness(node, true)?,
+            Action::AwaitUnready(node) => self.await_readiness(node, false)?,
+            Action::AwaitAlert(node) => self.await_alert(node)?,
+            Action::AwaitExit(node) => self.await_exit(node)?,
+            Action::ExpectOldVersion(node) => self.expect_old_version(node)?,
+            Action::AwaitNewVersion(node) => self.await_new_version(node)?,
+            Action::Converge(ref members) => self.converge(members)?,
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, node: usize) {
+        // A node that crashed before it saved the instances can get them only from its peers.
+        let is_peer_down = self.members.iter().any(|&of| of != node && !self.bed[of].is_started());
+        let may_start_alone = is_peer_down || !self.faults.is_empty();
+        if may_start_alone && self.bed[node].data.exists() && !self.has_saved_instances(node) {
+            self.clients.registry().is_checked = false;
+        }
+        self.writers.start(node, self.bed[node].endpoint().clone());
+        self.bed[node].start();
+    }
+
+    /// Stops those of `nodes` that are running, all at the same time.
+    fn stop(&mut self, nodes: &[usize], how: Stop) -> Outcome {
+        self.poll()?;
+        let mut running = nodes.to_vec();
+        running.retain(|&node| self.bed[node].is_started());
+        for &node in &running {
+            self.bed[node].signal(if how == Stop::Kill { Signal::KILL } else { Signal::TERM });
+            self.bed[node].signal(Signal::CONT);
+        }
+        let began = Instant::now();
+        while let Some(&node) = running.last() {
+            let is_hung = self.bed[node].disk.fault() == Some(DiskFault::Hung);
+            if is_hung && began.elapsed() > FAULTY_STOP_TIMEOUT {
+                self.bed[node].signal(Signal::KILL);
+            }
+            if let Some(status) = self.bed[node].try_wait() {
+                self.check_no_crash(node, status)?;
+                self.writers.stop(node);
+                running.pop();
+            } else if began.elapsed() > crate::testbed::DEADLINE {
+                return Err(Invariant::Availability.violated(format!("node {node} does not stop")));
+            } else {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        }
+        Ok(())
+    }
+
+    fn wipe(&mut self, node: usize) {
+        self.bed[node].wipe();
+        self.may_exit.remove(&node);
+        self.writers.history().set_outsider(node, false);
+    }
+
+    fn snapshot(&self) -> PathBuf {
+        self.bed.path("snapshot")
+    }
+
+    fn backup_path(&self) -> String {
+        self.bed.path("backup").display().to_string()
+    }
+
+    fn backup(&mut self, node: usize) -> Outcome {
+        remove_directory(self.backup_path().as_ref());
+        self.saved_history = self.writers.history().served_by(node);
+        self.command(node, &["backup", &self.backup_path()])
+    }
+
+    /// Runs a command that must succeed.
+    fn command(&mut self, node: usize, arguments: &[&str]) -> Outcome {
+        self.bed[node].run(arguments).map(drop).map_err(|output| {
+            Invariant::Availability.violated(format!("{arguments:?} on node {node}: {output}"))
+        })
+    }
+
+    fn change_command(&self, via: usize, change: Change) -> Command {
+        let (verb, nodes) = match change {
+            Change::Add(new) => ("add", vec![new]),
+            Change::Replace { old, new } => ("replace", vec![old, new]),
+            Change::Remove(old) => ("remove", vec![old]),
+        };
+        let mut command = self.bed[via].command(&["cluster", verb]);
+        command.args(nodes.into_iter().map(|node| self.bed[node].address()));
+        command
+    }
+
+    /// An operator repeats a command whose result was lost, so every command must be idempotent.
+    fn ensure(&mut self, via: usize, change: Change) -> Outcome {
+        self.wait(Invariant::Availability, |run| {
+            if let Some(request) = &mut run.request {
+                request.try_wait().expect("poll a command").ok_or("the command hangs")?;
+                run.request = None;
+            }
+            let voters = run.bed[via].status().members(true);
+            let votes = |node: usize| voters.contains(&run.bed[node].address());
+            let is_done = match change {
+                Change::Add(new) => votes(new),
+                Change::Replace { old, new } => votes(new) && !votes(old),
+                Change::Remove(old) => votes(via) && !votes(old),
+            };
+            if is_done {
+                return Ok(());
+            }
+            let output = run.change_command(via, change).output().expect("run nacre cluster");
+            let error = String::from_utf8_lossy(&output.stderr);
+            output.status.success().then_some(()).ok_or(format!("{change:?} fails: {error}"))
+        })
+    }
+
+    fn transfer_leader(&mut self, node: usize) -> Outcome {
+        let address = self.bed[node].address();
+        self.wait(Invariant::Availability, |run| {
+            run.bed[node].run(&["cluster", "transfer-leader", &address])?;
+            let leads = run.bed[node].endpoint().is_leader();
+            leads.then_some(()).ok_or(format!("node {node} is not the leader"))
+        })
+    }
+
+    fn redirect(&mut self, node: usize) -> Outcome {
+        self.wait(Invariant::Availability, |run| {
+            match run.bed[node].endpoint().get("/nacos/v2/core/loader/reloadCurrent?count=0")? {
+                (200, _) => Ok(()),
+                (status, body) => Err(format!("the loader API responds {status}: {body}")),
+            }
+        })?;
+        // Covers the time until the providers have registered again.
+        self.sleep(Duration::from_millis(3_500))
+    }
+
+    fn publish_server_list(&mut self) {
+        let servers = self.members.iter().map(|&node| self.bed[node].endpoint().clone());
+        self.clients.registry().servers = servers.collect();
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        if let Some(request) = &mut self.request {
+            let _ = request.kill();
+            let _ = request.wait();
+        }
+    }
+}

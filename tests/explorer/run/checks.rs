@@ -1,0 +1,204 @@
+//! Waits for what must happen, and watches for what must not.
+
+use super::{Outcome, Run};
+use crate::action::Fault;
+use crate::history::{DATA_ID, FIRST};
+use crate::registry::{PROVIDERS, service};
+use crate::testbed::disk::DiskFault;
+use crate::testbed::{DEADLINE, POLL_INTERVAL};
+use crate::violation::Invariant;
+use rustix::process::Signal;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::time::{Duration, Instant};
+
+/// Longer than the testbed's interval, because some conditions start a process on each node.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+impl Run {
+    /// Fails if a client has seen a violation, or a node has exited without a reason.
+    pub(super) fn poll(&mut self) -> Outcome {
+        let history = self.writers.history().violation.clone();
+        if let Some(violation) = history.or(self.clients.registry().violation.clone()) {
+            return Err(violation);
+        }
+        for node in 0..self.bed.nodes.len() {
+            let Some(status) = self.bed[node].try_wait() else { continue };
+            self.note(&format!("  node {node} exited: {status}"));
+            self.writers.stop(node);
+            self.check_no_crash(node, status)?;
+            let fault = self.bed[node].disk.fault();
+            if matches!(fault, Some(DiskFault::SyncError | DiskFault::NoSpace)) {
+                self.stopped_by_fault.insert(node);
+            } else if !self.may_exit.contains(&node) {
+                let detail = format!("member {node} exited by itself: {status}");
+                return Err(Invariant::OneHistory.violated(detail));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_no_crash(&self, node: usize, status: ExitStatus) -> Outcome {
+        // SIGTERM ends a process that has not installed its handler yet.
+        let is_ours = |signal| [Signal::KILL, Signal::TERM].map(Signal::as_raw).contains(&signal);
+        if status.signal().is_none_or(is_ours) && !self.bed[node].log().contains("panicked") {
+            return Ok(());
+        }
+        Err(Invariant::Availability.violated(format!("node {node} crashed: {status}")))
+    }
+
+    pub(super) fn sleep(&mut self, period: Duration) -> Outcome {
+        let end = Instant::now() + period;
+        while let Some(left) = end.checked_duration_since(Instant::now()) {
+            std::thread::sleep(left.min(POLL_INTERVAL));
+            self.poll()?;
+        }
+        Ok(())
+    }
+
+    /// Retries `attempt` until it succeeds. A timeout violates `invariant`.
+    pub(super) fn wait<T>(
+        &mut self,
+        invariant: Invariant,
+        mut attempt: impl FnMut(&mut Self) -> Result<T, String>,
+    ) -> Outcome<T> {
+        let began = Instant::now();
+        loop {
+            match attempt(self) {
+                Ok(value) => return Ok(value),
+                Err(error) if began.elapsed() > DEADLINE => {
+                    self.note_statuses();
+                    return Err(invariant.violated(format!("after {DEADLINE:?}, {error}")));
+                }
+                Err(_) => self.sleep(RETRY_INTERVAL)?,
+            }
+        }
+    }
+
+    fn note_statuses(&mut self) {
+        for node in 0..self.bed.nodes.len() {
+            if self.bed[node].is_started() && !self.faults.contains(&Fault::Paused(node)) {
+                let store = &self.bed[node].status().json["store"];
+                self.note(&format!("  node {node}: {store}"));
+            }
+        }
+    }
+
+    pub(super) fn await_readiness(&mut self, node: usize, is_ready: bool) -> Outcome {
+        let invariant = if is_ready { Invariant::Availability } else { Invariant::HealthSignals };
+        self.wait(invariant, |run| {
+            let (status, _) = run.bed[node].endpoint().get("/nacos/v3/console/health/readiness")?;
+            ((status == 200) == is_ready).then_some(()).ok_or(format!("readiness is {status}"))
+        })
+    }
+
+    pub(super) fn await_alert(&mut self, node: usize) -> Outcome {
+        self.wait(Invariant::HealthSignals, |run| match run.bed[node].status().code {
+            Some(1) => Ok(()),
+            code => Err(format!("`nacre status` on node {node} exits with {code:?}")),
+        })
+    }
+
+    pub(super) fn await_exit(&mut self, node: usize) -> Outcome {
+        self.wait(Invariant::OneHistory, |run| match run.bed[node].is_started() {
+            true => Err(format!("node {node} is no member, but still runs")),
+            false => Ok(()),
+        })
+    }
+
+    pub(super) fn await_writes(&mut self, nodes: &[usize]) -> Outcome {
+        let is_slow = self.faults.contains(&Fault::SlowNetwork);
+        let invariant = if is_slow { Invariant::Progress } else { Invariant::Availability };
+        let committed = self.writers.history().committed().to_owned();
+        for &node in nodes {
+            // A node applies a write before it acknowledges it, and so all earlier ones.
+            let content = self.wait(invariant, |run| {
+                let endpoint = run.bed[node].endpoint();
+                let read = endpoint.publish("probe", "x").and_then(|()| endpoint.read(DATA_ID));
+                read.map_err(|error| format!("node {node} fails a write: {error}"))
+            })?;
+            let content = content.unwrap_or_default();
+            self.writers.history().observe(node, &content)?;
+            if content.len() < committed.len() {
+                let lost = &committed[content.len()..];
+                let detail = format!("node {node} accepts writes, but lacks the writes {lost:.60}");
+                return Err(Invariant::OneHistory.violated(detail));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn expect_old_version(&mut self, node: usize) -> Outcome {
+        match self.bed[node].endpoint().metric("nacre_cluster_version") {
+            Some(1.0) => Ok(()),
+            version => Err(Invariant::Versions
+                .violated(format!("node {node} has cluster version {version:?} with old members"))),
+        }
+    }
+
+    pub(super) fn await_new_version(&mut self, node: usize) -> Outcome {
+        self.wait(Invariant::Versions, |run| {
+            let [version, supported] = ["nacre_cluster_version", "nacre_cluster_version_supported"]
+                .map(|name| run.bed[node].endpoint().metric(name));
+            let is_raised = version.is_some() && version == supported;
+            is_raised.then_some(()).ok_or(format!("the version is {version:?} of {supported:?}"))
+        })
+    }
+
+    pub(super) fn converge(&mut self, members: &[usize]) -> Outcome {
+        let is_first = self.members.is_empty();
+        self.members = members.to_vec();
+        self.publish_server_list();
+        let id = self.wait(Invariant::Availability, |run| run.bed.health(members))?;
+        if self.earlier_cluster_ids.contains(&id)
+            || *self.cluster_id.get_or_insert(id.clone()) != id
+        {
+            return Err(Invariant::OneHistory.violated(format!("unexpected cluster id {id}")));
+        }
+        if is_first {
+            self.begin_workload()?;
+        }
+        self.await_writes(members)?;
+        for &node in members {
+            let mismatches = self.bed[node].endpoint().metric("nacre_cluster_state_mismatch");
+            if mismatches > Some(0.0) {
+                let detail = format!("node {node} reports a state hash mismatch");
+                return Err(Invariant::OneHistory.violated(detail));
+            }
+            self.wait(Invariant::LiveProviders, |run| run.lists_all_instances(node))?;
+        }
+        // The old binary is known to empty lists.
+        self.clients.registry().is_checked = self.old_nodes.is_empty();
+        Ok(())
+    }
+
+    fn begin_workload(&mut self) -> Outcome {
+        self.clients.start();
+        // The probe settles the outcome of an earlier attempt, so a retry cannot overwrite.
+        self.wait(Invariant::Availability, |run| {
+            let endpoint = run.bed[0].endpoint();
+            endpoint.publish("probe", "x")?;
+            match endpoint.read(DATA_ID)? {
+                Some(_) => Ok(()),
+                None => endpoint.publish(DATA_ID, FIRST),
+            }
+        })?;
+        self.writers.history().observe(0, FIRST)
+    }
+
+    fn lists_all_instances(&self, node: usize) -> Result<(), String> {
+        for name in (0..PROVIDERS).map(service) {
+            if self.bed[node].endpoint().instances(&name)? != 1 {
+                return Err(format!("node {node} does not list one instance of {name}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a node has written all instances to its data directory. It does so periodically.
+    pub(super) fn has_saved_instances(&self, node: usize) -> bool {
+        let saved = std::fs::read(self.bed[node].data.join("instances")).unwrap_or_default();
+        let saved = String::from_utf8_lossy(&saved);
+        (0..PROVIDERS).all(|provider| saved.contains(&service(provider)))
+    }
+}

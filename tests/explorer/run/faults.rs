@@ -1,0 +1,79 @@
+//! Injects and ends faults.
+
+use super::{Outcome, Run};
+use crate::action::{Fault, Stop, Victim};
+use crate::testbed::disk::DiskFault;
+use crate::testbed::network::Link;
+use rustix::process::Signal;
+
+impl Run {
+    pub(super) fn inject(&mut self, fault: Fault) -> Outcome {
+        let all: Vec<usize> = (0..self.bed.nodes.len()).collect();
+        let network = self.bed.network.clone();
+        self.faults.push(fault);
+        self.clients.registry().has_fault = true;
+        match fault {
+            Fault::SlowNetwork => network.set_links(&all, &all, Link::SLOW),
+            Fault::SlowLinks(node) => network.set_links(&[node], &all, Link::SLOW),
+            Fault::Isolated(node) => network.set_links(&[node], &all, Link::CUT),
+            Fault::CutLink(node, peer) => network.set_links(&[node], &[peer], Link::CUT),
+            Fault::Firewalled(node) => network.block_inbound(node),
+            Fault::Disk(node, fault) => self.bed[node].disk.set_fault(Some(fault)),
+            Fault::Down(node) => {
+                self.stop(&[node], Stop::Kill)?;
+                self.stopped_by_fault.insert(node);
+            }
+            Fault::Paused(node) => self.bed[node].signal(Signal::STOP),
+        }
+        Ok(())
+    }
+
+    pub(super) fn heal(&mut self) -> Outcome {
+        self.bed.network.heal();
+        for fault in self.faults.clone() {
+            match fault {
+                Fault::Disk(node, fault) => {
+                    // A failed sync latches the store until a restart. A node that was starting
+                    // may be about to exit.
+                    let is_error = matches!(fault, DiskFault::SyncError | DiskFault::NoSpace);
+                    let is_starting = || !self.bed[node].endpoint().is_ready();
+                    let restarts = fault == DiskFault::SyncError || is_error && is_starting();
+                    if restarts && self.bed[node].is_started() {
+                        self.stop(&[node], Stop::Kill)?;
+                        self.stopped_by_fault.insert(node);
+                    }
+                    self.bed[node].disk.set_fault(None);
+                }
+                Fault::Paused(node) if self.bed[node].is_started() => {
+                    self.bed[node].signal(Signal::CONT);
+                }
+                _ => {}
+            }
+        }
+        self.faults.clear();
+        self.clients.registry().has_fault = false;
+        for node in std::mem::take(&mut self.stopped_by_fault) {
+            self.start(node);
+        }
+        Ok(())
+    }
+
+    pub(super) fn interrupt(&mut self, victim: Victim, how: Stop) -> Outcome {
+        let mut nodes: Vec<usize> = (0..self.bed.nodes.len()).collect();
+        nodes.retain(|&node| self.bed[node].is_started());
+        nodes.retain(|&node| match victim {
+            Victim::Node(victim) => node == victim,
+            Victim::Leader => {
+                !self.faults.contains(&Fault::Paused(node)) && self.bed[node].endpoint().is_leader()
+            }
+            Victim::All => true,
+        });
+        self.note(&format!("  restarts {nodes:?}"));
+        self.stop(&nodes, how)?;
+        for node in nodes {
+            self.stopped_by_fault.remove(&node);
+            self.start(node);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,37 @@
+//! The invariants, and the report that one is violated.
+
+use std::fmt;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Invariant {
+    /// One cluster has one history and one membership.
+    OneHistory,
+    /// Replication makes progress on any usable link.
+    Progress,
+    /// A healthy majority accepts writes, and completes every operation.
+    Availability,
+    /// A live provider never disappears.
+    LiveProviders,
+    /// Readiness and `nacre status` are true.
+    HealthSignals,
+    /// Mixed versions cannot diverge.
+    Versions,
+}
+
+#[derive(Debug, Clone)]
+pub struct Violation {
+    invariant: Invariant,
+    detail: String,
+}
+
+impl Invariant {
+    pub fn violated(self, detail: impl Into<String>) -> Violation {
+        Violation { invariant: self, detail: detail.into() }
+    }
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {}", self.invariant, self.detail)
+    }
+}
