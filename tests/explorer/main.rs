@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Instant;
 
-const DEFAULT_SEEDS: &str = "1-5";
+const DEFAULT_SEEDS: &str = "1,2,4,5,11";
 const DEFAULT_OPERATIONS: usize = 3;
 const DEFAULT_JOBS: usize = 3;
 const LOG_LINES: usize = 30;
