@@ -66,7 +66,8 @@ const FENCES: &[(&str, &[&str])] = &[
     ("toml::", &["src/plugins/format"]),
     ("similar::", &["src/http_api/config/review"]),
     ("mysql::", &["src/external_store"]),
-    ("postgres::", &["src/external_store"]),
+    ("tokio_postgres::", &["src/external_store"]),
+    ("chrono_tz::", &["src/external_store"]),
 ];
 
 /// Where `unsafe` may stand; each block says why it holds (clippy checks the comment).

@@ -4,12 +4,13 @@
 mod accounts;
 mod configs;
 
+use super::entry::Entry;
 use super::limits::{SWEPT_ROWS, TRIES_MAX};
-use super::rows::{Mark, Tenants};
+use super::rows::Tenants;
 use super::session::{Failure, Row, Session, Statement};
 use super::statements as sql;
-pub use accounts::{Accounts, read as read_accounts};
-pub use configs::{disagree, entry, last_change};
+pub use accounts::read as read_accounts;
+pub use configs::complete_deletion;
 use nacre_shards::durable::answer::Answer;
 use nacre_shards::durable::capacity::Capacity;
 use nacre_shards::durable::command::{CapacityDraft, Command, Scope, Sizes};
@@ -19,17 +20,17 @@ use nacre_shards::durable::stored::{Counted, Scratch, StoredRow, Verdict};
 /// What a transaction has done.
 pub struct Done {
     pub answer: Answer,
-    /// The rows as they are now.
+    /// The changed rows of the small tables.
     pub rows: Vec<StoredRow>,
+    /// The command's config as it is now, even if the command was rejected.
+    pub entry: Option<Entry>,
     /// Numbers of the rows of history that were written.
     pub history: Vec<u64>,
-    /// The rows of `config_info` that were written.
-    pub written: Vec<Mark>,
 }
 
 impl Done {
     fn new(answer: Answer, rows: Vec<StoredRow>) -> Self {
-        Self { answer, rows, history: Vec::new(), written: Vec::new() }
+        Self { answer, rows, entry: None, history: Vec::new() }
     }
 }
 
@@ -58,10 +59,17 @@ pub fn run(
     tenants: Tenants,
     command: &Command<'_>,
 ) -> Result<Done, Undone> {
+    transaction(session, |session| change(session, scratch, tenants, command))
+}
+
+fn transaction<T>(
+    session: &mut dyn Session,
+    mut body: impl FnMut(&mut dyn Session) -> Result<T, Failure>,
+) -> Result<T, Undone> {
     let mut tries = 1;
     loop {
         session.begin()?;
-        match change(session, scratch, tenants, command) {
+        match body(session) {
             Ok(done) => {
                 let ended = session.commit();
                 return ended
@@ -139,6 +147,7 @@ fn change_namespace(
     command: &Command<'_>,
     id: &str,
 ) -> Result<Done, Failure> {
+    session.read(sql::NAMESPACE_LOCKED, &[id.into()])?;
     let there = namespaces(session)?;
     let is_it = |row: &StoredRow| matches!(row, StoredRow::Namespace { id: of, .. } if **of == *id);
     let existed = there.iter().any(is_it);
@@ -146,13 +155,13 @@ fn change_namespace(
     for row in &verdict.rows {
         let StoredRow::Namespace { id, namespace } = row else { continue };
         let Some(Namespace { name, description, created_ms, modified_ms }) = namespace else {
-            session.write(sql::DROP_NAMESPACE, &[(&**id).into()])?;
+            session.write_if_unchanged(sql::DROP_NAMESPACE, &[(&**id).into()])?;
             continue;
         };
         let [id, name, description] = [&**id, &**name, &**description].map(Into::into);
         let (created, modified) = ((*created_ms).into(), (*modified_ms).into());
         if existed {
-            session.write(sql::SET_NAMESPACE, &[name, description, modified, id])?;
+            session.write_if_unchanged(sql::SET_NAMESPACE, &[name, description, modified, id])?;
         } else {
             session.write(sql::ADD_NAMESPACE, &[id, name, description, created, modified])?;
         }
@@ -213,7 +222,9 @@ fn set_capacity(
     let sizes = [quota, content_bytes, aggregate_count, aggregate_bytes];
     let mut values: Vec<_> = sizes.map(|size| u64::from(size).into()).into();
     values.push(draft.id.into());
-    session.write(statement, &values)?;
+    if !verdict.rows.is_empty() {
+        session.write_if_unchanged(statement, &values)?;
+    }
     Ok(Done::new(verdict.answer, verdict.rows))
 }
 

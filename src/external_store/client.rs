@@ -1,8 +1,9 @@
 //! The database as the Raft core sees it: commands and questions go to the thread, rows come back
 //! into the tables that all cores read.
 
-use super::limits::JOB_BYTES_MAX;
-use super::thread::{Ends, Health, Job, Report};
+use super::limits::{JOB_BYTES_MAX, JOBS_MAX};
+use super::queue::Job;
+use super::thread::{Ends, Health, Problems, Report};
 use crate::executor::{self, Pollable};
 use crate::raft::runtime::Sleepers;
 use bytes::Bytes;
@@ -14,13 +15,13 @@ use nacre_shards::durable::state::{Change, Part, State};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::TrySendError;
 use std::task::Poll;
 use std::time::Duration;
+use std::{fmt, io};
 
 /// Called with the result of a command.
 type Answered = Box<dyn FnOnce(Result<Answer, Uncommitted>)>;
@@ -41,8 +42,27 @@ pub struct Counters {
     pub refused_full: Cell<u64>,
     /// Commands refused because no database took them.
     pub refused_away: Cell<u64>,
+    /// Commands rejected because they waited too long for a lock or in the queue.
+    pub refused_timeout: Cell<u64>,
     /// Times that the connection was lost.
     pub lost: Cell<u64>,
+}
+
+/// The connection and the current problems, for operators.
+#[derive(Debug)]
+pub struct Status {
+    health: Health,
+    problems: Problems,
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.health)?;
+        match self.problems.count {
+            0 => Ok(()),
+            count => write!(f, "; PROBLEMS ({count}): {}", self.problems.listed.join("; ")),
+        }
+    }
 }
 
 /// The external database, on the Raft core.
@@ -60,6 +80,7 @@ pub struct Database {
     is_loaded: Cell<bool>,
     is_stopping: Cell<bool>,
     health: RefCell<Health>,
+    problems: RefCell<Problems>,
     sleepers: RefCell<Sleepers>,
     pub counters: Counters,
 }
@@ -86,6 +107,7 @@ impl Database {
             is_loaded: Cell::new(false),
             is_stopping: Cell::new(false),
             health: RefCell::default(),
+            problems: RefCell::default(),
             sleepers: RefCell::default(),
             counters: Counters::default(),
         });
@@ -113,7 +135,13 @@ impl Database {
         while let Ok(report) = self.ends.reports.try_recv() {
             taken += 1;
             match report {
-                Report::Begin => self.state.borrow_mut().clear(),
+                Report::Begin => {
+                    // The signing key comes from the log, which does not send it again.
+                    let mut state = self.state.borrow_mut();
+                    let identities = state.identities().clone();
+                    state.clear();
+                    state.take_signing_key(&identities);
+                }
                 Report::Rows(rows) => {
                     let mut state = self.state.borrow_mut();
                     rows.into_iter().for_each(|row| state.take_row(row));
@@ -123,6 +151,7 @@ impl Database {
                 Report::Changed { ticket, outcome } => answers.push((ticket, Ok(outcome))),
                 Report::Answered { ticket, reply } => answers.push((ticket, Err(reply))),
                 Report::Health(health) => self.note(health),
+                Report::Problems(problems) => self.note_problems(problems),
             }
         }
         // Readers see nothing before everything was read.
@@ -148,8 +177,12 @@ impl Database {
         match (waiting, answer) {
             (Some(Waiting::Change { bytes, then }), Ok(outcome)) => {
                 self.bytes.set(self.bytes.get() - bytes);
-                if matches!(outcome, Err(Uncommitted::Database | Uncommitted::DatabaseReadOnly)) {
-                    add(&self.counters.refused_away);
+                match outcome {
+                    Err(Uncommitted::Database | Uncommitted::DatabaseReadOnly) => {
+                        add(&self.counters.refused_away);
+                    }
+                    Err(Uncommitted::Full) => add(&self.counters.refused_timeout),
+                    _ => {}
                 }
                 then(outcome);
             }
@@ -180,6 +213,19 @@ impl Database {
             }
         }
         *self.health.borrow_mut() = health;
+    }
+
+    fn note_problems(&self, problems: Problems) {
+        let before = self.problems.replace(problems);
+        for problem in self.problems.borrow().listed.iter().filter(|it| !before.listed.contains(it))
+        {
+            tracing::warn!(problem, "problem in the database");
+        }
+    }
+
+    /// The number of invalid rows and other problems that do not prevent writes.
+    pub fn problem_count(&self) -> usize {
+        self.problems.borrow().count
     }
 
     /// Waits until everything was read. Returns false if the node stops before.
@@ -230,8 +276,8 @@ impl Database {
     }
 
     /// The connection, as an operator sees it: whether writes are taken, and the server or why not.
-    pub fn health(&self) -> Health {
-        self.health.borrow().clone()
+    pub fn health(&self) -> Status {
+        Status { health: self.health.borrow().clone(), problems: self.problems.borrow().clone() }
     }
 
     /// Whether writes are taken.
@@ -284,6 +330,9 @@ impl Database {
 
     /// Hands a job to the thread; gives back who waits for it if it has no room.
     fn submit(&self, job: impl FnOnce(u64) -> Job, waiting: Waiting) -> Result<(), Waiting> {
+        if self.waiting.borrow().len() >= JOBS_MAX {
+            return Err(waiting);
+        }
         let ticket = self.next.get();
         self.next.set(ticket + 1);
         match self.ends.jobs.try_send(job(ticket)) {

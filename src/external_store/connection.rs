@@ -14,16 +14,21 @@ pub struct Connection {
     pub target: String,
     /// What its tables have no place for, because they are those of an older Nacos.
     pub lost: Option<String>,
+    /// The seconds by which the URL's time zone is ahead of the server's.
+    pub zone_lead_s: i32,
 }
 
 fn open(target: &Target) -> Result<Connection, Failure> {
-    let mut session: Box<dyn Session> = match target.platform {
-        Platform::MySql => Box::new(MySql::connect(target)?),
-        Platform::PostgreSql => Box::new(Postgres::connect(target)?),
+    let (zone_lead_s, mut session): (_, Box<dyn Session>) = match target.platform {
+        Platform::MySql => {
+            let mut session = MySql::connect(target)?;
+            (session.zone_lead_s()?, Box::new(session))
+        }
+        Platform::PostgreSql => (0, Box::new(Postgres::connect(target)?)),
     };
     let is_writable = session.is_writable()?;
     let (session, lost) = older::adapt(session)?;
-    Ok(Connection { session, is_writable, target: target.to_string(), lost })
+    Ok(Connection { session, is_writable, target: target.to_string(), lost, zone_lead_s })
 }
 
 /// Connects to the first server that takes writes; if none does, to the first that answers.

@@ -1,62 +1,28 @@
-//! Changes that others make.
+//! Loads the tables and polls them for the changes of others. The rows are the truth.
 //!
-//! Three ways, because no column tells them all:
 //! * Every server adds a row of history with each change, so new rows name the configs to read.
-//! * Both tables of configs are compared page by page, by id, MD5 and time. That finds what was
-//!   changed by hand, and at once while a table has no more than a page.
+//! * Both tables of configs are compared page by page (`scan`), which finds SQL edits.
 //! * The small tables are read whole.
+//!
+//! Loading never writes. Polling writes in one case only: [`change::complete_deletion`].
 
-use super::change::{self, Accounts, Done};
-use super::limits::{CONFIGS_PER_PAGE, HISTORY_OVERLAP, MARKS_PER_PAGE, REMOVALS_SEARCHED};
-use super::rows::{self, Found, Mark, Tenants};
-use super::session::{Failure, Row, Session, Statement};
+use super::change;
+use super::entry::{self, Entry, Slot};
+use super::limits::{
+    CONFIGS_PER_BATCH, CONFIGS_PER_PAGE, HISTORY_BACKLOG_MAX, HISTORY_OVERLAP, MARKS_PER_PAGE,
+    READ_TIME_PER_POLL, REMOVALS_SEARCHED, RESTORE_GRACE,
+};
+use super::rows::{self, Tenants, label};
+use super::scan::Scan;
+use super::session::{Failure, Row, Session};
 use super::statements as sql;
-use nacre_shards::config::entry::Variant;
 use nacre_shards::durable::stored::StoredRow;
 use nacre_shards::key::ConfigKey;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::time::Instant;
 
-/// The rows of one table as they were seen last, by id.
-#[derive(Debug, Default)]
-struct Marks {
-    known: BTreeMap<u64, (u64, Option<ConfigKey>)>,
-    /// The last id that was compared; 0 begins anew.
-    at: u64,
-}
-
-impl Marks {
-    /// Compares the next page. Adds the configs of rows that are new, changed or gone. Returns
-    /// whether the end was reached.
-    fn compare(
-        &mut self,
-        session: &mut dyn Session,
-        statement: Statement,
-        tenants: Tenants,
-        changed: &mut HashSet<ConfigKey>,
-    ) -> Result<bool, Failure> {
-        let rows = session.read(statement, &[self.at.into(), MARKS_PER_PAGE.into()])?;
-        let is_last = (rows.len() as u64) < MARKS_PER_PAGE;
-        let mut there = BTreeSet::new();
-        for row in rows {
-            let (Mark { id, print }, key) = Mark::read(row, tenants);
-            there.insert(id);
-            let old = self.known.insert(id, (print, key.clone()));
-            if old.as_ref().is_none_or(|(old, _)| *old != print) {
-                changed.extend(key);
-                changed.extend(old.and_then(|(_, key)| key));
-            }
-        }
-        let end = if is_last { u64::MAX } else { there.last().copied().unwrap_or(u64::MAX) };
-        let after = (std::ops::Bound::Excluded(self.at), std::ops::Bound::Included(end));
-        let gone: Vec<u64> =
-            self.known.range(after).map(|(id, _)| *id).filter(|id| !there.contains(id)).collect();
-        for id in gone {
-            changed.extend(self.known.remove(&id).and_then(|(_, key)| key));
-        }
-        self.at = if is_last { 0 } else { end };
-        Ok(is_last)
-    }
-}
+const AWAITING_RESTORE: &str = "rows have vanished without history, as during a restore; they are \
+                                served for up to 30 s more";
 
 /// Rows of history that were seen.
 #[derive(Debug, Default)]
@@ -64,28 +30,31 @@ struct Tail {
     last: u64,
     /// Those within [`HISTORY_OVERLAP`] of the last, and newer ones of our own.
     seen: BTreeSet<u64>,
+    /// `last` after the two most recent polls that left no config unread, oldest first. Only
+    /// deletions after the older one are completed: earlier history is never replayed.
+    settled: [u64; 2],
 }
 
-/// A removal that may have left the config's other row.
-#[derive(Debug)]
-struct Removed {
-    key: ConfigKey,
-    tenant: String,
-    gray: Option<String>,
-    at_ms: u64,
-}
+type SmallRows = BTreeMap<(u8, Box<str>), StoredRow>;
 
 /// What is known of the database.
 #[derive(Debug)]
 pub struct Follower {
     tenants: Tenants,
-    configs: Marks,
-    grays: Marks,
+    configs: Scan,
+    grays: Scan,
     tail: Tail,
+    /// The rows of each config, as they are served.
+    slots: HashMap<ConfigKey, Vec<Slot>>,
     /// Configs that have changed and were not read yet. They stay if the connection breaks.
     changed: HashSet<ConfigKey>,
-    removed: Vec<Removed>,
-    small: BTreeMap<(u8, Box<str>), StoredRow>,
+    /// Changed configs whose read failed. They are read last, so that they do not block the others.
+    retries: HashSet<ConfigKey>,
+    small: SmallRows,
+    config_problems: BTreeMap<ConfigKey, String>,
+    account_problems: Vec<String>,
+    /// Until when empty tables are attributed to a restore.
+    restore_until: Option<Instant>,
 }
 
 /// Where changes go.
@@ -95,12 +64,16 @@ impl Follower {
     pub fn new(tenants: Tenants) -> Self {
         Self {
             tenants,
-            configs: Marks::default(),
-            grays: Marks::default(),
+            configs: Scan::new("config_info", sql::CONFIG_MARKS),
+            grays: Scan::new("config_info_gray", sql::GRAY_MARKS),
             tail: Tail::default(),
+            slots: HashMap::new(),
             changed: HashSet::new(),
-            removed: Vec::new(),
+            retries: HashSet::new(),
             small: BTreeMap::new(),
+            config_problems: BTreeMap::new(),
+            account_problems: Vec::new(),
+            restore_until: None,
         }
     }
 
@@ -111,162 +84,305 @@ impl Follower {
     pub fn load(
         &mut self,
         session: &mut dyn Session,
-        is_writable: bool,
+        now: Instant,
         sink: Sink<'_>,
     ) -> Result<(), Failure> {
         *self = Self::new(self.tenants);
-        // Removals while no node ran; what else has changed is read below.
-        self.tail.last = last_history(session)?.saturating_sub(REMOVALS_SEARCHED);
-        self.read_history(session)?;
-        self.changed.clear();
-        self.drop_other_rows(session, is_writable)?;
-        let (mut all, mut with_grays) = (HashSet::new(), HashSet::new());
-        while !self.configs.compare(session, sql::CONFIG_MARKS, self.tenants, &mut all)? {}
-        while !self.grays.compare(session, sql::GRAY_MARKS, self.tenants, &mut with_grays)? {}
-        drop(all);
-        self.load_configs(session, &with_grays, sink)?;
-        for key in &with_grays {
-            sink(vec![change::entry(session, self.tenants, key.name(), false)?.row(key.name())]);
+        let last = last_history(session)?;
+        self.tail = Tail { last, settled: [last; 2], seen: BTreeSet::new() };
+        // Configs that need more than their rows of `config_info` are read one by one.
+        let mut separate = HashSet::new();
+        self.grays.restart();
+        while self.grays.is_urgent() {
+            self.grays.compare(session, self.tenants, (now, false), &mut separate)?;
         }
-        self.compare_small(session, sink)
+        let since = last.saturating_sub(REMOVALS_SEARCHED);
+        for mut row in session.read(sql::DELETIONS_SINCE, &[since.into()])? {
+            separate.extend(self.tenants.key(&row.text(), &row.text(), ""));
+        }
+        self.load_configs(session, &mut separate, sink)?;
+        for key in separate {
+            self.refresh(session, &key, false, sink)?;
+        }
+        self.compare_small(session, false, sink)
     }
 
-    /// Reads all configs without gray variants, page by page.
+    /// Reads `config_info` page by page, except for the configs in `separate`, which it extends.
     fn load_configs(
-        &self,
+        &mut self,
         session: &mut dyn Session,
-        with_grays: &HashSet<ConfigKey>,
+        separate: &mut HashSet<ConfigKey>,
         sink: Sink<'_>,
     ) -> Result<(), Failure> {
         // Configs of the default namespace may have two rows, on different pages.
-        let mut rows_of: HashMap<&ConfigKey, u8> = HashMap::new();
-        for (_, key) in self.configs.known.values() {
-            if let Some(key) =
-                key.as_ref().filter(|key| self.tenants.of(key.name().namespace)[1].is_empty())
-            {
-                *rows_of.entry(key).or_default() += 1;
-            }
-        }
-        let mut halves: HashMap<ConfigKey, Found<Variant>> = HashMap::new();
-        let mut after = 0;
-        loop {
-            let mut count = 0;
+        let mut halves: HashMap<ConfigKey, Entry> = HashMap::new();
+        let (mut after, mut count) = (0, CONFIGS_PER_PAGE);
+        while count == CONFIGS_PER_PAGE {
+            count = 0;
             // Contents are held as readers will have them, and never twice: a page may have 1 GB.
-            let (mut ready, mut unclear) = (Vec::new(), Vec::new());
+            let mut ready = Vec::new();
             let page = [after.into(), CONFIGS_PER_PAGE.into()];
             session.each(sql::CONFIGS, &page, &mut |row| {
-                let found = rows::config(row);
+                let found = rows::config(row, self.tenants);
                 (count, after) = (count + 1, found.mark.id);
-                let key = self.tenants.key(&found.data_id, &found.group, &found.tenant);
-                let Some(key) = key.filter(|key| !with_grays.contains(key)) else { return };
-                match halves.remove(&key) {
-                    Some(half) if change::disagree(&half, &found) => unclear.push(key),
-                    Some(half) => ready.extend(chosen(key, vec![half, found])),
-                    None if rows_of.get(&key) == Some(&2) => _ = halves.insert(key, found),
-                    None => ready.extend(chosen(key, vec![found])),
+                self.configs.record(&found.mark);
+                let Some(key) = found.mark.key.clone().filter(|key| !separate.contains(key)) else {
+                    return;
+                };
+                let mut entry = halves.remove(&key).unwrap_or_else(|| Entry::new(key.clone()));
+                entry.formals.push(found);
+                if entry.needs_history() || self.slots.contains_key(&key) {
+                    separate.insert(key);
+                } else if entry.formals.len() == 1 && self.tenants.has_two_names(&key) {
+                    halves.insert(key, entry);
+                } else {
+                    ready.push(self.observe(&entry));
                 }
             })?;
             sink(ready);
-            for key in unclear {
-                let entry = change::entry(session, self.tenants, key.name(), false)?;
-                sink(vec![entry.row(key.name())]);
-            }
-            if count < CONFIGS_PER_PAGE {
-                break;
-            }
         }
-        sink(halves.into_iter().filter_map(|(key, half)| chosen(key, vec![half])).collect());
+        sink(halves.values().map(|entry| self.observe(entry)).collect());
         Ok(())
     }
 
-    /// Looks for changes since the last time. `whole`: compares all pages, because much may have
-    /// changed while there was no connection, or the server is another one.
-    ///
-    /// # Errors
-    /// See [`Failure`].
-    pub fn look(
-        &mut self,
-        session: &mut dyn Session,
-        (is_writable, whole): (bool, bool),
-        sink: Sink<'_>,
-    ) -> Result<(), Failure> {
-        if whole {
-            (self.configs.at, self.grays.at) = (0, 0);
-            let last = last_history(session)?;
-            if last < self.tail.last {
-                // The tables were restored to an earlier state.
-                self.tail = Tail { last, ..Tail::default() };
-            }
-        }
-        self.read_history(session)?;
-        self.drop_other_rows(session, is_writable)?;
-        let (tenants, changed) = (self.tenants, &mut self.changed);
-        while !self.configs.compare(session, sql::CONFIG_MARKS, tenants, changed)? && whole {}
-        while !self.grays.compare(session, sql::GRAY_MARKS, tenants, changed)? && whole {}
-        while let Some(key) = self.changed.iter().next().cloned() {
-            sink(vec![change::entry(session, tenants, key.name(), false)?.row(key.name())]);
-            self.changed.remove(&key);
-        }
-        self.compare_small(session, sink)
+    /// Compares all pages without pauses: much may have changed, or the server is another one.
+    pub fn resync(&mut self) {
+        self.configs.restart();
+        self.grays.restart();
     }
 
-    /// Notes what we have written, so that it is not taken for changes of others.
-    pub fn wrote(&mut self, done: &Done) {
-        self.tail.seen.extend(&done.history);
-        let key = done.rows.iter().find_map(|row| match row {
-            StoredRow::Config { key, .. } => Some(key.clone()),
-            _ => None,
-        });
-        for Mark { id, print } in &done.written {
-            self.configs.known.insert(*id, (*print, key.clone()));
+    /// Notes that a table is missing. A restore drops the tables and creates them empty.
+    pub fn suspect_restore(&mut self, now: Instant) {
+        self.restore_until = Some(now + RESTORE_GRACE);
+    }
+
+    /// Whether the next poll has known work to do.
+    pub fn is_behind(&self) -> bool {
+        !self.changed.is_empty() || self.configs.is_urgent() || self.grays.is_urgent()
+    }
+
+    /// Describes invalid and ambiguous rows.
+    pub fn problems(&self) -> impl Iterator<Item = &str> {
+        let awaits_restore = self.configs.awaits_restore() || self.grays.awaits_restore();
+        let others = self.config_problems.values().chain(&self.account_problems);
+        let rows = self.configs.problems().chain(self.grays.problems());
+        awaits_restore
+            .then_some(AWAITING_RESTORE)
+            .into_iter()
+            .chain(rows)
+            .chain(others.map(|it| &**it))
+    }
+
+    /// Reads the changes since the last poll.
+    ///
+    /// # Errors
+    /// See [`Failure`]. A lock is reported after the tables that are not locked were read.
+    pub fn poll(
+        &mut self,
+        session: &mut dyn Session,
+        now: Instant,
+        sink: Sink<'_>,
+    ) -> Result<(), Failure> {
+        let mut lock = None;
+        let mut despite_lock = |result| match result {
+            Err(failure @ Failure::Locked(_)) => {
+                lock = Some(failure);
+                Ok(())
+            }
+            other => other,
+        };
+        let may_restore = self.restore_until.is_some_and(|until| now < until);
+        despite_lock(self.read_history(session))?;
+        // Deletions with history are read first, or the scan would take them for a restore.
+        despite_lock(self.read_changed(session, now, sink))?;
+        if self.changed.is_empty() {
+            let (tenants, changed) = (self.tenants, &mut self.changed);
+            despite_lock(self.configs.compare(session, tenants, (now, may_restore), changed))?;
+            despite_lock(self.grays.compare(session, tenants, (now, may_restore), changed))?;
+            if !self.changed.is_empty() {
+                despite_lock(self.read_changed(session, now, sink))?;
+            }
         }
-        for row in &done.rows {
+        let may_restore = may_restore || self.configs.awaits_restore();
+        despite_lock(self.compare_small(session, may_restore, sink))?;
+        if lock.is_none() && self.changed.is_empty() && self.retries.is_empty() {
+            self.tail.settled = [self.tail.settled[1], self.tail.last];
+        }
+        lock.map_or(Ok(()), Err)
+    }
+
+    /// Reads changed configs until none is left, or for [`READ_TIME_PER_POLL`].
+    fn read_changed(
+        &mut self,
+        session: &mut dyn Session,
+        poll_start: Instant,
+        sink: Sink<'_>,
+    ) -> Result<(), Failure> {
+        let deadline = poll_start.elapsed() + READ_TIME_PER_POLL;
+        while poll_start.elapsed() < deadline {
+            let batch: Vec<_> = self.changed.iter().take(CONFIGS_PER_BATCH).cloned().collect();
+            let singles = match batch.len() {
+                0 => self.retries.iter().take(1).cloned().collect(),
+                1 => batch,
+                _ => self.refresh_batch(session, batch, sink)?,
+            };
+            if singles.is_empty() && self.changed.is_empty() && self.retries.is_empty() {
+                break;
+            }
+            for key in singles {
+                self.changed.remove(&key);
+                self.retries.remove(&key);
+                if let Err(failure) = self.refresh(session, &key, true, sink) {
+                    self.retries.insert(key);
+                    return Err(failure);
+                }
+                if poll_start.elapsed() >= deadline {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads several configs and serves them. Returns those that need [`Follower::refresh`].
+    fn refresh_batch(
+        &mut self,
+        session: &mut dyn Session,
+        keys: Vec<ConfigKey>,
+        sink: Sink<'_>,
+    ) -> Result<Vec<ConfigKey>, Failure> {
+        let entries = match Entry::read_batch(session, self.tenants, &keys) {
+            Err(Failure::Refused(_)) => return Ok(keys),
+            entries => entries?,
+        };
+        let (mut rows, mut singles) = (Vec::new(), Vec::new());
+        for entry in entries {
+            let has_problem = self.config_problems.contains_key(&entry.key);
+            if has_problem || entry.needs_history() || !self.orphans(&entry).is_empty() {
+                singles.push(entry.key);
+            } else {
+                self.changed.remove(&entry.key);
+                rows.push(self.observe(&entry));
+            }
+        }
+        sink(rows);
+        Ok(singles)
+    }
+
+    /// Reads one config and serves it. An error that concerns only this config becomes a problem.
+    fn refresh(
+        &mut self,
+        session: &mut dyn Session,
+        key: &ConfigKey,
+        completes_deletions: bool,
+        sink: Sink<'_>,
+    ) -> Result<(), Failure> {
+        let mut entry = match Entry::read(session, self.tenants, key, false) {
+            Err(Failure::Refused(reason)) => {
+                let problem = format!("{} cannot be read: {reason}", label(key));
+                self.config_problems.insert(key.clone(), problem);
+                return Ok(());
+            }
+            entry => entry?,
+        };
+        let since = self.tail.settled[0];
+        for orphan in self.orphans(&entry).iter().filter(|_| completes_deletions) {
+            match change::complete_deletion(session, self.tenants, (key, orphan), since) {
+                Ok(()) => entry = Entry::read(session, self.tenants, key, false)?,
+                Err(failure @ (Failure::Lost(_) | Failure::Locked(_))) => return Err(failure),
+                Err(error) => tracing::warn!(
+                    config = label(key),
+                    %error,
+                    "failed to delete the second row of a config; it is still served"
+                ),
+            }
+        }
+        sink(vec![self.observe(&entry)]);
+        Ok(())
+    }
+
+    /// The unchanged rows whose counterpart under the namespace's other name has just vanished.
+    fn orphans(&self, entry: &Entry) -> Vec<Slot> {
+        let Some(before) = self.slots.get(&entry.key) else { return Vec::new() };
+        let now = entry.slots();
+        let is_orphan = |slot: &&Slot| {
+            before.contains(slot) && !entry::is_alone(before, slot) && entry::is_alone(&now, slot)
+        };
+        now.iter().filter(is_orphan).cloned().collect()
+    }
+
+    /// Records the rows of a config, and returns what readers are to see.
+    fn observe(&mut self, entry: &Entry) -> StoredRow {
+        let key = &entry.key;
+        for slot in self.slots.remove(key).unwrap_or_default() {
+            let table = if slot.gray.is_some() { &mut self.grays } else { &mut self.configs };
+            table.forget(slot.id, key);
+        }
+        for row in &entry.formals {
+            self.changed.extend(self.configs.record(&row.mark));
+        }
+        for mark in entry.grays.iter().map(|row| &row.mark).chain(&entry.invalid_grays) {
+            self.changed.extend(self.grays.record(mark));
+        }
+        let slots = entry.slots();
+        if !slots.is_empty() {
+            self.slots.insert(key.clone(), slots);
+        }
+        match entry.problem() {
+            Some(problem) => self.config_problems.insert(key.clone(), problem),
+            None => self.config_problems.remove(key),
+        };
+        entry.row()
+    }
+
+    /// Records the result of our own transaction, and returns what readers are to see.
+    pub fn wrote(
+        &mut self,
+        mut rows: Vec<StoredRow>,
+        entry: Option<Entry>,
+        history: &[u64],
+    ) -> Vec<StoredRow> {
+        self.tail.seen.extend(history);
+        for row in &rows {
             match place(row) {
                 Some(place) if *row == row.gone() => _ = self.small.remove(&place),
                 Some(place) => _ = self.small.insert(place, row.clone()),
                 None => {}
             }
         }
-    }
-
-    fn drop_other_rows(
-        &mut self,
-        session: &mut dyn Session,
-        is_writable: bool,
-    ) -> Result<(), Failure> {
-        while let Some(removed) = self.removed.last().filter(|_| is_writable) {
-            drop_other_row(session, self.tenants, removed)?;
-            self.removed.pop();
+        match entry {
+            Some(entry) if self.orphans(&entry).is_empty() => rows.push(self.observe(&entry)),
+            // The next poll has to find the orphan.
+            Some(entry) => {
+                rows.push(entry.row());
+                self.changed.insert(entry.key);
+            }
+            None => {}
         }
-        Ok(())
+        rows
     }
 
-    /// Reads the new rows of history: the configs they are about, and removals of configs of the
-    /// default namespace.
+    /// Marks the configs that new rows of history name as changed.
     fn read_history(&mut self, session: &mut dyn Session) -> Result<(), Failure> {
+        let last = last_history(session)?;
+        if last < self.tail.last || last - self.tail.last > HISTORY_BACKLOG_MAX {
+            // The table was restored or emptied, or comparing the configs is less work.
+            self.tail = Tail {
+                last,
+                settled: self.tail.settled.map(|at| at.min(last)),
+                seen: BTreeSet::new(),
+            };
+            self.resync();
+        }
         let mut after = self.tail.last.saturating_sub(HISTORY_OVERLAP);
         loop {
             let page = session.read(sql::HISTORY_SINCE, &[after.into(), MARKS_PER_PAGE.into()])?;
             let is_last = (page.len() as u64) < MARKS_PER_PAGE;
             for mut row in page {
-                let number = row.number();
-                after = number;
-                if !self.tail.seen.insert(number) {
-                    continue;
+                after = row.number();
+                if self.tail.seen.insert(after) {
+                    self.changed.extend(self.tenants.key(&row.text(), &row.text(), &row.text()));
                 }
-                let [data_id, group, tenant, operation, kind, gray] = [(); 6].map(|()| row.text());
-                let Some(key) = self.tenants.key(&data_id, &group, &tenant) else { continue };
-                let has_two_names = self.tenants.of(key.name().namespace)[1].is_empty();
-                if has_two_names && operation.trim_end() == "D" && number > self.tail.last {
-                    let gray = (kind == "gray").then_some(gray);
-                    self.removed.push(Removed {
-                        key: key.clone(),
-                        tenant,
-                        gray,
-                        at_ms: row.number(),
-                    });
-                }
-                self.changed.insert(key);
             }
             if is_last {
                 break;
@@ -277,28 +393,50 @@ impl Follower {
         Ok(())
     }
 
-    fn compare_small(&mut self, session: &mut dyn Session, sink: Sink<'_>) -> Result<(), Failure> {
+    /// `may_restore`: nothing changes while a table is empty that had rows.
+    fn compare_small(
+        &mut self,
+        session: &mut dyn Session,
+        may_restore: bool,
+        sink: Sink<'_>,
+    ) -> Result<(), Failure> {
         let mut rows = change::namespaces(session)?;
         rows.extend(change::capacities(session, self.tenants)?);
-        let accounts: Accounts = change::read_accounts(session)?;
+        let accounts = change::read_accounts(session)?;
         rows.extend(accounts.rows());
-        let now: BTreeMap<_, _> =
-            rows.into_iter().filter_map(|row| Some((place(&row)?, row))).collect();
+        self.account_problems = accounts.problems;
+        let now: SmallRows = rows.into_iter().filter_map(|row| Some((place(&row)?, row))).collect();
+        if may_restore && !tables_with_rows(&now).is_superset(&tables_with_rows(&self.small)) {
+            return Ok(());
+        }
         let is_new =
             |(place, row): &(&(u8, Box<str>), &StoredRow)| self.small.get(*place) != Some(*row);
         let mut changed: Vec<_> = now.iter().filter(is_new).map(|(_, row)| row.clone()).collect();
         let gone = self.small.iter().filter(|(place, _)| !now.contains_key(*place));
         changed.extend(gone.map(|(_, row)| row.gone()));
         self.small = now;
-        if !changed.is_empty() {
-            sink(changed);
-        }
+        sink(changed);
         Ok(())
     }
 }
 
 fn last_history(session: &mut dyn Session) -> Result<u64, Failure> {
     Ok(session.read(sql::LAST_HISTORY, &[])?.first_mut().map_or(0, Row::number))
+}
+
+/// The tables of accounts that are not empty.
+fn tables_with_rows(rows: &SmallRows) -> BTreeSet<&'static str> {
+    let tables = |row: &StoredRow| -> &'static [&'static str] {
+        match row {
+            StoredRow::User { user: Some(user), .. } if !user.roles.is_empty() => {
+                &["users", "roles"]
+            }
+            StoredRow::User { .. } => &["users"],
+            StoredRow::Role { .. } => &["permissions"],
+            _ => &[],
+        }
+    };
+    rows.values().flat_map(tables).copied().collect()
 }
 
 /// The key of a row of a small table.
@@ -310,44 +448,4 @@ fn place(row: &StoredRow) -> Option<(u8, Box<str>)> {
         StoredRow::User { name, .. } => (8, name.clone()),
         StoredRow::Role { name, .. } => (9, name.clone()),
     })
-}
-
-fn chosen(key: ConfigKey, rows: Vec<Found<Variant>>) -> Option<StoredRow> {
-    let formal = rows::choose(rows)?.what;
-    Some(StoredRow::Config { key, formal: Some(formal), grays: [].into() })
-}
-
-/// A server that knows one name of the default namespace only has removed a config: its row under
-/// the other name goes too, unless it was changed since. Nacos 3 does the same.
-fn drop_other_row(
-    session: &mut dyn Session,
-    tenants: Tenants,
-    removed: &Removed,
-) -> Result<(), Failure> {
-    // Our own times may be rounded up by a second.
-    let until_ms = removed.at_ms + 1_000;
-    let name = removed.key.name();
-    let there = change::entry(session, tenants, name, false)?;
-    match &removed.gray {
-        None if there.formals.iter().any(|row| row.tenant == removed.tenant) => {}
-        None if there.formals.is_empty() => {}
-        None => {
-            // Not by the times, which may be of different zones.
-            let is_last = change::last_change(session, tenants, name)?.is_none_or(|(_, gone)| gone);
-            for row in there.formals.iter().filter(|_| is_last) {
-                session.write(sql::DROP_CONFIG, &[row.mark.id.into()])?;
-                session.write(sql::DROP_TAGS, &[row.mark.id.into()])?;
-            }
-        }
-        Some(gray) => {
-            let grays: Vec<_> = there.grays.iter().filter(|row| *row.what.name == **gray).collect();
-            if grays.iter().any(|row| row.tenant == removed.tenant) {
-                return Ok(());
-            }
-            for row in grays.into_iter().filter(|row| row.modified_ms <= until_ms) {
-                session.write(sql::DROP_GRAY, &[row.mark.id.into()])?;
-            }
-        }
-    }
-    Ok(())
 }

@@ -1,14 +1,14 @@
 //! Questions about history, which is read from the database only.
 
+use super::entry;
 use super::limits::HISTORY_SEARCHED_MAX;
 use super::rows::{COPIER, Tenants, read_extras};
-use super::session::{Failure, Row, Session, Value};
+use super::session::{Failure, Row, Session};
 use super::statements as sql;
 use nacre_shards::config::details::{self, Details, Packed};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::{ContentLocation, Operation};
 use nacre_shards::durable::question::{HistoryGray, HistoryRow, StateQuery, StateReply};
-use nacre_shards::key::ConfigKey;
 
 /// Answers a question.
 ///
@@ -19,11 +19,7 @@ pub fn answer(
     tenants: Tenants,
     question: &StateQuery,
 ) -> Result<StateReply, Failure> {
-    let named = |key: &ConfigKey| -> Vec<Value> {
-        let name = key.name();
-        let [one, other] = tenants.of(name.namespace);
-        vec![name.data_id.into(), name.group.into(), one.into(), other.into()]
-    };
+    let named = |key| entry::named(tenants, key).to_vec();
     Ok(match question {
         StateQuery::Page { key, number, size } => {
             let mut values = named(key);

@@ -14,12 +14,40 @@ pub const REPORTS_MAX: usize = 256;
 /// Tries of a transaction that collides with others.
 pub const TRIES_MAX: u32 = 5;
 
-/// The shortest pause between two looks for changes.
-pub const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// A job that could not start for this long is rejected, so that no write is applied long after its
+/// client has given up.
+pub const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A pause is at least this many times as long as the look before it, so that looking takes a fifth
-/// of the time at most.
-pub const PAUSE_PER_LOOK: u32 = 4;
+/// The shortest pause between two polls for changes.
+pub const POLL_PAUSE_MIN: Duration = Duration::from_millis(200);
+
+/// A pause is this many times as long as a typical poll, so that a slow database has time for
+/// writes.
+pub const PAUSE_PER_POLL: u32 = 4;
+
+/// The longest pause between two polls.
+pub const POLL_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// How long a poll reads changed configs. Jobs run before the next poll continues.
+pub const READ_TIME_PER_POLL: Duration = Duration::from_millis(250);
+
+/// Changed configs that are read with one statement.
+pub const CONFIGS_PER_BATCH: usize = 25;
+
+/// Interval of checking the server's clock and schema.
+pub const CHECK_EVERY: Duration = Duration::from_secs(3);
+
+/// A larger difference between the database's clock and ours is reported.
+pub const CLOCK_SKEW_MAX_S: u64 = 10;
+
+/// If at least this many rows and most of a page vanish without history, a restore may be running.
+pub const MASS_DELETION_ROWS: usize = 10;
+
+/// How long data is still served that has vanished during a suspected restore.
+pub const RESTORE_GRACE: Duration = Duration::from_secs(30);
+
+/// Problems that are logged and listed by name; all are counted.
+pub const PROBLEMS_LISTED_MAX: usize = 20;
 
 /// Pause between tries to connect.
 pub const CONNECT_EVERY: Duration = Duration::from_secs(1);
@@ -30,13 +58,20 @@ pub const FIND_WRITABLE_EVERY: Duration = Duration::from_secs(2);
 /// Rows compared by one statement. They have no contents.
 pub const MARKS_PER_PAGE: u64 = 1_000;
 
+/// Bytes of contents of which the database computes checksums for one statement, as far as their
+/// sizes are known.
+pub const MARKED_BYTES_PER_PAGE: u64 = 4 << 20;
+
 /// Configs read by one statement at the start, with their contents.
 pub const CONFIGS_PER_PAGE: u64 = 100;
 
 /// Rows of history that are looked at once more: writers that began earlier may commit later.
 pub const HISTORY_OVERLAP: u64 = 100;
 
-/// Rows of history searched at a start for configs that were removed meanwhile under one of two
+/// If history grows by more rows between two polls, the tables are compared instead.
+pub const HISTORY_BACKLOG_MAX: u64 = 10_000;
+
+/// Rows of history searched at a start, to report configs that were deleted under only one of two
 /// names.
 pub const REMOVALS_SEARCHED: u64 = 10_000;
 

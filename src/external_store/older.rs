@@ -70,6 +70,22 @@ const GRAY_COLUMNS: [&str; 11] = [
 struct Tables(BTreeMap<String, BTreeSet<String>>);
 
 impl Tables {
+    fn read(session: &mut dyn Session) -> Result<Self, Failure> {
+        let mut tables = Self::default();
+        for mut row in session.read(sql::COLUMNS, &[])? {
+            let (table, column) = (row.text().to_lowercase(), row.text().to_lowercase());
+            tables.0.entry(table).or_default().insert(column);
+        }
+        Ok(tables)
+    }
+
+    fn lost(&self) -> Option<String> {
+        let mut lost: Vec<&str> = self.lacks().iter().map(|later| later.lost).collect();
+        lost.dedup();
+        // Without the main table they are not Nacos': the first statement says so.
+        (!lost.is_empty() && self.has("config_info", "")).then(|| lost.join("; "))
+    }
+
     fn has(&self, table: &str, column: &str) -> bool {
         let columns = self.0.get(table);
         columns.is_some_and(|columns| column.is_empty() || columns.contains(column))
@@ -108,19 +124,17 @@ pub struct Older {
 /// # Errors
 /// See [`Failure`].
 pub fn adapt(mut session: Box<dyn Session>) -> Result<(Box<dyn Session>, Option<String>), Failure> {
-    let mut tables = Tables::default();
-    for mut row in session.read(sql::COLUMNS, &[])? {
-        let (table, column) = (row.text().to_lowercase(), row.text().to_lowercase());
-        tables.0.entry(table).or_default().insert(column);
-    }
-    let mut lost: Vec<&str> = tables.lacks().iter().map(|later| later.lost).collect();
-    lost.dedup();
-    // Without the main table they are not Nacos': the first statement says so.
-    if lost.is_empty() || !tables.has("config_info", "") {
-        return Ok((session, None));
-    }
-    let lost = lost.join("; ");
+    let tables = Tables::read(&mut *session)?;
+    let Some(lost) = tables.lost() else { return Ok((session, None)) };
     Ok((Box::new(Older { inner: session, tables, fitted: HashMap::new() }), Some(lost)))
+}
+
+/// What the tables cannot store now. Tables appear during an upgrade or a restore.
+///
+/// # Errors
+/// See [`Failure`].
+pub fn lost(session: &mut dyn Session) -> Result<Option<String>, Failure> {
+    Ok(Tables::read(session)?.lost())
 }
 
 impl Older {
@@ -296,8 +310,8 @@ mod tests {
                         (?, ?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON(), ?) RETURNING nid";
         assert!(text.ends_with(expected), "{text}");
         assert_eq!(unsent, [(13, Some(KEYS)), (10, None), (10, None), (10, None)]);
-        let (text, _) = sent(sql::HISTORY_SINCE);
-        assert!(text.contains("op_type, '', '', MS(gmt_modified)"), "{text}");
+        let (text, _) = sent(sql::LAST_CHANGES);
+        assert!(text.contains("tenant_id, '', '', op_type"), "{text}");
         assert_eq!(sent(sql::USERS), (sql::USERS.to_owned(), Vec::new()));
     }
 
@@ -341,7 +355,7 @@ mod tests {
     fn gray_releases_are_read_where_they_were() {
         let (text, _) = sent(sql::GRAY_MARKS);
         assert!(text.contains("UNION ALL SELECT id * 2 + 1 AS id, data_id"), "{text}");
-        assert!(!text.contains("content") && !text.contains("config_info_gray"), "{text}");
+        assert!(!text.contains("config_info_gray"), "{text}");
         let (text, _) = sent(sql::GRAYS_LOCKED);
         assert!(text.contains("'' AS encrypted_data_key, 'beta' AS gray_name"), "{text}");
         assert!(!text.contains("FOR UPDATE"), "{text}");

@@ -7,19 +7,72 @@ use super::session::{Failure, Row, Session, Value};
 use super::statements::{with_tags, with_times};
 use super::target::{Encryption, Target};
 use bytes::BytesMut;
-use postgres::config::SslMode;
-use postgres::fallible_iterator::FallibleIterator;
-use postgres::types::{FromSql, IsNull, ToSql, Type};
-use postgres::{Client, Config};
+use futures_lite::StreamExt;
 use std::collections::HashMap;
 use std::error::Error;
 use std::io;
+use std::pin::pin;
+use std::time::Duration;
 use tls::Tls;
+use tokio::runtime::{Builder, Runtime};
+use tokio_postgres::config::SslMode;
+use tokio_postgres::types::{FromSql, IsNull, ToSql, Type};
+use tokio_postgres::{Client, Config};
+
+/// What a session needs beyond the server's defaults.
+const SESSION_SETUP: &str = concat!(
+    // Other jobs run before a statement that waits for a lock is retried.
+    "SET lock_timeout = '200ms';",
+    // A node that is frozen or partitioned must not keep rows locked.
+    "SET idle_in_transaction_session_timeout = '60s';",
+    // With this server encoding, one row of invalid UTF-8 would otherwise fail a whole page.
+    "SELECT set_config('client_encoding', 'SQL_ASCII', false) \
+     WHERE current_setting('server_encoding') = 'SQL_ASCII'",
+);
 
 /// A connection to one server.
 pub struct Postgres {
     client: Client,
-    prepared: HashMap<String, postgres::Statement>,
+    prepared: HashMap<String, tokio_postgres::Statement>,
+    driver: Driver,
+}
+
+/// Drives the asynchronous client on the calling thread, with a deadline for each call.
+struct Driver {
+    /// `None` only while it is dropped.
+    runtime: Option<Runtime>,
+    timeout: Duration,
+}
+
+impl Driver {
+    fn new(timeout: Duration) -> Result<Self, Failure> {
+        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| Failure::Lost(error.to_string()))?;
+        Ok(Self { runtime: Some(runtime), timeout })
+    }
+
+    /// After a timeout the connection is in an unknown state, so it counts as lost.
+    fn within<T>(&self, timeout: Duration, call: impl Future<Output = T>) -> Result<T, Failure> {
+        let runtime = self.runtime.as_ref().expect("present until dropped");
+        let result = runtime.block_on(async { tokio::time::timeout(timeout, call).await });
+        result.map_err(|_| Failure::Lost("no response within socketTimeout".to_owned()))
+    }
+
+    fn call<T>(
+        &self,
+        call: impl Future<Output = Result<T, tokio_postgres::Error>>,
+    ) -> Result<T, Failure> {
+        self.within(self.timeout, call)?.map_err(|error| failure(&error))
+    }
+}
+
+impl Drop for Driver {
+    /// Does not wait for a DNS lookup that has timed out.
+    fn drop(&mut self) {
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
 }
 
 impl Postgres {
@@ -48,32 +101,44 @@ impl Postgres {
             Encryption::Any | Encryption::Proven(_) => SslMode::Require,
         });
         let tls = Tls(authorities::client_config(target)?);
-        let mut connected = config.connect(tls.clone());
-        if target.encryption == Encryption::Preferred && connected.as_ref().is_err_and(is_of_tls) {
-            connected = config.ssl_mode(SslMode::Disable).connect(tls);
-        }
-        let mut client = connected.map_err(|error| failure(&error))?;
+        let driver = Driver::new(target.answer_timeout)?;
+        let connect = async {
+            let mut connected = config.connect(tls.clone()).await;
+            let is_optional = target.encryption == Encryption::Preferred;
+            if is_optional && connected.as_ref().is_err_and(is_of_tls) {
+                connected = config.ssl_mode(SslMode::Disable).connect(tls).await;
+            }
+            let (client, connection) = connected.map_err(|error| failure(&error))?;
+            // If it fails, the client's calls fail.
+            tokio::spawn(connection);
+            Ok(client)
+        };
+        let client = driver.within(target.connect_timeout + target.answer_timeout, connect)??;
+        driver.call(client.batch_execute(SESSION_SETUP))?;
         if let Some(zone) = zone() {
-            let set = "SELECT set_config('TimeZone', $1, false)";
-            client.query(set, &[&zone]).map_err(|error| failure(&error))?;
+            driver.call(client.query("SELECT set_config('TimeZone', $1, false)", &[&zone]))?;
         }
-        Ok(Self { client, prepared: HashMap::new() })
+        Ok(Self { client, prepared: HashMap::new(), driver })
     }
 
-    fn prepared(&mut self, statement: &str) -> Result<postgres::Statement, Failure> {
-        if let Some(prepared) = self.prepared.get(statement) {
-            return Ok(prepared.clone());
+    /// Hands over each row as it arrives. Returns the number of rows that matched.
+    fn execute(
+        &mut self,
+        statement: &str,
+        values: &[Value],
+        take: &mut dyn FnMut(Row),
+    ) -> Result<u64, Failure> {
+        if !self.prepared.contains_key(statement) {
+            let prepared = self.driver.call(self.client.prepare(&translated(statement)))?;
+            self.prepared.insert(statement.to_owned(), prepared);
         }
-        let prepared =
-            self.client.prepare(&translated(statement)).map_err(|error| failure(&error))?;
-        self.prepared.insert(statement.to_owned(), prepared.clone());
-        Ok(prepared)
-    }
-
-    fn rows(&mut self, statement: &str, values: &[Value]) -> Result<Vec<postgres::Row>, Failure> {
-        let prepared = self.prepared(statement)?;
-        let values: Vec<_> = values.iter().map(|value| value as &(dyn ToSql + Sync)).collect();
-        self.client.query(&prepared, &values).map_err(|error| failure(&error))
+        let query = self.client.query_raw(&self.prepared[statement], values);
+        let mut rows = pin!(self.driver.call(query)?);
+        while let Some(row) = self.driver.call(rows.try_next())? {
+            let columns: Result<_, _> = (0..row.len()).map(|at| row.try_get(at)).collect();
+            take(Row::new(columns.map_err(|error| failure(&error))?));
+        }
+        Ok(rows.rows_affected().unwrap_or(0))
     }
 }
 
@@ -84,37 +149,31 @@ impl Session for Postgres {
         values: &[Value],
         take: &mut dyn FnMut(Row),
     ) -> Result<(), Failure> {
-        let prepared = self.prepared(statement)?;
-        let values = values.iter().map(|value| value as &(dyn ToSql + Sync));
-        let rows = self.client.query_raw(&prepared, values).map_err(|error| failure(&error))?;
-        rows.for_each(|row| {
-            take(Row::new((0..row.len()).map(|at| row.get(at)).collect()));
-            Ok(())
-        })
-        .map_err(|error| failure(&error))
+        self.execute(statement, values, take).map(drop)
     }
 
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure> {
-        let rows = self.rows(statement, values)?;
-        let id = rows.first().map(|row| Row::new(vec![row.get(0)]).number());
-        Ok(id.unwrap_or(0))
+        let mut id = None;
+        let matched = self.execute(statement, values, &mut |mut row| id = Some(row.number()))?;
+        Ok(id.unwrap_or(matched))
     }
 
     fn begin(&mut self) -> Result<(), Failure> {
-        self.client.batch_execute("BEGIN").map_err(|error| failure(&error))
+        self.driver.call(self.client.batch_execute("BEGIN"))
     }
 
     fn commit(&mut self) -> Result<(), Failure> {
-        self.client.batch_execute("COMMIT").map_err(|error| failure(&error))
+        self.driver.call(self.client.batch_execute("COMMIT"))
     }
 
     fn roll_back(&mut self) -> Result<(), Failure> {
-        self.client.batch_execute("ROLLBACK").map_err(|error| failure(&error))
+        self.driver.call(self.client.batch_execute("ROLLBACK"))
     }
 
     fn is_writable(&mut self) -> Result<bool, Failure> {
-        let rows = self.rows("SELECT CAST(pg_is_in_recovery() AS int)", &[])?;
-        Ok(rows.first().is_some_and(|row| row.get::<_, Value>(0) == Value::Number(0)))
+        // On in a standby, and with `default_transaction_read_only`.
+        let mut rows = self.read("SELECT current_setting('transaction_read_only')", &[])?;
+        Ok(rows.first_mut().is_some_and(|row| row.text() == "off"))
     }
 }
 
@@ -132,11 +191,15 @@ fn zone() -> Option<String> {
 /// The statement as PostgreSQL takes it: numbered values, other quotes and times.
 fn translated(statement: &str) -> String {
     let text = statement.replace('`', "\"").replace("SOON()", "NOW()");
+    let text = text.replace("CLOCK()", "CAST(EXTRACT(EPOCH FROM NOW()) AS bigint)");
+    let text = text.replace("DIGEST()", "md5(content)").replace(" == ?", " = ?");
     let text = text.replace("HERE()", "table_schema = ANY(current_schemas(false))");
     let text = with_tags(&text, "string_agg(tag_name, ',' ORDER BY nid)");
     let text = with_times(&text, |column| {
         // The column has no zone: its times are in the session's, as NOW() wrote them.
-        format!("CAST(EXTRACT(EPOCH FROM CAST({column} AS timestamptz)) * 1000 AS bigint)")
+        let ms =
+            format!("CAST(EXTRACT(EPOCH FROM CAST({column} AS timestamptz)) * 1000 AS bigint)");
+        format!("CASE WHEN isfinite({column}) THEN {ms} END")
     });
     let mut numbered = String::with_capacity(text.len() + 32);
     for (at, part) in text.split('?').enumerate() {
@@ -156,7 +219,7 @@ impl ToSql for Value {
     ) -> Result<IsNull, Box<dyn Error + Sync + Send>> {
         match self {
             Value::Null => Ok(IsNull::Yes),
-            Value::Text(text) => text.to_sql(ty, out),
+            Value::Text(text) | Value::Lossy(text) => text.to_sql(ty, out),
             Value::Number(number) => match *ty {
                 Type::INT2 => i16::try_from(*number)?.to_sql(ty, out),
                 Type::INT4 => i32::try_from(*number)?.to_sql(ty, out),
@@ -170,7 +233,7 @@ impl ToSql for Value {
         true
     }
 
-    postgres::types::to_sql_checked!();
+    tokio_postgres::types::to_sql_checked!();
 }
 
 impl<'a> FromSql<'a> for Value {
@@ -180,7 +243,7 @@ impl<'a> FromSql<'a> for Value {
             Type::INT4 => Value::Number(i32::from_sql(ty, raw)?.into()),
             Type::INT8 => Value::Number(i64::from_sql(ty, raw)?),
             Type::BOOL => Value::Number(bool::from_sql(ty, raw)?.into()),
-            _ => Value::Text(std::str::from_utf8(raw)?.to_owned()),
+            _ => raw.to_vec().into(),
         })
     }
 
@@ -195,14 +258,14 @@ impl<'a> FromSql<'a> for Value {
 
 /// Whether encryption has failed, and nothing else: the server has none, one that is too old, or a
 /// certificate that does not prove what it must. The library tells it by its text only.
-fn is_of_tls(error: &postgres::Error) -> bool {
+fn is_of_tls(error: &tokio_postgres::Error) -> bool {
     let io = error.source().and_then(|source| source.downcast_ref::<io::Error>());
     error.to_string().starts_with("error performing TLS handshake")
         && io.is_none_or(|error| error.kind() == io::ErrorKind::InvalidData)
 }
 
 /// By the classes and codes of SQLSTATE.
-fn failure(error: &postgres::Error) -> Failure {
+fn failure(error: &tokio_postgres::Error) -> Failure {
     let Some(of_server) = error.as_db_error() else {
         let source = error.source().map(|source| format!(": {source}")).unwrap_or_default();
         let why = format!("{error}{source}");
@@ -218,9 +281,12 @@ fn failure(error: &postgres::Error) -> Failure {
     let code = of_server.code().code();
     let why = format!("{} (SQLSTATE {code})", of_server.message());
     match code {
-        "23505" | "40001" | "40P01" | "55P03" => Failure::Collided(why),
+        "23505" | "40001" | "40P01" => Failure::Collided(why),
+        "55P03" => Failure::Locked(why),
         "25006" => Failure::ReadOnly(why),
         "3D000" | "42P01" | "42703" | "42501" => Failure::Setup(why),
+        // A table was recreated with other types, so its prepared statements are invalid.
+        "0A000" if why.contains("cached plan") => Failure::Lost(why),
         _ if code.starts_with("28") => Failure::Setup(why),
         _ if ["08", "53", "57"].iter().any(|class| code.starts_with(class)) => Failure::Lost(why),
         _ => Failure::Refused(why),
@@ -235,13 +301,14 @@ mod tests {
     fn statements_become_those_of_postgresql() {
         for (statement, expected) in [
             (
-                "SELECT `usage` FROM t WHERE a = ? AND b = ?",
+                "SELECT `usage` FROM t WHERE a = ? AND b == ?",
                 "SELECT \"usage\" FROM t WHERE a = $1 AND b = $2",
             ),
             ("UPDATE t SET a = SOON()", "UPDATE t SET a = NOW()"),
             (
                 "SELECT MS(a) FROM t",
-                "SELECT CAST(EXTRACT(EPOCH FROM CAST(a AS timestamptz)) * 1000 AS bigint) FROM t",
+                "SELECT CASE WHEN isfinite(a) THEN \
+                 CAST(EXTRACT(EPOCH FROM CAST(a AS timestamptz)) * 1000 AS bigint) END FROM t",
             ),
         ] {
             assert_eq!(translated(statement), expected);

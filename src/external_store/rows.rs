@@ -26,6 +26,11 @@ impl Tenants {
         [namespace, if self.both && namespace == PUBLIC { "" } else { namespace }]
     }
 
+    /// Whether a config is kept under both names.
+    pub fn has_two_names(&self, key: &ConfigKey) -> bool {
+        self.both && key.name().namespace == PUBLIC
+    }
+
     /// The namespace of a row; `None`: the row belongs to none that is served.
     pub fn namespace<'a>(&self, tenant: &'a str) -> Option<&'a str> {
         match tenant {
@@ -41,50 +46,92 @@ impl Tenants {
     }
 }
 
-/// What tells whether a row has changed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The author to store for a client's change. Rows by [`COPIER`] are hidden from history and
+/// overwritten or deleted by Nacos 3, so no client may write under that name.
+pub fn author(user: &str) -> &str {
+    if user == COPIER { "nacos_namespace_migrate (client)" } else { user }
+}
+
+/// Begins the `src_ip` of a copy that records its baseline.
+const BASELINE_PREFIX: &str = "md5:";
+
+/// The `src_ip` of a copy: a prefix of the MD5 that both rows had when they were written. It shows
+/// later which of them was edited. It has 20 characters, the column's width in Nacos 1.
+pub fn baseline(md5: Md5) -> String {
+    format!("{BASELINE_PREFIX}{}", &hex(md5)[..16])
+}
+
+/// The identity and fingerprint of a row of `config_info` or `config_info_gray`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Mark {
     pub id: u64,
-    /// Of its name, its MD5 and its time.
+    /// A hash of all columns that are served, with a checksum in place of the content.
     pub print: u64,
+    pub content_bytes: u64,
+    /// `None`: the row belongs to no config that is served.
+    pub key: Option<ConfigKey>,
+    /// What is wrong with the row.
+    pub problem: Option<String>,
 }
 
 impl Mark {
-    pub fn new(id: u64, name: [&str; 3], md5: &str, modified_ms: u64) -> Self {
+    /// Reads the first columns of a row, and also returns its tenant.
+    pub fn read(row: &mut Row, tenants: Tenants) -> (Self, String) {
+        let columns = row.remaining();
         let mut hasher = DefaultHasher::new();
-        (name, md5, modified_ms).hash(&mut hasher);
-        Self { id, print: hasher.finish() }
+        columns.split_last().map(|(_content, others)| others).hash(&mut hasher);
+        let has_name = columns.iter().skip(1).take(3).all(|name| matches!(name, Value::Text(_)));
+        let is_lossy = columns.iter().any(|column| matches!(column, Value::Lossy(_)));
+        let (id, [data_id, group, tenant]) = (row.number(), [(); 3].map(|()| row.text()));
+        let (content_bytes, _digest) = (row.number(), row.text());
+        let key = tenants.key(&data_id, &group, &tenant).filter(|_| has_name);
+        let problem = match &key {
+            None if has_name && tenants.namespace(&tenant).is_none() => None,
+            None => Some(format!(
+                "{data_id:?} is not served: data_id, group_id or tenant_id is NULL or invalid"
+            )),
+            Some(key) => is_lossy.then(|| {
+                format!("{} has invalid UTF-8, served with replacement characters", label(key))
+            }),
+        };
+        (Self { id, print: hasher.finish(), content_bytes, key, problem }, tenant)
     }
+}
 
-    /// From a row of the statements for marks; with the config it belongs to.
-    pub fn read(mut row: Row, tenants: Tenants) -> (Self, Option<ConfigKey>) {
-        let id = row.number();
-        let [data_id, group, tenant, md5] = [row.text(), row.text(), row.text(), row.text()];
-        let mark = Self::new(id, [&data_id, &group, &tenant], &md5, row.number());
-        (mark, tenants.key(&data_id, &group, &tenant))
-    }
+/// Names a config in a message.
+pub fn label(key: &ConfigKey) -> String {
+    let ConfigName { data_id, group, namespace } = key.name();
+    format!("config {data_id:?} (group {group:?}, namespace {namespace:?})")
+}
+
+/// Who wrote a row and when; decides between the two rows of a config in the default namespace.
+#[derive(Debug, Clone)]
+pub struct Origin {
+    pub tenant: String,
+    pub modified_ms: u64,
+    /// Written by [`COPIER`].
+    pub is_copy: bool,
+    /// The MD5 of the content.
+    pub md5: Md5,
+    /// The column `md5`, which is outdated after an SQL edit of the content alone.
+    pub stored_md5: Option<Md5>,
+    /// See [`baseline`].
+    pub baseline: Option<String>,
 }
 
 /// A row of `config_info` or `config_info_gray`.
 #[derive(Debug, Clone)]
 pub struct Found<T> {
     pub mark: Mark,
-    pub data_id: String,
-    pub group: String,
-    pub tenant: String,
-    pub modified_ms: u64,
-    /// Written by [`COPIER`].
-    pub is_copy: bool,
+    pub origin: Origin,
     pub what: T,
 }
 
 /// The columns that both tables have.
 struct Common {
-    id: u64,
-    name: [String; 3],
-    md5: String,
+    mark: Mark,
+    origin: Origin,
     created_ms: u64,
-    modified_ms: u64,
     content: String,
     app_name: String,
     user: String,
@@ -93,29 +140,32 @@ struct Common {
 }
 
 impl Common {
-    fn read(row: &mut Row) -> Self {
-        Self {
-            id: row.number(),
-            name: [row.text(), row.text(), row.text()],
-            md5: row.text(),
-            created_ms: row.number(),
-            modified_ms: row.number(),
-            content: row.text(),
-            app_name: row.text(),
-            user: row.text(),
-            ip: row.text(),
-            data_key: row.text(),
-        }
+    /// Also returns the columns that only this table has.
+    fn read<const N: usize>(mut row: Row, tenants: Tenants) -> (Self, [String; N]) {
+        let (mark, tenant) = Mark::read(&mut row, tenants);
+        let (stored_md5, created_ms, modified_ms) = (row.text(), row.number(), row.number());
+        let [app_name, user, mut ip, data_key] = [(); 4].map(|()| row.text());
+        let (own, content) = ([(); N].map(|()| row.text()), row.text());
+        let is_copy = user == COPIER;
+        let has_baseline = is_copy && ip.starts_with(BASELINE_PREFIX);
+        let origin = Origin {
+            tenant,
+            modified_ms,
+            is_copy,
+            md5: Md5::of(&content),
+            stored_md5: Md5::parse(&stored_md5),
+            baseline: has_baseline.then(|| std::mem::take(&mut ip)),
+        };
+        (Self { mark, origin, created_ms, content, app_name, user, ip, data_key }, own)
     }
 
     fn draft<'a>(&'a self, details: Details<'a>) -> Draft<'a> {
         Draft {
             content: &self.content,
-            // The column may be wrong after a change by hand, and clients compare the content's.
-            md5: Md5::of(&self.content),
-            id: self.id,
+            md5: self.origin.md5,
+            id: self.mark.id,
             created_ms: self.created_ms,
-            modified_ms: self.modified_ms,
+            modified_ms: self.origin.modified_ms,
             details: Details {
                 encrypted_data_key: &self.data_key,
                 app_name: &self.app_name,
@@ -127,24 +177,14 @@ impl Common {
     }
 
     fn found<T>(self, what: T) -> Found<T> {
-        let [data_id, group, tenant] = self.name;
-        let name = [&*data_id, &*group, &*tenant];
-        Found {
-            mark: Mark::new(self.id, name, &self.md5, self.modified_ms),
-            is_copy: self.user == COPIER,
-            modified_ms: self.modified_ms,
-            data_id,
-            group,
-            tenant,
-            what,
-        }
+        Found { mark: self.mark, origin: self.origin, what }
     }
 }
 
 /// Reads a config.
-pub fn config(mut row: Row) -> Found<Variant> {
-    let common = Common::read(&mut row);
-    let [description, usage, effect, config_type, schema, tags] = [(); 6].map(|()| row.text());
+pub fn config(row: Row, tenants: Tenants) -> Found<Variant> {
+    let (common, [description, usage, effect, config_type, schema, tags]) =
+        Common::read(row, tenants);
     let details = Details {
         config_type: details::config_type(Some(&config_type)),
         tags: &tags,
@@ -158,34 +198,24 @@ pub fn config(mut row: Row) -> Found<Variant> {
     common.found(variant)
 }
 
-/// Reads a gray variant; `None`: its rule is of a kind that is not known here.
-pub fn gray(mut row: Row) -> Option<Found<Gray>> {
-    let common = Common::read(&mut row);
-    let (name, rule) = (row.text(), row.text());
-    let rule: Json = serde_json::from_str(&rule).ok()?;
-    let (kind, expression, priority) = read_rule(&rule)?;
+/// Reads a gray variant.
+///
+/// # Errors
+/// Its rule is invalid or of an unsupported type. The mark has the problem.
+pub fn gray(row: Row, tenants: Tenants) -> Result<Found<Gray>, Mark> {
+    let (common, [name, rule]) = Common::read(row, tenants);
+    let rule = serde_json::from_str(&rule).ok().as_ref().and_then(read_rule);
+    let Some((kind, expression, priority)) = rule else {
+        let config = common.mark.key.as_ref().map(label).unwrap_or_default();
+        let problem = format!(
+            "gray release {name:?} of {config} is not served: gray_rule is not a beta or tag rule"
+        );
+        return Err(Mark { problem: Some(problem), ..common.mark });
+    };
     let rule = Rule { kind, expression: &expression, priority };
     let details = Details { config_type: details::TEXT, ..Details::default() };
     let gray = Gray::new(&name, rule, &common.draft(details));
-    Some(common.found(gray))
-}
-
-/// Of two rows of one config, under both names of the default namespace: the one that counts. A
-/// server that knows one name only changes that row, and leaves the other as it was.
-pub fn choose<T>(rows: Vec<Found<T>>) -> Option<Found<T>> {
-    rows.into_iter().reduce(|one, other| {
-        let (own, empty) = if one.tenant.is_empty() { (other, one) } else { (one, other) };
-        let is_own = match (own.is_copy, empty.is_copy) {
-            // A copy that differs is one of an earlier state.
-            (false, true) => true,
-            (true, false) => false,
-            // We write a copy under the empty name. If it is none any more, it was changed later,
-            // unless the times say otherwise; they may be rounded up by a second.
-            (false, false) => own.modified_ms > empty.modified_ms + 1_000,
-            (true, true) => own.modified_ms >= empty.modified_ms,
-        };
-        if is_own { own } else { empty }
-    })
+    Ok(common.found(gray))
 }
 
 fn read_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
@@ -266,38 +296,6 @@ pub fn hex(md5: Md5) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn found(tenant: &str, is_copy: bool, modified_ms: u64) -> Found<()> {
-        Found {
-            mark: Mark { id: 1, print: 0 },
-            data_id: String::new(),
-            group: String::new(),
-            tenant: tenant.to_owned(),
-            modified_ms,
-            is_copy,
-            what: (),
-        }
-    }
-
-    #[test]
-    fn the_row_that_was_changed_last_counts() {
-        let chosen = |own: Found<()>, empty: Found<()>| {
-            let both = [vec![own.clone(), empty.clone()], vec![empty, own]];
-            let tenants = both.map(|rows| choose(rows).unwrap().tenant);
-            assert_eq!(tenants[0], tenants[1], "whatever the order");
-            tenants[0].clone()
-        };
-        // We wrote both. Then the first was changed within the same second, whose end is our time.
-        assert_eq!(chosen(found("public", false, 9_000), found("", true, 9_000)), "public");
-        assert_eq!(chosen(found("public", false, 8_000), found("", true, 9_000)), "public");
-        // Or the copy, by a server that knows the empty name only.
-        assert_eq!(chosen(found("public", false, 9_000), found("", false, 8_000)), "");
-        // The other way round, by a server that has not copied it yet.
-        assert_eq!(chosen(found("public", false, 9_000), found("", false, 7_000)), "public");
-        // A migration has copied from the empty name, which was changed again since.
-        assert_eq!(chosen(found("public", true, 9_000), found("", false, 7_000)), "");
-        assert_eq!(chosen(found("public", true, 7_000), found("", false, 9_000)), "");
-    }
 
     #[test]
     fn rules_and_extras_are_read_as_written() {

@@ -3,11 +3,22 @@
 use std::fmt;
 
 /// A value that is sent or received.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Value {
     Null,
     Number(i64),
     Text(String),
+    /// Received text that was not valid UTF-8, with replacement characters.
+    Lossy(String),
+}
+
+impl From<Vec<u8>> for Value {
+    fn from(bytes: Vec<u8>) -> Self {
+        match String::from_utf8(bytes) {
+            Ok(text) => Value::Text(text),
+            Err(error) => Value::Lossy(String::from_utf8_lossy(error.as_bytes()).into_owned()),
+        }
+    }
 }
 
 impl From<&str> for Value {
@@ -32,10 +43,15 @@ impl Row {
         Self(values.into_iter())
     }
 
+    /// The columns that were not read yet.
+    pub fn remaining(&self) -> &[Value] {
+        self.0.as_slice()
+    }
+
     /// The next column as text; empty if it is NULL.
     pub fn text(&mut self) -> String {
         match self.0.next() {
-            Some(Value::Text(text)) => text,
+            Some(Value::Text(text) | Value::Lossy(text)) => text,
             Some(Value::Number(number)) => number.to_string(),
             Some(Value::Null) | None => String::new(),
         }
@@ -45,7 +61,7 @@ impl Row {
     pub fn number(&mut self) -> u64 {
         match self.0.next() {
             Some(Value::Number(number)) => u64::try_from(number).unwrap_or(0),
-            Some(Value::Text(text)) => text.parse().unwrap_or(0),
+            Some(Value::Text(text) | Value::Lossy(text)) => text.parse().unwrap_or(0),
             Some(Value::Null) | None => 0,
         }
     }
@@ -58,6 +74,8 @@ pub enum Failure {
     Lost(String),
     /// Another writer was in the way: the transaction has to be done again.
     Collided(String),
+    /// A row or table stayed locked for the lock timeout. The connection is still usable.
+    Locked(String),
     /// This server takes no writes: it is a replica, or was made one.
     ReadOnly(String),
     /// It does not go away by itself: a wrong password, a missing table.
@@ -70,6 +88,7 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self::Lost(why)
         | Self::Collided(why)
+        | Self::Locked(why)
         | Self::ReadOnly(why)
         | Self::Setup(why)
         | Self::Refused(why)) = self;
@@ -77,14 +96,21 @@ impl fmt::Display for Failure {
     }
 }
 
-/// A statement in MySQL's dialect, with four words of our own that each dialect has its expression
-/// for: `HERE()`, whether a row of `information_schema` is about a table in use; `MS(column)`, a
-/// time in Unix milliseconds; `SOON()`, the present time, rounded up where the tables have whole
-/// seconds; `TAGS()`, the tags of a config, separated by commas. An insert that gives an id ends
-/// with `RETURNING` and its column.
+/// A statement in MySQL's dialect, with extensions that each dialect translates:
+///
+/// | Extension | Meaning |
+/// |---|---|
+/// | `column == ?` | equal byte for byte, whatever the column's collation |
+/// | `HERE()` | a row of `information_schema` describes a table in use |
+/// | `MS(column)` | a time in Unix milliseconds |
+/// | `SOON()` | the current time, rounded up where the tables have whole seconds |
+/// | `CLOCK()` | the server's clock in Unix seconds |
+/// | `DIGEST()` | a checksum of the column `content` |
+/// | `TAGS()` | the tags of a config, separated by commas |
+/// | `RETURNING column` | ends an insert that generates an id |
 pub type Statement = &'static str;
 
-/// An open connection.
+/// An open connection. Every call fails after the URL's `socketTimeout` without a response.
 pub trait Session: Send {
     /// Reads rows and hands over each one as it arrives: no more than one is held here, since a
     /// content may have 10 MB.
@@ -108,11 +134,23 @@ pub trait Session: Send {
         Ok(rows)
     }
 
-    /// Changes rows. Returns the id of an inserted one, if the statement ends with `RETURNING`.
+    /// Changes rows. Returns the id of the inserted row if the statement ends with `RETURNING`, and
+    /// otherwise the number of rows that matched.
     ///
     /// # Errors
     /// See [`Failure`].
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure>;
+
+    /// Updates or deletes a row on condition that it still has the values that were read.
+    ///
+    /// # Errors
+    /// [`Failure::Collided`] if no row matches.
+    fn write_if_unchanged(&mut self, statement: &str, values: &[Value]) -> Result<(), Failure> {
+        match self.write(statement, values)? {
+            0 => Err(Failure::Collided("the row was changed concurrently".to_owned())),
+            _ => Ok(()),
+        }
+    }
 
     /// Begins a transaction.
     ///

@@ -1,9 +1,8 @@
 //! Every statement that is sent, in the words of [`Statement`](super::session::Statement).
 //!
 //! The tables are those of Nacos 2.5 and later (`schema/`); `older` makes the statements fit
-//! others. Values are never part of a text. In the tables without a binary collation, `WHERE name =
-//! ?` finds names in other cases too, so rows are compared again in memory and changed by their
-//! ids.
+//! others. Values are never part of a text. Names are always compared with `==`: most collations
+//! ignore trailing spaces, and some of Nacos' tables also ignore case and accents.
 
 use super::session::Statement;
 
@@ -31,37 +30,46 @@ pub fn with_tags(statement: &str, joined: &str) -> String {
 pub const COLUMNS: Statement =
     "SELECT table_name, column_name FROM information_schema.columns WHERE HERE()";
 
-macro_rules! config {
-    ($rest:literal) => {
-        concat!(
-            "SELECT id, data_id, group_id, tenant_id, md5, MS(gmt_create), MS(gmt_modified), ",
-            "content, app_name, src_user, src_ip, encrypted_data_key, ",
-            "c_desc, c_use, effect, type, c_schema, TAGS() FROM config_info ",
-            $rest
-        )
+/// The database server's clock.
+pub const CLOCK: Statement = "SELECT CLOCK()";
+
+/// Selects one config under both names of its namespace.
+macro_rules! named {
+    () => {
+        "data_id == ? AND group_id == ? AND (tenant_id == ? OR tenant_id == ?)"
     };
 }
 
-/// One config, under both names of its namespace.
-pub const CONFIG: Statement = config!("WHERE data_id = ? AND group_id = ? AND tenant_id IN (?, ?)");
+/// The columns that configs and gray variants have in common. The content comes last in each
+/// statement; the columns before it are the row's fingerprint.
+macro_rules! common {
+    () => {
+        "SELECT id, data_id, group_id, tenant_id, OCTET_LENGTH(content), DIGEST(), md5, \
+         MS(gmt_create), MS(gmt_modified), app_name, src_user, src_ip, encrypted_data_key, "
+    };
+}
 
-/// The same, locked until the transaction ends.
+macro_rules! config {
+    ($($rest:expr),+) => {
+        concat!(common!(), "c_desc, c_use, effect, type, c_schema, TAGS(), ", $($rest),+)
+    };
+}
+
+/// The rows of one config.
+pub const CONFIG: Statement = config!("content FROM config_info WHERE ", named!());
+
+/// The rows of one config, locked until the transaction ends.
 pub const CONFIG_LOCKED: Statement =
-    config!("WHERE data_id = ? AND group_id = ? AND tenant_id IN (?, ?) FOR UPDATE");
+    config!("content FROM config_info WHERE ", named!(), " FOR UPDATE");
 
 /// The next configs by id.
-pub const CONFIGS: Statement = config!("WHERE id > ? ORDER BY id LIMIT ?");
+pub const CONFIGS: Statement = config!("content FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
 
-/// What tells whether a config has changed.
-pub const CONFIG_MARKS: Statement = "SELECT id, data_id, group_id, tenant_id, md5, \
-    MS(gmt_modified) FROM config_info WHERE id > ? ORDER BY id LIMIT ?";
-
-/// The times of a row that was just written.
-pub const CONFIG_TIMES: Statement =
-    "SELECT MS(gmt_create), MS(gmt_modified) FROM config_info WHERE id = ?";
+/// The next configs by id, without contents.
+pub const CONFIG_MARKS: Statement = config!("'' FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
 
 pub const CONFIG_COUNTS: Statement = "SELECT COUNT(*), \
-    SUM(CASE WHEN tenant_id = ? THEN 1 ELSE 0 END), \
+    SUM(CASE WHEN tenant_id == ? THEN 1 ELSE 0 END), \
     SUM(CASE WHEN tenant_id = '' THEN 1 ELSE 0 END) FROM config_info";
 
 pub const ADD_CONFIG: Statement = "INSERT INTO config_info (data_id, group_id, tenant_id, \
@@ -69,35 +77,34 @@ pub const ADD_CONFIG: Statement = "INSERT INTO config_info (data_id, group_id, t
     type, c_schema, encrypted_data_key) \
     VALUES (?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON(), ?, ?, ?, ?, ?, ?) RETURNING id";
 
+/// The time never goes back: Nacos ignores a row that is older than the one in its cache.
 pub const SET_CONFIG: Statement = "UPDATE config_info SET app_name = ?, content = ?, md5 = ?, \
-    src_ip = ?, src_user = ?, gmt_modified = SOON(), c_desc = ?, c_use = ?, effect = ?, type = ?, \
-    c_schema = ?, encrypted_data_key = ? WHERE id = ?";
+    src_ip = ?, src_user = ?, \
+    gmt_modified = CASE WHEN gmt_modified > SOON() THEN gmt_modified ELSE SOON() END, \
+    c_desc = ?, c_use = ?, effect = ?, type = ?, c_schema = ?, encrypted_data_key = ? WHERE id = ?";
 
 pub const DROP_CONFIG: Statement = "DELETE FROM config_info WHERE id = ?";
 
 macro_rules! gray {
-    ($rest:literal) => {
-        concat!(
-            "SELECT id, data_id, group_id, tenant_id, md5, MS(gmt_create), MS(gmt_modified), ",
-            "content, app_name, src_user, src_ip, encrypted_data_key, ",
-            "gray_name, gray_rule FROM config_info_gray ",
-            $rest
-        )
+    ($($rest:expr),+) => {
+        concat!(common!(), "gray_name, gray_rule, ", $($rest),+)
     };
 }
 
 /// All gray variants of one config.
-pub const GRAYS: Statement = gray!("WHERE data_id = ? AND group_id = ? AND tenant_id IN (?, ?)");
+pub const GRAYS: Statement = gray!("content FROM config_info_gray WHERE ", named!());
 
 pub const GRAYS_LOCKED: Statement =
-    gray!("WHERE data_id = ? AND group_id = ? AND tenant_id IN (?, ?) FOR UPDATE");
+    gray!("content FROM config_info_gray WHERE ", named!(), " FOR UPDATE");
 
-/// The next gray variants by id.
-pub const GRAY_MARKS: Statement = "SELECT id, data_id, group_id, tenant_id, md5, \
-    MS(gmt_modified) FROM config_info_gray WHERE id > ? ORDER BY id LIMIT ?";
+/// The next gray variants by id, without contents.
+pub const GRAY_MARKS: Statement =
+    gray!("'' FROM config_info_gray WHERE id > ? ORDER BY id LIMIT ?");
 
-pub const GRAY_TIMES: Statement =
-    "SELECT MS(gmt_create), MS(gmt_modified) FROM config_info_gray WHERE id = ?";
+/// Makes [`CONFIG`] or [`GRAYS`] select several configs.
+pub fn for_several(statement: Statement, count: usize) -> String {
+    statement.replace(named!(), &vec![concat!("(", named!(), ")"); count].join(" OR "))
+}
 
 pub const ADD_GRAY: Statement = "INSERT INTO config_info_gray (data_id, group_id, tenant_id, \
     gray_name, gray_rule, app_name, content, md5, src_ip, src_user, encrypted_data_key, \
@@ -106,7 +113,7 @@ pub const ADD_GRAY: Statement = "INSERT INTO config_info_gray (data_id, group_id
 
 pub const SET_GRAY: Statement = "UPDATE config_info_gray SET gray_rule = ?, app_name = ?, \
     content = ?, md5 = ?, src_ip = ?, src_user = ?, encrypted_data_key = ?, \
-    gmt_modified = SOON() WHERE id = ?";
+    gmt_modified = CASE WHEN gmt_modified > SOON() THEN gmt_modified ELSE SOON() END WHERE id = ?";
 
 pub const DROP_GRAY: Statement = "DELETE FROM config_info_gray WHERE id = ?";
 
@@ -118,14 +125,19 @@ pub const DROP_TAGS: Statement = "DELETE FROM config_tags_relation WHERE id = ?"
 pub const LAST_HISTORY: Statement = "SELECT MAX(nid) FROM his_config_info";
 
 /// Which configs have changed since a row of history.
-pub const HISTORY_SINCE: Statement = "SELECT nid, data_id, group_id, tenant_id, op_type, \
-    publish_type, gray_name, MS(gmt_modified) FROM his_config_info \
-    WHERE nid > ? ORDER BY nid LIMIT ?";
+pub const HISTORY_SINCE: Statement = "SELECT nid, data_id, group_id, tenant_id \
+    FROM his_config_info WHERE nid > ? ORDER BY nid LIMIT ?";
+
+/// Which configs Nacos 2 has deleted from the default namespace since a row of history.
+pub const DELETIONS_SINCE: Statement = "SELECT data_id, group_id FROM his_config_info \
+    WHERE nid > ? AND tenant_id = '' AND op_type LIKE 'D%'";
 
 /// The last changes of one config. Their numbers rise, whatever the clocks say.
-pub const LAST_CHANGES: Statement = "SELECT tenant_id, publish_type, op_type FROM his_config_info \
-    WHERE data_id = ? AND group_id = ? AND tenant_id IN (?, ?) AND COALESCE(src_user, '') <> ? \
-    ORDER BY nid DESC LIMIT 100";
+pub const LAST_CHANGES: Statement = concat!(
+    "SELECT nid, tenant_id, publish_type, gray_name, op_type, src_user FROM his_config_info WHERE ",
+    named!(),
+    " ORDER BY nid DESC LIMIT 100"
+);
 
 pub const ADD_HISTORY: Statement = "INSERT INTO his_config_info (id, data_id, group_id, \
     tenant_id, app_name, content, md5, src_ip, src_user, gmt_create, gmt_modified, op_type, \
@@ -133,53 +145,51 @@ pub const ADD_HISTORY: Statement = "INSERT INTO his_config_info (id, data_id, gr
     VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON(), ?, ?, ?, ?, ?) RETURNING nid";
 
 macro_rules! history {
-    ($content:literal, $rest:literal) => {
+    ($content:literal, $($condition:expr),+) => {
         concat!(
             "SELECT nid, id, data_id, group_id, tenant_id, op_type, MS(gmt_modified), md5, ",
             "app_name, src_user, src_ip, encrypted_data_key, publish_type, gray_name, ext_info, ",
             $content,
-            " FROM his_config_info ",
-            $rest
+            " FROM his_config_info WHERE ",
+            $($condition),+
         )
     };
 }
 
-// The last value of the conditions is the user in whose name copies are written.
+/// Excludes copies between the names of the default namespace. The value is their author.
+macro_rules! no_copies {
+    () => {
+        " AND (src_user IS NULL OR tenant_id NOT IN ('', 'public') OR NOT src_user == ?)"
+    };
+}
 
-pub const HISTORY_COUNT: Statement = "SELECT COUNT(*) FROM his_config_info \
-    WHERE data_id = ? AND group_id = ? AND tenant_id IN (?, ?) AND COALESCE(src_user, '') <> ?";
+pub const HISTORY_COUNT: Statement =
+    concat!("SELECT COUNT(*) FROM his_config_info WHERE ", named!(), no_copies!());
 
-pub const HISTORY_PAGE: Statement = history!(
-    "''",
-    "WHERE data_id = ? AND group_id = ? AND tenant_id IN (?, ?) AND COALESCE(src_user, '') <> ? \
-     ORDER BY nid DESC LIMIT ? OFFSET ?"
-);
+pub const HISTORY_PAGE: Statement =
+    history!("''", named!(), no_copies!(), " ORDER BY nid DESC LIMIT ? OFFSET ?");
 
 pub const HISTORY_RECENT: Statement = history!(
     "''",
-    "WHERE nid > ? AND tenant_id IN (?, ?) AND COALESCE(src_user, '') <> ? \
-     ORDER BY nid DESC LIMIT ?"
+    "nid > ? AND (tenant_id == ? OR tenant_id == ?)",
+    no_copies!(),
+    " ORDER BY nid DESC LIMIT ?"
 );
 
 pub const HISTORY_DELETED: Statement = history!(
     "''",
-    "WHERE nid > ? AND tenant_id IN (?, ?) AND COALESCE(src_user, '') <> ? \
-     AND op_type LIKE 'D%' ORDER BY nid DESC LIMIT ?"
+    "nid > ? AND (tenant_id == ? OR tenant_id == ?)",
+    no_copies!(),
+    " AND op_type LIKE 'D%' ORDER BY nid DESC LIMIT ?"
 );
 
-pub const HISTORY_ROW: Statement = history!("content", "WHERE nid = ?");
+pub const HISTORY_ROW: Statement = history!("content", "nid = ?");
 
-pub const HISTORY_OF_ID: Statement = history!(
-    "content",
-    "WHERE id = ? AND data_id = ? AND group_id = ? AND tenant_id IN (?, ?) \
-     ORDER BY nid DESC LIMIT 1"
-);
+pub const HISTORY_OF_ID: Statement =
+    history!("content", "id = ? AND ", named!(), " ORDER BY nid DESC LIMIT 1");
 
-pub const HISTORY_BEFORE: Statement = history!(
-    "content",
-    "WHERE nid < ? AND data_id = ? AND group_id = ? AND tenant_id IN (?, ?) \
-     ORDER BY nid DESC LIMIT 1"
-);
+pub const HISTORY_BEFORE: Statement =
+    history!("content", "nid < ? AND ", named!(), " ORDER BY nid DESC LIMIT 1");
 
 /// Rows of history in the order of their age, to find those that are too old.
 pub const OLDEST_HISTORY: Statement =
@@ -190,13 +200,16 @@ pub const DROP_HISTORY: Statement = "DELETE FROM his_config_info WHERE nid <= ?"
 pub const NAMESPACES: Statement = "SELECT tenant_id, tenant_name, tenant_desc, gmt_create, \
     gmt_modified FROM tenant_info WHERE kp = '1'";
 
+pub const NAMESPACE_LOCKED: Statement =
+    "SELECT tenant_id FROM tenant_info WHERE kp = '1' AND tenant_id == ? FOR UPDATE";
+
 pub const ADD_NAMESPACE: Statement = "INSERT INTO tenant_info (kp, tenant_id, tenant_name, \
     tenant_desc, create_source, gmt_create, gmt_modified) VALUES ('1', ?, ?, ?, 'nacos', ?, ?)";
 
 pub const SET_NAMESPACE: Statement = "UPDATE tenant_info SET tenant_name = ?, tenant_desc = ?, \
-    gmt_modified = ? WHERE kp = '1' AND tenant_id = ?";
+    gmt_modified = ? WHERE kp = '1' AND tenant_id == ?";
 
-pub const DROP_NAMESPACE: Statement = "DELETE FROM tenant_info WHERE kp = '1' AND tenant_id = ?";
+pub const DROP_NAMESPACE: Statement = "DELETE FROM tenant_info WHERE kp = '1' AND tenant_id == ?";
 
 pub const TENANT_CAPACITIES: Statement = "SELECT tenant_id, quota, max_size, max_aggr_count, \
     max_aggr_size, MS(gmt_create), MS(gmt_modified) FROM tenant_capacity";
@@ -209,29 +222,30 @@ pub const ADD_TENANT_CAPACITY: Statement = "INSERT INTO tenant_capacity (quota, 
     VALUES (?, ?, ?, ?, SOON(), SOON(), ?)";
 
 pub const SET_TENANT_CAPACITY: Statement = "UPDATE tenant_capacity SET quota = ?, max_size = ?, \
-    max_aggr_count = ?, max_aggr_size = ?, gmt_modified = SOON() WHERE tenant_id = ?";
+    max_aggr_count = ?, max_aggr_size = ?, gmt_modified = SOON() WHERE tenant_id == ?";
 
 pub const ADD_GROUP_CAPACITY: Statement = "INSERT INTO group_capacity (quota, max_size, \
     max_aggr_count, max_aggr_size, gmt_create, gmt_modified, group_id) \
     VALUES (?, ?, ?, ?, SOON(), SOON(), ?)";
 
 pub const SET_GROUP_CAPACITY: Statement = "UPDATE group_capacity SET quota = ?, max_size = ?, \
-    max_aggr_count = ?, max_aggr_size = ?, gmt_modified = SOON() WHERE group_id = ?";
+    max_aggr_count = ?, max_aggr_size = ?, gmt_modified = SOON() WHERE group_id == ?";
 
 pub const USERS: Statement = "SELECT username, password FROM users";
 
 pub const ADD_USER: Statement =
     "INSERT INTO users (username, password, enabled) VALUES (?, ?, TRUE)";
 
-pub const SET_PASSWORD: Statement = "UPDATE users SET password = ? WHERE username = ?";
+pub const SET_PASSWORD: Statement =
+    "UPDATE users SET password = ? WHERE username == ? AND password == ?";
 
-pub const DROP_USER: Statement = "DELETE FROM users WHERE username = ?";
+pub const DROP_USER: Statement = "DELETE FROM users WHERE username == ? AND password == ?";
 
 pub const ROLES: Statement = "SELECT username, role FROM roles";
 
 pub const ADD_ROLE: Statement = "INSERT INTO roles (username, role) VALUES (?, ?)";
 
-pub const DROP_ROLE: Statement = "DELETE FROM roles WHERE username = ? AND role = ?";
+pub const DROP_ROLE: Statement = "DELETE FROM roles WHERE username == ? AND role == ?";
 
 pub const PERMISSIONS: Statement = "SELECT role, resource, action FROM permissions";
 
@@ -239,4 +253,4 @@ pub const ADD_PERMISSION: Statement =
     "INSERT INTO permissions (role, resource, action) VALUES (?, ?, ?)";
 
 pub const DROP_PERMISSION: Statement =
-    "DELETE FROM permissions WHERE role = ? AND resource = ? AND action = ?";
+    "DELETE FROM permissions WHERE role == ? AND resource == ? AND action == ?";

@@ -1,6 +1,7 @@
 //! Where the databases are: JDBC URLs, as Nacos' users have them.
 
 use super::wishes::Wishes;
+use super::zone::Zone;
 use crate::tls::Proof;
 use std::fmt;
 use std::path::PathBuf;
@@ -70,6 +71,8 @@ pub struct Target {
     pub connect_timeout: Duration,
     /// How long the server may take for an answer.
     pub answer_timeout: Duration,
+    /// MySQL's `serverTimezone`; `None`: the server's own zone.
+    pub zone: Option<Zone>,
 }
 
 /// For a URL that names none. Nacos' own example has 1 s and 3 s; a full table may take longer.
@@ -90,6 +93,7 @@ const WITHOUT_EFFECT: &[&str] = &[
     "connectionTimeZone",
     "failOverReadOnly",
     "fallbackToSystemTrustStore",
+    "forceConnectionTimeZoneToSession",
     "gssEncMode",
     "initialTimeout",
     "loginTimeout",
@@ -162,6 +166,7 @@ impl Target {
             authorities: None,
             connect_timeout: CONNECT_TIMEOUT,
             answer_timeout: ANSWER_TIMEOUT,
+            zone: None,
         };
         let mut wishes = Wishes::default();
         for parameter in parameters.split('&').filter(|parameter| !parameter.is_empty()) {
@@ -190,6 +195,16 @@ impl Target {
             _ if is("socketTimeout") => {
                 set_time(&mut self.answer_timeout, self.platform, name, value)?
             }
+            // PostgreSQL's JDBC driver ignores both, so Nacos does too.
+            Platform::MySql if is("serverTimezone") || is("connectionTimeZone") => {
+                let allowed = "a time zone such as Asia/Shanghai, UTC or GMT%2B8";
+                self.zone = match value {
+                    "" | "SERVER" => None,
+                    _ => Some(
+                        Zone::parse(value).ok_or_else(|| unknown_value(name, value, allowed))?,
+                    ),
+                };
+            }
             Platform::PostgreSql if is("currentSchema") => {
                 let plain = |c: char| c.is_alphanumeric() || matches!(c, '_' | ',' | '$');
                 if value.is_empty() || !value.chars().all(plain) {
@@ -203,7 +218,8 @@ impl Target {
                     "its parameter {name:?} is not known; with an effect are connectTimeout, \
                      socketTimeout{}",
                     match self.platform {
-                        Platform::MySql => ", sslMode and trustCertificateKeyStoreUrl",
+                        Platform::MySql =>
+                            ", serverTimezone, sslMode and trustCertificateKeyStoreUrl",
                         Platform::PostgreSql => ", currentSchema, sslmode and sslrootcert",
                     }
                 ));
@@ -318,6 +334,7 @@ mod tests {
             ("jdbc:mysql://h/n?connectTimeout=soon", "connectTimeout is \"soon\""),
             ("jdbc:mysql://h/n?sslMode=VERIFY", "sslMode is \"VERIFY\""),
             ("jdbc:mysql://h/n?socketTimeuot=1", "\"socketTimeuot\" is not known"),
+            ("jdbc:mysql://h/n?serverTimezone=Asia/Shangai", "serverTimezone is \"Asia/Shangai\""),
             ("jdbc:mysql://h/%zz", "hexadecimal"),
         ] {
             let error = parse(Platform::MySql, url).unwrap_err();

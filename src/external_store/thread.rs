@@ -7,14 +7,16 @@ use super::connection::{Connection, connect};
 use super::follow::Follower;
 use super::history;
 use super::limits::{
-    CONNECT_EVERY, FIND_WRITABLE_EVERY, JOBS_MAX, LOOK_EVERY, PAUSE_PER_LOOK, REPORTS_MAX,
-    SWEEPS_MAX,
+    CHECK_EVERY, CLOCK_SKEW_MAX_S, CONNECT_EVERY, FIND_WRITABLE_EVERY, JOBS_MAX, PAUSE_PER_POLL,
+    POLL_PAUSE_MAX, POLL_PAUSE_MIN, PROBLEMS_LISTED_MAX, QUEUE_TIMEOUT, REPORTS_MAX, SWEEPS_MAX,
 };
+use super::older;
+use super::queue::{Job, Pending, Queue};
 use super::rows::Tenants;
-use super::session::Failure;
+use super::session::{Failure, Row};
+use super::statements as sql;
 use super::target::Target;
 use crate::mesh::CoreWaker;
-use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_shards::durable::answer::{Answer, Refused, Uncommitted};
 use nacre_shards::durable::command::Command;
@@ -23,15 +25,8 @@ use nacre_shards::durable::stored::{Scratch, StoredRow};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use std::{fmt, io};
-
-/// What the core asks for.
-#[derive(Debug)]
-pub enum Job {
-    Change { ticket: u64, command: Bytes },
-    Question { ticket: u64, question: StateQuery },
-}
 
 /// What the core is told, in this order: rows first, then the answers that follow from them.
 #[derive(Debug)]
@@ -52,6 +47,16 @@ pub enum Report {
     },
     /// The state of the connection has changed.
     Health(Health),
+    /// The problems have changed.
+    Problems(Problems),
+}
+
+/// Invalid rows and other problems that need an operator, while the database is in use.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Problems {
+    pub count: usize,
+    /// The first [`PROBLEMS_LISTED_MAX`].
+    pub listed: Vec<String>,
 }
 
 /// Whether the database can be used.
@@ -99,12 +104,18 @@ pub fn start(targets: Vec<Target>, tenants: Tenants) -> io::Result<Ends> {
     let (jobs, inbox) = sync_channel(JOBS_MAX);
     let (sender, reports) = sync_channel(REPORTS_MAX);
     let keeper = Keeper {
+        lock_timeout: targets.iter().map(|target| target.answer_timeout).max().unwrap_or_default(),
         targets,
         tenants,
         connection: None,
         is_loaded: false,
-        is_current: false,
-        lost: None,
+        warned: (None, 0),
+        queue: Queue::default(),
+        problems: Problems::default(),
+        clock_problem: None,
+        locked_since: None,
+        poll_time: Duration::ZERO,
+        check_at: now(),
         follower: Follower::new(tenants),
         scratch: Scratch::default(),
         outlet: Outlet { sender, core_waker: core_waker.clone(), is_closed: false },
@@ -135,16 +146,28 @@ impl Outlet {
     }
 }
 
+/// A transaction was rolled back because it met a lock. It can be retried.
+struct LockError(String);
+
 struct Keeper {
     targets: Vec<Target>,
     tenants: Tenants,
     connection: Option<Connection>,
     /// Everything was read once.
     is_loaded: bool,
-    /// Everything was compared since this connection was opened.
-    is_current: bool,
-    /// [`Connection::lost`], as it was logged last.
-    lost: Option<String>,
+    /// [`Connection::lost`] and [`Connection::zone_lead_s`], as they were logged last.
+    warned: (Option<String>, i32),
+    queue: Queue,
+    /// How long a write is retried while its rows are locked: the URL's `socketTimeout`.
+    lock_timeout: Duration,
+    /// As they were reported last.
+    problems: Problems,
+    clock_problem: Option<String>,
+    /// Since when every poll has met a lock.
+    locked_since: Option<Instant>,
+    /// The duration of the last poll.
+    poll_time: Duration,
+    check_at: Instant,
     follower: Follower,
     scratch: Scratch,
     outlet: Outlet,
@@ -157,10 +180,16 @@ impl Keeper {
     fn run(mut self, inbox: &Receiver<Job>) {
         while !self.outlet.is_closed {
             let next = if self.connection.is_some() { self.look_at } else { self.connect_at };
+            let next = self.queue.ready_at(now()).map_or(next, |ready| ready.min(next));
             match inbox.recv_timeout(next.saturating_duration_since(now())) {
-                Ok(job) => self.carry_out(job),
+                Ok(job) => self.queue.push(job, now()),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
+            }
+            // The core has at most `JOBS_MAX` jobs outstanding.
+            inbox.try_iter().for_each(|job| self.queue.push(job, now()));
+            if let Some(pending) = self.queue.pop(now()) {
+                self.carry_out(pending);
             }
             if self.connection.is_none() && now() >= self.connect_at {
                 self.connect();
@@ -184,15 +213,9 @@ impl Keeper {
             Ok(found) if !found.is_writable && self.connection.is_some() => {}
             Ok(found) => {
                 // Another server may lack the last changes of the one before, or have others.
-                self.is_current = false;
-                if let Some(lost) = found.lost.as_ref().filter(|_| found.lost != self.lost) {
-                    tracing::warn!(
-                        "the tables of the database are those of an older Nacos, without a place \
-                         for {lost}; in the history they are left out, elsewhere refused: {}",
-                        found.target
-                    );
-                }
-                self.lost = found.lost.clone();
+                self.follower.resync();
+                self.warn_about(&found);
+                self.check_at = now();
                 self.connection = Some(found);
                 self.look_at = now();
             }
@@ -203,9 +226,30 @@ impl Keeper {
         self.connect_at = now() + pause;
     }
 
+    /// Logs once what is unusual about a server.
+    fn warn_about(&mut self, found: &Connection) {
+        if let Some(lost) = found.lost.as_ref().filter(|_| found.lost != self.warned.0) {
+            tracing::warn!(
+                "the tables of the database are those of an older Nacos, without a place for \
+                 {lost}; in the history they are left out, elsewhere refused: {}",
+                found.target
+            );
+        }
+        if found.zone_lead_s > 0 && found.zone_lead_s != self.warned.1 {
+            tracing::warn!(
+                database = found.target,
+                minutes = found.zone_lead_s / 60,
+                "serverTimezone is ahead of the database's time zone: after a publish here, Nacos \
+                 2.4 and later ignore their own updates of that config for as long; set the \
+                 database's time_zone to the same zone"
+            );
+        }
+        self.warned = (found.lost.clone(), found.zone_lead_s);
+    }
+
     /// Gives the connection up, and says why.
     fn lose(&mut self, failure: Failure) {
-        self.connection = None;
+        (self.connection, self.locked_since) = (None, None);
         self.connect_at = now() + CONNECT_EVERY;
         self.tell(match failure {
             Failure::Setup(why) => Health::Unusable(why),
@@ -217,8 +261,46 @@ impl Keeper {
         if self.connection.as_ref().is_some_and(|of| !of.is_writable) && now() >= self.connect_at {
             self.connect();
         }
-        let Some(connection) = &mut self.connection else { return };
         let began = now();
+        let polled = self.check().and_then(|()| self.poll());
+        let Some(connection) = &self.connection else { return };
+        let (server, is_writable) = (connection.target.clone(), connection.is_writable);
+        // The shorter of the last two polls counts, so that one stall does not delay the next poll.
+        let elapsed = began.elapsed();
+        let typical = std::mem::replace(&mut self.poll_time, elapsed).min(elapsed);
+        let mut pause = (typical * PAUSE_PER_POLL).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);
+        match polled {
+            Ok(()) => {
+                self.locked_since = None;
+                if self.follower.is_behind() {
+                    // Jobs get as much time as catching up does.
+                    pause = pause.min(typical);
+                }
+            }
+            // The next poll reads the same again.
+            Err(Failure::Collided(_) | Failure::Locked(_)) => {
+                self.locked_since.get_or_insert(began);
+                (pause, self.poll_time) = (POLL_PAUSE_MIN, Duration::ZERO);
+            }
+            Err(failure @ (Failure::Setup(_) | Failure::Refused(_))) => {
+                self.follower.suspect_restore(now());
+                return self.lose(Failure::Setup(format!("{server}: {failure}")));
+            }
+            Err(failure) => return self.lose(Failure::Lost(format!("{server}: {failure}"))),
+        }
+        self.look_at = now() + pause;
+        self.report_problems();
+        if self.is_loaded {
+            self.tell(if is_writable {
+                Health::Writable(server)
+            } else {
+                Health::ReadOnly(server)
+            });
+        }
+    }
+
+    fn poll(&mut self) -> Result<(), Failure> {
+        let Some(connection) = &mut self.connection else { return Ok(()) };
         if !self.is_loaded {
             self.outlet.put(Report::Begin);
         }
@@ -228,89 +310,136 @@ impl Keeper {
                 outlet.put(Report::Rows(rows));
             }
         };
-        let how = (connection.is_writable, !self.is_current);
-        let read = match self.is_loaded {
-            false => self.follower.load(session, connection.is_writable, &mut sink),
-            true => self.follower.look(session, how, &mut sink),
-        };
-        match read {
-            Ok(()) => {
-                let server = connection.target.clone();
-                let is_writable = connection.is_writable;
-                self.is_current = true;
-                if !std::mem::replace(&mut self.is_loaded, true) {
-                    self.outlet.put(Report::Loaded);
-                }
-                self.tell(match is_writable {
-                    true => Health::Writable(server),
-                    false => Health::ReadOnly(server),
-                });
-            }
-            // The next look reads the same again.
-            Err(Failure::Collided(_)) => {}
-            Err(failure) => {
-                let server = &connection.target;
-                let why = format!("{server}: {failure}");
-                self.lose(match failure {
-                    Failure::Setup(_) | Failure::Refused(_) => Failure::Setup(why),
-                    _ => Failure::Lost(why),
-                });
-            }
+        if self.is_loaded {
+            return self.follower.poll(session, now(), &mut sink);
         }
-        let pause = (began.elapsed() * PAUSE_PER_LOOK).max(LOOK_EVERY);
-        self.look_at = now() + pause;
+        self.follower.load(session, now(), &mut sink)?;
+        self.is_loaded = true;
+        // Health first: the node must accept writes as soon as it is ready.
+        let server = connection.target.clone();
+        let health = if connection.is_writable { Health::Writable } else { Health::ReadOnly };
+        self.report_problems();
+        self.tell(health(server));
+        self.outlet.put(Report::Loaded);
+        Ok(())
     }
 
-    fn carry_out(&mut self, job: Job) {
-        match job {
-            Job::Change { ticket, command } => {
-                let outcome = match Command::decode(&command) {
-                    Ok(command) => self.change(&command),
-                    Err(why) => Ok(refused(why.to_owned())),
-                };
-                self.outlet.put(Report::Changed { ticket, outcome });
-            }
-            Job::Question { ticket, question } => {
-                let reply = match &mut self.connection {
-                    Some(of) => history::answer(&mut *of.session, self.tenants, &question),
-                    None => Err(Failure::Lost("the database does not answer".to_owned())),
-                };
-                let reply = reply.unwrap_or_else(|failure| {
-                    let why = failure.to_string();
-                    if matches!(failure, Failure::Lost(_)) && self.connection.is_some() {
-                        self.lose(failure);
-                    }
-                    StateReply::DecodeError(why)
-                });
-                self.outlet.put(Report::Answered { ticket, reply });
-            }
+    /// Checks the server's clock, and reconnects if tables or columns have appeared.
+    fn check(&mut self) -> Result<(), Failure> {
+        let is_due = now() >= self.check_at;
+        let Some(connection) = self.connection.as_mut().filter(|_| is_due) else { return Ok(()) };
+        self.check_at = now() + CHECK_EVERY;
+        let unix_s = || UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs());
+        let before_s = unix_s();
+        let server_s = connection.session.read(sql::CLOCK, &[])?.first_mut().map_or(0, Row::number);
+        let (behind_s, ahead_s) =
+            (before_s.saturating_sub(server_s), server_s.saturating_sub(unix_s()));
+        self.clock_problem = (behind_s.max(ahead_s) > CLOCK_SKEW_MAX_S).then(|| {
+            format!(
+                "the database's clock is more than {CLOCK_SKEW_MAX_S} s {} this node's: Nacos \
+                 servers may miss changes, and old history is not removed",
+                if behind_s > 0 { "behind" } else { "ahead of" }
+            )
+        });
+        if connection.lost.is_some() && older::lost(&mut *connection.session)? != connection.lost {
+            self.connection = None;
+            self.connect();
         }
+        Ok(())
+    }
+
+    fn report_problems(&mut self) {
+        let locked = self.locked_since.filter(|since| since.elapsed() > self.lock_timeout);
+        let locked = locked.map(|_| "a table or row is locked: changes are delayed".to_owned());
+        let own = self.clock_problem.iter().chain(&locked).map(String::as_str);
+        let all: Vec<&str> = own.chain(self.follower.problems()).collect();
+        let listed = all.iter().take(PROBLEMS_LISTED_MAX).map(|it| (*it).to_owned()).collect();
+        let problems = Problems { count: all.len(), listed };
+        if problems != self.problems {
+            self.problems = problems.clone();
+            self.outlet.put(Report::Problems(problems));
+        }
+    }
+
+    fn carry_out(&mut self, pending: Pending) {
+        let began = now();
+        if began - pending.received > QUEUE_TIMEOUT {
+            return self.time_out(&pending.job, "it waited too long in the queue");
+        }
+        let (ticket, command) = match &pending.job {
+            Job::Change { ticket, command } => (*ticket, command),
+            Job::Question { ticket, question } => {
+                let reply = self.query(question);
+                return self.outlet.put(Report::Answered { ticket: *ticket, reply });
+            }
+        };
+        let outcome = match Command::decode(command).map(|command| self.change(&command)) {
+            Ok(Ok(outcome)) => outcome,
+            Ok(Err(LockError(reason))) => {
+                // Waits for one lock take half of the thread's time at most.
+                let retry_at = now() + began.elapsed();
+                for expired in self.queue.defer(pending, retry_at, self.lock_timeout) {
+                    self.time_out(&expired, &reason);
+                }
+                return;
+            }
+            Err(why) => Ok(refused(why.to_owned())),
+        };
+        self.outlet.put(Report::Changed { ticket, outcome });
+    }
+
+    /// Rejects a job, of which nothing was written.
+    fn time_out(&mut self, job: &Job, reason: &str) {
+        tracing::warn!(config = job.config(), reason, "a database request timed out");
+        self.outlet.put(match *job {
+            Job::Change { ticket, .. } => {
+                Report::Changed { ticket, outcome: Err(Uncommitted::Full) }
+            }
+            Job::Question { ticket, .. } => {
+                let reply = StateReply::DecodeError("the database request timed out".to_owned());
+                Report::Answered { ticket, reply }
+            }
+        });
+    }
+
+    fn query(&mut self, question: &StateQuery) -> StateReply {
+        let reply = match &mut self.connection {
+            Some(of) => history::answer(&mut *of.session, self.tenants, question),
+            None => Err(Failure::Lost("the database does not answer".to_owned())),
+        };
+        reply.unwrap_or_else(|failure| {
+            let why = failure.to_string();
+            if matches!(failure, Failure::Lost(_)) && self.connection.is_some() {
+                self.lose(failure);
+            }
+            StateReply::DecodeError(why)
+        })
     }
 
     /// Runs a command's transaction. The resulting rows are reported before this returns.
-    fn change(&mut self, command: &Command<'_>) -> Result<Answer, Uncommitted> {
+    fn change(&mut self, command: &Command<'_>) -> Result<Result<Answer, Uncommitted>, LockError> {
         if let Command::SweepHistory { before_ms } = command {
-            return self.sweep(*before_ms);
+            return Ok(self.sweep(*before_ms));
         }
         for is_last in [false, true] {
-            let Some(connection) = self.connection.as_mut().filter(|_| self.is_current) else {
-                return Err(Uncommitted::Database);
+            let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded) else {
+                return Ok(Err(Uncommitted::Database));
             };
             if !connection.is_writable {
-                return Err(Uncommitted::DatabaseReadOnly);
+                return Ok(Err(Uncommitted::DatabaseReadOnly));
             }
             let session = &mut *connection.session;
             let failure = match change::run(session, &mut self.scratch, self.tenants, command) {
                 Ok(done) => {
-                    self.follower.wrote(&done);
-                    if !done.rows.is_empty() {
-                        self.outlet.put(Report::Rows(done.rows));
+                    let rows = self.follower.wrote(done.rows, done.entry, &done.history);
+                    if !rows.is_empty() {
+                        self.outlet.put(Report::Rows(rows));
                     }
-                    return Ok(done.answer);
+                    return Ok(Ok(done.answer));
                 }
                 Err(Undone::Unknown(why)) => {
                     self.lose(Failure::Lost(why));
-                    return Err(Uncommitted::Unknown);
+                    return Ok(Err(Uncommitted::Unknown));
                 }
                 Err(Undone::Not(failure)) => failure,
             };
@@ -319,19 +448,23 @@ impl Keeper {
             let why = match failure {
                 Failure::Lost(_) => Uncommitted::Database,
                 Failure::ReadOnly(_) => Uncommitted::DatabaseReadOnly,
-                failure => return Ok(refused(failure.to_string())),
+                Failure::Locked(reason) => return Err(LockError(reason)),
+                failure => return Ok(Ok(refused(failure.to_string()))),
             };
             self.lose(failure);
             if is_last {
-                return Err(why);
+                return Ok(Err(why));
             }
             self.connect();
             self.look();
         }
-        Err(Uncommitted::Database)
+        Ok(Err(Uncommitted::Database))
     }
 
     fn sweep(&mut self, before_ms: u64) -> Result<Answer, Uncommitted> {
+        if let Some(problem) = &self.clock_problem {
+            return Ok(refused(problem.clone()));
+        }
         let Some(connection) = self.connection.as_mut().filter(|of| of.is_writable) else {
             return Err(Uncommitted::Database);
         };

@@ -307,6 +307,8 @@ fn database_counters(metrics: &metrics::Core, database: &Database) {
     metrics.set(Counter::DatabaseCommands, counters.commands.get());
     metrics.set(Counter::DatabaseRefusedFull, counters.refused_full.get());
     metrics.set(Counter::DatabaseRefusedAway, counters.refused_away.get());
+    metrics.set(Counter::DatabaseRefusedTimeout, counters.refused_timeout.get());
+    metrics.gauge(Gauge::DatabaseProblems, database.problem_count() as u64);
     metrics.set(Counter::DatabaseLost, counters.lost.get());
     metrics.gauge(Gauge::DatabaseUp, u64::from(database.takes_writes()));
 }

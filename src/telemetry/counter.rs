@@ -191,6 +191,7 @@ entries! {
     "nacre_database_refused", "Commands that the external database did not take, by reason" {
         DatabaseRefusedFull ["reason" = "queue_full"],
         DatabaseRefusedAway ["reason" = "unavailable"],
+        DatabaseRefusedTimeout ["reason" = "timeout"],
     }
     "nacre_database_lost", "Times the external database could not be used any more" {
         DatabaseLost []
@@ -364,6 +365,9 @@ entries! {
         StateDiverged []
     }
     "nacre_database_up", "1 while the external database takes writes" { DatabaseUp [] }
+    "nacre_database_problems", "Problems of the external database that `nacre status` lists" {
+        DatabaseProblems []
+    }
     "nacre_pushes_pending", "Subscriptions with a newer state than was sent or acknowledged" {
         PushesPending []
     }

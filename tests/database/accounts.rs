@@ -34,7 +34,7 @@ pub fn namespaces_and_quotas_go_both_ways(engine: &mut Engine) {
     assert_eq!(rows, ["dev\t7\t100"]);
 }
 
-fn login(node: &Server, name: &str, password: &str) -> Answer {
+pub fn login(node: &Server, name: &str, password: &str) -> Answer {
     call(node, "POST", "/nacos/v3/auth/user/login", &format!("username={name}&password={password}"))
 }
 

@@ -18,7 +18,8 @@ pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
     let columns = "data_id, group_id, tenant_id, content, md5, app_name, c_desc, type, src_ip";
     let row = |tenant: &str| {
         let md5 = "f97c5d29941bfb1b2fdab0874906ab82";
-        format!("c\tg\t{tenant}\tone\t{md5}\tshop\tabout\tyaml\t127.0.0.1")
+        let source = if tenant.is_empty() { "md5:f97c5d29941bfb1b" } else { "127.0.0.1" };
+        format!("c\tg\t{tenant}\tone\t{md5}\tshop\tabout\tyaml\t{source}")
     };
     let rows = engine.sql(&format!("SELECT {columns} FROM config_info ORDER BY id"));
     assert_eq!(rows, [row("public"), row("")]);
@@ -162,6 +163,11 @@ pub fn the_default_namespace_has_two_names(engine: &mut Engine) {
     nacos::remove(engine, "", "of-2");
     sees(&both, "of-2", None);
     until("the other row is gone too", || engine.sql("SELECT id FROM config_info").is_empty());
+    let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
+    assert_eq!(engine.sql(kept), ["two"], "it can be recovered");
+    assert_eq!(publish_with(&both, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
+    nacos::remove_beta(engine, "", "beta");
+    sees(&both, "beta", None);
     let own = node(engine, &["nacos.config.namespace.compatible.mode=false"]);
     nacos::add(engine, "", "unseen", "one");
     sees(&both, "unseen", Some("one"));

@@ -4,7 +4,7 @@
 use crate::server::{binary, free_port};
 use crate::wait::{LOOK_AGAIN, WAIT, until};
 use std::fs;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -244,7 +244,37 @@ impl Engine {
         self.statements("", statements)
     }
 
-    fn statements(&self, database: &str, statements: &str) -> Result<Vec<String>, String> {
+    /// Runs statements in a session that stays open, with its locks, until the result is dropped.
+    pub fn hold(&self, statements: &str) -> OpenSession {
+        let mut session = OpenSession(self.client("nacos").spawn().expect("run the command line"));
+        let input = session.0.stdin.as_mut().expect("its input");
+        writeln!(input, "{statements}; SELECT 'held';").expect("send the statements");
+        let output = BufReader::new(session.0.stdout.as_mut().expect("its output"));
+        assert!(output.lines().map_while(Result::ok).any(|line| line == "held"), "{statements}");
+        session
+    }
+
+    /// All tables with their rows, as statements that [`Engine::sql`] restores them with.
+    pub fn dump(&self) -> String {
+        let (home, port) = (self.home.display().to_string(), self.port.to_string());
+        let output = match self.kind {
+            Kind::MariaDb => {
+                let socket = format!("--socket={home}/socket");
+                let arguments = ["--no-defaults", &socket, "-uroot", "--skip-comments", "nacos"];
+                self.run(if is_mysql() { "mysqldump" } else { "mariadb-dump" }, &arguments)
+            }
+            Kind::PostgreSql => {
+                self.run("pg_dump", &["-h", &home, "-p", &port, "-U", "nacos", "-c", "--if-exists"])
+            }
+        };
+        assert!(output.status.success(), "{output:?}");
+        // These lines of pg_dump have a random key.
+        let is_stable =
+            |line: &&str| !line.starts_with("\\restrict") && !line.starts_with("\\unrestrict");
+        String::from_utf8_lossy(&output.stdout).split_inclusive('\n').filter(is_stable).collect()
+    }
+
+    fn client(&self, database: &str) -> Command {
         let home = self.home.display().to_string();
         let socket = format!("--socket={home}/socket");
         let port = self.port.to_string();
@@ -256,6 +286,7 @@ impl Engine {
                     "-uroot",
                     "-N",
                     "-B",
+                    "--unbuffered",
                     "--default-character-set=utf8mb4",
                 ];
                 (
@@ -272,7 +303,11 @@ impl Engine {
         };
         let mut command = self.command(program);
         command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().expect("run the command line");
+        command
+    }
+
+    fn statements(&self, database: &str, statements: &str) -> Result<Vec<String>, String> {
+        let mut child = self.client(database).spawn().expect("run the command line");
         let mut input = child.stdin.take().expect("its input");
         // It may end before it has read everything.
         let _ = input.write_all(statements.as_bytes());
@@ -296,6 +331,14 @@ impl Engine {
     pub fn url(&self, parameters: &str) -> String {
         let place = format!("{}://127.0.0.1:{}/nacos", self.platform(), self.port);
         format!("db.url.0=jdbc:{place}?{parameters}")
+    }
+
+    /// The parameter of the URL for a `socketTimeout`.
+    pub fn socket_timeout(&self, seconds: u32) -> String {
+        format!(
+            "socketTimeout={}",
+            if self.kind == Kind::MariaDb { seconds * 1_000 } else { seconds }
+        )
     }
 
     /// The settings that make a node use this database.
@@ -328,6 +371,16 @@ impl Engine {
 
     fn run(&self, program: &str, arguments: &[&str]) -> Output {
         self.command(program).args(arguments).output().expect("run a command of the database")
+    }
+}
+
+/// A client's session; its transaction is rolled back when this is dropped.
+pub struct OpenSession(Child);
+
+impl Drop for OpenSession {
+    fn drop(&mut self) {
+        // Closes its input first.
+        let _ = self.0.wait();
     }
 }
 

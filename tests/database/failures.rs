@@ -2,10 +2,20 @@
 
 use crate::engine::{Engine, Kind};
 use crate::support::*;
+use crate::wait::LOOK_AGAIN;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 const WRITERS: usize = 4;
+
+/// Stops the writers even if the test fails, which would otherwise wait for them forever.
+struct StopOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
 
 pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) {
     let node = &node(engine, &[]);
@@ -21,11 +31,15 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
                 let answer = publish(node, &format!("w{writer}"), &round.to_string(), "");
                 match answer.text() {
                     "true" => last = Some(round),
-                    _ => refused += 1,
+                    _ => {
+                        refused += 1;
+                        std::thread::sleep(LOOK_AGAIN);
+                    }
                 }
             }
             (format!("w{writer}"), last, refused)
         };
+        let stop = StopOnDrop(stops);
         let writers: Vec<_> =
             (0..WRITERS).map(|writer| scope.spawn(move || write(writer))).collect();
         for _ in 0..3 {
@@ -42,7 +56,7 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
             engine.start_again();
             until("writes are taken again", || publish(node, "other", "x", "").text() == "true");
         }
-        stops.store(true, Ordering::Relaxed);
+        drop(stop);
         for writer in writers {
             let (name, last, count) = writer.join().expect("a writer");
             kept.insert(name, last.expect("some were acknowledged"));

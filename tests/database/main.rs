@@ -45,15 +45,23 @@ mod configs;
 mod encryption;
 mod failures;
 mod health;
+mod names;
 mod older;
+mod relay;
+mod rows;
+mod stalls;
 mod starts;
+mod times;
 
 use accounts::*;
 use backup::*;
 use configs::*;
 use encryption::*;
 use failures::*;
+use names::*;
 use older::*;
+use rows::*;
+use stalls::*;
 use starts::*;
 
 on_both! {
@@ -74,4 +82,15 @@ on_both! {
     rows_are_read_as_java_writes_them
     servers_whose_clocks_differ_see_each_others_changes
     what_does_not_fit_is_refused_with_the_reason
+    starting_and_reading_leave_the_tables_unchanged
+    a_restored_row_survives_a_restart
+    sql_edits_are_served_and_do_not_block_publishes
+    invalid_rows_are_named_and_affect_no_others
+    a_restore_does_not_delete_configs_from_clients
+    a_locked_row_blocks_only_its_own_config
+    changes_arrive_during_and_after_a_table_lock
+    a_stalled_database_times_out_and_recovers
+    logins_work_after_a_late_database
+    names_are_compared_exactly
+    no_author_hides_a_change_from_history
 }

@@ -2,8 +2,9 @@
 
 use crate::engine::Engine;
 use crate::http_client::{Answer, Http};
-use crate::server::Server;
+use crate::server::{Server, binary};
 pub use crate::wait::{WAIT, until};
+use std::process::Command;
 use std::time::Duration;
 
 /// Starts a node that uses this database, with further settings.
@@ -48,4 +49,36 @@ pub fn remove(node: &Server, data_id: &str) {
 /// Waits until a node has this content, or none.
 pub fn sees(node: &Server, data_id: &str, expected: Option<&str>) -> Duration {
     until(&format!("{data_id} is {expected:?}"), || content(node, data_id).as_deref() == expected)
+}
+
+/// Publishes a config of group `g` with further header lines.
+pub fn publish_with(node: &Server, header: &str, form: &str) -> Answer {
+    let lines = format!("content-type: application/x-www-form-urlencoded\r\n{header}\r\n");
+    Http::connect(node).ask_with("POST", CONFIGS, &lines, format!("group=g&{form}").as_bytes())
+}
+
+/// The output of `nacre status`.
+pub fn status(node: &Server) -> String {
+    let mut command = Command::new(binary());
+    let output = command.args(["status", "--data"]).arg(node.home().join("data")).output();
+    String::from_utf8_lossy(&output.expect("run nacre status").stdout).into_owned()
+}
+
+/// The value of a metric, given with its labels.
+pub fn metric(node: &Server, name: &str) -> Option<f64> {
+    let answer = call(node, "GET", "/nacos/actuator/prometheus", "");
+    answer.text().lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
+}
+
+/// Waits until the node has polled all tables since this call, without changing any config.
+pub fn polled(engine: &Engine, node: &Server) {
+    let is_listed =
+        || call(node, "GET", "/nacos/v1/console/namespaces", "").text().contains("probe");
+    engine.sql(
+        "INSERT INTO tenant_info (kp, tenant_id, tenant_name, gmt_create, gmt_modified) \
+         VALUES ('1', 'probe', 'probe', 1, 1)",
+    );
+    until("the namespace appears", is_listed);
+    engine.sql("DELETE FROM tenant_info WHERE tenant_id = 'probe'");
+    until("the namespace disappears", || !is_listed());
 }

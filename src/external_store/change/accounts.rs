@@ -15,6 +15,8 @@ pub struct Accounts {
     pub users: BTreeMap<Box<str>, User>,
     /// By role, in order.
     pub permissions: BTreeMap<Box<str>, Vec<Permission>>,
+    /// Describes the rows that are ignored as invalid.
+    pub problems: Vec<String>,
 }
 
 /// Reads the three tables. Roles of unknown users and rights that Nacos does not have are left
@@ -40,12 +42,17 @@ pub fn read(session: &mut dyn Session) -> Result<Accounts, Failure> {
     }
     for mut row in session.read(sql::PERMISSIONS, &[])? {
         let (role, resource, action) = (row.text(), row.text(), row.text());
-        if let Some(permission) = permission(&resource, &action) {
-            accounts.permissions.entry(role.into()).or_default().push(permission);
+        match permission(&resource, &action) {
+            Some(valid) => accounts.permissions.entry(role.into()).or_default().push(valid),
+            None => accounts.problems.push(format!(
+                "permissions: the row of role {role:?} for {resource:?} is ignored: action is \
+                 {action:?}, expected r, w or rw"
+            )),
         }
     }
     for rows in accounts.permissions.values_mut() {
         rows.sort_by(|a, b| columns(a).cmp(&columns(b)));
+        rows.dedup();
     }
     Ok(accounts)
 }
@@ -102,15 +109,17 @@ fn write_user(
     match (old, new) {
         (None, Some(new)) => _ = session.write(sql::ADD_USER, &[name.into(), hash(new)])?,
         (Some(old), Some(new)) if old.hash != new.hash => {
-            session.write(sql::SET_PASSWORD, &[hash(new), name.into()])?;
+            session.write_if_unchanged(sql::SET_PASSWORD, &[hash(new), name.into(), hash(old)])?;
         }
-        (Some(_), None) => _ = session.write(sql::DROP_USER, &[name.into()])?,
+        (Some(old), None) => {
+            session.write_if_unchanged(sql::DROP_USER, &[name.into(), hash(old)])?
+        }
         _ => {}
     }
     let roles = |user: Option<&User>| user.map_or_else(Vec::new, |user| user.roles.clone());
     let (old, new) = (roles(old), roles(new));
     for role in old.iter().filter(|role| !new.contains(role)) {
-        session.write(sql::DROP_ROLE, &[name.into(), (&**role).into()])?;
+        session.write_if_unchanged(sql::DROP_ROLE, &[name.into(), (&**role).into()])?;
     }
     for role in new.iter().filter(|role| !old.contains(role)) {
         session.write(sql::ADD_ROLE, &[name.into(), (&**role).into()])?;
@@ -129,7 +138,7 @@ fn write_permissions(
         [role.into(), resource.into(), action.into()]
     };
     for row in old.iter().filter(|row| !new.contains(row)) {
-        session.write(sql::DROP_PERMISSION, &values(row))?;
+        session.write_if_unchanged(sql::DROP_PERMISSION, &values(row))?;
     }
     for row in new.iter().filter(|row| !old.contains(row)) {
         session.write(sql::ADD_PERMISSION, &values(row))?;

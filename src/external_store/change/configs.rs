@@ -1,101 +1,21 @@
 //! Configs and their gray variants.
 
-use super::{Done, decide};
+use super::{Done, Undone, decide, transaction};
+use crate::external_store::entry::{self, Entry, Slot};
 use crate::external_store::rows::{
-    self, COPIER, Found, Mark, Tenants, extras, hex, or_null, rule_text,
+    COPIER, Found, Tenants, author, baseline, extras, hex, label, or_null, rule_text,
 };
-use crate::external_store::session::{Failure, Row, Session, Statement, Value};
+use crate::external_store::session::{Failure, Session, Value};
 use crate::external_store::statements as sql;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Gray, Variant};
 use nacre_shards::config::gray::Rule;
+use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::history::Operation;
 use nacre_shards::durable::question::HistoryRow;
-use nacre_shards::durable::stored::{Counted, Scratch, StoredRow, sorted};
+use nacre_shards::durable::stored::{Counted, Scratch, StoredRow};
 use nacre_shards::key::{ConfigKey, ConfigName};
-
-/// The rows of one config, under all names of its namespace.
-pub struct Entry {
-    pub formals: Vec<Found<Variant>>,
-    pub grays: Vec<Found<Gray>>,
-    /// Under which name the config was changed last, if its rows do not tell.
-    latest: Option<String>,
-}
-
-/// Whether two servers have written different rows, neither as a copy of the other. Their times do
-/// not tell which was later: Nacos before 2.4 writes them in the zone of its URL.
-pub fn disagree(one: &Found<Variant>, other: &Found<Variant>) -> bool {
-    !one.is_copy && !other.is_copy && one.what.md5 != other.what.md5
-}
-
-/// The last change of a config itself, by whichever server: the name that its namespace had there,
-/// and whether it was removed.
-///
-/// # Errors
-/// See [`Failure`].
-pub fn last_change(
-    session: &mut dyn Session,
-    tenants: Tenants,
-    name: ConfigName<'_>,
-) -> Result<Option<(String, bool)>, Failure> {
-    let [one, other] = tenants.of(name.namespace);
-    let values = [name.data_id.into(), name.group.into(), one.into(), other.into(), COPIER.into()];
-    let rows = session.read(sql::LAST_CHANGES, &values)?;
-    let read = |mut row: Row| [row.text(), row.text(), row.text()];
-    let last = rows.into_iter().map(read).find(|[_, kind, _]| kind != "gray");
-    Ok(last.map(|[tenant, _, operation]| (tenant, operation.trim_end() == "D")))
-}
-
-/// Reads them. `locked`: nobody else changes them until the transaction ends.
-///
-/// # Errors
-/// See [`Failure`].
-pub fn entry(
-    session: &mut dyn Session,
-    tenants: Tenants,
-    name: ConfigName<'_>,
-    locked: bool,
-) -> Result<Entry, Failure> {
-    let [one, other] = tenants.of(name.namespace);
-    let values: [Value; 4] = [name.data_id.into(), name.group.into(), one.into(), other.into()];
-    let statements: [Statement; 2] = match locked {
-        true => [sql::CONFIG_LOCKED, sql::GRAYS_LOCKED],
-        false => [sql::CONFIG, sql::GRAYS],
-    };
-    let mut entry = Entry { formals: Vec::new(), grays: Vec::new(), latest: None };
-    session.each(statements[0], &values, &mut |row| entry.formals.push(rows::config(row)))?;
-    session.each(statements[1], &values, &mut |row| entry.grays.extend(rows::gray(row)))?;
-    // A collation may take other names for this one.
-    let is_it = |data_id: &str, group: &str| data_id == name.data_id && group == name.group;
-    entry.formals.retain(|row| is_it(&row.data_id, &row.group));
-    entry.grays.retain(|row| is_it(&row.data_id, &row.group));
-    if let [one, other] = &entry.formals[..]
-        && disagree(one, other)
-    {
-        entry.latest = last_change(session, tenants, name)?.map(|(tenant, _)| tenant);
-    }
-    Ok(entry)
-}
-
-impl Entry {
-    /// What readers are to see.
-    pub fn row(&self, name: ConfigName<'_>) -> StoredRow {
-        let latest = self.formals.iter().find(|row| Some(&row.tenant) == self.latest.as_ref());
-        let formal = latest.cloned().or_else(|| rows::choose(self.formals.clone()));
-        let mut grays: Vec<Found<Gray>> = Vec::new();
-        for gray in &self.grays {
-            let at = grays.iter().position(|known| known.what.name == gray.what.name);
-            let rivals = at.map(|at| grays.swap_remove(at)).into_iter().chain([gray.clone()]);
-            grays.extend(rows::choose(rivals.collect()));
-        }
-        StoredRow::Config {
-            key: ConfigKey::new(name),
-            formal: formal.map(|found| found.what),
-            grays: sorted(grays.into_iter().map(|found| found.what).collect()),
-        }
-    }
-}
 
 /// Carries out a publish or remove.
 pub fn change(
@@ -111,34 +31,92 @@ pub fn change(
         Command::Remove(remove) => (remove.name, None, None),
         _ => return Err(Failure::Refused("this is no command about a config".to_owned())),
     };
-    let there = entry(session, tenants, name, true)?;
-    let mut known = vec![there.row(name)];
+    let key = ConfigKey::new(name);
+    let there = Entry::read(session, tenants, &key, true)?;
+    let mut known = vec![there.row()];
     let mut counted = Counted::default();
     if quotas.is_some() {
         known.extend(super::capacities(session, tenants)?);
         counted = count(session, tenants, name.namespace)?;
     }
-    let mut verdict = decide(scratch, command, known, counted)?;
-    let Some(StoredRow::Config { formal, grays, .. }) = verdict.rows.first_mut() else {
-        return Ok(Done::new(verdict.answer, Vec::new()));
+    let verdict = decide(scratch, command, known, counted)?;
+    let mut done = Done::new(verdict.answer, Vec::new());
+    let Some(StoredRow::Config { formal, grays, .. }) = verdict.rows.first() else {
+        // A client whose CAS failed must be able to read the current content immediately.
+        return Ok(Done { entry: Some(there), ..done });
     };
-    let mut writer = Writer { session, tenants, name, written: Vec::new() };
-    let is_publish = matches!(command, Command::Publish(_));
-    match (formal.as_mut(), gray) {
-        (Some(formal), None) if is_publish => writer.put_config(formal, &there)?,
-        (None, None) => writer.drop_configs(&there)?,
+    let mut writer = Writer { session, tenants, name, history: Vec::new() };
+    writer.remember(&verdict.history, &there)?;
+    match command {
+        Command::Publish(_) if gray.is_none() => {
+            formal.iter().try_for_each(|formal| writer.put_config(formal, &there))?;
+        }
+        Command::Remove(_) if formal.is_none() => {
+            there.formals.iter().try_for_each(|row| writer.drop_config(row.mark.id))?;
+        }
         _ => {}
     }
-    for gray in grays.iter_mut().filter(|known| gray == Some(&*known.name)) {
+    for gray in grays.iter().filter(|known| gray == Some(&*known.name)) {
         writer.put_gray(gray, &there)?;
     }
     let is_gone = |row: &&Found<Gray>| !grays.iter().any(|gray| gray.name == row.what.name);
     for row in there.grays.iter().filter(is_gone) {
-        writer.session.write(sql::DROP_GRAY, &[row.mark.id.into()])?;
+        writer.session.write_if_unchanged(sql::DROP_GRAY, &[row.mark.id.into()])?;
     }
-    let history = writer.remember(&verdict.history, &there)?;
-    let written = writer.written;
-    Ok(Done { answer: verdict.answer, rows: verdict.rows, history, written })
+    done.history = writer.history;
+    // Readers get the rows as the database has stored them, with its ids and times.
+    Ok(Done { entry: Some(Entry::read(session, tenants, &key, false)?), ..done })
+}
+
+/// Deletes the remaining row of a config or gray variant whose other row a server has just deleted.
+/// Nacos 2 knows only one name of the default namespace, so it leaves this row behind.
+///
+/// Does nothing unless the row is still exactly `remaining`, and the last change is a user's
+/// deletion of the other row with a history number above `since`.
+///
+/// # Errors
+/// See [`Failure`].
+pub fn complete_deletion(
+    session: &mut dyn Session,
+    tenants: Tenants,
+    (key, remaining): (&ConfigKey, &Slot),
+    since: u64,
+) -> Result<(), Failure> {
+    let deleted = transaction(session, |session| {
+        let there = Entry::read(session, tenants, key, true)?;
+        let changes = entry::last_changes(session, tenants, key)?;
+        let last = changes.iter().find(|change| change.gray == remaining.gray);
+        let is_requested = last.is_some_and(|last| {
+            last.is_deletion
+                && !last.is_copy
+                && last.number > since
+                && last.tenant != remaining.tenant
+        });
+        if !is_requested || !entry::is_alone(&there.slots(), remaining) {
+            return Ok(false);
+        }
+        let mut writer = Writer { session, tenants, name: key.name(), history: Vec::new() };
+        for (slot, variant, gray) in there.variants().filter(|(slot, ..)| slot == remaining) {
+            writer.archive(&slot.tenant, variant, gray, Operation::Delete)?;
+            match gray {
+                None => writer.drop_config(slot.id)?,
+                Some(_) => writer.session.write_if_unchanged(sql::DROP_GRAY, &[slot.id.into()])?,
+            }
+        }
+        Ok(true)
+    });
+    match deleted {
+        Ok(true) => tracing::info!(
+            config = label(key),
+            gray = remaining.gray.as_deref(),
+            tenant_id = remaining.tenant,
+            "deleted the second row of a config that another server deleted; it is kept in history"
+        ),
+        Ok(false) => {}
+        Err(Undone::Not(failure)) => return Err(failure),
+        Err(Undone::Unknown(reason)) => return Err(Failure::Lost(reason)),
+    }
+    Ok(())
 }
 
 fn count(session: &mut dyn Session, tenants: Tenants, namespace: &str) -> Result<Counted, Failure> {
@@ -154,86 +132,50 @@ struct Writer<'a> {
     session: &'a mut dyn Session,
     tenants: Tenants,
     name: ConfigName<'a>,
-    written: Vec<Mark>,
+    /// Numbers of the rows of history that were written.
+    history: Vec<u64>,
 }
 
-impl Writer<'_> {
-    /// As the row will be found when it is looked at next. A copy may be a second later, and is
-    /// taken for changed then.
-    fn mark(&self, id: u64, tenant: &str, variant: &Variant) -> Mark {
-        let ConfigName { data_id, group, .. } = self.name;
-        Mark::new(id, [data_id, group, tenant], &hex(variant.md5), variant.modified_ms)
-    }
-
-    /// The names of the namespace, each once, with the user in whose name its row is written.
-    fn spellings<'a>(&self, user: &'a str) -> Vec<(String, &'a str)> {
+impl<'a> Writer<'a> {
+    /// The names of the namespace, each once, with the `src_ip` and `src_user` of its row.
+    fn spellings(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
         let [one, other] = self.tenants.of(self.name.namespace);
-        let mut all = vec![(one.to_owned(), user)];
+        let Details { source_ip, source_user, .. } = variant.details();
+        let mut all = vec![(one, [source_ip.into(), author(source_user).into()])];
         if other != one {
-            all.push((other.to_owned(), COPIER));
+            all.push((other, [baseline(variant.md5).as_str().into(), COPIER.into()]));
         }
         all
     }
 
-    /// Writes the formal config, and gives it the id and times of its row.
-    fn put_config(&mut self, formal: &mut Variant, there: &Entry) -> Result<(), Failure> {
-        let content: Value = (&*formal.content()).into();
-        let written = formal.clone();
-        let details = written.details();
-        for (at, (tenant, user)) in self.spellings(details.source_user).into_iter().enumerate() {
-            let old = there.formals.iter().find(|row| row.tenant == tenant);
-            let id = self.put_row(old.map(|row| row.mark.id), &tenant, user, &content, &written)?;
-            let old_tags = old.map_or("", |row| row.what.details().tags);
-            self.put_tags(id, (old_tags, details.tags), &tenant)?;
-            if at == 0 {
-                let mut times = self.session.read(sql::CONFIG_TIMES, &[id.into()])?;
-                if let Some(times) = times.first_mut() {
-                    (formal.created_ms, formal.modified_ms) = (times.number(), times.number());
-                }
-                formal.id = id;
+    fn put_config(&mut self, formal: &Variant, there: &Entry) -> Result<(), Failure> {
+        let details = formal.details();
+        let about: [Value; 3] =
+            [details.app_name.into(), (&*formal.content()).into(), hex(formal.md5).as_str().into()];
+        let rest = [
+            or_null(details.description),
+            or_null(details.usage),
+            or_null(details.effect),
+            or_null(details.config_type),
+            or_null(details.schema),
+            details.encrypted_data_key.into(),
+        ];
+        for (tenant, by) in self.spellings(formal) {
+            let old: Vec<_> =
+                there.formals.iter().filter(|row| row.origin.tenant == tenant).collect();
+            if old.is_empty() {
+                let name = [self.name.data_id.into(), self.name.group.into(), tenant.into()];
+                let values = [&name[..], &about, &by, &rest].concat();
+                let id = self.session.write(sql::ADD_CONFIG, &values)?;
+                self.put_tags(id, ("", details.tags), tenant)?;
             }
-            self.written.push(self.mark(id, &tenant, formal));
+            for row in old {
+                let values = [&about[..], &by, &rest, &[row.mark.id.into()]].concat();
+                self.session.write_if_unchanged(sql::SET_CONFIG, &values)?;
+                self.put_tags(row.mark.id, (row.what.details().tags, details.tags), tenant)?;
+            }
         }
         Ok(())
-    }
-
-    fn put_row(
-        &mut self,
-        old: Option<u64>,
-        tenant: &str,
-        user: &str,
-        content: &Value,
-        formal: &Variant,
-    ) -> Result<u64, Failure> {
-        let Details {
-            config_type,
-            encrypted_data_key,
-            app_name,
-            description,
-            usage,
-            effect,
-            schema,
-            source_ip,
-            ..
-        } = formal.details();
-        let about = [app_name.into(), content.clone(), hex(formal.md5).as_str().into()];
-        let by = [source_ip.into(), user.into()];
-        let rest = [
-            or_null(description),
-            or_null(usage),
-            or_null(effect),
-            or_null(config_type),
-            or_null(schema),
-            encrypted_data_key.into(),
-        ];
-        let Some(id) = old else {
-            let name = [self.name.data_id.into(), self.name.group.into(), tenant.into()];
-            let values = [&name[..], &about, &by, &rest].concat();
-            return self.session.write(sql::ADD_CONFIG, &values);
-        };
-        let values = [&about[..], &by, &rest, &[id.into()]].concat();
-        self.session.write(sql::SET_CONFIG, &values)?;
-        Ok(id)
     }
 
     fn put_tags(
@@ -260,99 +202,124 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn drop_configs(&mut self, there: &Entry) -> Result<(), Failure> {
-        for row in &there.formals {
-            self.session.write(sql::DROP_CONFIG, &[row.mark.id.into()])?;
-            self.session.write(sql::DROP_TAGS, &[row.mark.id.into()])?;
-        }
-        Ok(())
+    fn drop_config(&mut self, id: u64) -> Result<(), Failure> {
+        self.session.write_if_unchanged(sql::DROP_CONFIG, &[id.into()])?;
+        self.session.write(sql::DROP_TAGS, &[id.into()]).map(drop)
     }
 
-    fn put_gray(&mut self, gray: &mut Gray, there: &Entry) -> Result<(), Failure> {
-        let variant = gray.variant.clone();
+    fn put_gray(&mut self, gray: &Gray, there: &Entry) -> Result<(), Failure> {
+        let variant = &gray.variant;
         let details = variant.details();
-        let content = variant.content();
-        let rule = rule_text(gray.rule());
-        for (at, (tenant, user)) in self.spellings(details.source_user).into_iter().enumerate() {
-            let is_it = |row: &&Found<Gray>| row.tenant == tenant && row.what.name == gray.name;
-            let old = there.grays.iter().find(is_it).map(|row| row.mark.id);
+        for (tenant, [ip, user]) in self.spellings(variant) {
             let about: [Value; 7] = [
-                rule.as_str().into(),
+                rule_text(gray.rule()).as_str().into(),
                 details.app_name.into(),
-                (&*content).into(),
+                (&*variant.content()).into(),
                 hex(variant.md5).as_str().into(),
-                details.source_ip.into(),
-                user.into(),
+                ip,
+                user,
                 details.encrypted_data_key.into(),
             ];
-            let id = match old {
-                Some(id) => {
-                    self.session.write(sql::SET_GRAY, &[&about[..], &[id.into()]].concat())?;
-                    id
-                }
-                None => {
-                    let ConfigName { data_id, group, .. } = self.name;
-                    let name: [Value; 4] = [
-                        data_id.into(),
-                        group.into(),
-                        tenant.as_str().into(),
-                        (&*gray.name).into(),
-                    ];
-                    self.session.write(sql::ADD_GRAY, &[&name[..], &about].concat())?
-                }
-            };
-            if at == 0 {
-                let mut times = self.session.read(sql::GRAY_TIMES, &[id.into()])?;
-                if let Some(times) = times.first_mut() {
-                    let variant = &mut gray.variant;
-                    (variant.created_ms, variant.modified_ms) = (times.number(), times.number());
-                }
-                gray.variant.id = id;
+            let is_it =
+                |row: &&Found<Gray>| row.origin.tenant == tenant && row.what.name == gray.name;
+            let old: Vec<_> = there.grays.iter().filter(is_it).collect();
+            if old.is_empty() {
+                let name =
+                    [self.name.data_id, self.name.group, tenant, &gray.name].map(Value::from);
+                self.session.write(sql::ADD_GRAY, &[&name[..], &about].concat())?;
+            }
+            for row in old {
+                let values = [&about[..], &[row.mark.id.into()]].concat();
+                self.session.write_if_unchanged(sql::SET_GRAY, &values)?;
             }
         }
         Ok(())
     }
 
-    /// Adds the rows of history. Servers that look for removed configs find them there, by the name
-    /// of the namespace that they use; so a removal is noted under each name that had a row.
-    fn remember(&mut self, rows: &[HistoryRow], there: &Entry) -> Result<Vec<u64>, Failure> {
-        let mut numbers = Vec::new();
+    /// Adds the rows of history, which hold the replaced content that was served. The config's
+    /// other row is archived as well if its content differs, or if it is deleted: servers find
+    /// deletions in history, under the name of the namespace that they use.
+    fn remember(&mut self, rows: &[HistoryRow], there: &Entry) -> Result<(), Failure> {
+        let tenant = self.name.namespace;
         for row in rows {
-            for (at, (tenant, user)) in self.spellings(&row.source_user).into_iter().enumerate() {
-                let had_row = there.formals.iter().any(|row| row.tenant == tenant)
-                    || there.grays.iter().any(|row| row.tenant == tenant);
-                if at == 0 || (row.operation == Operation::Delete && had_row) {
-                    numbers
-                        .push(self.session.write(sql::ADD_HISTORY, &history(row, &tenant, user))?);
+            let gray = row.gray.as_ref().map(|gray| {
+                let (kind, expression) = (gray.kind, &*gray.expression);
+                (&*gray.name, Rule { kind, expression, priority: gray.priority })
+            });
+            self.add_history(&Revision {
+                id: row.id,
+                tenant,
+                content: row.content.as_deref().unwrap_or_default(),
+                md5: row.md5,
+                details: row.details.get(),
+                by: [&row.source_ip, author(&row.source_user)],
+                operation: row.operation,
+                gray,
+            })?;
+            let name = gray.map(|(name, _)| name);
+            for (slot, old, gray) in there.variants().filter(|(it, ..)| it.gray.as_deref() == name)
+            {
+                let is_deleted = row.operation == Operation::Delete && slot.tenant != tenant;
+                if is_deleted || old.md5 != row.md5 {
+                    self.archive(&slot.tenant, old, gray, row.operation)?;
                 }
             }
         }
-        Ok(numbers)
+        Ok(())
+    }
+
+    /// Keeps a row's content in history, under the name of [`COPIER`].
+    fn archive(
+        &mut self,
+        tenant: &str,
+        old: &Variant,
+        gray: Option<&Gray>,
+        operation: Operation,
+    ) -> Result<(), Failure> {
+        self.add_history(&Revision {
+            id: old.id,
+            tenant,
+            content: &old.content(),
+            md5: old.md5,
+            details: old.details(),
+            by: ["", COPIER],
+            operation,
+            gray: gray.map(|gray| (&*gray.name, gray.rule())),
+        })
+    }
+
+    fn add_history(&mut self, revision: &Revision<'_>) -> Result<(), Failure> {
+        let Revision { id, tenant, content, md5, details, by, operation, gray } = *revision;
+        let values = [
+            id.into(),
+            self.name.data_id.into(),
+            self.name.group.into(),
+            tenant.into(),
+            details.app_name.into(),
+            content.into(),
+            hex(md5).as_str().into(),
+            by[0].into(),
+            by[1].into(),
+            operation.letter().into(),
+            if gray.is_some() { "gray" } else { "formal" }.into(),
+            gray.map_or("", |(name, _)| name).into(),
+            extras(&details, gray).as_str().into(),
+            details.encrypted_data_key.into(),
+        ];
+        self.history.push(self.session.write(sql::ADD_HISTORY, &values)?);
+        Ok(())
     }
 }
 
-/// The values of a row of history.
-fn history(row: &HistoryRow, tenant: &str, user: &str) -> Vec<Value> {
-    let name = row.key.name();
-    let details = row.details.get();
-    let gray = row.gray.as_ref().map(|gray| {
-        let (kind, expression) = (gray.kind, &*gray.expression);
-        (&*gray.name, Rule { kind, expression, priority: gray.priority })
-    });
-    vec![
-        row.id.into(),
-        name.data_id.into(),
-        name.group.into(),
-        tenant.into(),
-        details.app_name.into(),
-        row.content.as_deref().unwrap_or_default().into(),
-        hex(row.md5).as_str().into(),
-        (&*row.source_ip).into(),
-        user.into(),
-        row.operation.letter().into(),
-        if gray.is_some() { "gray" } else { "formal" }.into(),
-        gray.map_or("", |(name, _)| name).into(),
-        extras(&details, gray).as_str().into(),
-        details.encrypted_data_key.into(),
-    ]
+/// A row of history to write.
+struct Revision<'a> {
+    id: u64,
+    tenant: &'a str,
+    content: &'a str,
+    md5: Md5,
+    details: Details<'a>,
+    /// `src_ip` and `src_user`.
+    by: [&'a str; 2],
+    operation: Operation,
+    gray: Option<(&'a str, Rule<'a>)>,
 }

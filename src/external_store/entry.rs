@@ -1,0 +1,301 @@
+//! All rows of one config, and which of them are served.
+//!
+//! A config of the default namespace has a row under each of its two names. Nacos 2 and SQL edits
+//! change only one. The choice between them depends on the tables alone, so that all nodes agree,
+//! before and after a restart.
+
+use super::limits::CONFIGS_PER_BATCH;
+use super::rows::{self, COPIER, Found, Mark, Origin, Tenants, baseline, label};
+use super::session::{Failure, Row, Session, Value};
+use super::statements as sql;
+use nacre_shards::config::entry::{Gray, Variant};
+use nacre_shards::durable::stored::{StoredRow, sorted};
+use nacre_shards::key::ConfigKey;
+use std::collections::BTreeSet;
+
+/// Our times are rounded up to the next second.
+const ROUNDING_MS: u64 = 1_000;
+
+/// The rows of one config, under all names of its namespace.
+pub struct Entry {
+    pub key: ConfigKey,
+    pub formals: Vec<Found<Variant>>,
+    pub grays: Vec<Found<Gray>>,
+    /// Gray variants that cannot be served.
+    pub invalid_grays: Vec<Mark>,
+    /// A user's last change of the formal config. Read only if the rows leave a question open.
+    last_change: Option<Change>,
+}
+
+/// One version of one row of a config.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Slot {
+    /// The name of the gray variant; `None` for the formal config.
+    pub gray: Option<Box<str>>,
+    pub tenant: String,
+    pub id: u64,
+    print: u64,
+}
+
+/// Whether a row exists in this version, and none under the namespace's other name.
+pub fn is_alone(slots: &[Slot], slot: &Slot) -> bool {
+    slots.iter().filter(|other| other.gray == slot.gray).eq([slot])
+}
+
+/// A row of history.
+pub struct Change {
+    pub number: u64,
+    pub tenant: String,
+    pub gray: Option<Box<str>>,
+    pub is_deletion: bool,
+    pub is_copy: bool,
+}
+
+/// The values that select a config.
+pub fn named(tenants: Tenants, key: &ConfigKey) -> [Value; 4] {
+    let name = key.name();
+    let [one, other] = tenants.of(name.namespace);
+    [name.data_id, name.group, one, other].map(Value::from)
+}
+
+/// The last changes of a config and its gray variants, newest first.
+///
+/// # Errors
+/// See [`Failure`].
+pub fn last_changes(
+    session: &mut dyn Session,
+    tenants: Tenants,
+    key: &ConfigKey,
+) -> Result<Vec<Change>, Failure> {
+    let read = |mut row: Row| {
+        let (number, [tenant, kind, gray, operation, user]) =
+            (row.number(), [(); 5].map(|()| row.text()));
+        let gray = (kind == "gray").then(|| gray.into());
+        let (is_deletion, is_copy) = (operation.trim_end() == "D", user == COPIER);
+        Change { number, tenant, gray, is_deletion, is_copy }
+    };
+    Ok(session.read(sql::LAST_CHANGES, &named(tenants, key))?.into_iter().map(read).collect())
+}
+
+impl Entry {
+    /// An entry without rows.
+    pub fn new(key: ConfigKey) -> Self {
+        let (formals, grays, invalid_grays) = Default::default();
+        Self { key, formals, grays, invalid_grays, last_change: None }
+    }
+
+    /// Reads the rows. `locked`: they stay unchanged until the transaction ends.
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    pub fn read(
+        session: &mut dyn Session,
+        tenants: Tenants,
+        key: &ConfigKey,
+        locked: bool,
+    ) -> Result<Self, Failure> {
+        let (configs, grays) = match locked {
+            true => (sql::CONFIG_LOCKED, sql::GRAYS_LOCKED),
+            false => (sql::CONFIG, sql::GRAYS),
+        };
+        let (values, mut entry) = (named(tenants, key), Self::new(key.clone()));
+        session
+            .each(configs, &values, &mut |row| entry.formals.push(rows::config(row, tenants)))?;
+        session.each(grays, &values, &mut |row| match rows::gray(row, tenants) {
+            Ok(gray) => entry.grays.push(gray),
+            Err(mark) => entry.invalid_grays.push(mark),
+        })?;
+        // PostgreSQL compares with the column's collation, which may be nondeterministic.
+        entry.formals.retain(|row| row.mark.key.as_ref() == Some(key));
+        entry.grays.retain(|row| row.mark.key.as_ref() == Some(key));
+        let is_single = matches!(&entry.formals[..], [only] if !only.origin.tenant.is_empty());
+        if entry.needs_history() || (is_single && tenants.has_two_names(key)) {
+            let changes = last_changes(session, tenants, key)?;
+            entry.last_change = changes.into_iter().find(|it| it.gray.is_none() && !it.is_copy);
+        }
+        Ok(entry)
+    }
+
+    /// Reads up to [`CONFIGS_PER_BATCH`] configs with two statements, without consulting history.
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    pub fn read_batch(
+        session: &mut dyn Session,
+        tenants: Tenants,
+        keys: &[ConfigKey],
+    ) -> Result<Vec<Self>, Failure> {
+        // Keys are repeated, so that one prepared statement serves batches of any size.
+        let padded = keys.iter().cycle().take(CONFIGS_PER_BATCH);
+        let values: Vec<_> = padded.flat_map(|key| named(tenants, key)).collect();
+        let mut entries: Vec<_> = keys.iter().cloned().map(Self::new).collect();
+        let index = |mark: &Mark| keys.iter().position(|key| mark.key.as_ref() == Some(key));
+        session.each(&sql::for_several(sql::CONFIG, CONFIGS_PER_BATCH), &values, &mut |row| {
+            let found = rows::config(row, tenants);
+            if let Some(at) = index(&found.mark) {
+                entries[at].formals.push(found);
+            }
+        })?;
+        session.each(&sql::for_several(sql::GRAYS, CONFIGS_PER_BATCH), &values, &mut |row| {
+            let gray = rows::gray(row, tenants);
+            let Some(at) = index(gray.as_ref().map_or_else(|mark| mark, |it| &it.mark)) else {
+                return;
+            };
+            match gray {
+                Ok(found) => entries[at].grays.push(found),
+                Err(mark) => entries[at].invalid_grays.push(mark),
+            }
+        })?;
+        Ok(entries)
+    }
+
+    /// Whether two servers have written different contents, neither as a copy.
+    pub fn needs_history(&self) -> bool {
+        let originals = || self.formals.iter().map(|row| &row.origin).filter(|row| !row.is_copy);
+        originals().any(|one| originals().any(|other| one.md5 != other.md5))
+    }
+
+    /// Each row with its content, and its rule if it is a gray variant.
+    pub fn variants(&self) -> impl Iterator<Item = (Slot, &Variant, Option<&Gray>)> {
+        let formals = self.formals.iter().map(|row| (&row.mark, &row.origin, &row.what, None));
+        let grays = self
+            .grays
+            .iter()
+            .map(|row| (&row.mark, &row.origin, &row.what.variant, Some(&row.what)));
+        formals.chain(grays).map(|(mark, origin, variant, gray)| {
+            let name = gray.map(|gray: &Gray| gray.name.clone());
+            let tenant = origin.tenant.clone();
+            (Slot { gray: name, tenant, id: mark.id, print: mark.print }, variant, gray)
+        })
+    }
+
+    pub fn slots(&self) -> Vec<Slot> {
+        self.variants().map(|(slot, ..)| slot).collect()
+    }
+
+    /// What readers are to see.
+    pub fn row(&self) -> StoredRow {
+        let names: BTreeSet<&str> = self.grays.iter().map(|row| &*row.what.name).collect();
+        let gray =
+            |name: &str| choose(self.grays.iter().filter(|row| *row.what.name == *name), None);
+        let grays = names.into_iter().filter_map(gray).map(|(row, _)| row.what.clone()).collect();
+        let formal = self.formal().map(|(row, _)| row.what.clone());
+        StoredRow::Config { key: self.key.clone(), formal, grays: sorted(grays) }
+    }
+
+    fn formal(&self) -> Option<(&Found<Variant>, bool)> {
+        choose(self.formals.iter(), self.last_change.as_ref().map(|last| &*last.tenant))
+    }
+
+    /// Describes an ambiguity that a user has to resolve.
+    pub fn problem(&self) -> Option<String> {
+        let (served, is_conflict) = self.formal()?;
+        let (id, tenant) = (served.mark.id, &served.origin.tenant);
+        let is_deleted = |last: &Change| last.is_deletion && last.tenant != *tenant;
+        let what = if self.formals.iter().filter(|row| row.origin.tenant == *tenant).count() > 1 {
+            "has duplicate rows, because config_info lacks its unique key"
+        } else if is_conflict {
+            "has conflicting rows under tenant_id '' and 'public'; publish it to resolve this"
+        } else if self.formals.len() == 1 && self.last_change.as_ref().is_some_and(is_deleted) {
+            "was deleted under tenant_id '' but not under 'public'; delete or publish it"
+        } else {
+            return None;
+        };
+        Some(format!("config_info id {id} is served, but {} {what}", label(&self.key)))
+    }
+}
+
+/// The row to serve, and whether an edit of the other row is hidden by it.
+fn choose<'a, T>(
+    rows: impl Iterator<Item = &'a Found<T>> + Clone,
+    last_tenant: Option<&str>,
+) -> Option<(&'a Found<T>, bool)> {
+    let newest = |is_empty: bool| {
+        let rows = rows.clone().filter(|row| row.origin.tenant.is_empty() == is_empty);
+        rows.max_by_key(|row| row.mark.id)
+    };
+    let (named, empty) = match (newest(false), newest(true)) {
+        (Some(named), Some(empty)) => (named, empty),
+        (named, empty) => return named.or(empty).map(|only| (only, false)),
+    };
+    let (is_named, is_conflict) = decide(&named.origin, &empty.origin, last_tenant);
+    Some((if is_named { named } else { empty }, is_conflict))
+}
+
+/// Whether the row under `public` is served rather than the one under `''`, and whether that hides
+/// an edit. `last_tenant`: the name under which history has the last change.
+fn decide(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (bool, bool) {
+    let differ = named.md5 != empty.md5;
+    let is_edited = |row: &Origin| row.stored_md5.is_some_and(|stored| stored != row.md5);
+    if named.is_copy == empty.is_copy {
+        // We write the empty name as a copy. If it is none, Nacos 2 has written it since.
+        let by_time = named.modified_ms > empty.modified_ms + ROUNDING_MS;
+        let is_named = last_tenant.map_or(by_time, |tenant| !tenant.is_empty());
+        return (is_named, differ && is_edited(if is_named { empty } else { named }));
+    }
+    let (original, copy) = if empty.is_copy { (named, empty) } else { (empty, named) };
+    // A three-way comparison with the content that was copied.
+    let copied =
+        copy.baseline.clone().or(copy.stored_md5.filter(|_| is_edited(copy)).map(baseline));
+    let (copy_changed, original_changed) = match copied {
+        Some(copied) => (baseline(copy.md5) != copied, baseline(original.md5) != copied),
+        // Without a baseline: a copy under the empty name is written together with its original.
+        None => {
+            let is_later = copy.modified_ms > original.modified_ms + ROUNDING_MS;
+            (empty.is_copy && is_later && !is_edited(original), false)
+        }
+    };
+    let serves_copy = differ && copy_changed && !original_changed;
+    (serves_copy == named.is_copy, differ && copy_changed && original_changed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_shards::config::md5::Md5;
+
+    const NAMED: (bool, bool) = (true, false);
+    const EMPTY: (bool, bool) = (false, false);
+
+    fn row(content: &str, modified_ms: u64) -> Origin {
+        let (tenant, md5) = (String::new(), Md5::of(content));
+        Origin { tenant, modified_ms, is_copy: false, md5, stored_md5: Some(md5), baseline: None }
+    }
+
+    fn copy(content: &str, modified_ms: u64) -> Origin {
+        Origin { is_copy: true, ..row(content, modified_ms) }
+    }
+
+    #[test]
+    fn the_baseline_shows_which_row_was_edited_whatever_the_times() {
+        for time in [0, 5_000, 9_000] {
+            let of_a =
+                |content| Origin { baseline: Some(baseline(Md5::of("a"))), ..copy(content, time) };
+            assert_eq!(decide(&row("a", 5_000), &of_a("a"), None), NAMED);
+            assert_eq!(decide(&row("b", 5_000), &of_a("a"), None), NAMED);
+            assert_eq!(decide(&row("a", 5_000), &of_a("b"), None), EMPTY);
+            assert_eq!(decide(&row("b", 5_000), &of_a("b"), None), NAMED);
+            assert_eq!(decide(&row("b", 5_000), &of_a("c"), None), (true, true));
+        }
+    }
+
+    #[test]
+    fn copies_without_a_baseline_are_served_only_if_edited() {
+        let edited = Origin { md5: Md5::of("b"), ..copy("a", 5_000) };
+        assert_eq!(decide(&row("a", 5_000), &edited, None), EMPTY);
+        assert_eq!(decide(&edited, &row("a", 5_000), None), NAMED);
+        assert_eq!(decide(&edited, &row("c", 5_000), None), (false, true));
+        assert_eq!(decide(&row("a", 5_000), &copy("b", 9_000), None), EMPTY);
+        assert_eq!(decide(&row("b", 8_000), &copy("a", 9_000), None), NAMED);
+        // Nacos 3 has migrated a config, and Nacos 2 has changed it since, in another time zone.
+        assert_eq!(decide(&copy("a", 9_000), &row("b", 1_000), None), EMPTY);
+    }
+
+    #[test]
+    fn history_orders_the_changes_of_two_servers() {
+        assert_eq!(decide(&row("a", 9_000), &row("b", 1_000), Some("")), EMPTY);
+        assert_eq!(decide(&row("a", 1_000), &row("b", 9_000), Some("public")), NAMED);
+        assert_eq!(decide(&row("a", 9_000), &row("b", 8_000), None), EMPTY);
+        assert_eq!(decide(&row("a", 9_000), &row("b", 7_000), None), NAMED);
+    }
+}

@@ -1,0 +1,130 @@
+//! Jobs that wait for the database thread.
+//!
+//! A job whose rows are locked is retried later, so that it does not block jobs for other configs.
+//! Jobs for the same config stay in order.
+
+use super::rows::label;
+use bytes::Bytes;
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::question::StateQuery;
+use nacre_shards::key::ConfigKey;
+use std::collections::{HashMap, VecDeque};
+use std::time::{Duration, Instant};
+
+/// A request of the core.
+#[derive(Debug)]
+pub enum Job {
+    Change { ticket: u64, command: Bytes },
+    Question { ticket: u64, question: StateQuery },
+}
+
+/// Jobs with the same subject run in order.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum Subject {
+    Config(ConfigKey),
+    Accounts,
+    OtherTables,
+    History,
+}
+
+impl Job {
+    fn subject(&self) -> Subject {
+        let Job::Change { command, .. } = self else { return Subject::History };
+        match Command::decode(command) {
+            Ok(Command::Publish(publish)) => Subject::Config(ConfigKey::new(publish.name)),
+            Ok(Command::Remove(remove)) => Subject::Config(ConfigKey::new(remove.name)),
+            Ok(Command::Identity(_)) => Subject::Accounts,
+            _ => Subject::OtherTables,
+        }
+    }
+
+    /// The config that the job changes, for the log.
+    pub fn config(&self) -> Option<String> {
+        let Subject::Config(key) = self.subject() else { return None };
+        Some(label(&key))
+    }
+}
+
+/// A job in the queue.
+#[derive(Debug)]
+pub struct Pending {
+    pub job: Job,
+    pub received: Instant,
+    subject: Subject,
+}
+
+#[derive(Debug, Default)]
+pub struct Queue {
+    jobs: VecDeque<Pending>,
+    /// When the subjects that met a lock may be retried.
+    retry_at: HashMap<Subject, Instant>,
+}
+
+impl Queue {
+    pub fn push(&mut self, job: Job, now: Instant) {
+        self.jobs.push_back(Pending { subject: job.subject(), job, received: now });
+    }
+
+    /// When [`Queue::pop`] returns a job; `None` if the queue is empty.
+    pub fn ready_at(&self, now: Instant) -> Option<Instant> {
+        if self.jobs.iter().any(|pending| !self.retry_at.contains_key(&pending.subject)) {
+            return Some(now);
+        }
+        self.retry_at.values().min().copied()
+    }
+
+    /// The first job whose subject does not wait for a retry.
+    pub fn pop(&mut self, now: Instant) -> Option<Pending> {
+        self.retry_at.retain(|_, at| *at > now);
+        let at = self.jobs.iter().position(|job| !self.retry_at.contains_key(&job.subject))?;
+        self.jobs.remove(at)
+    }
+
+    /// Moves a job that met a lock, and the others of its subject, to the end of the queue. Returns
+    /// those that would be older than `timeout` at the retry.
+    pub fn defer(&mut self, locked: Pending, retry_at: Instant, timeout: Duration) -> Vec<Job> {
+        let subject = locked.subject.clone();
+        self.jobs.push_front(locked);
+        let (same, others): (VecDeque<_>, _) =
+            self.jobs.drain(..).partition(|pending| pending.subject == subject);
+        let (expired, kept): (Vec<_>, Vec<_>) =
+            same.into_iter().partition(|pending| retry_at - pending.received > timeout);
+        if !kept.is_empty() {
+            self.retry_at.insert(subject, retry_at);
+        }
+        self.jobs = others;
+        self.jobs.extend(kept);
+        expired.into_iter().map(|pending| pending.job).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ticket(job: &Job) -> u64 {
+        let (Job::Change { ticket, .. } | Job::Question { ticket, .. }) = job;
+        *ticket
+    }
+
+    #[test]
+    #[allow(clippy::disallowed_methods)] // Any instant will do.
+    fn locked_jobs_keep_their_order_and_let_others_pass() {
+        let (start, mut queue) = (Instant::now(), Queue::default());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let timeout = Duration::from_secs(3);
+        let change = |ticket| Job::Change { ticket, command: Bytes::new() };
+        queue.push(change(1), at(0));
+        queue.push(change(2), at(1));
+        queue.push(Job::Question { ticket: 3, question: StateQuery::Namespaces }, at(1));
+        let first = queue.pop(at(1)).unwrap();
+        assert!(queue.defer(first, at(2), timeout).is_empty());
+        assert_eq!(ticket(&queue.pop(at(1)).unwrap().job), 3);
+        assert!(queue.pop(at(1)).is_none());
+        assert_eq!(queue.ready_at(at(1)), Some(at(2)));
+        let again = queue.pop(at(2)).unwrap();
+        assert_eq!(queue.defer(again, at(4), timeout).iter().map(ticket).collect::<Vec<_>>(), [1]);
+        assert_eq!(ticket(&queue.pop(at(4)).unwrap().job), 2);
+        assert_eq!(queue.ready_at(at(4)), None);
+    }
+}

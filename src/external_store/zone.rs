@@ -1,0 +1,100 @@
+//! The time zone of a JDBC URL.
+//!
+//! Nacos polls for rows with `gmt_modified >= ?`, and Connector/J formats that time in the zone of
+//! `serverTimezone`, whatever the database's own zone is.
+
+use chrono::{DateTime, Local, Offset, TimeZone, Utc};
+use chrono_tz::Tz;
+
+/// Java's three-letter ids that are not in the time zone database.
+const SHORT_IDS: [(&str, &str); 11] = [
+    ("AET", "Australia/Sydney"),
+    ("BET", "America/Sao_Paulo"),
+    ("BST", "Asia/Dhaka"),
+    ("CST", "America/Chicago"),
+    ("CTT", "Asia/Shanghai"),
+    ("ECT", "Europe/Paris"),
+    ("IST", "Asia/Kolkata"),
+    ("JST", "Asia/Tokyo"),
+    ("PLT", "Asia/Karachi"),
+    ("PST", "America/Los_Angeles"),
+    ("VST", "Asia/Ho_Chi_Minh"),
+];
+
+/// A value of `serverTimezone` or `connectionTimeZone`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Zone {
+    /// The zone of this host.
+    Local,
+    Named(Tz),
+    Fixed {
+        offset_s: i32,
+    },
+}
+
+impl Zone {
+    /// Accepts what Java's `ZoneId` does: `Asia/Shanghai`, `GMT+8`, `+08:00`.
+    pub fn parse(text: &str) -> Option<Self> {
+        match text {
+            "LOCAL" => return Some(Self::Local),
+            "Z" | "UT" => return Some(Self::Fixed { offset_s: 0 }),
+            _ => {}
+        }
+        let name = SHORT_IDS.iter().find(|(id, _)| *id == text).map_or(text, |(_, name)| name);
+        let mut zones = chrono_tz::TZ_VARIANTS.iter();
+        if let Some(zone) = zones.find(|zone| zone.name().eq_ignore_ascii_case(name)) {
+            return Some(Self::Named(*zone));
+        }
+        let prefixes = ["GMT", "UTC", "UT", ""];
+        let offset = prefixes.iter().find_map(|prefix| text.strip_prefix(prefix))?;
+        let (sign, digits) = match offset.split_at_checked(1)? {
+            ("+", digits) => (1, digits),
+            ("-", digits) => (-1, digits),
+            _ => return None,
+        };
+        let (hours, minutes) = match digits.split_once(':') {
+            Some(parts) => parts,
+            None if digits.len() == 4 => digits.split_at_checked(2)?,
+            None => (digits, "0"),
+        };
+        let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok()?);
+        let offset_s = sign * (i32::from(hours) * 3_600 + i32::from(minutes) * 60);
+        (hours <= 14 && minutes < 60).then_some(Self::Fixed { offset_s })
+    }
+
+    /// The current offset from UTC, in seconds.
+    pub fn offset_s(self) -> i32 {
+        self.offset_s_at(Utc::now())
+    }
+
+    fn offset_s_at(self, time: DateTime<Utc>) -> i32 {
+        let time = time.naive_utc();
+        match self {
+            Self::Local => Local.offset_from_utc_datetime(&time).local_minus_utc(),
+            Self::Named(zone) => zone.offset_from_utc_datetime(&time).fix().local_minus_utc(),
+            Self::Fixed { offset_s } => offset_s,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn minutes(text: &str, month: u32) -> Option<i32> {
+        let time = Utc.with_ymd_and_hms(2025, month, 1, 0, 0, 0).unwrap();
+        Zone::parse(text).map(|zone| zone.offset_s_at(time) / 60)
+    }
+
+    #[test]
+    fn zones_are_parsed_as_in_java() {
+        for text in ["Asia/Shanghai", "PRC", "CTT", "GMT+8", "GMT+08:00", "UTC+0800", "+8:00"] {
+            assert_eq!(minutes(text, 1), Some(480), "{text}");
+        }
+        assert_eq!([minutes("UTC", 1), minutes("GMT-03:30", 1)], [Some(0), Some(-210)]);
+        assert_eq!([1, 7].map(|month| minutes("Europe/Berlin", month)), [Some(60), Some(120)]);
+        for text in ["Mars/Olympus", "GMT+", "GMT+25", "+08:60", "8", "+é1é", "GMTé"] {
+            assert_eq!(minutes(text, 1), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! The rows are the truth: starts, SQL edits, invalid rows and restores.
+
+use crate::engine::{Engine, Kind};
+use crate::nacos;
+use crate::support::*;
+
+/// Inserts a row without history. `tenant` and `content` are SQL expressions.
+fn insert(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
+    engine.sql(&format!(
+        "INSERT INTO config_info (data_id, group_id, tenant_id, content) \
+         VALUES ('{data_id}', 'g', {tenant}, {content})"
+    ));
+}
+
+pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
+    let mut node = node(engine, &[]);
+    for name in ["plain", "restored", "half", "diverged"] {
+        published(&node, name, "ours");
+    }
+    assert_eq!(publish_with(&node, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
+    remove(&node, "restored");
+    node.terminate();
+    insert(engine, "''", "restored", "'from a dump'");
+    nacos::remove(engine, "", "half");
+    nacos::remove_beta(engine, "", "beta");
+    nacos::update(engine, "", "diverged", "theirs");
+    nacos::add(engine, "", "of-2", "two");
+    nacos::add(engine, "public", "of-3", "three");
+
+    let before = engine.dump();
+    assert!(before.contains("from a dump"), "{before}");
+    node.start_again();
+    for (name, expected) in [
+        ("plain", "ours"),
+        ("restored", "from a dump"),
+        ("half", "ours"),
+        ("beta", "b"),
+        ("diverged", "theirs"),
+        ("of-2", "two"),
+        ("of-3", "three"),
+    ] {
+        assert_eq!(content(&node, name).as_deref(), Some(expected), "{name}");
+        let history = format!("/nacos/v1/cs/history?search=accurate&dataId={name}&group=g");
+        assert_eq!(call(&node, "GET", &history, "").status, 200);
+    }
+    let report = status(&node);
+    assert!(report.contains("PROBLEMS (1)") && report.contains("\"half\""), "{report}");
+    node.terminate();
+    assert_eq!(engine.dump(), before);
+
+    // Nor does polling change them.
+    let tables = ["config_info", "config_info_gray", "config_tags_relation", "his_config_info"];
+    let rows = || tables.map(|table| engine.sql(&format!("SELECT * FROM {table}")));
+    let before = rows();
+    node.start_again();
+    polled(engine, &node);
+    assert_eq!(rows(), before);
+}
+
+pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
+    insert(engine, "''", "c", "'precious'");
+    let (mut node, other) = (node(engine, &[]), node(engine, &[]));
+    remove(&node, "c");
+    insert(engine, "''", "c", "'restored'");
+    sees(&node, "c", Some("restored"));
+    sees(&other, "c", Some("restored"));
+    node.terminate();
+    node.start_again();
+    assert_eq!(content(&node, "c").as_deref(), Some("restored"));
+    // An old deletion in history does not turn the removal of a duplicate into a deletion.
+    nacos::remove(engine, "", "c");
+    for _ in 0..2 {
+        polled(engine, &node);
+        polled(engine, &other);
+    }
+    insert(engine, "'public'", "c", "'again'");
+    insert(engine, "''", "c", "'again'");
+    polled(engine, &node);
+    engine.sql("DELETE FROM config_info WHERE tenant_id = ''");
+    polled(engine, &node);
+    assert_eq!(engine.sql("SELECT content FROM config_info"), ["again"]);
+    assert_eq!(content(&node, "c").as_deref(), Some("again"));
+}
+
+pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
+    let mut node = node(engine, &[]);
+    let mut names = Vec::new();
+    let columns = ["", ", md5 = md5('edited')", ", md5 = md5('edited'), gmt_modified = NOW()"];
+    for tenant in ["", "public"] {
+        for (number, more) in columns.iter().enumerate() {
+            let name = format!("c{number}{tenant}");
+            published(&node, &name, "first");
+            published(&node, &name, "second");
+            engine.sql(&format!(
+                "UPDATE config_info SET content = 'edited'{more} \
+                 WHERE data_id = '{name}' AND tenant_id = '{tenant}'"
+            ));
+            sees(&node, &name, Some("edited"));
+            names.push(name);
+        }
+    }
+    node.terminate();
+    node.start_again();
+    let cas = format!("casMd5: {}", nacos::md5("edited"));
+    for name in &names {
+        assert_eq!(content(&node, name).as_deref(), Some("edited"), "{name}");
+        assert_eq!(publish_with(&node, &cas, &format!("dataId={name}&content=new")).text(), "true");
+    }
+    assert_eq!(engine.sql("SELECT DISTINCT content FROM config_info"), ["new"]);
+
+    // Many edits are read in batches.
+    nacos::add_beta(engine, "public", "c2", "gray", "127.0.0.1");
+    sees(&node, "c2", Some("gray"));
+    engine.sql("UPDATE config_info SET content = data_id");
+    for name in &names {
+        sees(&node, name, Some(if name == "c2" { "gray" } else { name }));
+    }
+
+    engine.sql("UPDATE config_info SET type = 'yaml' WHERE data_id = 'c0'");
+    let details = "/nacos/v1/cs/configs?show=all&dataId=c0&group=g";
+    until("the type is served", || call(&node, "GET", details, "").json()["type"] == "yaml");
+
+    // Different edits of both rows are reported, and a publish keeps both in history.
+    engine.sql("UPDATE config_info SET content = CONCAT('in-', tenant_id) WHERE data_id = 'c1'");
+    until("the conflict is named", || status(&node).contains("conflicting rows"));
+    published(&node, "c1", "resolved");
+    until("the conflict is resolved", || !status(&node).contains("PROBLEMS"));
+    let kept = "SELECT content FROM his_config_info WHERE content LIKE 'in-%' ORDER BY content";
+    assert_eq!(engine.sql(kept), ["in-", "in-public"]);
+}
+
+pub fn invalid_rows_are_named_and_affect_no_others(engine: &mut Engine) {
+    if engine.kind() == Kind::PostgreSql {
+        let unchecked = "DROP DATABASE nacos; \
+                         CREATE DATABASE nacos OWNER nacos ENCODING 'SQL_ASCII' TEMPLATE template0";
+        engine.try_sql(unchecked).expect("make a database that accepts any bytes");
+        engine.make_tables();
+    }
+    insert(engine, "NULL", "no-tenant", "'x'");
+    insert(engine, "'public'", "good", "'fine'");
+    insert(engine, "'public'", "odd-time", "'timeless'");
+    engine.sql(
+        "INSERT INTO config_info_gray (data_id, group_id, tenant_id, content, gray_name, \
+         gray_rule) VALUES ('good', 'g', 'public', 'x', 'broken', 'not json'); \
+         INSERT INTO permissions (role, resource, action) VALUES ('ops', 'a:*:*', 'all')",
+    );
+    let problems = ["\"no-tenant\"", "invalid UTF-8", "gray release \"broken\"", "role \"ops\""];
+    if engine.kind() == Kind::PostgreSql {
+        engine.sql("UPDATE config_info SET gmt_modified = 'infinity' WHERE data_id = 'odd-time'");
+        insert(engine, "'public'", "binary", "E'a\\xff'");
+    } else {
+        engine.sql(
+            "SET sql_mode = ''; \
+             UPDATE config_info SET gmt_modified = 0 WHERE data_id = 'odd-time'; \
+             ALTER TABLE config_info MODIFY content longblob NOT NULL",
+        );
+        insert(engine, "'public'", "binary", "x'61ff'");
+        insert(engine, "'public'", "large", "REPEAT('x', 2000000)");
+        engine.try_sql("SET GLOBAL max_allowed_packet = 1048576").expect("lower the limit");
+    }
+    let node = node(engine, &[]);
+    assert_eq!(content(&node, "good").as_deref(), Some("fine"));
+    assert_eq!(content(&node, "odd-time").as_deref(), Some("timeless"));
+    let report = status(&node);
+    for problem in &problems {
+        assert!(report.contains(problem), "{problem}: {report}");
+    }
+    let count = || metric(&node, "nacre_database_problems");
+    until("they are counted", || count() == Some(problems.len() as f64));
+    if engine.kind() == Kind::MariaDb {
+        assert_eq!(content(&node, "large").map(|text| text.len()), Some(2_000_000));
+        assert_eq!(publish(&node, "too-large", &"x".repeat(1_100_000), "").text(), "false");
+    }
+    published(&node, "good", "better");
+    published(&node, "odd-time", "timely");
+    assert_eq!(engine.sql("SELECT gray_name FROM config_info_gray"), ["broken"]);
+    engine.sql(
+        "DELETE FROM config_info WHERE data_id IN ('no-tenant', 'binary'); \
+         DELETE FROM config_info_gray; DELETE FROM permissions",
+    );
+    until("no problem is left", || count() == Some(0.0));
+}
+
+pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
+    let node = node(engine, &[]);
+    for number in 0..12 {
+        published(&node, &format!("c{number}"), "dumped");
+    }
+    let dump = engine.dump();
+    published(&node, "c0", "later");
+    published(&node, "new", "later");
+    engine.sql("TRUNCATE TABLE config_info");
+    until("a restore is suspected", || status(&node).contains("as during a restore"));
+    assert_eq!(content(&node, "c5").as_deref(), Some("dumped"));
+    // The node reconnects while only some of the tables exist.
+    engine.sql("DROP TABLE config_info_gray");
+    until("it adapts to the missing table", || node.log_tail().contains("older Nacos"));
+    engine.sql(&dump);
+    sees(&node, "c0", Some("dumped"));
+    sees(&node, "new", None);
+    until("gray releases work again", || {
+        publish_with(&node, "betaIps: 127.0.0.1", "dataId=c1&content=gray").text() == "true"
+    });
+    // History continues with numbers that were seen before.
+    nacos::remove(engine, "", "c2");
+    sees(&node, "c2", None);
+    until("no problem is left", || !status(&node).contains("PROBLEMS"));
+}

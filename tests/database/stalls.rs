@@ -1,0 +1,97 @@
+//! Locks, and a database that responds late or not at all.
+
+use crate::accounts::login;
+use crate::engine::{Engine, Kind};
+use crate::nacos;
+use crate::relay::Relay;
+use crate::support::*;
+use std::thread;
+
+const LOCK_ROW: &str = "BEGIN; UPDATE config_info SET app_name = 'x' \
+    WHERE data_id = 'locked' AND group_id = 'g' AND tenant_id = 'public'";
+
+pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
+    let patient = node(engine, &[&engine.url(&engine.socket_timeout(600))]);
+    let impatient = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
+    published(&patient, "locked", "before");
+    thread::scope(|scope| {
+        let lock = engine.hold(LOCK_ROW);
+        let waiting = scope.spawn(|| published(&patient, "locked", "after"));
+        // Takes its whole timeout, so the other write is waiting by then.
+        let rejected = publish(&impatient, "locked", "never", "");
+        assert_eq!(rejected.status, 503, "{}", rejected.text());
+        published(&patient, "other", "ours");
+        nacos::add(engine, "dev", "unrelated", "x");
+        nacos::update(engine, "public", "other", "theirs");
+        sees(&patient, "other", Some("theirs"));
+        assert!(!waiting.is_finished());
+        drop(lock);
+    });
+    sees(&impatient, "locked", Some("after"));
+    let written = engine.sql("SELECT COUNT(*) FROM his_config_info WHERE data_id = 'locked'");
+    assert_eq!(written, ["2"], "the rejected write was not applied later");
+    let timeouts = "nacre_database_refused_total{reason=\"timeout\"}";
+    until("the timeout is counted", || metric(&impatient, timeouts) == Some(1.0));
+}
+
+pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
+    let node = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
+    published(&node, "c", "one");
+    let lock = |table: &str| match engine.kind() {
+        Kind::MariaDb => engine.hold(&format!("LOCK TABLES {table} WRITE")),
+        Kind::PostgreSql => engine.hold(&format!("BEGIN; LOCK TABLE {table}")),
+    };
+    let history = lock("his_config_info");
+    engine.sql("UPDATE config_info SET content = 'during'");
+    sees(&node, "c", Some("during"));
+    drop(history);
+    let configs = lock("config_info");
+    until("the lock is reported", || status(&node).contains("is locked"));
+    drop(configs);
+    engine.sql("UPDATE config_info SET content = 'after'");
+    sees(&node, "c", Some("after"));
+    until("the report ends", || !status(&node).contains("is locked"));
+}
+
+pub fn a_stalled_database_times_out_and_recovers(engine: &mut Engine) {
+    let relay = Relay::start(engine, None);
+    let node = node(engine, &[&relay.url(engine, &engine.socket_timeout(2))]);
+    until("a write is accepted", || publish(&node, "c", "one", "").text() == "true");
+    relay.stall(true);
+    assert_eq!(publish(&node, "c", "never", "").status, 503);
+    until("the timeout is reported", || status(&node).contains("within socketTimeout"));
+    assert_eq!(content(&node, "c").as_deref(), Some("one"));
+    nacos::add(engine, "public", "meanwhile", "x");
+    relay.stall(false);
+    sees(&node, "meanwhile", Some("x"));
+    assert_eq!(engine.sql("SELECT DISTINCT content FROM config_info WHERE data_id = 'c'"), ["one"]);
+    until("writes are accepted again", || publish(&node, "c", "two", "").text() == "true");
+}
+
+pub fn logins_work_after_a_late_database(engine: &mut Engine) {
+    let mut node = node(engine, &["nacos.core.auth.enabled=true"]);
+    assert_eq!(call(&node, "POST", "/nacos/v3/auth/user/admin", "password=secret-1").status, 200);
+    let token = login(&node, "nacos", "secret-1").json()["accessToken"].clone();
+    node.terminate();
+    engine.kill();
+    node.begin_again();
+    until("it waits for the database", || node.log_tail().contains("cannot be used"));
+    engine.start_again();
+    node.wait();
+    let token = token.as_str().expect("a token");
+    let read = format!("/nacos/v1/cs/configs?dataId=c&group=g&accessToken={token}");
+    assert_eq!(call(&node, "GET", &read, "").status, 404);
+    assert_eq!(login(&node, "nacos", "secret-1").status, 200);
+}
+
+/// From MariaDB 12 on, `read_only` is a word.
+#[test]
+fn read_only_may_be_a_word() {
+    crate::with_tables(Kind::MariaDb, |engine| {
+        for (word, status) in [("'OFF'             ", 200), ("'NO_LOCK_NO_ADMIN'", 503)] {
+            let relay = Relay::start(engine, Some(("@@global.read_only", word)));
+            let node = node(engine, &[&relay.url(engine, "useSSL=false")]);
+            assert_eq!(publish(&node, "c", "one", "").status, status, "{word}");
+        }
+    });
+}

@@ -1,0 +1,46 @@
+//! Time zones and clocks. A Nacos server polls for rows with `gmt_modified >=` the time of its last
+//! poll in the zone of its URL, and ignores a row that is older than the one in its cache.
+
+use crate::engine::Kind;
+use crate::support::*;
+use std::time::UNIX_EPOCH;
+
+#[test]
+fn writes_are_in_the_time_zone_of_the_url() {
+    crate::with_tables(Kind::MariaDb, |engine| {
+        engine.try_sql("SET GLOBAL time_zone = '+00:00'").expect("set the server's zone");
+        let shanghai = || engine.sql("SELECT UTC_TIMESTAMP(3) + INTERVAL 8 HOUR").remove(0);
+        let node = node(engine, &[&engine.url("serverTimezone=Asia/Shanghai")]);
+        assert!(node.log_tail().contains("serverTimezone is ahead"), "{}", node.log_tail());
+        let last_poll = shanghai();
+        published(&node, "c", "one");
+        published(&node, "gone", "one");
+        remove(&node, "gone");
+        assert_eq!(publish_with(&node, "betaIps: 127.0.0.2", "dataId=c&content=b").text(), "true");
+        let since = format!("BETWEEN '{last_poll}' AND '{}' + INTERVAL 1 SECOND", shanghai());
+        for table in ["config_info", "config_info_gray", "his_config_info"] {
+            let seen = format!("SELECT DISTINCT gmt_modified {since} FROM {table}");
+            assert_eq!(engine.sql(&seen), ["1"], "{table}");
+        }
+        let details = call(&node, "GET", "/nacos/v1/cs/configs?show=all&dataId=c&group=g", "");
+        let modified_s = details.json()["modifyTime"].as_u64().expect("a time") / 1_000;
+        let now_s = UNIX_EPOCH.elapsed().expect("a clock").as_secs();
+        assert!(modified_s.abs_diff(now_s) < 3_600, "times are read in the same zone");
+
+        engine.sql("UPDATE config_info SET gmt_modified = '2037-01-01'");
+        published(&node, "c", "two");
+        let years = engine.sql("SELECT DISTINCT YEAR(gmt_modified) FROM config_info");
+        assert_eq!(years, ["2037"], "a row's time never goes back");
+    });
+}
+
+#[test]
+fn a_wrong_clock_is_reported() {
+    crate::with_tables(Kind::MariaDb, |engine| {
+        let behind = "SET GLOBAL init_connect = 'SET timestamp = UNIX_TIMESTAMP() - 7200'";
+        engine.try_sql(behind).expect("set the clock of new sessions");
+        let node = node(engine, &[]);
+        assert!(status(&node).contains("clock is more than 10 s behind"), "{}", status(&node));
+        published(&node, "c", "one");
+    });
+}
