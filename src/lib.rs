@@ -27,6 +27,7 @@ pub mod process;
 pub mod properties;
 pub mod raft;
 pub mod reactor;
+pub mod reconcile;
 pub mod telemetry;
 pub mod tls;
 pub mod typed_api;

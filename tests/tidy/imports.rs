@@ -37,6 +37,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "src",
         &[
             "properties",
+            "reconcile",
             "executor",
             "engine",
             "process",
