@@ -230,18 +230,33 @@ impl<D: Clone + Eq> Observation<D> {
     }
 
     /// The baseline after [`Decision::InSync`]. Revisions never decrease here: after a stale read,
-    /// the current content would otherwise look like a new change.
+    /// the current content would otherwise look like a new change. Without a valid `previous`
+    /// nothing exposes a stale read, so a first baseline needs current reads of both sides.
     pub fn in_sync(&self, previous: Option<&Baseline<D>>) -> Baseline<D> {
         let highest = |side| {
             let valid = previous.filter(|it| side == Replica::Remote || it.cluster == self.cluster);
-            self.version(side).revision.max(valid.and_then(|it| it.revision(side)))
+            let pending = valid.and_then(|it| it.pending.as_ref()).filter(|it| it.target != side);
+            let recorded = valid.and_then(|it| it.revision(side));
+            self.version(side).revision.max(recorded).max(pending.and_then(|it| it.source.revision))
         };
+        // A write that is not visible may still have been applied. If its target changes next, that
+        // may be the write itself and not a user's change.
+        let unseen = previous
+            .filter(|it| it.cluster == self.cluster)
+            .and_then(|it| it.pending.as_ref())
+            .filter(|it| !is_newer(self.version(it.target).revision, it.replaced.revision));
+        let pending = unseen.map(|write| {
+            let (target, origin) = (write.target, write.target.other());
+            let source = Version { digest: self.local.digest.clone(), revision: highest(origin) };
+            let replaced = Version { revision: write.replaced.revision, ..source.clone() };
+            Box::new(PendingWrite { target, source, replaced })
+        });
         Baseline {
             cluster: self.cluster,
             digest: self.local.digest.clone(),
             local_revision: highest(Replica::Local),
             remote_revision: highest(Replica::Remote),
-            pending: None,
+            pending,
         }
     }
 
@@ -264,3 +279,6 @@ impl<D: Clone + Eq> Observation<D> {
         Baseline::copied(self.cluster, self.version(target.other()), target, written)
     }
 }
+
+#[cfg(test)]
+mod tests;

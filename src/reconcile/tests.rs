@@ -1,0 +1,219 @@
+//! A seeded simulation of one item on two sides: users edit, revert and delete it, sides are
+//! restored and wiped, reads are stale, and the reconciler crashes between any two steps.
+//!
+//! Clock skew cannot matter, because no input is a time. The revisions of both sides advance at
+//! unrelated rates instead. Replay one run with `NACRE_RECONCILE_SEED=N`.
+
+use super::*;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use std::collections::BTreeSet;
+
+const SEEDS: u64 = 20_000;
+const EVENTS: usize = 60;
+const SIDES: [Replica; 2] = [Replica::Local, Replica::Remote];
+
+/// One state of a side, with what only the simulation knows about it.
+#[derive(Debug, Clone, Default)]
+struct State {
+    content: Option<u32>,
+    revision: u64,
+    /// The user's write that produced it; 0 for an empty store.
+    write: u32,
+    /// The writes that this one has superseded.
+    ancestors: BTreeSet<u32>,
+}
+
+/// The states of a side, oldest first.
+#[derive(Debug)]
+struct Store(Vec<State>);
+
+impl Store {
+    fn current(&self) -> &State {
+        self.0.last().unwrap()
+    }
+
+    fn push(&mut self, state: State, random: &mut StdRng) {
+        // Other items use revisions too.
+        let revision = self.current().revision + random.random_range(1..4);
+        self.0.push(State { revision, ..state });
+    }
+}
+
+struct Simulation {
+    random: StdRng,
+    stores: [Store; 2],
+    cluster: u128,
+    baseline: Option<Baseline<u32>>,
+    writes: u32,
+    has_faults: bool,
+    /// How often each decision was made: in sync, copy, delete, conflict.
+    decisions: [u32; 4],
+}
+
+impl Simulation {
+    fn new(seed: u64) -> Self {
+        Self {
+            random: StdRng::seed_from_u64(seed),
+            stores: SIDES.map(|_| Store(vec![State::default()])),
+            cluster: 1,
+            baseline: None,
+            writes: 0,
+            has_faults: true,
+            decisions: [0; 4],
+        }
+    }
+
+    fn fault(&mut self) -> bool {
+        self.has_faults && self.random.random_ratio(1, 6)
+    }
+
+    fn user_writes(&mut self, at: usize) {
+        self.writes += 1;
+        let store = &mut self.stores[at];
+        let content = match self.random.random_range(0..5) {
+            0 => None,
+            // A rollback by the user is a new write of old content.
+            1 => store.0[self.random.random_range(0..store.0.len())].content,
+            _ => Some(self.writes),
+        };
+        if content != store.current().content {
+            let mut ancestors = store.current().ancestors.clone();
+            ancestors.insert(store.current().write);
+            store.push(
+                State { content, revision: 0, write: self.writes, ancestors },
+                &mut self.random,
+            );
+        }
+    }
+
+    /// Goes back to a backup; the first one is the empty store. nacre gets a new cluster id.
+    fn restore(&mut self, at: usize) {
+        let kept = self.random.random_range(1..=self.stores[at].0.len());
+        self.stores[at].0.truncate(kept);
+        self.cluster += u128::from(SIDES[at] == Replica::Local);
+    }
+
+    fn read(&mut self, at: usize, may_lag: bool) -> State {
+        let lag = if may_lag && self.fault() { self.random.random_range(1..4) } else { 0 };
+        let states = &self.stores[at].0;
+        states[(states.len() - 1).saturating_sub(lag)].clone()
+    }
+
+    /// One pass of the protocol. With `winner`, a user resolves a conflict of current versions.
+    fn reconcile(&mut self, winner: Option<Replica>) -> Decision {
+        let states = [0, 1].map(|at| self.read(at, winner.is_none()));
+        let [local, remote] =
+            states.each_ref().map(|it| Version { digest: it.content, revision: Some(it.revision) });
+        let seen = Observation { cluster: ClusterId(self.cluster), local, remote };
+        let decision =
+            winner.map_or_else(|| decide(self.baseline.as_ref(), &seen), |it| seen.overwrite(it));
+        let (kind, target) = match decision {
+            Decision::InSync => (0, None),
+            Decision::Copy { to } => (1, Some(to)),
+            Decision::Delete { from } => (2, Some(from)),
+            Decision::Conflict(_) => (3, None),
+        };
+        self.decisions[kind] += 1;
+        // See `Observation::in_sync` for why a first baseline needs current reads.
+        let is_valid = self.baseline.as_ref().is_some_and(|it| it.cluster == seen.cluster);
+        let is_current = [0, 1].map(|at| states[at].revision == self.stores[at].current().revision);
+        if decision == Decision::InSync && (is_valid || is_current == [true; 2]) && !self.fault() {
+            self.baseline = Some(seen.in_sync(self.baseline.as_ref()));
+        }
+        let Some(target) = target else { return decision };
+        let to = usize::from(target == Replica::Remote);
+        self.baseline = seen.before_write(self.baseline.as_ref(), target).or(self.baseline.take());
+        if self.fault() {
+            let at = self.random.random_range(0..2);
+            self.user_writes(at);
+        }
+        // A crash, or the condition of the write fails.
+        let replaced = self.stores[to].current().clone();
+        if self.fault() || replaced.revision != states[to].revision {
+            return decision;
+        }
+        let source = &states[1 - to];
+        if winner.is_none() && replaced.content.is_some() {
+            assert!(source.write != 0, "deleted what no user deleted");
+            assert!(
+                !replaced.ancestors.contains(&source.write),
+                "replaced {replaced:?} by the older {source:?}"
+            );
+        }
+        let mut written = source.clone();
+        if winner.is_some() {
+            self.writes += 1;
+            written.write = self.writes;
+        }
+        self.stores[to].push(written, &mut self.random);
+        if !self.fault() {
+            self.baseline =
+                Some(seen.after_write(target, Some(self.stores[to].current().revision)));
+        }
+        decision
+    }
+
+    fn is_equal(&self) -> bool {
+        self.stores[0].current().content == self.stores[1].current().content
+    }
+
+    fn run(&mut self) {
+        for _ in 0..EVENTS {
+            let at = self.random.random_range(0..2);
+            match self.random.random_range(0..40) {
+                0..10 => self.user_writes(at),
+                10 => self.restore(at),
+                11 if self.fault() => self.baseline = None,
+                12..15 => drop(self.reconcile(Some(SIDES[at]))),
+                _ => drop(self.reconcile(None)),
+            }
+        }
+        self.has_faults = false;
+        if let Decision::Conflict(_) = self.reconcile(None) {
+            let winner = SIDES[self.random.random_range(0..2)];
+            self.reconcile(Some(winner));
+        }
+        assert!(self.is_equal(), "neither converged nor reported a conflict");
+        assert_eq!(self.reconcile(None), Decision::InSync);
+    }
+}
+
+/// Names the seed if the run fails.
+struct Replay(u64);
+
+impl Drop for Replay {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("replay with NACRE_RECONCILE_SEED={}", self.0);
+        }
+    }
+}
+
+#[test]
+fn nothing_is_lost_and_the_sides_converge_or_conflict() {
+    if let Ok(seed) = std::env::var("NACRE_RECONCILE_SEED") {
+        return Simulation::new(seed.parse().unwrap()).run();
+    }
+    let mut decisions = [0; 4];
+    for seed in 0..SEEDS {
+        let (_replay, mut simulation) = (Replay(seed), Simulation::new(seed));
+        simulation.run();
+        decisions.iter_mut().zip(simulation.decisions).for_each(|(sum, count)| *sum += count);
+    }
+    assert!(decisions.iter().all(|count| u64::from(*count) > SEEDS / 2), "{decisions:?}");
+}
+
+#[test]
+fn without_faults_changes_of_one_side_at_a_time_never_conflict() {
+    for seed in 0..100 {
+        let mut simulation = Simulation { has_faults: false, ..Simulation::new(seed) };
+        for _ in 0..EVENTS {
+            let at = simulation.random.random_range(0..2);
+            simulation.user_writes(at);
+            let written = simulation.stores[at].current().content;
+            simulation.reconcile(None);
+            assert_eq!(simulation.stores[1 - at].current().content, written, "seed {seed}");
+        }
+    }
+}
