@@ -235,6 +235,9 @@ pub struct Facts {
     pub plugins: Arc<Plugins>,
     /// The operator's rules for requests and connections.
     pub limits: Arc<Limits>,
+    /// Set once the replicated log is open.
+    pub cluster_id: std::sync::OnceLock<crate::reconcile::ClusterId>,
+    pub has_database: bool,
 }
 
 impl Endpoint {

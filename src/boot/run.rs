@@ -370,6 +370,8 @@ fn facts(
         config: core::config_rules(settings),
         plugins: Arc::new(settings.plugins.clone()),
         limits: Arc::clone(limits),
+        cluster_id: std::sync::OnceLock::new(),
+        has_database: settings.database.is_some(),
     }
 }
 
@@ -677,6 +679,12 @@ async fn open_store(
     let members = shared.facts.members.clone();
     let health = (shared.readiness.clone(), members, shared.metrics.core(core));
     consistency::start(durable, &shared.settings, health)?;
+    if let Some(group) = durable.group() {
+        shared
+            .facts
+            .cluster_id
+            .get_or_init(|| crate::reconcile::ClusterId(group.identity().cluster));
+    }
     // Wake the cores, so that each opens its gRPC port.
     shared.core_wakers.iter().for_each(|core_waker| core_waker.wake());
     let days = shared.settings.config.retention_days;

@@ -53,6 +53,9 @@ fn state_map(facts: &Facts, authenticator: &Authenticator) -> String {
         "auth_admin_request": first.to_string(),
         "login_page_enabled": policy.console.to_string(),
         "console_ui_enabled": facts.pages.to_string(),
+        // Not in Nacos. The id is null during startup.
+        "cluster_id": facts.cluster_id.get(),
+        "external_database": facts.has_database.to_string(),
     });
     if let Some(oidc) = &policy.oidc {
         // For the console's page of logins.

@@ -45,6 +45,12 @@ pub fn encrypt(data_id: &str, content: &str, now: Option<&Variant>) -> Option<En
     aes::encrypt(&key, content).map(|content| Encrypted { content, key })
 }
 
+/// Encrypts a content with a given data key. The algorithm is deterministic, so this restores the
+/// stored form of a content that a server has decrypted. `None` if the key is not an AES key.
+pub fn encrypt_with_key(key: &str, content: &str) -> Option<String> {
+    aes::encrypt(key, content)
+}
+
 /// The content of a variant as a reader without an encryption plugin needs it.
 pub fn readable<'a>(data_id: &str, variant: &'a Variant) -> Cow<'a, str> {
     decrypted(data_id, variant.details().encrypted_data_key, variant.content())

@@ -33,7 +33,12 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
     let mut request = Parts::of(input)?.publish(content);
     request.cas_md5 = input.header("casmd5")?.map(owned);
     request.addition = addition(input)?;
-    api.facts.plugins.prepare(&api.tables, &mut request).await?;
+    // A migration copies the stored form, which is plain text if the source had no encryption.
+    let is_verbatim = input.header("nacre-verbatim")? == Some("true")
+        && crate::plugins::encryption::is_meant(request.data_id.as_deref().unwrap_or_default());
+    if !is_verbatim {
+        api.facts.plugins.prepare(&api.tables, &mut request).await?;
+    }
     let call = message::config::Call::Publish { request: Box::new(request), by: by(input) };
     let answer = api.ask(Call::Config(call)).await?;
     match decided(answer) {
