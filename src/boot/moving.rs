@@ -1,9 +1,11 @@
-//! The command lines of `nacre import` and `nacre bridge`.
+//! The command lines of `nacre import`, `nacre bridge` and `nacre bridge-resolve`.
+
+mod bridge;
 
 use crate::boot::{prompt, text};
 use crate::clock::Epoch;
 use crate::local_admin::wire::Refusal;
-use crate::moving::bridge::Bridge;
+use crate::moving::configs::Name;
 use crate::moving::copy_configs::Policy;
 use crate::moving::http::{Fault, Http, Limits, Login};
 use crate::moving::import::{Choices, Import};
@@ -11,9 +13,13 @@ use crate::moving::parallel::JOBS_MAX;
 use crate::moving::people::Node;
 use crate::moving::side::{PUBLIC, Side};
 use crate::moving::source::{Archive, Source};
+use crate::moving::state::{StateDirectory, StateError};
+use crate::process::signals::Signals;
+use bridge::{BridgeCommand, ResolveCommand};
 use clap::{Args, Subcommand, ValueEnum};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The new server, unless another is named.
@@ -25,11 +31,8 @@ const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// Time for a request of an import. A deep page of a large table takes a database long.
 const IMPORT_WITHIN: Duration = Duration::from_secs(60);
 
-/// Time for a request of the bridge: a server that takes longer counts as one that is away.
-const BRIDGE_WITHIN: Duration = Duration::from_secs(10);
-
-/// Time until the bridge asks a server again that does not answer at its start.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+/// The default of `--max-deletions`.
+const DELETIONS_MAX: usize = 10;
 
 /// Tools to move from a running Nacos.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
@@ -39,27 +42,26 @@ pub enum Moving {
     /// there, 1: something differs or was refused, 2: a server does not answer
     Import(ImportCommand),
     /// Keep the old and the new server equal while clients move, until the command is ended:
-    /// instances of each side appear on the other one, and the later publish of a config counts
+    /// instances of each side appear on the other one, and a change of a config on one side is
+    /// copied to the other; what both have changed is a conflict and is left alone
     Bridge(BridgeCommand),
-}
-
-/// What to keep equal.
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct BridgeCommand {
-    /// Address of the old server, such as http://old:8848
-    pub source: String,
-    #[command(flatten)]
-    pub servers: Servers,
-    /// File that always has the state as JSON: clients and instances on both sides, differences
-    #[arg(long, value_name = "FILE")]
-    pub status: Option<PathBuf>,
-    /// Requests at a time
-    #[arg(long, default_value_t = 16, value_parser = jobs())]
-    pub jobs: u16,
+    /// List the conflicts of a bridge, or resolve them; exit code 1: conflicts remain
+    BridgeResolve(ResolveCommand),
 }
 
 fn jobs() -> clap::builder::RangedI64ValueParser<u16> {
     clap::value_parser!(u16).range(1..=JOBS_MAX as i64)
+}
+
+fn config_name(text: &str) -> Result<Name, &'static str> {
+    let parts: Vec<_> = text.split('/').map(str::to_owned).collect();
+    match <[String; 3]>::try_from(parts) {
+        Ok(parts) if !parts.iter().any(String::is_empty) => {
+            let [namespace, group, data_id] = parts;
+            Ok(Name { namespace, group, data_id })
+        }
+        _ => Err("expected NAMESPACE/GROUP/DATA_ID, such as public/DEFAULT_GROUP/app.yaml"),
+    }
 }
 
 /// What to import.
@@ -82,6 +84,12 @@ pub struct ImportCommand {
     #[arg(long, value_name = "VERSIONS", default_value_t = 10,
           value_parser = clap::value_parser!(u16).range(0..=500))]
     pub history: u16,
+    /// A config that has only a beta release, which no API lists; may be repeated
+    #[arg(long, value_name = "NAMESPACE/GROUP/DATA_ID", value_parser = config_name)]
+    pub beta: Vec<Name>,
+    /// Write nothing if `--conflict overwrite` would delete more items than this
+    #[arg(long, value_name = "COUNT", default_value_t = DELETIONS_MAX)]
+    pub max_deletions: usize,
     /// Requests at a time
     #[arg(long, default_value_t = 32, value_parser = jobs())]
     pub jobs: u16,
@@ -112,6 +120,10 @@ pub struct Servers {
     /// File with a token of the new server, instead of user and password
     #[arg(long, value_name = "FILE", conflicts_with = "to_user")]
     pub to_token_file: Option<PathBuf>,
+    /// Directory for the baseline, the list of imported items and the write log [default: one for
+    /// each pair of addresses in ~/.local/state/nacre/migration]
+    #[arg(long, value_name = "DIRECTORY")]
+    pub state: Option<PathBuf>,
 }
 
 /// What happens to things that the new server has with other content.
@@ -138,6 +150,12 @@ impl From<Fault> for Refusal {
     }
 }
 
+impl From<StateError> for Refusal {
+    fn from(error: StateError) -> Self {
+        Self::unseen(error.to_string())
+    }
+}
+
 type Environment = [(String, String)];
 
 /// Runs a tool. `data` is the data directory of a node on this machine, if there is one.
@@ -151,36 +169,9 @@ pub fn run(
 ) -> Result<(String, u8), Refusal> {
     match moving {
         Moving::Import(command) => import(command, data, environment),
-        Moving::Bridge(command) => bridge(command, environment),
+        Moving::Bridge(command) => bridge::run(command, data, environment),
+        Moving::BridgeResolve(command) => bridge::resolve(command),
     }
-}
-
-fn bridge(command: &BridgeCommand, environment: &Environment) -> Result<(String, u8), Refusal> {
-    let clock = Epoch::now();
-    let limits = Limits { connections: 2 * usize::from(command.jobs), within: BRIDGE_WITHIN };
-    let find = |address: &str, login: Login| {
-        let mut told = false;
-        loop {
-            match Side::find(Http::new(address, login.clone(), limits, clock)) {
-                Err(fault) if fault.may_pass() => {
-                    if !std::mem::replace(&mut told, true) {
-                        eprintln!("waiting: {fault}");
-                    }
-                    std::thread::sleep(ASK_AGAIN);
-                }
-                found => return found,
-            }
-        }
-    };
-    let old = find(&command.source, command.servers.old_login(environment)?)?;
-    let new = find(&command.servers.to, command.servers.new_login(environment)?)?;
-    if old.http.base() == new.http.base() {
-        return Err(Refusal::unseen(format!("{} is the new server itself", old.http.base())));
-    }
-    let status = command.status.as_deref();
-    let jobs = usize::from(command.jobs);
-    Bridge { old: &old, new: &new, jobs, status, clock }.run().map_err(Refusal::unseen)?;
-    Ok((String::new(), 0))
 }
 
 fn import(
@@ -197,6 +188,8 @@ fn import(
         namespaces: namespaces.collect(),
         jobs: usize::from(command.jobs),
         history: usize::from(command.history),
+        beta_only: command.beta.clone(),
+        deletions_max: command.max_deletions,
     };
     let source = match Path::new(&command.source).is_file() {
         true => Source::File(file(Path::new(&command.source), &choices.namespaces)?),
@@ -208,7 +201,15 @@ fn import(
     let login = command.servers.new_login(environment)?;
     let target = Side::find(Http::new(&command.servers.to, login, limits, clock))?;
     let node = Node::find(data, target.http.base());
-    let import = Import { source: &source, target: &target, choices: &choices, node, clock };
+    let from = source.server().map_or("file", |side| side.http.base());
+    let bases = [from, target.http.base()];
+    let state = match command.servers.state(bases, data, environment, choices.dry_run) {
+        // A read-only container has no place for it, and the plan says what that costs.
+        Err(_) if command.servers.state.is_none() => None,
+        state => Some(state?),
+    };
+    let (source, target, choices, state) = (&source, &target, &choices, state.as_ref());
+    let import = Import { source, target, choices, node, state, is_stopped: &|| false, clock };
     let plan = import.plan()?;
     print!("{}", import.shown(&plan));
     if plan.conflicts() && choices.policy == Policy::Abort {
@@ -216,10 +217,25 @@ fn import(
                     overwrite replaces it\n";
         return Ok((text.to_owned(), 1));
     }
-    if choices.dry_run {
-        return Ok(("nothing was written: this was a dry run\n".to_owned(), 0));
+    let deletions = plan.deletions();
+    if choices.policy == Policy::Overwrite && deletions > choices.deletions_max {
+        let text = format!(
+            "nothing was written: {deletions} items would be deleted on the new server; confirm \
+             with --max-deletions {deletions}\n"
+        );
+        return Ok((text, 1));
     }
-    let (report, is_complete) = import.run(&plan)?;
+    if choices.dry_run {
+        let text = "nothing was written: this was a dry run\n";
+        return Ok((text.to_owned(), u8::from(plan.has_failures())));
+    }
+    // From here on SIGINT and SIGTERM wait until no former version of a config is current.
+    let (signals, stopped) = (Signals::take()?, AtomicBool::new(false));
+    let is_stopped = &|| {
+        stopped.fetch_or(signals.is_pending(), Ordering::Relaxed);
+        stopped.load(Ordering::Relaxed)
+    };
+    let (report, is_complete) = Import { is_stopped, ..import }.run(&plan)?;
     Ok((report, u8::from(!is_complete)))
 }
 
@@ -240,6 +256,31 @@ fn file(path: &Path, namespaces: &[String]) -> Result<Archive, Refusal> {
 }
 
 impl Servers {
+    /// The state directory for two base URLs: that of `--state`, or the first default that exists
+    /// or can be created. A dry run creates none.
+    fn state(
+        &self,
+        [old, new]: [&str; 2],
+        data: &Path,
+        environment: &Environment,
+        dry_run: bool,
+    ) -> Result<StateDirectory, StateError> {
+        let create = |it: StateDirectory| if dry_run { Ok(it) } else { it.create().map(|()| it) };
+        if let Some(path) = &self.state {
+            return create(StateDirectory(path.clone()));
+        }
+        let roots = [("XDG_STATE_HOME", "nacre"), ("HOME", ".local/state/nacre")];
+        let root = |(variable, below): &(&str, &str)| {
+            let (_, value) = environment.iter().find(|(name, _)| name == variable)?;
+            Some(Path::new(value).join(below)).filter(|path| path.is_absolute())
+        };
+        let below = |root: &Path| StateDirectory::below(&root.join("migration"), old, new);
+        let defaults: Vec<_> = roots.iter().filter_map(root).map(|root| below(&root)).collect();
+        let existing = defaults.iter().cloned().chain([below(data)]).find(|it| it.0.is_dir());
+        let created = || defaults.into_iter().find_map(|it| create(it).ok());
+        existing.or_else(created).map_or_else(|| create(below(data)), Ok)
+    }
+
     fn old_login(&self, environment: &Environment) -> Result<Login, Refusal> {
         let files = (self.password_file.as_deref(), self.token_file.as_deref());
         login(self.user.as_deref(), files, "NACRE_FROM_PASSWORD", "the old server", environment)

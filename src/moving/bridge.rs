@@ -1,64 +1,63 @@
 //! `nacre bridge`: keeps two servers equal while clients move from one to the other.
 //!
-//! Instances and configs have a thread each, so that a long list of the one does not delay the
-//! other. The main thread tells how far it is.
+//! Ephemeral instances, service names and stored items have a thread each, so that a long list of
+//! one does not delay the others. The main thread reports their latest results.
 
+mod access;
 mod alive;
-mod configs;
+pub mod conflicts;
+mod copies;
+mod discovery;
 mod instances;
+mod journal;
+pub mod options;
+mod scanner;
+mod status;
+mod stored;
 
-use super::http::Fault;
 use super::side::Side;
+use super::state::{StateDirectory, StateError};
 use crate::clock::Epoch;
-use configs::{Configs, Moved};
-use instances::{Instances, Names, Round};
-use serde_json::{Value, json};
+use arc_swap::ArcSwapOption;
+use instances::{Instances, Round, ServiceNames};
+use options::Options;
+use status::Status;
+use std::collections::HashSet;
+use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, thread};
+pub use stored::RoundError;
+use stored::{Report, Stored};
 
 /// Time between the beginnings of two rounds.
 const INSTANCES_EVERY_MS: u64 = 400;
-const CONFIGS_EVERY_MS: u64 = 1_000;
-
-/// Time between two lists of the names of all services.
+const STORED_EVERY_MS: u64 = 1_000;
 const NAMES_EVERY_MS: u64 = 2_000;
+const STATUS_EVERY_MS: u64 = 200;
 
 /// Time between two lines on standard output.
 const LINE_EVERY_MS: u64 = 5_000;
 
-/// News that wait to be told. If more come, the oldest state is told a moment longer.
-const NEWS_MAX: usize = 16;
-
-/// The two servers, and how to tell about them.
+/// The two servers, and where to report.
 pub struct Bridge<'a> {
-    pub old: &'a Side,
-    pub new: &'a Side,
-    /// Requests at a time, for instances and for configs.
-    pub jobs: usize,
-    /// A file that always has the latest state as JSON.
+    pub sides: [&'a Side; 2],
+    pub options: &'a Options,
+    pub state: &'a StateDirectory,
+    /// Files that always have the latest state, as JSON and as Prometheus metrics.
     pub status: Option<&'a Path>,
+    pub metrics: Option<&'a Path>,
     pub clock: Epoch,
 }
 
-/// What a round found.
-enum News {
-    Instances(Round, [Option<u64>; 2], Option<String>),
-    Configs(Box<Moved>, Option<Fault>),
-    Refusal(String),
-}
-
-/// The latest of both.
+/// The latest result of each thread.
 #[derive(Default)]
-struct State {
-    round: Round,
-    connections: [Option<u64>; 2],
-    moved: Moved,
-    /// Why configs are not compared now.
-    waits: Option<Fault>,
-    told: Vec<String>,
+struct Latest {
+    names: ArcSwapOption<[ServiceNames; 2]>,
+    round: ArcSwapOption<Round>,
+    stored: ArcSwapOption<Report>,
 }
 
 impl Bridge<'_> {
@@ -66,96 +65,140 @@ impl Bridge<'_> {
     /// stay for up to a minute then, so that a new run of the bridge finds them.
     ///
     /// # Errors
-    /// The file for the status cannot be written.
-    pub fn run(&self) -> Result<(), String> {
-        let (news, told) = mpsc::sync_channel(NEWS_MAX);
+    /// The state directory is unreadable or damaged.
+    pub fn run(&self) -> Result<(), StateError> {
+        let stored = Stored::open(self.sides, self.options, self.state)?;
+        let latest = &Latest::default();
         thread::scope(|scope| {
-            let (of_configs, of_names) = (news.clone(), news.clone());
-            let (found, names) = mpsc::sync_channel(NEWS_MAX);
-            scope.spawn(move || self.instances(&news, names));
-            scope.spawn(move || self.names(&found, &of_names));
-            scope.spawn(move || self.configs(&of_configs));
-            let (mut state, mut line_ms) = (State::default(), 0);
-            while let Ok(news) = told.recv() {
-                state.take(news);
-                if let Some(path) = self.status {
-                    // Nothing here is worth to go on without the file that somebody waits for.
-                    if let Err(error) = replace(path, &self.shown(&state)) {
-                        eprintln!("nacre: {}: {error}", path.display());
-                        std::process::exit(2);
-                    }
-                }
-                if state.round.is_over {
-                    // The threads would go on for ever.
-                    println!("both addresses lead to the new server, and all clients are there");
-                    std::process::exit(0);
-                }
-                let now = self.clock.elapsed_ms();
-                if now >= line_ms + LINE_EVERY_MS || line_ms == 0 {
-                    line_ms = now.max(1);
-                    // Whoever reads this may stop to.
-                    let _ = writeln!(io::stdout(), "{}", state.line());
-                }
-            }
-        });
-        Ok(())
+            scope.spawn(|| self.list_names(latest));
+            scope.spawn(|| self.copy_instances(latest));
+            scope.spawn(|| self.reconcile(stored, latest));
+            // The other threads never end.
+            std::process::exit(self.report(latest).into())
+        })
     }
 
-    /// Reads the names of all services again and again.
-    fn names(&self, found: &SyncSender<Names>, news: &SyncSender<News>) {
+    /// Reconciles configs and persistent instances once, or in a dry run only compares them.
+    /// Returns the report, and whether there is no conflict and no failure.
+    ///
+    /// # Errors
+    /// A server is unreachable, or the state directory cannot be used.
+    pub fn run_once(&self) -> Result<(String, bool), RoundError> {
+        let mut stored = Stored::open(self.sides, self.options, self.state)?;
+        let names = self.names(&Default::default());
+        let mut instances = Instances::new(self.sides, self.options.jobs, true, 0);
+        let round = instances.round(&names, false, self.clock.elapsed_ms());
         loop {
             let began = self.clock.elapsed_ms();
-            for (at, side) in [self.old, self.new].into_iter().enumerate() {
-                match instances::names(side) {
-                    Ok(names) => drop(found.try_send((at, names))),
-                    Err(fault) if fault.may_pass() => {}
-                    Err(fault) => {
-                        let text = format!("{}: {fault}", side.http.base());
-                        let _ = news.try_send(News::Refusal(text));
-                    }
-                }
+            stored.round(round.persistent.clone(), began)?;
+            match (stored.has_more(), stored.is_waiting()) {
+                (true, _) => {}
+                (false, true) => self.rest(began, STORED_EVERY_MS),
+                (false, false) => break,
             }
+        }
+        let (report, resolve_command) = (stored.report(), conflicts::resolve_command(self.state));
+        let status = self.status(&round, &report, &resolve_command);
+        self.write_files(&status)?;
+        let mut text = String::new();
+        for line in problems(&status).into_iter().chain([status.line()]) {
+            let _ = writeln!(text, "{line}");
+        }
+        let is_complete = report.differing == report.skipped.len();
+        Ok((text, is_complete && status.failures().next().is_none()))
+    }
+
+    fn names(&self, previous: &[ServiceNames; 2]) -> [ServiceNames; 2] {
+        [0, 1].map(|at: usize| previous[at].refresh(self.sides[at], &self.options.namespaces))
+    }
+
+    fn list_names(&self, latest: &Latest) {
+        loop {
+            let began = self.clock.elapsed_ms();
+            let names = self.names(&latest.names.load_full().unwrap_or_default());
+            latest.names.store(Some(Arc::new(names)));
             self.rest(began, NAMES_EVERY_MS);
         }
     }
 
-    fn instances(&self, news: &SyncSender<News>, names: Receiver<Names>) {
+    fn copy_instances(&self, latest: &Latest) {
         let now = || self.clock.elapsed_ms();
-        let mut instances = Instances::new([self.old, self.new], self.jobs, names, now());
-        let mut asked_ms = None;
-        let mut connections = [None; 2];
+        let mut instances = Instances::new(self.sides, self.options.jobs, false, now());
         loop {
             let began = now();
-            let mut round = instances.round(began);
-            round.took_ms = now() - began;
-            if asked_ms.is_none_or(|last| began >= last + LINE_EVERY_MS) {
-                asked_ms = Some(began);
-                let asked = [self.old, self.new];
-                connections =
-                    [0, 1].map(
-                        |at: usize| {
-                            if round.answers[at] { asked[at].connections() } else { None }
-                        },
-                    );
+            if let Some(names) = latest.names.load_full() {
+                let is_one = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
+                let round = instances.round(&names, is_one, began);
+                latest.round.store(Some(Arc::new(Round { took_ms: now() - began, ..round })));
+                self.rest(began, INSTANCES_EVERY_MS);
+            } else {
+                self.rest(began, STATUS_EVERY_MS / 10);
             }
-            let refusal = instances.last_refusal.take();
-            let _ = news.try_send(News::Instances(round, connections, refusal));
-            self.rest(began, INSTANCES_EVERY_MS);
         }
     }
 
-    fn configs(&self, news: &SyncSender<News>) {
-        let mut configs = Configs::new([self.old, self.new], self.jobs);
+    fn reconcile(&self, mut stored: Stored<'_>, latest: &Latest) {
         loop {
             let began = self.clock.elapsed_ms();
-            let fault = configs.round(began).err();
-            let is_lost = fault.is_some();
-            let _ = news.try_send(News::Configs(Box::new(configs.moved.clone()), fault));
-            configs.moved.last_refusal = None;
-            if is_lost || !configs.has_more() {
-                self.rest(began, CONFIGS_EVERY_MS);
+            let persistent = latest.round.load().as_ref().map(|it| it.persistent.clone());
+            let error = stored.round(persistent.unwrap_or_default(), began).err();
+            let waits_for = error.as_ref().map(ToString::to_string);
+            latest.stored.store(Some(Arc::new(Report { waits_for, ..stored.report() })));
+            if error.is_some() || !stored.has_more() {
+                self.rest(began, STORED_EVERY_MS);
             }
         }
+    }
+
+    /// Reports until the bridge ends. Returns the exit code.
+    fn report(&self, latest: &Latest) -> u8 {
+        let resolve_command = conflicts::resolve_command(self.state);
+        let (mut logged, mut line_due_ms) = (HashSet::new(), 0);
+        loop {
+            let began = self.clock.elapsed_ms();
+            if let (Some(round), Some(stored)) =
+                (latest.round.load_full(), latest.stored.load_full())
+            {
+                let status = self.status(&round, &stored, &resolve_command);
+                if let Err(error) = self.write_files(&status) {
+                    eprintln!("nacre: {error}");
+                    return 2;
+                }
+                // Each problem is logged when it appears. A closed pipe must not stop the bridge.
+                let current = problems(&status);
+                for line in current.iter().filter(|line| !logged.contains(*line)) {
+                    let _ = writeln!(io::stderr(), "{line}");
+                }
+                logged = current.into_iter().collect();
+                if round.is_over {
+                    println!("both addresses lead to the new server, and all clients are there");
+                    return u8::from(!stored.conflicts.is_empty());
+                }
+                if began >= line_due_ms {
+                    line_due_ms = began + LINE_EVERY_MS;
+                    let _ = writeln!(io::stdout(), "{}", status.line());
+                }
+            }
+            self.rest(began, STATUS_EVERY_MS);
+        }
+    }
+
+    fn status<'s>(
+        &'s self,
+        round: &'s Round,
+        stored: &'s Report,
+        resolve_command: &'s str,
+    ) -> Status<'s> {
+        let (sides, mode, lag_ms) =
+            (self.sides, self.options.mode, round.took_ms + INSTANCES_EVERY_MS);
+        Status { sides, mode, round, stored, lag_ms, resolve_command }
+    }
+
+    fn write_files(&self, status: &Status<'_>) -> Result<(), StateError> {
+        if let Some(path) = self.status {
+            replace(path, &format!("{:#}\n", status.json()))?;
+        }
+        self.metrics.map_or(Ok(()), |path| replace(path, &status.metrics()))
     }
 
     /// Waits for the time of the next round.
@@ -163,88 +206,24 @@ impl Bridge<'_> {
         let next = began_ms + every_ms;
         thread::sleep(Duration::from_millis(next.saturating_sub(self.clock.elapsed_ms())));
     }
-
-    fn shown(&self, state: &State) -> Value {
-        let State { round, connections, moved, waits, .. } = state;
-        let side = |at: usize, side: &Side| {
-            json!({
-                "address": side.http.base(),
-                "version": side.version,
-                "answers": round.answers[at],
-                "connections": connections[at],
-                "instances": round.instances[at],
-                "configs_copied_here": moved.copied[at],
-                "configs_removed_here": moved.removed[at],
-            })
-        };
-        json!({
-            "old": side(0, self.old),
-            "new": side(1, self.new),
-            "one_server": round.is_one,
-            "services": round.services,
-            "configs": moved.configs,
-            "lag_ms": round.took_ms + INSTANCES_EVERY_MS,
-            "instances_differ": round.changes + round.refused,
-            "configs_differ": moved.differing,
-            "configs_wait_for": waits.as_ref().map(ToString::to_string),
-        })
-    }
 }
 
-impl State {
-    fn take(&mut self, news: News) {
-        let refusal = match news {
-            News::Instances(round, connections, refusal) => {
-                (self.round, self.connections) = (round, connections);
-                refusal
-            }
-            News::Configs(moved, waits) => {
-                let refusal = moved.last_refusal.clone();
-                (self.moved, self.waits) = (*moved, waits);
-                refusal
-            }
-            News::Refusal(refusal) => Some(refusal),
-        };
-        // Each text once in a row: a refusal comes back with every round.
-        let Some(refusal) = refusal else { return };
-        if !self.told.contains(&refusal) {
-            eprintln!("{refusal}");
-            self.told.push(refusal);
-            if self.told.len() > NEWS_MAX {
-                self.told.remove(0);
-            }
-        }
+/// One line for each skipped change, failure and conflict.
+fn problems(status: &Status<'_>) -> Vec<String> {
+    let Report { skipped, conflicts, .. } = status.stored;
+    let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();
+    lines.extend(status.failures().map(|it| format!("failed: {it}")));
+    lines.extend(conflicts.iter().map(ToString::to_string));
+    if !conflicts.is_empty() {
+        lines.push(format!("resolve conflicts with: {}", status.resolve_command));
     }
-
-    fn line(&self) -> String {
-        let Self { round, connections, moved, waits, .. } = self;
-        let side = |at: usize| {
-            let answers = if round.answers[at] { "" } else { " DOES NOT ANSWER," };
-            let clients = connections[at].map_or("?".to_owned(), |count| count.to_string());
-            format!("{answers} {clients} connections, {} instances", round.instances[at])
-        };
-        let waits = waits.as_ref().map(|fault| format!("; configs wait: {fault}"));
-        if round.is_one {
-            return "both addresses lead to the new server; waiting for the last clients"
-                .to_owned();
-        }
-        format!(
-            "old:{}; new:{}; {} services, {} differ; {} configs, {} differ; lag {} ms{}",
-            side(0),
-            side(1),
-            round.services,
-            round.changes + round.refused,
-            moved.configs,
-            moved.differing,
-            round.took_ms + INSTANCES_EVERY_MS,
-            waits.unwrap_or_default()
-        )
-    }
+    lines
 }
 
 /// Replaces the file as a whole, so that a reader never sees a part.
-fn replace(path: &Path, value: &Value) -> io::Result<()> {
-    let next = path.with_extension("next");
-    fs::write(&next, format!("{value:#}\n"))?;
-    fs::rename(next, path)
+fn replace(path: &Path, text: &str) -> Result<(), StateError> {
+    let mut next = path.as_os_str().to_owned();
+    next.push(".next");
+    let replaced = fs::write(&next, text).and_then(|()| fs::rename(&next, path));
+    replaced.map_err(|error| StateError::new(path, error))
 }

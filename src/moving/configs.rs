@@ -1,10 +1,12 @@
 //! Configs of one side: lists, contents, gray releases, former versions; and publishing.
 
 use super::http::{Fault, Method, Pair};
-use super::side::{Generation, Paths, Side, rows, text};
-use super::time;
+use super::side::{Generation, PUBLIC, Paths, Side, rows, text};
+use crate::plugins::encryption;
 use nacre_shards::config::md5::Md5;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Configs on one page of a list. A page that is too large for one answer is asked for in halves.
@@ -16,8 +18,21 @@ const BETA: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/co
 const HISTORY: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history/list" };
 const FORMER: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history" };
 
+/// The publisher of the former versions that an import replays. A config whose current version has
+/// it is incomplete: the next import continues it, and the bridge never copies it.
+pub const REPLAY_USER: &str = "nacre-import-history";
+
+/// The namespace pattern that lists the configs of all namespaces.
+const ALL_NAMESPACES: &str = "*";
+
+/// The `casMd5` for creating a config. No content has it, and servers ignore it if there is none.
+const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
+
+/// History rows searched for the newest change of the formal config; gray releases have rows too.
+const REVISION_ROWS: usize = 50;
+
 /// The name of a config.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Name {
     pub namespace: String,
     pub group: String,
@@ -34,14 +49,18 @@ impl fmt::Display for Name {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
     pub name: Name,
+    /// The row's id in the server's store; empty for a file.
+    pub id: String,
+    /// Of the stored form.
     pub md5: Md5,
     /// `None` if the list does not tell it, as that of 1.x.
     pub kind: Option<String>,
 }
 
 /// A config, or a gray release of it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Config {
+    /// From a server: as stored, so encrypted if it has a data key. From a file: plain text.
     pub content: String,
     pub kind: String,
     pub app_name: String,
@@ -53,14 +72,26 @@ pub struct Config {
     pub encrypted_data_key: String,
     /// Who published it.
     pub user: String,
-    /// Unix ms.
-    pub modified_ms: u64,
+    /// The md5 column, which a conditional write must name; it is stale after an SQL edit. `None`
+    /// for a config from a file.
+    #[serde(skip)]
+    pub server_md5: Option<Md5>,
 }
 
 impl Config {
-    fn of(value: &Value) -> Self {
-        Self {
-            content: text(value, &["content"]),
+    /// Fails if the server has decrypted the content and its stored form cannot be restored.
+    fn from_response(name: &Name, value: &Value) -> Result<Self, Fault> {
+        let (mut content, key) = (text(value, &["content"]), text(value, &["encryptedDataKey"]));
+        let returned = Md5::of(&content);
+        let stored = value["md5"].as_str().and_then(Md5::parse).unwrap_or(returned);
+        if may_be_encrypted(name) && !key.trim().is_empty() && stored != returned {
+            let encrypted = encryption::encrypt_with_key(&key, &content);
+            content = encrypted.filter(|it| Md5::of(it) == stored).ok_or_else(|| {
+                Fault::rejected("encrypted by a plugin other than AES; publish it again by hand")
+            })?;
+        }
+        Ok(Self {
+            content,
             kind: kind(&text(value, &["type"])).to_owned(),
             app_name: text(value, &["appName"]),
             tags: text(value, &["configTags"]),
@@ -68,15 +99,34 @@ impl Config {
             usage: text(value, &["use"]),
             effect: text(value, &["effect"]),
             schema: text(value, &["schema"]),
-            encrypted_data_key: text(value, &["encryptedDataKey"]),
+            encrypted_data_key: key,
             user: text(value, &["createUser", "srcUser"]),
-            modified_ms: value["modifyTime"].as_u64().unwrap_or(0),
-        }
+            server_md5: Some(stored),
+        })
     }
 
     pub fn md5(&self) -> Md5 {
         Md5::of(&self.content)
     }
+
+    /// The content as an HTTP client reads it.
+    pub fn plain_text(&self, name: &Name) -> String {
+        let content = self.content.as_str().into();
+        encryption::decrypted(&name.data_id, &self.encrypted_data_key, content).into_owned()
+    }
+}
+
+fn may_be_encrypted(name: &Name) -> bool {
+    name.data_id.starts_with("cipher-")
+}
+
+pub fn hex(md5: Md5) -> String {
+    String::from_utf8_lossy(&md5.hex()).into_owned()
+}
+
+/// Servers return ids as strings or as numbers.
+fn id(row: &Value) -> String {
+    row["id"].as_str().map_or_else(|| row["id"].to_string(), str::to_owned)
 }
 
 /// Types of configs.
@@ -88,13 +138,12 @@ fn kind(given: &str) -> &'static str {
     KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(given.trim())).unwrap_or(TEXT)
 }
 
-/// The newest entry of a config's history.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Last {
-    /// The config was removed.
-    pub is_removal: bool,
-    /// Unix ms.
-    pub at_ms: u64,
+/// The newest history row of a formal config.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Revision {
+    /// The row's id, which increases with every change on the server; 0 if there is no row.
+    pub number: u64,
+    pub is_deletion: bool,
 }
 
 impl Side {
@@ -152,24 +201,58 @@ impl Side {
         ];
         let page = self.get(LIST, &pairs)?;
         let total = page["totalCount"].as_u64().unwrap_or(0);
-        let row = |value: &Value| {
+        let mut found = Vec::new();
+        for value in rows(&page, &["pageItems"]) {
+            let listed = text(value, &["namespaceId", "tenant"]);
             let name = Name {
-                namespace: namespace.to_owned(),
+                namespace: match listed.is_empty() {
+                    _ if namespace != ALL_NAMESPACES => namespace.to_owned(),
+                    true => PUBLIC.to_owned(),
+                    false => listed,
+                },
                 group: text(value, &["groupName", "group"]),
                 data_id: text(value, &["dataId"]),
             };
-            // 1.x and 2.x give no md5 here, but the content. A list with neither costs a request
-            // for each row.
-            let known = value["md5"].as_str().and_then(Md5::parse);
-            let md5 = match value["content"].as_str().map(Md5::of).or(known) {
+            // 1.x and 2.x list the content, decrypted, and no md5. Without a usable one of both, a
+            // row costs a request.
+            let content = value["content"].as_str().filter(|_| !may_be_encrypted(&name));
+            let md5 = match content.map(Md5::of).or(value["md5"].as_str().and_then(Md5::parse)) {
                 Some(md5) => md5,
-                None => self.config(&name)?.unwrap_or_default().md5(),
+                None => self.stored_md5(&name)?,
             };
             let kind = value["type"].as_str().map(|given| kind(given).to_owned());
-            Ok(Row { name, md5, kind })
-        };
-        let found: Result<Vec<Row>, Fault> = rows(&page, &["pageItems"]).iter().map(row).collect();
-        Ok((found?, total))
+            found.push(Row { name, id: id(value), md5, kind });
+        }
+        Ok((found, total))
+    }
+
+    /// A config that cannot be read gets the md5 of no content, so that it differs from the other
+    /// side and its error is reported for it alone.
+    fn stored_md5(&self, name: &Name) -> Result<Md5, Fault> {
+        match self.config(name) {
+            Err(fault) if fault.may_pass() => Err(fault),
+            config => Ok(config.ok().flatten().unwrap_or_default().md5()),
+        }
+    }
+
+    /// The namespaces that have configs, including those that were never created. Empty if the
+    /// server does not search across namespaces; only the blur search of 1.x and 2.x does.
+    ///
+    /// # Errors
+    /// The server is unreachable.
+    pub fn config_namespaces(&self) -> Result<BTreeSet<String>, Fault> {
+        let mut found = BTreeSet::new();
+        if self.generation == Generation::Third {
+            return Ok(found);
+        }
+        let listed = self.each_config(ALL_NAMESPACES, &mut |rows, _| {
+            found.extend(rows.into_iter().map(|row| row.name.namespace));
+            Ok::<(), Fault>(())
+        });
+        match listed {
+            Err(fault) if fault.may_pass() => Err(fault),
+            _ => Ok(found),
+        }
     }
 
     fn named<'a>(&self, name: &'a Name) -> [Pair<'a>; 3] {
@@ -181,11 +264,23 @@ impl Side {
     /// # Errors
     /// See [`super::http::Http::json`].
     pub fn config(&self, name: &Name) -> Result<Option<Config>, Fault> {
+        self.detail(name)?.map(|value| Config::from_response(name, &value)).transpose()
+    }
+
+    /// The id of a config's row in the server's store.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn config_id(&self, name: &Name) -> Result<Option<String>, Fault> {
+        Ok(self.detail(name)?.as_ref().map(id))
+    }
+
+    fn detail(&self, name: &Name) -> Result<Option<Value>, Fault> {
         let mut pairs = self.named(name).to_vec();
         if self.generation == Generation::First {
             pairs.push(("show", "all"));
         }
-        found(self.get(ONE, &pairs)).map(|value| value.as_ref().map(Config::of))
+        found(self.get(ONE, &pairs))
     }
 
     /// The release of a config for some addresses, and these.
@@ -201,15 +296,37 @@ impl Side {
         let rule: Value = serde_json::from_str(&text(&value, &["grayRule"])).unwrap_or_default();
         let addresses = rule["expr"].as_str().map(str::to_owned);
         let addresses = addresses.unwrap_or_else(|| text(&value, &["betaIps"]));
-        Ok((!addresses.is_empty()).then(|| (Config::of(&value), addresses)))
+        if addresses.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some((Config::from_response(name, &value)?, addresses)))
     }
 
-    /// Publishes a config, or with `beta` a release for these addresses. Without `user` the server
-    /// records the one that is logged in.
+    /// Stops the beta release of a config.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn stop_beta(&self, name: &Name) -> Result<(), Fault> {
+        let mut pairs = self.named(name).to_vec();
+        if self.generation == Generation::First {
+            pairs.push(("beta", "true"));
+        }
+        self.http.json(Method::Delete, BETA.of(self.generation), &pairs, &[]).map(drop)
+    }
+
+    /// Publishes a config, or with `beta` a release for these addresses, on the condition that the
+    /// server's md5 is `replaces`, or that it has no such config. Nacos before 2.3 ignores the
+    /// condition. Without `user` the server records the one that is logged in.
     ///
     /// # Errors
     /// See [`super::http::Http::json`]; the server refuses it.
-    pub fn publish(&self, name: &Name, config: &Config, beta: Option<&str>) -> Result<(), Fault> {
+    pub fn publish(
+        &self,
+        name: &Name,
+        config: &Config,
+        replaces: Option<Md5>,
+        beta: Option<&str>,
+    ) -> Result<(), Fault> {
         let (tags, user) = match self.generation {
             Generation::First => ("config_tags", "src_user"),
             Generation::Third => ("configTags", "srcUser"),
@@ -231,9 +348,14 @@ impl Side {
                 pairs.push((key, value));
             }
         }
-        let headers: Vec<_> = beta.iter().map(|addresses| ("betaIps", *addresses)).collect();
+        let condition = replaces.map_or_else(|| NO_CONTENT_MD5.to_owned(), hex);
+        let mut headers = vec![("casMd5", condition.as_str())];
+        headers.extend(beta.map(|addresses| ("betaIps", addresses)));
+        if config.server_md5.is_some() {
+            headers.push(("nacre-verbatim", "true"));
+        }
         match self.http.json(Method::Post, ONE.of(self.generation), &pairs, &headers)? {
-            Value::Bool(false) => Err(Fault::lost("the server refuses the content")),
+            Value::Bool(false) => Err(Fault::rejected("the server refuses the content")),
             _ => Ok(()),
         }
     }
@@ -254,19 +376,16 @@ impl Side {
         self.get(HISTORY, &pairs)
     }
 
-    /// The newest entry of a config's history.
+    /// The newest history row of a formal config.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn last(&self, name: &Name) -> Result<Option<Last>, Fault> {
-        let page = self.history(name, 1)?;
-        let at_ms = |row: &Value| {
-            let written = || time::unix_ms(&text(row, &["lastModifiedTime", "createdTime"]));
-            row["modifyTime"].as_u64().or_else(written).unwrap_or(0)
-        };
-        Ok(rows(&page, &["pageItems"]).first().map(|row| Last {
-            is_removal: text(row, &["opType"]).trim() == "D",
-            at_ms: at_ms(row),
+    pub fn revision(&self, name: &Name) -> Result<Revision, Fault> {
+        let page = self.history(name, REVISION_ROWS)?;
+        let newest = rows(&page, &["pageItems"]).iter().find(|row| row["publishType"] != "gray");
+        Ok(newest.map_or_else(Revision::default, |row| Revision {
+            number: id(row).parse().unwrap_or(0),
+            is_deletion: text(row, &["opType"]).trim() == "D",
         }))
     }
 
@@ -283,19 +402,16 @@ impl Side {
             if operation.trim() == "I" || text(row, &["publishType"]) == "gray" {
                 continue;
             }
-            let id = match &row["id"] {
-                Value::String(id) => id.clone(),
-                id => id.to_string(),
-            };
+            let id = id(row);
             let mut pairs = self.named(name).to_vec();
             pairs.push(("nid", &id));
             let Some(value) = found(self.get(FORMER, &pairs))? else { continue };
             let extended: Value =
                 serde_json::from_str(&text(&value, &["extInfo"])).unwrap_or_default();
-            let mut config = Config::of(&value);
+            // A version whose stored form cannot be restored is left out of the copied history.
+            let Ok(mut config) = Config::from_response(name, &value) else { continue };
             config.kind = kind(&text(&extended, &["type"])).to_owned();
-            // Who is named beside a replaced content replaced it; who wrote it is not recorded.
-            config.user.clear();
+            REPLAY_USER.clone_into(&mut config.user);
             if !config.content.trim().is_empty() {
                 former.push(config);
             }
@@ -318,14 +434,31 @@ mod tests {
     use super::*;
     use serde_json::json;
 
+    fn read(data_id: &str, value: &Value) -> Result<Config, Fault> {
+        let name = Name { namespace: PUBLIC.into(), group: "G".into(), data_id: data_id.into() };
+        Config::from_response(&name, value)
+    }
+
     #[test]
     fn both_generations_describe_the_same_config() {
         let first = json!({"content": "a: 1", "type": "yaml", "configTags": "x,y", "desc": null,
-            "appName": "shop", "modifyTime": 7, "createUser": "nacos"});
-        let config = Config::of(&first);
-        assert_eq!((config.tags.as_str(), config.modified_ms), ("x,y", 7));
+            "appName": "shop", "createUser": "nacos"});
+        let config = read("a", &first).unwrap();
+        assert_eq!(config.tags, "x,y");
         assert_eq!((config.description.as_str(), config.user.as_str()), ("", "nacos"));
-        assert_eq!(Config::of(&json!({"content": "x", "type": null})).kind, "text");
-        assert_eq!(Config::of(&json!({"content": "x", "type": "YAML"})).kind, "yaml");
+        assert_eq!(read("a", &json!({"content": "x", "type": null})).unwrap().kind, "text");
+        assert_eq!(read("a", &json!({"content": "x", "type": "YAML"})).unwrap().kind, "yaml");
+    }
+
+    #[test]
+    fn decrypted_content_gets_its_stored_form_back_or_is_rejected() {
+        let stored = encryption::encrypt("cipher-aes-a", "secret", None).unwrap();
+        let md5 = hex(Md5::of(&stored.content));
+        for content in ["secret", &stored.content] {
+            let value = json!({"content": content, "md5": md5, "encryptedDataKey": stored.key});
+            assert_eq!(read("cipher-aes-a", &value).unwrap().content, stored.content);
+        }
+        let other = json!({"content": "secret", "md5": md5, "encryptedDataKey": "wrapped"});
+        assert!(!read("cipher-kms-a", &other).unwrap_err().may_pass());
     }
 }

@@ -1,12 +1,15 @@
 //! Compares the configs of a namespace, and copies those that are missing or differ.
 
-use super::configs::{Name, Row};
+use super::configs::{Config, Name, REPLAY_USER, Row};
 use super::http::Fault;
 use super::index::{Index, State};
+use super::item::Item;
 use super::parallel;
 use super::progress::Progress;
 use super::side::Side;
 use super::source::Source;
+use super::state::{StateDirectory, write_record};
+use serde_json::json;
 use std::thread;
 use std::time::Duration;
 
@@ -22,6 +25,8 @@ pub enum Policy {
 /// Names that are listed of each kind; the others are only counted.
 pub const NAMED_MAX: usize = 20;
 
+pub const STOPPED: &str = "stopped by a signal; run the import again to continue";
+
 /// Pauses before a request is sent again, while a server does not answer.
 const RETRIES_MS: [u64; 5] = [100, 500, 2_000, 5_000, 10_000];
 
@@ -35,6 +40,12 @@ pub struct Tally {
     pub only_there: u64,
     /// The first of those that differ.
     pub named: Vec<String>,
+    /// Beta releases that the target has with other content or addresses.
+    pub differing_betas: u64,
+    /// The configs and beta releases of the source.
+    pub items: Vec<Item>,
+    /// Those that cannot be compared, with the reason.
+    pub failures: Vec<String>,
 }
 
 impl Tally {
@@ -43,22 +54,38 @@ impl Tally {
         self.missing += other.missing;
         self.differing += other.differing;
         self.only_there += other.only_there;
+        self.differing_betas += other.differing_betas;
+        self.items.extend(other.items);
+        self.failures.extend(other.failures);
         self.named.extend(other.named);
         self.named.truncate(NAMED_MAX);
     }
 
-    fn count(&mut self, row: &Row, state: State) {
-        match state {
-            State::Equal => self.equal += 1,
-            State::Missing => self.missing += 1,
-            State::Differs => {
+    fn count(&mut self, name: &Name, Comparison { formal, beta }: Comparison) {
+        match formal {
+            Some(State::Equal) => self.equal += 1,
+            Some(State::Missing) => self.missing += 1,
+            Some(State::Differs) => {
                 self.differing += 1;
-                if self.named.len() < NAMED_MAX {
-                    self.named.push(row.name.to_string());
-                }
+                self.named.push(name.to_string());
             }
+            None => {}
         }
+        if beta == Some(State::Differs) {
+            self.differing_betas += 1;
+            self.named.push(format!("beta of {name}"));
+        }
+        self.named.truncate(NAMED_MAX);
+        self.items.extend(formal.map(|_| Item::Config(name.clone())));
+        self.items.extend(beta.map(|_| Item::Beta(name.clone())));
     }
+}
+
+/// How a config and its beta release compare; `None` if the source has none.
+#[derive(Debug, Clone, Copy)]
+struct Comparison {
+    formal: Option<State>,
+    beta: Option<State>,
 }
 
 /// What was done.
@@ -80,6 +107,35 @@ pub struct Copier<'a> {
     pub jobs: usize,
     /// Former versions to copy of each config.
     pub history: usize,
+    /// Configs that have only a beta release; no list has them.
+    pub beta_only: &'a [Name],
+    /// Where replaced content is logged, if the directory is usable.
+    pub state: Option<&'a StateDirectory>,
+    /// Whether a signal has asked to stop. A config that was begun is finished.
+    pub is_stopped: &'a (dyn Fn() -> bool + Sync),
+}
+
+/// The beta release of a config on the source, and on the target.
+struct Beta {
+    config: Config,
+    addresses: String,
+    there: Option<(Config, String)>,
+    state: State,
+}
+
+/// Logs a write that replaces or deletes something on the target.
+///
+/// # Errors
+/// The log cannot be written; the write must not be sent then.
+pub fn log_write(
+    state: Option<&StateDirectory>,
+    action: &str,
+    item: &Item,
+    replaced: &serde_json::Value,
+) -> Result<(), Fault> {
+    eprintln!("{item}: {action} on the new server");
+    let logged = state.map(|it| it.log_writes(&write_record(action, "new", item, replaced)));
+    logged.unwrap_or(Ok(())).map_err(|error| Fault::rejected(error.to_string()))
 }
 
 /// What became of one config.
@@ -89,47 +145,106 @@ struct Done {
     beta: bool,
 }
 
+/// A config of the source, and how the lists compare; `None` if it has only a beta release.
+type Listed = (Name, Option<State>);
+
 impl Copier<'_> {
-    /// Compares the configs of a namespace.
+    /// Calls `page` with the configs of a namespace. Returns how many only the target has.
+    fn each_page(
+        &self,
+        namespace: &str,
+        mut page: impl FnMut(Vec<Listed>) -> Result<(), Fault>,
+    ) -> Result<u64, Fault> {
+        let mut index = Index::of(self.target, namespace)?;
+        let mut beta_only: Vec<_> =
+            self.beta_only.iter().filter(|it| it.namespace == namespace).collect();
+        self.source.each_config(namespace, &mut |rows, _| {
+            let compare = |Row { name, md5, kind, .. }| {
+                beta_only.retain(|it| **it != name);
+                let state = index.take(&name, md5, kind.as_deref());
+                (name, Some(state))
+            };
+            page(rows.into_iter().map(compare).collect())
+        })?;
+        page(beta_only.into_iter().map(|name| (name.clone(), None)).collect())?;
+        Ok(index.len() as u64)
+    }
+
+    /// Compares the configs of a namespace, and with `betas` their beta releases.
     ///
     /// # Errors
-    /// A server does not answer.
-    pub fn compare(&self, namespace: &str) -> Result<Tally, Fault> {
-        let (mut tally, mut index) = (Tally::default(), Index::of(self.target, namespace)?);
-        self.source.each_config(namespace, &mut |rows, _| {
-            for row in &rows {
-                tally.count(row, index.take(&row.name, row.md5, row.kind.as_deref()));
+    /// A server does not answer, or rejects the list.
+    pub fn compare(&self, namespace: &str, betas: bool) -> Result<Tally, Fault> {
+        let mut tally = Tally::default();
+        let only_there = self.each_page(namespace, |rows| {
+            let results = parallel::each(&rows, self.jobs, |(name, listed)| {
+                let formal = listed.map(|state| self.formal_state(name, state)).transpose()?;
+                let beta = if betas { self.beta(name)?.map(|beta| beta.state) } else { None };
+                match (formal, beta) {
+                    (None, None) if betas => {
+                        Err(Fault::rejected("the old server has no such beta"))
+                    }
+                    _ => Ok(Comparison { formal, beta }),
+                }
+            });
+            for ((name, _), result) in rows.iter().zip(results) {
+                match result {
+                    Ok(comparison) => tally.count(name, comparison),
+                    Err(fault) if fault.may_pass() => return Err(fault),
+                    Err(fault) => tally.failures.push(format!("config {name}: {fault}")),
+                }
             }
-            Ok::<(), Fault>(())
+            Ok(())
         })?;
-        tally.only_there = index.len() as u64;
-        Ok(tally)
+        Ok(Tally { only_there, ..tally })
+    }
+
+    /// Corrects what the lists say about a config that differs.
+    fn formal_state(&self, name: &Name, listed: State) -> Result<State, Fault> {
+        if listed != State::Differs {
+            return Ok(listed);
+        }
+        let Some(there) = self.target.config(name)? else { return Ok(State::Missing) };
+        if there.user == REPLAY_USER && self.source.server().is_some() {
+            return Ok(State::Missing);
+        }
+        // A file has the plain text of what the target stores encrypted.
+        let is_same = |it: Config| it.kind == there.kind && it.content == there.plain_text(name);
+        let from_file =
+            if self.source.server().is_none() { self.source.config(name)? } else { None };
+        Ok(if from_file.is_some_and(is_same) { State::Equal } else { State::Differs })
+    }
+
+    fn beta(&self, name: &Name) -> Result<Option<Beta>, Fault> {
+        let Some(side) = self.source.server() else { return Ok(None) };
+        let Some((config, addresses)) = side.beta(name)? else { return Ok(None) };
+        let there = self.target.beta(name)?;
+        let state = match &there {
+            None => State::Missing,
+            Some((other, to)) if other.md5() == config.md5() && *to == addresses => State::Equal,
+            Some(_) => State::Differs,
+        };
+        Ok(Some(Beta { config, addresses, there, state }))
     }
 
     /// Copies what the policy says. Running it again goes on where it has ended, since what is
     /// equal is not copied.
     ///
     /// # Errors
-    /// A server does not answer, also after a while.
+    /// A server does not answer, also after a while, or a signal has stopped the import.
     pub fn copy(
         &self,
         namespace: &str,
         progress: &mut Progress,
         copied: &mut Copied,
     ) -> Result<(), Fault> {
-        let mut index = Index::of(self.target, namespace)?;
-        self.source.each_config(namespace, &mut |rows, _| {
-            let rows: Vec<(Row, State)> = rows
-                .into_iter()
-                .map(|row| {
-                    let state = index.take(&row.name, row.md5, row.kind.as_deref());
-                    (row, state)
-                })
-                .collect();
-            let done = parallel::each(&rows, self.jobs, |(row, state)| {
-                self.patiently(|| self.copy_one(&row.name, *state))
-            });
-            for ((row, _), done) in rows.iter().zip(done) {
+        let copy_page = |rows: Vec<Listed>| {
+            let done =
+                parallel::each(&rows, self.jobs, |(name, state)| match (self.is_stopped)() {
+                    true => Err(Fault::lost(STOPPED)),
+                    false => self.patiently(|| self.copy_one(name, *state)),
+                });
+            for ((name, _), done) in rows.iter().zip(done) {
                 match done {
                     Ok(done) => {
                         copied.configs += u64::from(done.copied);
@@ -139,46 +254,72 @@ impl Copier<'_> {
                     Err(fault) => {
                         copied.refusals += 1;
                         if copied.refused.len() < NAMED_MAX {
-                            copied.refused.push(format!("{}: {fault}", row.name));
+                            copied.refused.push(format!("{name}: {fault}"));
                         }
                     }
                 }
             }
-            progress.add(rows.len() as u64);
+            progress.add(rows.iter().filter(|(_, state)| state.is_some()).count() as u64);
             Ok(())
-        })
+        };
+        self.each_page(namespace, copy_page).map(drop)
     }
 
-    fn copy_one(&self, name: &Name, state: State) -> Result<Done, Fault> {
+    fn copy_one(&self, name: &Name, listed: Option<State>) -> Result<Done, Fault> {
         let mut done = Done::default();
-        let wanted =
-            state == State::Missing || state == State::Differs && self.policy == Policy::Overwrite;
-        if wanted {
-            // It may have been removed since it was listed.
-            let Some(config) = self.source.config(name)? else { return Ok(done) };
-            let former = match self.source.server() {
-                Some(side) if state == State::Missing && self.history > 0 => {
-                    side.former(name, self.history)?
-                }
-                _ => Vec::new(),
-            };
-            for former in &former {
-                self.target.publish(name, former, None)?;
-            }
-            self.target.publish(name, &config, None)?;
-            done.copied = true;
+        let is_wanted = |state| {
+            state == State::Missing || state == State::Differs && self.policy == Policy::Overwrite
+        };
+        if listed.map(|state| self.formal_state(name, state)).transpose()?.is_some_and(is_wanted) {
+            done.copied = self.copy_formal(name)?;
         }
-        let Some(side) = self.source.server() else { return Ok(done) };
-        let Some((beta, addresses)) = side.beta(name)? else { return Ok(done) };
-        let there = self.target.beta(name)?;
-        let is_same = there
-            .as_ref()
-            .is_some_and(|(config, to)| config.md5() == beta.md5() && *to == addresses);
-        if !is_same && (there.is_none() || self.policy == Policy::Overwrite) {
-            self.target.publish(name, &beta, Some(&addresses))?;
+        if let Some(beta) = self.beta(name)?.filter(|beta| is_wanted(beta.state)) {
+            if let Some(replaced) = &beta.there {
+                log_write(self.state, "update", &Item::Beta(name.clone()), &json!(replaced))?;
+            }
+            let replaces = beta.there.and_then(|(config, _)| config.server_md5);
+            self.target.publish(name, &beta.config, replaces, Some(&beta.addresses))?;
             done.beta = true;
         }
         Ok(done)
+    }
+
+    /// Each write is conditional on the one before it, so a concurrent publish is never replaced.
+    fn copy_formal(&self, name: &Name) -> Result<bool, Fault> {
+        // It may have been removed since it was listed.
+        let Some(config) = self.source.config(name)? else { return Ok(false) };
+        let there = self.target.config(name)?;
+        let mut replaces = there.as_ref().and_then(|it| it.server_md5);
+        match (there, self.source.server()) {
+            (Some(there), _) if there.md5() == config.md5() && there.kind == config.kind => {
+                return Ok(false);
+            }
+            (Some(there), _) if there.user != REPLAY_USER => {
+                if self.policy != Policy::Overwrite {
+                    return Err(Fault::rejected("it was published on the new server meanwhile"));
+                }
+                log_write(self.state, "update", &Item::Config(name.clone()), &json!(there))?;
+            }
+            (_, Some(side)) if self.history > 0 => {
+                let mut former = side.former(name, self.history)?;
+                // A bridge would take a version with the current content for the end of the replay.
+                former.retain(|it| it.md5() != config.md5());
+                let replayed = former.iter().rposition(|it| Some(it.md5()) == replaces);
+                for version in &former[replayed.map_or(0, |at| at + 1)..] {
+                    match self.target.publish(name, version, replaces, None) {
+                        Ok(()) => replaces = Some(version.md5()),
+                        Err(fault) if fault.may_pass() => return Err(fault),
+                        // The current version matters more than a complete history.
+                        Err(fault) => {
+                            eprintln!("config {name}: a former version is rejected: {fault}")
+                        }
+                    }
+                }
+            }
+            _ => {}
+        }
+        self.target.publish(name, &config, replaces, None)?;
+        Ok(true)
     }
 
     /// Tries again while a server does not answer: a restart or a full queue takes a moment.

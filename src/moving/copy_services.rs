@@ -1,12 +1,15 @@
 //! Compares persistent instances and settings of services, and copies those that are missing or
 //! differ. Ephemeral instances are no part of it: their clients register them, or the bridge does.
 
-use super::copy_configs::{NAMED_MAX, Policy};
+use super::copy_configs::{NAMED_MAX, Policy, log_write};
 use super::http::Fault;
 use super::index::State;
+use super::item::Item;
 use super::parallel;
 use super::services::{Cluster, Instance, Service, ServiceName};
 use super::side::Side;
+use super::state::StateDirectory;
+use serde_json::json;
 
 /// Services whose data are in memory at a time.
 const CHUNK: usize = 200;
@@ -22,6 +25,10 @@ pub struct Tally {
     pub instances: u64,
     /// Instances that live with their clients.
     pub ephemeral: u64,
+    /// Those of them that are offline or have a weight.
+    pub overridden: u64,
+    /// The persistent instances of the source.
+    pub items: Vec<Item>,
     /// The first of those that differ.
     pub named: Vec<String>,
 }
@@ -33,11 +40,18 @@ impl Tally {
         self.differing += other.differing;
         self.instances += other.instances;
         self.ephemeral += other.ephemeral;
+        self.overridden += other.overridden;
+        self.items.extend(other.items);
         self.named.extend(other.named);
         self.named.truncate(NAMED_MAX);
     }
 
     fn count(&mut self, service: &Service, state: State) {
+        let item = |instance: &Instance| Item::Instance(service.name.clone(), instance.place());
+        self.items.extend(persistent(service).map(item));
+        let overridden =
+            service.instances.iter().filter(|it| it.ephemeral && it.may_be_overridden());
+        self.overridden += overridden.count() as u64;
         let persistent = persistent(service).count() as u64;
         self.ephemeral += service.instances.len() as u64 - persistent;
         if !is_stored(service) {
@@ -82,22 +96,34 @@ fn has_same_settings(service: &Service, there: &Service) -> bool {
 
 /// Whether the same persistent instance is there. The health is what each side finds out.
 fn is_there(instance: &Instance, there: &Service) -> bool {
-    persistent(there).any(|other| {
-        other.place() == instance.place()
-            && other.weight == instance.weight
-            && other.enabled == instance.enabled
-            && other.metadata == instance.metadata
-    })
+    counterpart(instance, there).is_some_and(|other| other.has_values_of(instance))
 }
 
+fn counterpart<'a>(instance: &Instance, there: &'a Service) -> Option<&'a Instance> {
+    persistent(there).find(|other| other.place() == instance.place())
+}
+
+/// A service is missing if copying it replaces nothing, as after an interrupted import.
 fn state(service: &Service, there: Option<&Service>) -> State {
     let Some(there) = there else { return State::Missing };
-    let same = has_same_settings(service, there)
-        && persistent(service).all(|instance| is_there(instance, there));
-    if same { State::Equal } else { State::Differs }
+    let is_same = has_same_settings(service, there);
+    if is_same && persistent(service).all(|instance| is_there(instance, there)) {
+        return State::Equal;
+    }
+    let differs =
+        |it: &Instance| counterpart(it, there).is_some_and(|other| !other.has_values_of(it));
+    let replaces = !is_same && there.has_settings() || persistent(service).any(differs);
+    if replaces { State::Differs } else { State::Missing }
 }
 
-/// Compares the services of a namespace, and copies what `policy` says; nothing without one.
+/// How services are written.
+#[derive(Clone, Copy)]
+pub struct Writer<'a> {
+    pub policy: Policy,
+    pub state: Option<&'a StateDirectory>,
+}
+
+/// Compares the services of a namespace, and copies them if there is a `writer`.
 /// Returns what was refused as well.
 ///
 /// # Errors
@@ -107,11 +133,11 @@ pub fn services(
     target: &Side,
     namespace: &str,
     jobs: usize,
-    policy: Option<Policy>,
+    writer: Option<Writer<'_>>,
 ) -> Result<(Tally, Vec<String>), Fault> {
     let (mut tally, mut refused) = (Tally::default(), Vec::new());
     for names in source.services(namespace)?.chunks(CHUNK) {
-        let done = parallel::each(names, jobs, |name| one(source, target, name, policy));
+        let done = parallel::each(names, jobs, |name| one(source, target, name, writer));
         for (name, done) in names.iter().zip(done) {
             match done {
                 // It has gone since it was listed.
@@ -129,7 +155,7 @@ fn one(
     source: &Side,
     target: &Side,
     name: &ServiceName,
-    policy: Option<Policy>,
+    writer: Option<Writer<'_>>,
 ) -> Result<Option<(Service, State)>, Fault> {
     let Some(service) = source.service(name)? else { return Ok(None) };
     if !is_stored(&service) {
@@ -137,32 +163,44 @@ fn one(
     }
     let there = target.service(name)?;
     let state = state(&service, there.as_ref());
-    let copies = match state {
-        State::Equal => false,
-        State::Missing => policy.is_some(),
-        State::Differs => policy == Some(Policy::Overwrite),
+    let is_wanted = |writer: &Writer<'_>| {
+        state == State::Missing || state == State::Differs && writer.policy == Policy::Overwrite
     };
-    if copies {
-        copy(target, &service, there.as_ref())?;
+    if let Some(writer) = writer.filter(is_wanted) {
+        copy_settings(target, &service, there.as_ref())?;
+        for instance in persistent(&service) {
+            match there.as_ref().and_then(|there| counterpart(instance, there)) {
+                None => target.register(name, instance)?,
+                Some(replaced) if replaced.has_values_of(instance) => {}
+                Some(replaced) => {
+                    let item = Item::Instance(name.clone(), instance.place());
+                    log_write(writer.state, "update", &item, &json!(replaced))?;
+                    target.replace_persistent(name, instance)?;
+                }
+            }
+        }
     }
     Ok(Some((service, state)))
 }
 
-fn copy(target: &Side, service: &Service, there: Option<&Service>) -> Result<(), Fault> {
+/// Copies the settings of a service and its clusters. Call it before instances are registered, so
+/// that their first health check is the right one.
+///
+/// # Errors
+/// A request fails.
+pub fn copy_settings(
+    target: &Side,
+    service: &Service,
+    there: Option<&Service>,
+) -> Result<(), Fault> {
     let differs = there.is_none_or(|there| !has_same_settings(service, there));
     if differs && (service.has_settings() || there.is_some()) {
         target.set_service(service, there.is_some())?;
-        // Before the instances, so that the first check is the right one.
         for cluster in &service.clusters {
             let now = there.map(|there| of_cluster(there, &cluster.name));
             if *cluster != now.unwrap_or_else(|| Cluster::new(&cluster.name)) {
                 target.set_cluster(&service.name, cluster)?;
             }
-        }
-    }
-    for instance in persistent(service) {
-        if !there.is_some_and(|there| is_there(instance, there)) {
-            target.register(&service.name, instance)?;
         }
     }
     Ok(())

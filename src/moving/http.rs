@@ -1,6 +1,6 @@
 //! HTTP to one server of either side: connections that stay open, one login, limits.
 
-use super::resolver::Remembered;
+use super::resolver::PinnedResolver;
 use crate::clock::Epoch;
 use arc_swap::ArcSwapOption;
 use rustls::crypto::ring;
@@ -21,7 +21,7 @@ pub const ANSWER_BYTES_MAX: u64 = 96 * 1024 * 1024;
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 
 /// Milliseconds between two logins, so that a missing right does not become a flood of them.
-const LOGIN_EVERY_MS: u64 = 5_000;
+const LOGIN_EVERY_MS: u64 = 2_000;
 
 /// A parameter of a request.
 pub type Pair<'a> = (&'a str, &'a str);
@@ -51,6 +51,11 @@ pub struct Fault {
 impl Fault {
     pub fn lost(text: impl Into<String>) -> Self {
         Self { status: 0, code: 0, text: text.into() }
+    }
+
+    /// An error that a retry of the same request does not fix.
+    pub fn rejected(text: impl Into<String>) -> Self {
+        Self { status: 400, code: 0, text: text.into() }
     }
 
     /// The server was not reached, or is starting or too busy: the same may work later.
@@ -102,6 +107,9 @@ pub struct Http {
     clock: Epoch,
     /// When the last login was, in ms since the start; 0 if there was none.
     logged_in_ms: AtomicU64,
+    /// When to log in again, so that the token does not expire; in ms since the start.
+    renew_ms: AtomicU64,
+    resolver: PinnedResolver,
     /// Where to log in; the first login finds out.
     door: OnceLock<&'static str>,
 }
@@ -141,12 +149,11 @@ impl Http {
             Login::Token(token) => Some(Arc::new(token.clone())),
             _ => None,
         };
+        let resolver = PinnedResolver::new(&base);
         Self {
-            agent: Agent::with_parts(
-                config.build(),
-                DefaultConnector::default(),
-                Remembered::new(clock),
-            ),
+            agent: Agent::with_parts(config.build(), DefaultConnector::default(), resolver.clone()),
+            resolver,
+            renew_ms: AtomicU64::new(u64::MAX),
             base,
             login,
             token: ArcSwapOption::new(token),
@@ -161,6 +168,21 @@ impl Http {
         &self.base
     }
 
+    pub fn resolver(&self) -> &PinnedResolver {
+        &self.resolver
+    }
+
+    /// Sends a GET request with the token of `other`. `None` if `other` has no token.
+    pub fn get_with_token_of(
+        &self,
+        other: &Self,
+        path: &str,
+        pairs: &[Pair<'_>],
+    ) -> Option<Result<Vec<u8>, Fault>> {
+        let token = other.token.load_full()?;
+        Some(self.once(Method::Get, path, pairs, &[], Some(&token)))
+    }
+
     /// Sends a request and returns the body of an answer with status 200.
     ///
     /// # Errors
@@ -172,12 +194,21 @@ impl Http {
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
     ) -> Result<Vec<u8>, Fault> {
-        let answered = self.once(method, path, pairs, headers);
-        match answered {
-            Err(fault) if matches!(fault.status, 401 | 403) && self.log_in_again() => {
-                self.once(method, path, pairs, headers)
-            }
-            answered => answered,
+        if self.clock.elapsed_ms() >= self.renew_ms.load(Ordering::Relaxed) {
+            self.log_in_again();
+        }
+        let token = self.token.load_full();
+        let answered = self.once(method, path, pairs, headers, token.as_deref());
+        if !answered.as_ref().is_err_and(|fault| matches!(fault.status, 401 | 403)) {
+            return answered;
+        }
+        // Another thread may have logged in meanwhile.
+        if *self.token.load() == token {
+            self.log_in_again();
+        }
+        match self.token.load_full() {
+            same if same == token => answered,
+            renewed => self.once(method, path, pairs, headers, renewed.as_deref()),
         }
     }
 
@@ -208,9 +239,10 @@ impl Http {
         path: &str,
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
+        token: Option<&String>,
     ) -> Result<Vec<u8>, Fault> {
         let address = format!("{}{path}", self.base);
-        let token = self.token.load_full().map(|token| format!("Bearer {token}"));
+        let token = token.map(|token| format!("Bearer {token}"));
         let authorized = token.as_deref().map(|token| ("Authorization", token));
         let headers = headers.iter().copied().chain(authorized);
         let sent = match method {
@@ -261,7 +293,8 @@ impl Http {
         let Login::Password { user, password } = &self.login else { return Ok(()) };
         self.logged_in_ms.store(self.clock.elapsed_ms().max(1), Ordering::Relaxed);
         let pairs = [("username", user.as_str()), ("password", password.as_str())];
-        let answered = self.once(Method::Post, path, &pairs, &[]);
+        // Without the token: a server checks it instead of the password, also if it has expired.
+        let answered = self.once(Method::Post, path, &pairs, &[], None);
         let text = answered.map_err(|fault| match fault.status {
             0 => fault,
             _ => Fault { text: format!("login of {user}: {}", fault.text), ..fault },
@@ -271,18 +304,21 @@ impl Http {
         let token = answer["accessToken"].as_str().or(answer["data"]["accessToken"].as_str());
         let token = token.ok_or_else(|| Fault::lost(format!("login of {user}: no token")))?;
         self.token.store(Some(Arc::new(token.to_owned())));
+        let ttl_s = answer["tokenTtl"].as_u64().or(answer["data"]["tokenTtl"].as_u64());
+        let half_ttl_ms = ttl_s.map_or(u64::MAX, |ttl_s| ttl_s.saturating_mul(500));
+        self.renew_ms.store(self.clock.elapsed_ms().saturating_add(half_ttl_ms), Ordering::Relaxed);
         Ok(())
     }
 
-    /// Whether a new login, which is worth a try, has worked.
-    fn log_in_again(&self) -> bool {
-        let last = self.logged_in_ms.load(Ordering::Relaxed);
-        (last == 0 || self.clock.elapsed_ms() >= last + LOGIN_EVERY_MS) && self.log_in_is_new()
-    }
-
-    fn log_in_is_new(&self) -> bool {
-        let has_password = matches!(self.login, Login::Password { .. });
-        has_password && self.door.get().is_some_and(|path| self.log_in(path).is_ok())
+    /// Logs in again, in one thread at a time. If that fails, the request that follows reports the
+    /// rejected token.
+    fn log_in_again(&self) {
+        let now = self.clock.elapsed_ms();
+        let claim = |last| (now >= last + LOGIN_EVERY_MS).then_some(now);
+        let claimed = self.logged_in_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim);
+        if let (Ok(_), Some(path)) = (claimed, self.door.get()) {
+            let _ = self.log_in(path);
+        }
     }
 }
 
@@ -312,7 +348,7 @@ fn opened(mut value: Value) -> Result<Value, Fault> {
 }
 
 /// `old:8848` as `http://old:8848/nacos`.
-fn base(address: &str) -> String {
+pub fn base(address: &str) -> String {
     let address = address.trim().trim_end_matches('/');
     let whole = match address.contains("://") {
         true => address.to_owned(),

@@ -1,13 +1,19 @@
 //! `nacre import`: shows what will come, copies it, and compares both sides.
 
-use super::copy_configs::{self, Copied, Copier, NAMED_MAX, Policy};
-use super::copy_services;
+use super::configs::Name;
+use super::copy_configs::{self, Copied, Copier, NAMED_MAX, Policy, STOPPED};
+use super::copy_services::{self, Writer};
 use super::http::Fault;
+use super::item::Item;
 use super::people::{Node, People};
 use super::progress::Progress;
+use super::removed;
 use super::side::{Generation, Namespace, PUBLIC, Side};
 use super::source::Source;
+use super::state::{Imported, StateDirectory};
 use crate::clock::Epoch;
+use nacre_shards::auth::Denial;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 /// What to import, and how.
@@ -22,6 +28,10 @@ pub struct Choices {
     pub jobs: usize,
     /// Former versions of each config.
     pub history: usize,
+    /// Configs that have only a beta release.
+    pub beta_only: Vec<Name>,
+    /// Deletions beyond which nothing is written.
+    pub deletions_max: usize,
 }
 
 /// An import between two servers.
@@ -31,6 +41,10 @@ pub struct Import<'a> {
     pub choices: &'a Choices,
     /// The new node's data directory, which takes hashes of passwords.
     pub node: Option<Node>,
+    /// `None` for a file, or if no directory is usable.
+    pub state: Option<&'a StateDirectory>,
+    /// Whether a signal has asked to stop.
+    pub is_stopped: &'a (dyn Fn() -> bool + Sync),
     pub clock: Epoch,
 }
 
@@ -45,12 +59,29 @@ pub struct Plan {
     people: People,
     /// What will not come, and what to do instead.
     cannot: Vec<String>,
+    /// What cannot be compared, with the reason. The import is incomplete then.
+    failures: Vec<String>,
+    warnings: Vec<String>,
+    /// What this and earlier imports have seen on the source, and the target may still have.
+    imported: Imported,
+    /// Those of them that the source no longer has, and the target has.
+    removed: Vec<Item>,
 }
 
 impl Plan {
-    /// Whether something is there with other content.
+    /// Whether something is there with other content, or was removed on the source.
     pub fn conflicts(&self) -> bool {
-        self.configs.differing + self.services.differing > 0
+        self.configs.differing + self.configs.differing_betas + self.services.differing > 0
+            || !self.removed.is_empty()
+    }
+
+    /// What `--conflict overwrite` deletes.
+    pub fn deletions(&self) -> usize {
+        self.removed.len()
+    }
+
+    pub fn has_failures(&self) -> bool {
+        !self.failures.is_empty()
     }
 }
 
@@ -60,35 +91,140 @@ impl Import<'_> {
     /// # Errors
     /// A server does not answer, or does not tell this user.
     pub fn plan(&self) -> Result<Plan, Fault> {
-        let mut plan = Plan { namespaces: self.namespaces()?, ..Plan::default() };
-        let there = self.target.namespaces()?;
-        let is_new = |one: &&Namespace| one.id != PUBLIC && !there.iter().any(|o| o.id == one.id);
-        plan.new = plan.namespaces.iter().filter(is_new).cloned().collect();
-        for namespace in &plan.namespaces {
-            plan.configs.add(self.copier().compare(&namespace.id)?);
-            if let Some(source) = self.source.server() {
-                let jobs = self.choices.jobs;
-                let found =
-                    copy_services::services(source, self.target, &namespace.id, jobs, None)?;
-                plan.services.add(found.0);
-                plan.cannot.extend(found.1);
+        let mut plan = Plan::default();
+        let (namespaces, there) = (self.namespaces()?, self.target.namespaces()?);
+        for namespace in namespaces {
+            match self.compare_namespace(&namespace.id, true) {
+                Ok((configs, services, failures)) => {
+                    plan.configs.add(configs);
+                    plan.services.add(services);
+                    plan.failures.extend(failures);
+                    plan.namespaces.push(namespace);
+                }
+                Err(fault) if fault.may_pass() => return Err(fault),
+                Err(fault) => plan.failures.push(format!("namespace {}: {fault}", namespace.id)),
             }
         }
+        let is_new = |one: &&Namespace| one.id != PUBLIC && !there.iter().any(|o| o.id == one.id);
+        plan.new = plan.namespaces.iter().filter(is_new).cloned().collect();
         match self.source {
-            Source::Server(source) => self.plan_people(source, &mut plan),
+            Source::Server(source) => {
+                let people = self.plan_people(source, &mut plan);
+                self.plan_limits(source, &mut plan);
+                self.plan_removals(source, people.as_ref(), &mut plan)?;
+                let extra = people.iter().flat_map(|[source, target]| target.difference(source));
+                let extra = extra.filter(|item| !plan.removed.contains(item));
+                plan.warnings.extend(extra.map(|item| format!("only on the new server: {item}")));
+            }
             Source::File(file) => plan.cannot.extend(file.unrecognized.iter().cloned()),
         }
         Ok(plan)
     }
 
+    /// Also returns what could not be compared.
+    fn compare_namespace(
+        &self,
+        id: &str,
+        betas: bool,
+    ) -> Result<(copy_configs::Tally, copy_services::Tally, Vec<String>), Fault> {
+        let mut configs = self.copier().compare(id, betas)?;
+        let compare =
+            |source| copy_services::services(source, self.target, id, self.choices.jobs, None);
+        let (services, mut failures) =
+            self.source.server().map(compare).transpose()?.unwrap_or_default();
+        failures.append(&mut configs.failures);
+        Ok((configs, services, failures))
+    }
+
+    /// Finds what earlier imports have seen on the source and is gone there. `people` has the
+    /// users, roles and permissions of the source and the target, if both list them.
+    fn plan_removals(
+        &self,
+        source: &Side,
+        people: Option<&[BTreeSet<Item>; 2]>,
+        plan: &mut Plan,
+    ) -> Result<(), Fault> {
+        let Some(state) = self.state else {
+            let text = "no state directory is writable, so a later import does not notice what was \
+                        removed on the old server; name one with --state";
+            plan.warnings.push(text.to_owned());
+            return Ok(());
+        };
+        let earlier = state.imported().map_err(|it| Fault::rejected(it.to_string()))?;
+        plan.imported.clusters = [source.cluster_id()?, self.target.cluster_id()?];
+        // The list outlasts a restore of the target, which may bring removed items back.
+        let is_same_source = earlier.clusters[0] == plan.imported.clusters[0];
+        let earlier = if is_same_source { earlier.items } else { BTreeSet::new() };
+        plan.imported.items.extend(plan.namespaces.iter().map(|it| Item::Namespace(it.id.clone())));
+        plan.imported
+            .items
+            .extend(plan.configs.items.drain(..).chain(plan.services.items.drain(..)));
+        plan.imported.items.extend(people.iter().flat_map(|[source, _]| source).cloned());
+        let wanted = &self.choices.namespaces;
+        let is_selected = |item: &Item| match item.namespace() {
+            Some(id) => wanted.is_empty() || wanted.iter().any(|it| it == id),
+            None => people.is_some(),
+        };
+        let unlisted = earlier.into_iter().filter(|item| !plan.imported.items.contains(item));
+        let (candidates, others): (Vec<_>, Vec<_>) = unlisted.partition(is_selected);
+        plan.imported.items.extend(others);
+        let sides = [source, self.target];
+        let found = removed::locate(sides, people, &candidates, self.choices.jobs);
+        for (item, found) in candidates.into_iter().zip(found) {
+            match found {
+                Ok([false, false]) => continue,
+                Ok([false, true]) => plan.removed.push(item.clone()),
+                Ok([true, _]) => {}
+                Err(fault) if fault.may_pass() => return Err(fault),
+                Err(fault) => plan.failures.push(format!("{item}: {fault}")),
+            }
+            plan.imported.items.insert(item);
+        }
+        Ok(())
+    }
+
+    /// Lists what no import can find, and checks whether the source's tokens are valid here.
+    fn plan_limits(&self, source: &Side, plan: &mut Plan) {
+        let beta =
+            "configs that have only a beta release: no API lists them; name each with --beta";
+        plan.cannot.push(beta.to_owned());
+        plan.cannot.push("releases of configs for a tag: no path lists them".to_owned());
+        if source.generation == Generation::Third {
+            let text = "namespaces that were never created: Nacos 3.x may not list them; name them \
+                        with --namespace";
+            plan.cannot.push(text.to_owned());
+        }
+        if plan.services.overridden > 0 {
+            plan.cannot.push(format!(
+                "the offline state or weight of {} ephemeral instances: run `nacre bridge` while \
+                 their clients move",
+                plan.services.overridden
+            ));
+        }
+        if !source.requires_login || !self.target.requires_login {
+            return;
+        }
+        // Any route that checks the token will do; a missing user or permission is another error.
+        let pairs = [("dataId", "nacre-token-check"), ("group", "DEFAULT_GROUP")];
+        let response = self.target.http.get_with_token_of(&source.http, "/v1/cs/configs", &pairs);
+        let denials = [Denial::Invalid, Denial::Algorithm].map(Denial::text);
+        let is_invalid = |fault: Fault| denials.iter().any(|text| fault.text.contains(text));
+        if response.and_then(Result::err).is_some_and(is_invalid) {
+            let text = "the new server rejects the old server's tokens, so clients get 403 after \
+                        they move until they log in again; set \
+                        nacos.core.auth.plugin.nacos.token.secret.key to the old server's key";
+            plan.warnings.push(text.to_owned());
+        }
+    }
+
     /// Users are left out if the source does not tell them to this user.
-    fn plan_people(&self, source: &Side, plan: &mut Plan) {
+    fn plan_people(&self, source: &Side, plan: &mut Plan) -> Option<[BTreeSet<Item>; 2]> {
         let both = People::of(source).and_then(|from| Ok((from, People::of(self.target)?)));
         let (from, there) = match both {
             Ok(both) => both,
             Err(fault) => {
                 plan.cannot.push(format!("users, roles and permissions: {fault}"));
-                return;
+                return None;
             }
         };
         plan.people = from.without(&there);
@@ -108,9 +244,7 @@ impl Import<'_> {
                 others.join(", ")
             ));
         }
-        if source.generation == Generation::First {
-            plan.cannot.push("releases of configs for a tag: no path lists them".to_owned());
-        }
+        Some([from.items(), there.items()])
     }
 
     fn namespaces(&self) -> Result<Vec<Namespace>, Fault> {
@@ -125,12 +259,17 @@ impl Import<'_> {
             Source::File(file) => return Ok(vec![named(&file.namespace)]),
         };
         let (mut found, wanted) = (side.namespaces()?, &self.choices.namespaces);
+        // Clients may use a namespace that nobody has created.
+        let mut used = side.service_namespaces()?;
+        used.extend(side.config_namespaces()?);
+        used.extend(self.choices.beta_only.iter().map(|name| name.namespace.clone()));
+        used.retain(|id| !found.iter().any(|one| one.id == *id));
+        found.extend(used.iter().map(|id| named(id)));
         for id in wanted {
             if found.iter().any(|one| one.id == *id) {
                 continue;
             }
-            // Configs may be in a namespace that nobody has created. No list has these.
-            if side.config_page(id, 1, 1)?.1 == 0 {
+            if side.config_page(id, 1, 1)?.1 == 0 && side.services(id)?.is_empty() {
                 let known: Vec<_> = found.iter().map(|one| &*one.id).collect();
                 let text = format!("no namespace {id}; there are: {}", known.join(", "));
                 return Err(Fault { status: 404, code: 0, text });
@@ -141,6 +280,10 @@ impl Import<'_> {
         Ok(found)
     }
 
+    fn check_signal(&self) -> Result<(), Fault> {
+        if (self.is_stopped)() { Err(Fault::lost(STOPPED)) } else { Ok(()) }
+    }
+
     fn copier(&self) -> Copier<'_> {
         Copier {
             source: self.source,
@@ -148,6 +291,9 @@ impl Import<'_> {
             policy: self.choices.policy,
             jobs: self.choices.jobs,
             history: self.choices.history,
+            beta_only: &self.choices.beta_only,
+            state: self.state,
+            is_stopped: self.is_stopped,
         }
     }
 
@@ -157,23 +303,43 @@ impl Import<'_> {
     /// # Errors
     /// A server does not answer. Running the import again goes on from there.
     pub fn run(&self, plan: &Plan) -> Result<(String, bool), Fault> {
+        if let (Some(state), Some(_)) = (self.state, self.source.server()) {
+            let saved = state.save_imported(&plan.imported);
+            saved.map_err(|error| Fault::rejected(error.to_string()))?;
+        }
+        let mut refused = Vec::new();
+        let mut isolate = |id: &str, result: Result<Vec<String>, Fault>| {
+            match result {
+                Ok(more) => refused.extend(more),
+                Err(fault) if fault.may_pass() => return Err(fault),
+                Err(fault) => refused.push(format!("namespace {id}: {fault}")),
+            }
+            Ok(())
+        };
         for namespace in &plan.new {
-            self.target.create_namespace(namespace)?;
+            isolate(&namespace.id, self.target.create_namespace(namespace).map(|()| Vec::new()))?;
         }
         let Plan { configs, .. } = plan;
         let total = configs.equal + configs.missing + configs.differing;
         let mut progress = Progress::new(self.clock, "configs", total);
-        let (mut copied, mut refused) = (Copied::default(), Vec::new());
-        for namespace in &plan.namespaces {
-            self.copier().copy(&namespace.id, &mut progress, &mut copied)?;
+        let mut copied = Copied::default();
+        for Namespace { id, .. } in &plan.namespaces {
+            isolate(id, self.copier().copy(id, &mut progress, &mut copied).map(|()| Vec::new()))?;
         }
         let mut text = format!("{}\n", progress.end());
+        let Choices { policy, jobs, .. } = *self.choices;
         if let Some(source) = self.source.server() {
+            let writer = Some(Writer { policy, state: self.state });
             for Namespace { id, .. } in &plan.namespaces {
-                let (jobs, policy) = (self.choices.jobs, Some(self.choices.policy));
-                refused.extend(copy_services::services(source, self.target, id, jobs, policy)?.1);
+                self.check_signal()?;
+                let copied = copy_services::services(source, self.target, id, jobs, writer);
+                isolate(id, copied.map(|(_, refused)| refused))?;
             }
             refused.extend(plan.people.add_to(self.target, self.node.as_ref())?);
+        }
+        if policy == Policy::Overwrite {
+            self.check_signal()?;
+            refused.extend(removed::delete(self.target, &plan.removed, self.state)?);
         }
         let _ = writeln!(
             text,
@@ -184,19 +350,21 @@ impl Import<'_> {
         refused.extend(copied.refused);
         list(&mut text, &format!("refused by the new server: {refusals}"), &refused);
         let is_complete = self.compare(plan, &mut text)?;
-        Ok((text, is_complete && refusals == 0))
+        let is_kept = policy != Policy::Overwrite && plan.conflicts();
+        Ok((text, is_complete && refusals == 0 && !is_kept && !plan.has_failures()))
     }
 
     /// Compares both sides by md5 and writes down how they differ.
     fn compare(&self, plan: &Plan, text: &mut String) -> Result<bool, Fault> {
         let mut configs = copy_configs::Tally::default();
         let mut services = copy_services::Tally::default();
+        let mut failures = Vec::new();
         for Namespace { id, .. } in &plan.namespaces {
-            configs.add(self.copier().compare(id)?);
-            if let Some(source) = self.source.server() {
-                let jobs = self.choices.jobs;
-                services.add(copy_services::services(source, self.target, id, jobs, None)?.0);
-            }
+            self.check_signal()?;
+            let compared = self.compare_namespace(id, false)?;
+            configs.add(compared.0);
+            services.add(compared.1);
+            failures.extend(compared.2);
         }
         let _ = writeln!(
             text,
@@ -210,8 +378,9 @@ impl Import<'_> {
         );
         let named: Vec<_> = configs.named.into_iter().chain(services.named).collect();
         list(text, "different:", &named);
+        list(text, "failed:", &failures);
         let lacks = configs.differing + configs.missing + services.differing + services.missing;
-        Ok(lacks == 0)
+        Ok(lacks == 0 && failures.is_empty())
     }
 
     /// The plan for people.
@@ -250,7 +419,11 @@ impl Import<'_> {
         );
         let named: Vec<_> = configs.named.iter().chain(&services.named).cloned().collect();
         list(&mut text, "different on the new server:", &named);
+        let removed: Vec<_> = plan.removed.iter().map(ToString::to_string).collect();
+        list(&mut text, "removed on the old server since an earlier import:", &removed);
+        list(&mut text, "failed:", &plan.failures);
         list(&mut text, "cannot come:", &plan.cannot);
+        list(&mut text, "warning:", &plan.warnings);
         text
     }
 }

@@ -4,6 +4,7 @@
 //! takes one, so they go to the new node through the socket in its data directory.
 
 use super::http::{Fault, Method};
+use super::item::Item;
 use super::side::{Paths, Side, rows, text};
 use crate::auth::password;
 use crate::local_admin::client;
@@ -75,6 +76,19 @@ impl People {
             roles: self.roles.difference(&there.roles).filter(given).cloned().collect(),
             permissions: self.permissions.difference(&there.permissions).cloned().collect(),
         }
+    }
+
+    /// All but the administrator's role and account, which an import never removes.
+    pub fn items(&self) -> BTreeSet<Item> {
+        let users = self.users.iter().filter(|user| user.name != FIRST_ADMINISTRATOR);
+        let mut items: BTreeSet<_> = users.map(|user| Item::User(user.name.clone())).collect();
+        let roles = self.roles.iter().filter(|(role, _)| role != ADMINISTRATOR).cloned();
+        items.extend(roles.map(|(role, user)| Item::Role(role, user)));
+        let permissions = self.permissions.iter().cloned();
+        items.extend(
+            permissions.map(|(role, resource, action)| Item::Permission(role, resource, action)),
+        );
+        items
     }
 
     pub fn is_empty(&self) -> bool {

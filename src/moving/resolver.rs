@@ -1,7 +1,11 @@
-//! The addresses of a server, looked up every few seconds instead of before each request.
+//! The addresses of a server, pinned at the first lookup.
+//!
+//! Operators move clients by repointing the old server's DNS name. A bridge that followed the name
+//! would lose the clients that are still connected to the old server.
 
-use crate::clock::Epoch;
-use arc_swap::ArcSwapOption;
+use arc_swap::ArcSwap;
+use std::io;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use ureq::Error;
 use ureq::config::Config;
@@ -9,40 +13,82 @@ use ureq::http::Uri;
 use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::NextTimeout;
 
-/// How long addresses are used. A name that is given to another machine is followed after that.
-const KEPT_MS: u64 = 2_000;
+/// Capacity of [`ResolvedSocketAddrs`].
+const ADDRESSES_MAX: usize = 16;
 
-/// Looks up the one host of a client. The library's own look-up starts a thread for each request,
-/// also for those on a connection that is open: that was more work than the rest of the request.
-#[derive(Debug)]
-pub struct Remembered {
-    clock: Epoch,
-    /// The addresses, and when they were looked up.
-    found: ArcSwapOption<(u64, ResolvedSocketAddrs)>,
-    ask: DefaultResolver,
+/// Resolves the host of one server. Clones share the addresses.
+#[derive(Debug, Clone)]
+pub struct PinnedResolver {
+    /// `host:port`; empty if the URL is invalid, which the first request reports.
+    authority: String,
+    addresses: Arc<ArcSwap<Vec<SocketAddr>>>,
 }
 
-impl Remembered {
-    pub fn new(clock: Epoch) -> Self {
-        Self { clock, found: ArcSwapOption::empty(), ask: DefaultResolver::default() }
+impl PinnedResolver {
+    pub fn new(base: &str) -> Self {
+        let authority = base.parse().ok().as_ref().and_then(authority).unwrap_or_default();
+        Self { authority, addresses: Arc::default() }
+    }
+
+    /// The pinned addresses.
+    ///
+    /// # Errors
+    /// None are pinned, and the lookup fails.
+    pub fn addresses(&self) -> io::Result<Arc<Vec<SocketAddr>>> {
+        if self.addresses.load().is_empty() {
+            self.refresh()?;
+        }
+        Ok(self.addresses.load_full())
+    }
+
+    pub fn pin(&self, addresses: Vec<SocketAddr>) {
+        self.addresses.store(Arc::new(addresses));
+    }
+
+    /// Pins the addresses that the name has now.
+    ///
+    /// # Errors
+    /// The lookup fails; the previous addresses stay.
+    pub fn refresh(&self) -> io::Result<()> {
+        self.pin(self.authority.to_socket_addrs()?.collect());
+        Ok(())
     }
 }
 
-impl Resolver for Remembered {
+fn authority(uri: &Uri) -> Option<String> {
+    DefaultResolver::host_and_port(uri.scheme()?, uri.authority()?)
+}
+
+impl Resolver for PinnedResolver {
     fn resolve(
         &self,
         uri: &Uri,
         config: &Config,
         timeout: NextTimeout,
     ) -> Result<ResolvedSocketAddrs, Error> {
-        let now = self.clock.elapsed_ms();
-        if let Some(found) = &*self.found.load()
-            && now < found.0 + KEPT_MS
-        {
-            return Ok(found.1.clone());
+        if authority(uri).as_ref() != Some(&self.authority) {
+            // A proxy.
+            return DefaultResolver::default().resolve(uri, config, timeout);
         }
-        let addresses = self.ask.resolve(uri, config, timeout)?;
-        self.found.store(Some(Arc::new((now, addresses.clone()))));
-        Ok(addresses)
+        let mut resolved = self.empty();
+        for address in self.addresses()?.iter().take(ADDRESSES_MAX) {
+            resolved.push(*address);
+        }
+        if resolved.is_empty() { Err(Error::HostNotFound) } else { Ok(resolved) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pinned_addresses_stay_until_a_refresh() {
+        let resolver = PinnedResolver::new("http://127.0.0.1:8848/nacos");
+        let [first, second] = ["127.0.0.2:8848", "127.0.0.1:8848"].map(|it| it.parse().unwrap());
+        resolver.pin(vec![first]);
+        assert_eq!(*resolver.clone().addresses().unwrap(), [first]);
+        resolver.refresh().unwrap();
+        assert_eq!(*resolver.addresses().unwrap(), [second]);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::http::{Fault, Method, Pair};
 use super::side::{Generation, Paths, Side, rows, text};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,6 +21,15 @@ const CLUSTER: Paths<'_> = Paths { first: "/v1/ns/cluster", third: "/v3/admin/ns
 /// What clients without gRPC use.
 const INSTANCE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/client/ns/instance" };
 
+/// All instances of a service in one list; Nacos 2.3 and later 2.x have it.
+const CATALOG_V2: Paths<'_> = Paths { first: "/v2/ns/catalog/instances", ..INSTANCES };
+
+const OVERRIDE: Paths<'_> = Paths { first: "/v1/ns/instance", third: "/v3/admin/ns/instance" };
+const OVERRIDE_METADATA: Paths<'_> = Paths {
+    first: "/v1/ns/instance/metadata/batch",
+    third: "/v3/admin/ns/instance/metadata/batch",
+};
+
 /// Services on one page that has their instances as well.
 const WHOLE_PAGE_ROWS: usize = 100;
 
@@ -29,7 +39,7 @@ const UNKNOWN_INSTANCE: [i64; 2] = [20_404, 21_003];
 pub type Metadata = BTreeMap<String, String>;
 
 /// The name of a service.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ServiceName {
     pub namespace: String,
     pub group: String,
@@ -50,7 +60,7 @@ impl fmt::Display for ServiceName {
 }
 
 /// An instance as a server lists it.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Instance {
     pub ip: String,
     pub port: u64,
@@ -82,6 +92,17 @@ impl Instance {
 
     pub fn place(&self) -> Place {
         (self.ip.clone(), self.port, self.cluster.clone())
+    }
+
+    /// Whether weight, `enabled` and metadata are equal. Each server checks the health itself.
+    pub fn has_values_of(&self, other: &Self) -> bool {
+        (self.weight, self.enabled, &self.metadata)
+            == (other.weight, other.enabled, &other.metadata)
+    }
+
+    /// Whether it is offline or has a weight. Servers do not report who set that.
+    pub fn may_be_overridden(&self) -> bool {
+        !self.enabled || self.weight != 1.0
     }
 }
 
@@ -195,7 +216,7 @@ impl Side {
     pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, Fault> {
         let grouped = name.grouped();
         let value = match self.get(DETAIL, &self.service_named(name, &grouped)) {
-            Err(fault) if fault.is_absent() || fault.text.contains("not found") => return Ok(None),
+            Err(fault) if is_unknown(&fault) => return Ok(None),
             value => value?,
         };
         let settings = if value["service"].is_object() { &value["service"] } else { &value };
@@ -204,7 +225,7 @@ impl Side {
         let clusters: Vec<Cluster> = listed.chain(mapped).map(cluster).collect();
         let mut instances = Vec::new();
         for cluster in &clusters {
-            instances.extend(self.instances_of(name, &cluster.name)?);
+            instances.extend(self.instances_of(name, Some(&cluster.name))?);
         }
         let selector = said(&settings["selector"]);
         Ok(Some(Service {
@@ -217,21 +238,27 @@ impl Side {
         }))
     }
 
-    /// All instances of a cluster, with those that are turned off.
-    fn instances_of(&self, name: &ServiceName, cluster: &str) -> Result<Vec<Instance>, Fault> {
+    /// All instances of a cluster or of the service, with those that are turned off.
+    fn instances_of(
+        &self,
+        name: &ServiceName,
+        cluster: Option<&str>,
+    ) -> Result<Vec<Instance>, Fault> {
         let grouped = name.grouped();
         let (mut found, size) = (Vec::new(), PAGE_ROWS.to_string());
         for number in 1.. {
             let number = number.to_string();
             let mut pairs = self.service_named(name, &grouped);
-            pairs.extend([("clusterName", cluster), ("pageNo", &*number), ("pageSize", &*size)]);
-            let page = match self.get(INSTANCES, &pairs) {
-                Err(fault) if fault.is_absent() => break,
+            pairs.extend([("pageNo", &*number), ("pageSize", &*size)]);
+            pairs.extend(cluster.map(|cluster| ("clusterName", cluster)));
+            let page = match self.get(cluster.map_or(CATALOG_V2, |_| INSTANCES), &pairs) {
+                Err(fault) if is_unknown(&fault) => break,
                 page => page?,
             };
             // 3.x has a list without pages here.
             let is_whole = page.is_array();
-            let rows = page.as_array().map_or_else(|| rows(&page, &["list"]), Vec::as_slice);
+            let rows =
+                page.as_array().map_or_else(|| rows(&page, &["list", "instances"]), Vec::as_slice);
             found.extend(rows.iter().map(Instance::of));
             let total = page["count"].as_u64().unwrap_or(0);
             if is_whole || rows.is_empty() || found.len() as u64 >= total {
@@ -280,28 +307,27 @@ impl Side {
         self.http.text(Method::Put, CLUSTER.of(self.generation), &pairs, &[]).map(drop)
     }
 
-    /// The instances that clients are shown; those that are turned off are not among them.
+    /// The instances of a service, including disabled ones.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn shown(&self, name: &ServiceName) -> Result<Vec<Instance>, Fault> {
-        if self.generation == Generation::Third {
-            // The list for clients is that of one cluster.
-            let service = self.service(name)?;
-            return Ok(service.map(|service| enabled(service.instances)).unwrap_or_default());
+    pub fn instances(&self, name: &ServiceName) -> Result<Vec<Instance>, Fault> {
+        let minor = self.version.strip_prefix("2.").and_then(|rest| rest.split('.').next());
+        if minor.and_then(|minor| minor.parse::<u32>().ok()) >= Some(3) {
+            return self.instances_of(name, None);
         }
-        let grouped = name.grouped();
-        let pairs = [("namespaceId", &*name.namespace), ("serviceName", &*grouped)];
-        let list = self.http.json(Method::Get, "/v1/ns/instance/list", &pairs, &[])?;
-        Ok(rows(&list, &["hosts"]).iter().map(Instance::of).collect())
+        Ok(self.service(name)?.map(|service| service.instances).unwrap_or_default())
     }
 
-    /// The same for all services of a namespace, which only 3.x tells at once. One that appears
+    /// The instances of all services of a namespace, which only 3.x tells at once. One that appears
     /// or vanishes meanwhile may make another one miss.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn all_shown(&self, namespace: &str) -> Result<Vec<(ServiceName, Vec<Instance>)>, Fault> {
+    pub fn all_instances(
+        &self,
+        namespace: &str,
+    ) -> Result<Vec<(ServiceName, Vec<Instance>)>, Fault> {
         let (mut shown, size) = (Vec::new(), WHOLE_PAGE_ROWS.to_string());
         for number in 1.. {
             let number = number.to_string();
@@ -318,7 +344,7 @@ impl Side {
                     group: text(value, &["groupName"]),
                     service: text(value, &["serviceName", "name"]),
                 };
-                (name, enabled(hosts.map(Instance::of).collect()))
+                (name, hosts.map(Instance::of).collect())
             }));
             let total = page["totalCount"].as_u64().unwrap_or(0);
             if found.is_empty() || shown.len() as u64 >= total {
@@ -351,14 +377,82 @@ impl Side {
         self.change_instance(Method::Post, &pairs)
     }
 
-    /// Removes an instance that is kept alive by heartbeats.
+    /// Removes an instance.
     ///
     /// # Errors
     /// See [`super::http::Http::json`].
-    pub fn deregister(&self, name: &ServiceName, place: &Place) -> Result<(), Fault> {
+    pub fn deregister(
+        &self,
+        name: &ServiceName,
+        place: &Place,
+        ephemeral: bool,
+    ) -> Result<(), Fault> {
         let (grouped, port) = (name.grouped(), place.1.to_string());
-        let pairs = self.placed(name, &grouped, place, &port);
+        let pairs = self.placed(name, &grouped, place, &port, ephemeral);
         self.change_instance(Method::Delete, &pairs)
+    }
+
+    /// Nacos 1.x edits the registration itself.
+    fn has_overrides(&self) -> bool {
+        !self.version.starts_with("1.")
+    }
+
+    /// Sets weight and `enabled` as an operator does, so that they outlast a new registration.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::text`].
+    pub fn set_override(&self, name: &ServiceName, instance: &Instance) -> Result<(), Fault> {
+        if !self.has_overrides() {
+            return Ok(());
+        }
+        let (grouped, place, port) = (name.grouped(), instance.place(), instance.port.to_string());
+        let (weight, enabled) = (instance.weight.to_string(), instance.enabled.to_string());
+        let mut pairs = self.placed(name, &grouped, &place, &port, instance.ephemeral);
+        pairs.extend([("weight", &*weight), ("enabled", &*enabled)]);
+        self.http.text(Method::Put, OVERRIDE.of(self.generation), &pairs, &[]).map(drop)
+    }
+
+    /// Removes metadata keys from the override of an ephemeral instance. Its registration stays.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::text`].
+    pub fn remove_override_keys(
+        &self,
+        name: &ServiceName,
+        (ip, port, cluster): &Place,
+        keys: &[&str],
+    ) -> Result<(), Fault> {
+        if !self.has_overrides() {
+            return Ok(());
+        }
+        let grouped = name.grouped();
+        let instances = json!([{ "ip": ip, "port": port, "clusterName": cluster }]).to_string();
+        let keys: BTreeMap<_, _> = keys.iter().map(|key| (key, "")).collect();
+        let metadata = json!(keys).to_string();
+        let mut pairs = self.service_named(name, &grouped);
+        pairs.extend([("instances", &*instances), ("metadata", &*metadata)]);
+        pairs.push(("consistencyType", "ephemeral"));
+        self.http.text(Method::Delete, OVERRIDE_METADATA.of(self.generation), &pairs, &[]).map(drop)
+    }
+
+    /// The persistent instance at an address.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn persistent(&self, name: &ServiceName, place: &Place) -> Result<Option<Instance>, Fault> {
+        Ok(self.instances(name)?.into_iter().find(|it| !it.ephemeral && it.place() == *place))
+    }
+
+    /// Replaces a persistent instance, and an override that would hide its new values.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn replace_persistent(&self, name: &ServiceName, instance: &Instance) -> Result<(), Fault> {
+        self.register(name, instance)?;
+        match self.persistent(name, &instance.place())? {
+            Some(listed) if !listed.has_values_of(instance) => self.set_override(name, instance),
+            _ => Ok(()),
+        }
     }
 
     fn change_instance(&self, method: Method, pairs: &[Pair<'_>]) -> Result<(), Fault> {
@@ -377,7 +471,7 @@ impl Side {
     /// See [`super::http::Http::json`].
     pub fn beat(&self, name: &ServiceName, place: &Place) -> Result<bool, Fault> {
         let (grouped, port) = (name.grouped(), place.1.to_string());
-        let mut pairs = self.placed(name, &grouped, place, &port);
+        let mut pairs = self.placed(name, &grouped, place, &port, true);
         let answer = match self.generation {
             Generation::First => self.http.json(Method::Put, "/v1/ns/instance/beat", &pairs, &[]),
             Generation::Third => {
@@ -399,17 +493,18 @@ impl Side {
         grouped: &'a str,
         place: &'a Place,
         port: &'a str,
+        ephemeral: bool,
     ) -> Vec<Pair<'a>> {
         let mut pairs = self.service_named(name, grouped);
         pairs.extend([("ip", &*place.0), ("port", port), ("clusterName", &*place.2)]);
-        pairs.push(("ephemeral", "true"));
+        pairs.push(("ephemeral", if ephemeral { "true" } else { "false" }));
         pairs
     }
 }
 
-fn enabled(mut instances: Vec<Instance>) -> Vec<Instance> {
-    instances.retain(|instance| instance.enabled);
-    instances
+/// Whether the server has no such service or cluster. "User not found" is a failed login.
+fn is_unknown(fault: &Fault) -> bool {
+    fault.is_absent() || fault.text.contains("not found") && !matches!(fault.status, 401 | 403)
 }
 
 fn cluster(value: &Value) -> Cluster {
@@ -432,6 +527,13 @@ fn cluster(value: &Value) -> Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failed_login_is_no_missing_service() {
+        let fault = |status, text: &str| Fault { status, code: 0, text: text.to_owned() };
+        assert!(is_unknown(&fault(500, "caused: service G@@s is not found!;")));
+        assert!(!is_unknown(&fault(403, "user not found!")));
+    }
 
     #[test]
     fn clusters_of_both_generations_are_the_same() {

@@ -1,13 +1,18 @@
 //! One of the two servers: which generation of the HTTP API it has, and its namespaces.
 
 use super::http::{Fault, Http, Method, Pair};
+use crate::reconcile::ClusterId;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// The default namespace, as 3.x and the naming of all versions call it. Configs of 1.x and 2.x
 /// have a blank one instead.
 pub const PUBLIC: &str = "public";
 
 const LOGIN: Paths<'static> = Paths { first: "/v1/auth/users/login", third: "/v3/auth/user/login" };
+
+const STATE: Paths<'static> =
+    Paths { first: "/v1/console/server/state", third: "/v3/admin/core/state" };
 
 const METRICS: Paths<'static> =
     Paths { first: "/v1/ns/operator/metrics", third: "/v3/admin/ns/ops/metrics" };
@@ -27,6 +32,10 @@ pub struct Side {
     pub generation: Generation,
     /// The version that the server gives.
     pub version: String,
+    /// Whether clients must authenticate.
+    pub requires_login: bool,
+    /// Whether it is a nacre that stores configs in an external database.
+    pub has_database: bool,
 }
 
 /// A namespace.
@@ -45,12 +54,12 @@ impl Side {
     /// # Errors
     /// It is not reached, is no Nacos, or refuses the login.
     pub fn find(http: Http) -> Result<Self, Fault> {
-        let third = http.json(Method::Get, "/v3/admin/core/state", &[], &[]);
+        let third = http.json(Method::Get, STATE.third, &[], &[]);
         let (generation, state) = match third {
             Ok(state) if state["version"].is_string() => (Generation::Third, state),
             Err(fault) if fault.may_pass() => return Err(fault),
             _ => {
-                let state = http.json(Method::Get, "/v1/console/server/state", &[], &[]);
+                let state = http.json(Method::Get, STATE.first, &[], &[]);
                 let state = state.map_err(|fault| match fault.status {
                     0 => fault,
                     _ => Fault::lost(format!(
@@ -64,7 +73,37 @@ impl Side {
         };
         http.log_in_at(LOGIN.of(generation))?;
         let version = state["version"].as_str().unwrap_or("of unknown version").to_owned();
-        Ok(Self { http, generation, version })
+        let requires_login = state["auth_enabled"] == "true";
+        let has_database = state["external_database"] == "true";
+        Ok(Self { http, generation, version, requires_login, has_database })
+    }
+
+    /// The id of the nacre cluster at this address now; `None` for Nacos.
+    ///
+    /// # Errors
+    /// The server is unreachable or still starting.
+    pub fn cluster_id(&self) -> Result<Option<ClusterId>, Fault> {
+        let state = self.get(STATE, &[])?;
+        let Some(id) = state.get("cluster_id") else { return Ok(None) };
+        let id = id.as_str().and_then(|hex| ClusterId::try_from(hex.to_owned()).ok());
+        id.map(Some).ok_or_else(|| Fault::lost(format!("{} is starting", self.http.base())))
+    }
+
+    /// The namespaces that have services, including those that were never created. Empty if the
+    /// server does not list them, as Nacos 3.x.
+    ///
+    /// # Errors
+    /// The server is unreachable.
+    pub fn service_namespaces(&self) -> Result<BTreeSet<String>, Fault> {
+        let names = match self.http.json(Method::Get, "/v1/ns/service/names", &[], &[]) {
+            Err(fault) if fault.may_pass() => return Err(fault),
+            names => names.unwrap_or_default(),
+        };
+        let listed =
+            ["META-INF/services", "services"].iter().find_map(|key| names[key].as_object());
+        let is_used = |names: &Value| names.as_array().is_some_and(|names| !names.is_empty());
+        let used = listed.into_iter().flatten().filter(|(_, names)| is_used(names));
+        Ok(used.map(|(id, _)| id.clone()).collect())
     }
 
     /// Asks with the path of the server's generation.
@@ -142,7 +181,7 @@ impl Side {
         let name = if name.is_empty() { id } else { name };
         let pairs = [(key, id.as_str()), ("namespaceName", name), ("namespaceDesc", description)];
         match self.http.json(Method::Post, path, &pairs, &[])? {
-            Value::Bool(false) => Err(Fault::lost(format!("namespace {id} is refused"))),
+            Value::Bool(false) => Err(Fault::rejected(format!("namespace {id} is refused"))),
             _ => Ok(()),
         }
     }

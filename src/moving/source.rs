@@ -68,6 +68,7 @@ impl Source {
         };
         let row = |(name, config): (&Name, &Config)| Row {
             name: name.clone(),
+            id: String::new(),
             md5: config.md5(),
             kind: Some(config.kind.clone()),
         };

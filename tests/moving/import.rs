@@ -1,8 +1,10 @@
 //! `nacre import` between two servers.
 
+use crate::process::{self, Address};
 use crate::server::{Directory, Server};
 use crate::support::{
-    command, content, count, data, delete, get, import, post, post_with, publish, until,
+    administrator, command, content, count, data, delete, get, import, output, post, post_with,
+    publish, remove, until,
 };
 use serde_json::{Value, json};
 use std::process::Stdio;
@@ -178,4 +180,143 @@ fn bad_addresses_and_files_are_named() {
     let (text, exit) = import(&new.address(), &new, &["--namespace", "devv"]);
     assert!(exit == 2 && text.contains("no namespace devv; there are: public"), "{text}");
     assert!(get(&new, "/v3/admin/core/state", &[]).is_some(), "the server still answers");
+}
+
+#[test]
+fn an_interrupted_replay_of_history_is_continued_and_never_bridged() {
+    let (old, new) = (Server::start(), Server::start());
+    for version in ["1", "2", "3"] {
+        publish(&old, "a", version);
+    }
+    // What an import leaves if it is killed after the first former version.
+    let replayed = [
+        ("dataId", "a"),
+        ("groupName", "G"),
+        ("content", "1"),
+        ("srcUser", "nacre-import-history"),
+    ];
+    post(&new, "/v3/admin/cs/config", &replayed);
+    let overwrite_old = ["--once", "--mode", "to-old", "--conflict", "overwrite"];
+    let (text, exit) = output(&mut process::command(&old.address(), &new, &overwrite_old));
+    assert!(exit == 1 && text.contains("was interrupted"), "{text}");
+
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert_eq!(
+        (exit, content(&old, "a"), content(&new, "a")),
+        (0, Some("3".into()), Some("3".into())),
+        "{text}"
+    );
+    let history = data(&new, "/v3/admin/cs/history/list", &replayed[..2]);
+    assert_eq!(history["totalCount"], 3, "each version once: {history}");
+}
+
+#[test]
+fn a_signal_or_a_kill_leaves_no_former_version_behind_for_good() {
+    let (old, new) = (Server::start(), Server::start());
+    let names: Vec<_> = (0..60).map(|number| format!("c{number}")).collect();
+    for version in ["1", "2", "3", "4", "last"] {
+        names.iter().for_each(|name| publish(&old, name, version));
+    }
+    let is_former = |name: &String| content(&new, name).is_some_and(|it| it != "last");
+    for signal in ["-TERM", "-KILL"] {
+        let before = count(&new, "public");
+        let mut child = command(&old.address(), &new)
+            .args(["--jobs", "4"])
+            .stdout(Stdio::null())
+            .spawn()
+            .expect("import");
+        until("it has begun or ended", || count(&new, "public") > before || before == 60);
+        output(
+            std::process::Command::new("sh").args(["-c", &format!("kill {signal} {}", child.id())]),
+        );
+        child.wait().expect("its end");
+        assert!(signal == "-KILL" || !names.iter().any(is_former));
+    }
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert!(exit == 0 && !names.iter().any(is_former), "{text}");
+}
+
+#[test]
+fn a_second_import_finds_what_was_removed_on_the_old_server() {
+    let (old, new) = (Server::start(), Server::start());
+    let config = [("dataId", "a"), ("groupName", "G"), ("content", "withdrawn")];
+    let instance =
+        [("serviceName", "db"), ("ip", "127.0.0.1"), ("port", "1"), ("ephemeral", "false")];
+    let permission = [("role", "reader"), ("resource", "dev:*:*"), ("action", "r")];
+    publish(&old, "a", "good");
+    publish(&old, "gone", "1");
+    publish(&new, "own", "1");
+    post_with(&old, "/v3/admin/cs/config", &config, &[("betaIps", "127.0.0.1")]);
+    post(&old, "/v1/ns/instance", &instance);
+    post(&old, "/v3/auth/user", &[("username", "shop"), ("password", "Only-for-this-test-1")]);
+    post(&old, "/v3/auth/role", &[("username", "shop"), ("role", "reader")]);
+    post(&old, "/v3/auth/permission", &permission);
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert_eq!((exit, content(&new, "a")), (0, Some("withdrawn".into())), "{text}");
+
+    delete(&old, "/v3/admin/cs/config/beta", &config[..2]);
+    delete(&old, "/v1/ns/instance", &instance);
+    delete(&old, "/v3/auth/permission", &permission);
+    remove(&old, "gone");
+    let limited = ["--conflict", "overwrite", "--max-deletions", "3"];
+    for more in [&[][..], &["--conflict", "skip"], &limited] {
+        let (text, exit) = import(&old.address(), &new, more);
+        assert!(exit == 1 && text.contains("permission r of reader for dev:*:*"), "{text}");
+        assert!(content(&new, "gone").is_some());
+    }
+    let (text, exit) = import(&old.address(), &new, &["--conflict", "overwrite"]);
+    assert_eq!(
+        (exit, content(&new, "a"), content(&new, "gone")),
+        (0, Some("good".into()), None),
+        "{text}"
+    );
+    assert!(content(&new, "own").is_some(), "what no import has brought stays");
+    let page = [("pageNo", "1"), ("pageSize", "9")];
+    assert_eq!(data(&new, "/v3/auth/permission/list", &page)["totalCount"], 0);
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert!(exit == 0 && !text.contains("removed on the old server"), "{text}");
+}
+
+#[test]
+fn beta_only_configs_and_namespaces_that_were_never_created_come() {
+    let (old, new) = (Server::start(), Server::start());
+    let beta = [("dataId", "early"), ("groupName", "G"), ("content", "beta")];
+    post_with(&old, "/v3/admin/cs/config", &beta, &[("betaIps", "127.0.0.1")]);
+    let service = [("serviceName", "db"), ("namespaceId", "dev")];
+    let instance = [("ip", "127.0.0.1"), ("port", "1"), ("ephemeral", "false")];
+    post(&old, "/v1/ns/instance", &[&service[..], &instance].concat());
+    let address = Address::as_2_x(&old).text();
+    let (text, exit) = import(&address, &new, &["--beta", "public/G/missing", "--dry-run"]);
+    assert!(
+        exit == 1 && text.contains("no such beta") && text.contains("only a beta release"),
+        "{text}"
+    );
+    let (text, exit) = import(&address, &new, &["--beta", "public/G/early"]);
+    assert_eq!((exit, content(&new, "early")), (0, Some("beta".into())), "{text}");
+    assert_eq!(data(&new, "/v3/admin/ns/instance/list", &service)[0]["port"], 1);
+}
+
+#[test]
+fn the_plan_warns_if_tokens_of_the_old_server_are_invalid_on_the_new_one() {
+    let key = "nacos.core.auth.plugin.nacos.token.secret.key=b25seS1mb3ItdGhpcy10ZXN0LW9ubHktZm9yLXRoaXMtdGVzdA==";
+    let with_key = ["-D", "nacos.core.auth.enabled=true", "-D", key];
+    let old = Server::start_with(&with_key);
+    let from = administrator(&old);
+    for (arguments, warns) in [(&with_key[..2], true), (&with_key[..], false)] {
+        let new = Server::start_with(arguments);
+        let to = administrator(&new);
+        let logins = [
+            "--user",
+            "nacos",
+            "--password-file",
+            &from,
+            "--to-user",
+            "nacos",
+            "--to-password-file",
+            &to,
+            "--dry-run",
+        ];
+        let (text, exit) = import(&old.address(), &new, &logins);
+        assert_eq!((exit, text.contains("rejects the old server's tokens")), (0, warns), "{text}");
+    }
 }

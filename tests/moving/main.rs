@@ -3,8 +3,11 @@
 // Tests may wait, read the time and start threads; code on a core may not.
 #![allow(clippy::disallowed_methods)]
 
+mod baseline;
 mod bridge;
 mod import;
+mod instances;
+mod process;
 mod recorded;
 #[path = "../process/server.rs"]
 mod server;

@@ -5,11 +5,10 @@
 //! more in the default one, a service with two persistent instances, and a user with a right.
 
 use crate::server::Server;
-use crate::support::{data, get, import, post};
+use crate::support::{administrator, data, get, import, post};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::Command;
 use std::sync::{Arc, mpsc};
 
 /// One line of a recording.
@@ -116,6 +115,10 @@ fn answer(
     if path == "/v1/cs/configs" && given.contains(&"pageSize=200") {
         return Some((400, "the contents of this page are too large".to_owned()));
     }
+    // The import must work without this list, which Nacos 3.x does not have.
+    if path == "/v1/ns/service/names" {
+        return Some((410, "gone".to_owned()));
+    }
     let fits = |one: &&Recorded| {
         one.method == method
             && one.path == path
@@ -123,20 +126,6 @@ fn answer(
     };
     let found = recorded.iter().filter(fits).max_by_key(|one| one.pairs.len())?;
     Some((found.status, found.body.clone()))
-}
-
-/// Makes the administrator of a node. Returns a file with the password.
-fn administrator(server: &Server) -> String {
-    let made = Command::new(crate::server::binary())
-        .args(["user", "admin", "--generate", "--data"])
-        .arg(server.home().join("data"))
-        .output()
-        .expect("make the administrator");
-    let made = String::from_utf8_lossy(&made.stdout).into_owned();
-    let password = made.lines().find_map(|line| line.strip_prefix("password: "));
-    let file = server.home().join("theirs");
-    std::fs::write(&file, password.expect("a password")).expect("write it");
-    file.to_str().expect("a path").to_owned()
 }
 
 fn everything_comes(version: &str, recording: &'static str) {

@@ -35,6 +35,12 @@ pub fn post_with(server: &Server, path: &str, pairs: &[(&str, &str)], headers: &
     answer.unwrap_or_else(|error| panic!("POST {path} {pairs:?}: {error}"));
 }
 
+/// PUT, which must succeed.
+pub fn put(server: &Server, path: &str, pairs: &[(&str, &str)]) {
+    let request = ureq::put(address(server, path)).query_pairs(pairs.iter().copied());
+    request.send_empty().unwrap_or_else(|error| panic!("PUT {path} {pairs:?}: {error}"));
+}
+
 /// DELETE, which must succeed.
 pub fn delete(server: &Server, path: &str, pairs: &[(&str, &str)]) {
     let request = ureq::delete(address(server, path)).query_pairs(pairs.iter().copied());
@@ -52,11 +58,9 @@ pub fn content(server: &Server, data_id: &str) -> Option<String> {
     get(server, "/v1/cs/configs", &[("dataId", data_id), ("group", "G")])
 }
 
-/// When a config of the default namespace was published last, Unix ms.
-pub fn modified_ms(server: &Server, data_id: &str) -> u64 {
-    let pairs = [("dataId", data_id), ("groupName", "G")];
-    let config = data(server, "/v3/admin/cs/config", &pairs);
-    config["modifyTime"].as_u64().unwrap_or_else(|| panic!("no time of {data_id}: {config}"))
+/// Removes a config of the default namespace.
+pub fn remove(server: &Server, data_id: &str) {
+    delete(server, "/v3/admin/cs/config", &[("dataId", data_id), ("groupName", "G")]);
 }
 
 /// The configs of a namespace.
@@ -70,13 +74,32 @@ pub fn command(source: &str, target: &Server) -> Command {
     let mut command = Command::new(binary());
     command.args(["import", source, "--to", &target.address(), "--data"]);
     command.arg(target.home().join("data")).stdin(Stdio::null());
+    command.env("XDG_STATE_HOME", target.home().join("state"));
     command
 }
 
 /// Runs an import: its output, both kinds, and exit code.
 pub fn import(source: &str, target: &Server, more: &[&str]) -> (String, i32) {
-    let Output { status, stdout, stderr } =
-        command(source, target).args(more).output().expect("run nacre import");
+    output(command(source, target).args(more))
+}
+
+/// Runs a command: its output, both kinds, and exit code.
+pub fn output(command: &mut Command) -> (String, i32) {
+    let Output { status, stdout, stderr } = command.output().expect("run a command");
     let text = [stdout, stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
     (text, status.code().expect("an exit code"))
+}
+
+/// Makes the administrator of a node. Returns a file with the password.
+pub fn administrator(server: &Server) -> String {
+    let made = Command::new(binary())
+        .args(["user", "admin", "--generate", "--data"])
+        .arg(server.home().join("data"))
+        .output()
+        .expect("make the administrator");
+    let made = String::from_utf8_lossy(&made.stdout).into_owned();
+    let password = made.lines().find_map(|line| line.strip_prefix("password: "));
+    let file = server.home().join("theirs");
+    std::fs::write(&file, password.expect("a password")).expect("write it");
+    file.to_str().expect("a path").to_owned()
 }

@@ -1,8 +1,9 @@
 //! Notices that a server has ended, also if it is back before anybody asks it again: a connection
 //! on which nothing is sent breaks with the process at its other end.
 
+use crate::moving::resolver::PinnedResolver;
 use std::io;
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::TcpStream;
 use std::time::Duration;
 
 /// Time to connect.
@@ -13,21 +14,14 @@ const REPLACED_AFTER_MS: u64 = 4_000;
 
 /// The connection to one server.
 pub struct Alive {
-    /// Host and port.
-    address: String,
+    resolver: PinnedResolver,
     open: Option<TcpStream>,
     opened_ms: u64,
 }
 
 impl Alive {
-    /// For the address of an HTTP server, such as `http://old:8848/nacos`.
-    pub fn new(base: &str) -> Self {
-        let (scheme, rest) = base.split_once("://").unwrap_or(("http", base));
-        let host = rest.split('/').next().unwrap_or_default();
-        let has_port = host.rsplit(':').next().is_some_and(|port| port.parse::<u16>().is_ok());
-        let port = if scheme == "https" { 443 } else { 80 };
-        let address = if has_port { host.to_owned() } else { format!("{host}:{port}") };
-        Self { address, open: None, opened_ms: 0 }
+    pub fn new(resolver: PinnedResolver) -> Self {
+        Self { resolver, open: None, opened_ms: 0 }
     }
 
     /// Whether the server runs, and has run since the last call. The first call only connects.
@@ -52,8 +46,8 @@ impl Alive {
 
     fn connect(&self) -> io::Result<TcpStream> {
         let mut last = io::Error::other("the name has no address");
-        for address in self.address.to_socket_addrs()? {
-            match TcpStream::connect_timeout(&address, CONNECT_WITHIN) {
+        for address in self.resolver.addresses()?.iter() {
+            match TcpStream::connect_timeout(address, CONNECT_WITHIN) {
                 Ok(stream) => {
                     stream.set_nonblocking(true)?;
                     return Ok(stream);
@@ -80,7 +74,8 @@ mod tests {
     #[test]
     fn a_restart_between_two_looks_is_noticed() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut alive = Alive::new(&format!("http://{}/nacos", listener.local_addr().unwrap()));
+        let base = format!("http://{}/nacos", listener.local_addr().unwrap());
+        let mut alive = Alive::new(PinnedResolver::new(&base));
         assert!(alive.has_stayed(0));
         let (first, _) = listener.accept().unwrap();
         assert!(alive.has_stayed(100));

@@ -1,24 +1,20 @@
 //! Shows the ephemeral instances of each side on the other one.
 //!
 //! Each round reads the lists of both sides and makes them equal, so it does not matter which
-//! change was missed. A copy has [`MARK`] in its metadata: whoever finds it knows that it is one,
-//! also after a restart of the bridge.
+//! change was missed.
 
+use super::access::instance_digest;
 use super::alive::Alive;
+use super::copies::{self, FORMS, Form, MARK, OWN_KEYS, Record, Records, Step, is_copy};
+use super::discovery::PersistentInstances;
+use super::options::SIDE_NAMES;
 use crate::moving::http::Fault;
+use crate::moving::item::Item;
 use crate::moving::parallel;
-use crate::moving::services::{Instance, Metadata, Place, ServiceName};
+use crate::moving::services::{Instance, Place, ServiceName};
 use crate::moving::side::{Generation, Side};
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::mpsc::Receiver;
-
-/// The metadata key of a copy. Its value is the side on which the copy was made.
-pub const MARK: &str = "nacre.bridge";
-const SIDES: [&str; 2] = ["old", "new"];
-
-/// How long a copy lives without the bridge: time to start it again.
-const LIFE: [(&str, &str); 2] =
-    [("preserved.heart.beat.timeout", "30000"), ("preserved.ip.delete.timeout", "60000")];
+use std::sync::Arc;
 
 /// How long clients may need to register again after their server was away, or after another
 /// machine has got its address. Most take seconds; a Java client took 100 s after Nacos had been
@@ -28,11 +24,11 @@ const HELD_MS: u64 = 120_000;
 /// How long the instances of a server that does not answer are kept on the other one.
 pub const KEPT_MS: u64 = 600_000;
 
-/// Time between two heartbeats of a copy.
-const BEAT_EVERY_MS: u64 = 5_000;
+/// How long a server is unreachable before its name is resolved again.
+const RESOLVE_AFTER_MS: u64 = 10_000;
 
-/// An unhealthy copy has no heartbeats; it is registered again before it is removed for that.
-const UNHEALTHY_EVERY_MS: u64 = 45_000;
+/// Interval of reading the number of connections.
+const CONNECTIONS_EVERY_MS: u64 = 5_000;
 
 /// Services that a side may have.
 const SERVICES_MAX: usize = 50_000;
@@ -50,7 +46,9 @@ type Known = HashMap<ServiceName, HashMap<Place, Seen>>;
 struct End<'a> {
     side: &'a Side,
     alive: Alive,
-    names: BTreeSet<ServiceName>,
+    /// The copies that the bridge has made here.
+    records: HashMap<ServiceName, Records>,
+    connections: Option<u64>,
     /// Instances that are no copies, as they were when the server was last sure of them.
     known: Known,
     /// Since when it answers again. An instance that it has not listed since then may still come
@@ -61,7 +59,7 @@ struct End<'a> {
 }
 
 /// What a round found and did.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Round {
     /// Instances that clients have registered on the old and the new server.
     pub instances: [usize; 2],
@@ -78,58 +76,76 @@ pub struct Round {
     pub is_one: bool,
     /// And it has no copies any more, so there is nothing left to do.
     pub is_over: bool,
+    /// Clients that are connected over gRPC.
+    pub connections: [Option<u64>; 2],
+    /// What failed in this round.
+    pub failures: Vec<String>,
+    pub persistent: Arc<PersistentInstances>,
 }
-
-/// A change of a copy.
-#[derive(Debug, Clone, PartialEq)]
-enum Step {
-    Register(Instance),
-    Beat(Instance),
-    Remove(Place),
-}
-
-/// The side and all its services.
-pub type Names = (usize, BTreeSet<ServiceName>);
 
 /// The services of all namespaces of a server.
-///
-/// # Errors
-/// It does not answer, or has more than [`SERVICES_MAX`].
-pub fn names(side: &Side) -> Result<BTreeSet<ServiceName>, Fault> {
-    let mut names = BTreeSet::new();
-    for namespace in side.namespaces()? {
-        names.extend(side.services(&namespace.id)?);
-        if names.len() > SERVICES_MAX {
-            let text = format!("more than {SERVICES_MAX} services; new ones are not copied");
-            return Err(Fault { status: 400, code: 0, text });
+#[derive(Debug, Clone, Default)]
+pub struct ServiceNames {
+    names: BTreeSet<ServiceName>,
+    failures: Vec<String>,
+    /// The server has listed its namespaces at least once.
+    is_listed: bool,
+}
+
+impl ServiceNames {
+    /// Lists the services again. A namespace that fails keeps its previous names.
+    pub fn refresh(&self, side: &Side, more: &[String]) -> Self {
+        let failure =
+            |what: &str, fault: &Fault| format!("{what} on {}: {fault}", side.http.base());
+        let listed = side.namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
+        let (created, mut ids) = match listed {
+            Ok(listed) => listed,
+            Err(fault) => {
+                return Self { failures: vec![failure("namespaces", &fault)], ..self.clone() };
+            }
+        };
+        ids.extend(created.into_iter().map(|it| it.id).chain(more.iter().cloned()));
+        let mut fresh = Self { is_listed: true, ..Self::default() };
+        for id in ids {
+            let listed = side.services(&id).and_then(|names| {
+                let fits = fresh.names.len() + names.len() <= SERVICES_MAX;
+                let too_many = || Fault::rejected(format!("more than {SERVICES_MAX} services"));
+                fits.then_some(names).ok_or_else(too_many)
+            });
+            match listed {
+                Ok(names) => fresh.names.extend(names),
+                Err(fault) => {
+                    fresh.names.extend(self.names.iter().filter(|it| it.namespace == id).cloned());
+                    fresh.failures.push(failure(&format!("services of namespace {id}"), &fault));
+                }
+            }
         }
+        fresh
     }
-    Ok(names)
 }
 
 /// Both servers.
 pub struct Instances<'a> {
     ends: [End<'a>; 2],
     jobs: usize,
-    /// Names of a side that were read meanwhile: a slow list of them delays no round.
-    news: Receiver<Names>,
+    is_read_only: bool,
     has_begun: bool,
-    /// When a copy was last registered or had a heartbeat, by the end that it is on.
-    sent_ms: [HashMap<(ServiceName, Place), u64>; 2],
+    services: BTreeSet<ServiceName>,
     /// Since when both addresses lead to one server.
     one_since_ms: Option<u64>,
-    /// The latest refusal, which is told once.
-    pub last_refusal: Option<String>,
+    connections_due_ms: u64,
+    failures: Vec<String>,
 }
 
 type Lists = [HashMap<ServiceName, Vec<Instance>>; 2];
 
 impl<'a> Instances<'a> {
-    pub fn new(sides: [&'a Side; 2], jobs: usize, news: Receiver<Names>, now_ms: u64) -> Self {
+    pub fn new(sides: [&'a Side; 2], jobs: usize, is_read_only: bool, now_ms: u64) -> Self {
         let end = |side: &'a Side| End {
             side,
-            alive: Alive::new(side.http.base()),
-            names: BTreeSet::new(),
+            alive: Alive::new(side.http.resolver().clone()),
+            records: HashMap::new(),
+            connections: None,
             known: Known::new(),
             // It may have restarted a moment ago.
             since_ms: now_ms,
@@ -138,45 +154,80 @@ impl<'a> Instances<'a> {
         Self {
             ends: sides.map(end),
             jobs,
-            news,
+            is_read_only,
             has_begun: false,
-            sent_ms: [HashMap::new(), HashMap::new()],
+            services: BTreeSet::new(),
             one_since_ms: None,
-            last_refusal: None,
+            connections_due_ms: 0,
+            failures: Vec::new(),
         }
     }
 
-    /// Reads both sides and makes them equal.
-    pub fn round(&mut self, now_ms: u64) -> Round {
+    /// Reads both sides and makes them equal. `has_one_id`: both report the same cluster id.
+    pub fn round(&mut self, names: &[ServiceNames; 2], has_one_id: bool, now_ms: u64) -> Round {
+        let counts_connections = now_ms >= self.connections_due_ms;
         for end in &mut self.ends {
             end.look(now_ms);
-        }
-        let is_first = !self.has_begun;
-        if is_first {
-            // The first round must know all copies of an earlier run.
-            for end in &mut self.ends {
-                match names(end.side) {
-                    Ok(names) => end.names = names,
-                    Err(_) => return self.counts(),
-                }
+            if counts_connections {
+                end.connections =
+                    end.down_since_ms.is_none().then(|| end.side.connections()).flatten();
+                self.connections_due_ms = now_ms + CONNECTIONS_EVERY_MS;
             }
-            self.has_begun = true;
         }
-        while let Ok((at, names)) = self.news.try_recv() {
-            self.ends[at].names = names;
+        self.failures = names.iter().flat_map(|it| it.failures.clone()).collect();
+        // The first round must know all copies of an earlier run.
+        if !names.iter().all(|it| it.is_listed) {
+            return self.counts();
         }
-        let lists = self.lists(now_ms);
-        if is_first {
-            [0, 1].iter().for_each(|&at| self.ends[at].adopt(lists[1 - at].iter()));
+        let known = self.ends.iter().flat_map(|end| end.known.keys().chain(end.records.keys()));
+        self.services = names.iter().flat_map(|it| &it.names).chain(known).cloned().collect();
+        let mut lists = self.lists(now_ms);
+        for at in [0, 1] {
+            self.ends[at].complete(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
-        if self.one_since_ms.is_some() || is_one(&lists) {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.adopt(&lists);
+        }
+        if self.one_since_ms.is_some() || has_one_id || is_one(&lists) {
             return self.join(&lists, now_ms);
         }
         for at in [0, 1] {
             self.ends[at].learn(&lists[at], now_ms);
         }
         let (changes, refused) = self.settle(&lists, &[0, 1], now_ms);
-        Round { changes, refused, ..self.counts() }
+        Round { changes, refused, persistent: Arc::new(self.persistent(&lists)), ..self.counts() }
+    }
+
+    /// Takes over the copies that an earlier run of the bridge has made.
+    fn adopt(&mut self, lists: &Lists) {
+        for (to, from) in [(0, 1), (1, 0)] {
+            for (name, list) in &lists[to] {
+                for copy in list.iter().filter(|it| is_copy(it)) {
+                    let place = copy.place();
+                    let mut listed = lists[from].get(name).into_iter().flatten();
+                    let record = Record::adopted(copy, listed.find(|it| it.place() == place));
+                    let records = self.ends[to].records.entry(name.clone()).or_default();
+                    records.insert(place.clone(), record);
+                    let known = self.ends[from].known.entry(name.clone()).or_default();
+                    known.insert(place, Seen { instance: copies::original(copy), at_ms: 0 });
+                }
+            }
+        }
+    }
+
+    fn persistent(&self, lists: &Lists) -> PersistentInstances {
+        let old = &self.ends[0];
+        let old_incarnation = old.down_since_ms.is_none().then_some(old.since_ms);
+        let mut found = PersistentInstances { digests: HashMap::new(), old_incarnation };
+        for at in [0, 1] {
+            for (name, list) in &lists[at] {
+                for instance in list.iter().filter(|it| !it.ephemeral) {
+                    let item = Item::Instance(name.clone(), instance.place());
+                    found.digests.entry(item).or_default()[at] = Some(instance_digest(instance));
+                }
+            }
+        }
+        found
     }
 
     /// The new server has got the address of the old one. The clients of the old one register
@@ -205,32 +256,28 @@ impl<'a> Instances<'a> {
         let count = |end: &End<'_>| end.known.values().map(HashMap::len).sum();
         Round {
             instances: [count(&self.ends[0]), count(&self.ends[1])],
-            services: self.services().len(),
-            answers: [0, 1].map(|at: usize| self.ends[at].down_since_ms.is_none()),
+            services: self.services.len(),
+            answers: self.ends.each_ref().map(|end| end.down_since_ms.is_none()),
+            connections: self.ends.each_ref().map(|end| end.connections),
+            failures: self.failures.clone(),
             ..Round::default()
         }
-    }
-
-    fn services(&self) -> BTreeSet<ServiceName> {
-        let [one, other] = &self.ends;
-        let known = one.known.keys().chain(other.known.keys());
-        one.names.iter().chain(&other.names).chain(known).cloned().collect()
     }
 
     /// The instances of all services on both sides. A service that a server did not tell about is
     /// not in its lists.
     fn lists(&mut self, now_ms: u64) -> Lists {
         let asked: Vec<(usize, ServiceName)> = self
-            .services()
-            .into_iter()
-            .flat_map(|name| [(0, name.clone()), (1, name)])
+            .services
+            .iter()
+            .flat_map(|name| [(0, name.clone()), (1, name.clone())])
             .filter(|(at, _)| self.ends[*at].down_since_ms.is_none())
             .collect();
         let (mut lists, mut lost) = self.whole_lists(&asked);
         let mut asked = asked;
         asked.retain(|(at, name)| !lost[*at] && !lists[*at].contains_key(name));
         let ends = &self.ends;
-        let told = parallel::each(&asked, self.jobs, |(at, name)| ends[*at].side.shown(name));
+        let told = parallel::each(&asked, self.jobs, |(at, name)| ends[*at].side.instances(name));
         for ((at, name), told) in asked.into_iter().zip(told) {
             match told {
                 Ok(list) => {
@@ -241,7 +288,8 @@ impl<'a> Instances<'a> {
                 }
                 Err(fault) => {
                     lost[at] |= fault.may_pass();
-                    self.last_refusal = Some(format!("service {name}: {fault}"));
+                    self.failures
+                        .push(format!("service {name} on the {} server: {fault}", SIDE_NAMES[at]));
                 }
             }
         }
@@ -265,7 +313,7 @@ impl<'a> Instances<'a> {
             asked.iter().map(|(at, name)| (*at, &*name.namespace)).collect();
         let namespaces: Vec<_> = namespaces.into_iter().filter(|(at, _)| is_third(*at)).collect();
         let told = parallel::each(&namespaces, self.jobs, |(at, namespace)| {
-            ends[*at].side.all_shown(namespace)
+            ends[*at].side.all_instances(namespace)
         });
         let (mut lists, mut lost) = (Lists::default(), [false; 2]);
         for ((at, _), told) in namespaces.into_iter().zip(told) {
@@ -279,49 +327,74 @@ impl<'a> Instances<'a> {
 
     /// Makes the copies on each side what the clients of the other one have registered.
     fn settle(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
-        let mut steps = Vec::new();
+        let (mut steps, none) = (Vec::new(), Records::new());
         for &to in sides {
-            let from = &self.ends[1 - to];
-            for (name, there) in &lists[to] {
-                let own = from.known.get(name);
-                for step in steps_for(own, there, SIDES[to], |place| {
-                    let sent = self.sent_ms[to].get(&(name.clone(), place.clone()));
-                    sent.map_or(u64::MAX, |sent| now_ms.saturating_sub(*sent))
-                }) {
-                    steps.push((to, name.clone(), step));
+            for (name, listed) in &lists[to] {
+                let known = self.ends[1 - to].known.get(name).into_iter().flatten();
+                let originals = known.map(|(_, seen)| &seen.instance);
+                let records = self.ends[to].records.get(name).unwrap_or(&none);
+                let planned = copies::steps(originals, listed, records, SIDE_NAMES[to], now_ms);
+                steps.extend(planned.into_iter().map(|step| (to, name, step)));
+            }
+        }
+        let changes = steps.iter().filter(|(.., step)| !matches!(step, Step::Beat(_))).count();
+        if self.is_read_only {
+            return (changes, 0);
+        }
+        let ends = &self.ends;
+        let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
+            execute(ends[*to].side, SIDE_NAMES[*to], name, step)
+        });
+        let mut refused = 0;
+        for ((to, name, step), result) in steps.into_iter().zip(results) {
+            match result {
+                Ok(form) => {
+                    let records = self.ends[to].records.entry(name.clone()).or_default();
+                    copies::record(records, step, form, SIDE_NAMES[to], now_ms);
+                }
+                Err(fault) => {
+                    refused += usize::from(!fault.may_pass());
+                    let item = Item::Instance(name.clone(), step.instance().place());
+                    self.failures.push(format!("{item} on the {} server: {fault}", SIDE_NAMES[to]));
                 }
             }
         }
-        let ends = &self.ends;
-        let done = parallel::each(&steps, self.jobs, |(to, name, step)| {
-            let side = ends[*to].side;
-            match step {
-                Step::Register(copy) => side.register(name, copy),
-                Step::Beat(copy) => match side.beat(name, &copy.place()) {
-                    Ok(false) => side.register(name, copy),
-                    beaten => beaten.map(drop),
-                },
-                Step::Remove(place) => side.deregister(name, place),
-            }
-        });
-        let (mut changes, mut refused) = (0, 0);
-        for ((to, name, step), done) in steps.into_iter().zip(done) {
-            changes += usize::from(!matches!(step, Step::Beat(_)));
-            let (place, lives) = match step {
-                Step::Register(copy) | Step::Beat(copy) => (copy.place(), true),
-                Step::Remove(place) => (place, false),
-            };
-            if let Err(fault) = done {
-                refused += usize::from(!fault.may_pass());
-                self.last_refusal = Some(format!("{name} {}:{}: {fault}", place.0, place.1));
-                continue;
-            }
-            match lives {
-                true => self.sent_ms[to].insert((name, place), now_ms),
-                false => self.sent_ms[to].remove(&(name, place)),
-            };
-        }
         (changes, refused)
+    }
+}
+
+/// Sends a step. Returns the form of the copy if one was registered.
+fn execute(
+    side: &Side,
+    side_name: &str,
+    name: &ServiceName,
+    step: &Step,
+) -> Result<Option<Form>, Fault> {
+    let register = |original: &Instance| {
+        let attempt =
+            |form| side.register(name, &copies::copy(original, side_name, form)).map(|()| form);
+        let mut result = attempt(FORMS[0]);
+        for form in &FORMS[1..] {
+            if result.as_ref().is_err_and(|fault| fault.text.contains("Param 'Metadata'")) {
+                result = attempt(*form);
+            }
+        }
+        result.map(Some)
+    };
+    match step {
+        Step::Register { original, with_override } => {
+            let form = register(original)?;
+            if *with_override {
+                side.set_override(name, original)?;
+            }
+            Ok(form)
+        }
+        Step::Beat(original) if side.beat(name, &original.place())? => Ok(None),
+        Step::Beat(original) => register(original),
+        Step::Remove(copy) => side.deregister(name, &copy.place(), true).map(|()| None),
+        Step::Unmark(copy) => {
+            side.remove_override_keys(name, &copy.place(), &OWN_KEYS).map(|()| None)
+        }
     }
 }
 
@@ -330,6 +403,10 @@ impl End<'_> {
     fn look(&mut self, now_ms: u64) {
         if !self.alive.has_stayed(now_ms) {
             self.lost(now_ms);
+            if self.down_since_ms.is_some_and(|since| now_ms >= since + RESOLVE_AFTER_MS) {
+                // A failed lookup keeps the addresses, and the server is reported as unreachable.
+                let _ = self.side.http.resolver().refresh();
+            }
         } else if self.down_since_ms.is_some() && self.side.is_ready() {
             self.down_since_ms = None;
             self.since_ms = now_ms;
@@ -343,14 +420,20 @@ impl End<'_> {
         }
     }
 
-    /// Takes the copies that an earlier run of the bridge has made of this server's instances.
-    fn adopt<'l>(&mut self, lists: impl Iterator<Item = (&'l ServiceName, &'l Vec<Instance>)>) {
-        for (name, list) in lists {
-            for copy in list.iter().filter(|one| is_copy(one)) {
-                let known = self.known.entry(name.clone()).or_default();
-                known.insert(copy.place(), Seen { instance: original(copy), at_ms: 0 });
+    /// Marks the unmarked copies in this server's lists, and forgets copies that are gone.
+    fn complete(
+        &mut self,
+        lists: &mut HashMap<ServiceName, Vec<Instance>>,
+        side_name: &str,
+        now_ms: u64,
+    ) {
+        self.records.retain(|name, records| {
+            if let Some(list) = lists.get_mut(name) {
+                copies::mark_unmarked(list, records, side_name, now_ms);
+                copies::forget_gone(list, records, now_ms);
             }
-        }
+            !records.is_empty()
+        });
     }
 
     /// Learns what clients have registered here now.
@@ -383,65 +466,30 @@ fn is_one(lists: &Lists) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();
         let mut marks = all.filter_map(|instance| instance.metadata.get(MARK));
-        marks.any(|mark| mark == SIDES[1 - at])
+        marks.any(|mark| mark == SIDE_NAMES[1 - at])
     })
 }
 
-fn is_copy(instance: &Instance) -> bool {
-    instance.metadata.contains_key(MARK)
-}
-
-/// An instance as the bridge registers it on the other side, which is named.
-fn copy(instance: &Instance, side: &str) -> Instance {
-    let mut copy = instance.clone();
-    copy.metadata.retain(|key, _| !key.starts_with("preserved.heart."));
-    let added = LIFE.into_iter().chain([(MARK, side)]);
-    copy.metadata.extend(added.map(|(key, value)| (key.to_owned(), value.to_owned())));
-    copy
-}
-
-fn original(copy: &Instance) -> Instance {
-    let mut metadata: Metadata = copy.metadata.clone();
-    metadata.retain(|key, _| key != MARK && LIFE.iter().all(|(own, _)| own != key));
-    Instance { metadata, ..copy.clone() }
-}
-
-/// What is to do so that `there` has a copy of each of `own` and no other copies. `idle_ms` says
-/// how long ago a copy was last registered or had a heartbeat.
-fn steps_for(
-    own: Option<&HashMap<Place, Seen>>,
-    there: &[Instance],
-    side: &str,
-    idle_ms: impl Fn(&Place) -> u64,
-) -> Vec<Step> {
-    let (copies, others): (Vec<_>, Vec<_>) = there.iter().partition(|one| is_copy(one));
-    // A client that is on both sides needs no copy.
-    let others: HashSet<Place> = others.into_iter().map(Instance::place).collect();
-    let copies: HashMap<Place, &Instance> =
-        copies.into_iter().map(|copy| (copy.place(), copy)).collect();
-    let wanted = |place: &Place| !others.contains(place);
-    let is_own = |place: &Place| own.is_some_and(|own| own.contains_key(place));
-    let ended = copies.keys().filter(|place| !wanted(place) || !is_own(place));
-    let mut steps: Vec<Step> = ended.cloned().map(Step::Remove).collect();
-    for (place, seen) in own.into_iter().flatten().filter(|(place, _)| wanted(place)) {
-        let copy = copy(&seen.instance, side);
-        let Some(found) = copies.get(place) else {
-            steps.push(Step::Register(copy));
-            continue;
-        };
-        let is_same = found.metadata == copy.metadata && found.weight == copy.weight;
-        let idle_ms = idle_ms(place);
-        match (copy.healthy, found.healthy) {
-            _ if !is_same => steps.push(Step::Register(copy)),
-            (true, false) => steps.push(Step::Beat(copy)),
-            (true, true) if idle_ms >= BEAT_EVERY_MS => steps.push(Step::Beat(copy)),
-            (false, true) => steps.push(Step::Register(copy)),
-            (false, false) if idle_ms >= UNHEALTHY_EVERY_MS => steps.push(Step::Register(copy)),
-            _ => {}
-        }
-    }
-    steps
-}
-
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_server_at_both_addresses_is_recognised() {
+        let text = str::to_owned;
+        let name = ServiceName { namespace: text("public"), group: text("G"), service: text("s") };
+        let marked = |side: &str| Instance {
+            ip: text("10.0.0.1"),
+            port: 1,
+            cluster: text("DEFAULT"),
+            weight: 1.0,
+            healthy: true,
+            enabled: true,
+            ephemeral: true,
+            metadata: [(MARK.to_owned(), side.to_owned())].into(),
+        };
+        let lists = |marks: [&str; 2]| marks.map(|it| [(name.clone(), vec![marked(it)])].into());
+        assert!(!is_one(&lists(["old", "new"])));
+        assert!(is_one(&lists(["new", "new"])));
+    }
+}

@@ -1,0 +1,105 @@
+use super::*;
+
+fn instance(port: u64) -> Instance {
+    Instance {
+        ip: "10.0.0.1".to_owned(),
+        port,
+        cluster: "DEFAULT".to_owned(),
+        weight: 1.0,
+        healthy: true,
+        enabled: true,
+        ephemeral: true,
+        metadata: [("a".to_owned(), "b".to_owned())].into(),
+    }
+}
+
+fn full(instance: &Instance) -> Instance {
+    copy(instance, "new", Form::Full)
+}
+
+fn register(original: &Instance, with_override: bool) -> [Step; 1] {
+    [Step::Register { original: original.clone(), with_override }]
+}
+
+/// Plans a round and records its steps as done.
+fn round(
+    records: &mut Records,
+    originals: &[&Instance],
+    listed: &[Instance],
+    now_ms: u64,
+) -> Vec<Step> {
+    let planned = steps(originals.iter().copied(), listed, records, "new", now_ms);
+    for step in &planned {
+        let form = matches!(step, Step::Register { .. }).then_some(Form::Full);
+        record(records, step.clone(), form, "new", now_ms);
+    }
+    planned
+}
+
+#[test]
+fn a_copy_is_made_kept_alive_and_removed() {
+    let (one, records) = (instance(1), &mut Records::new());
+    assert_eq!(round(records, &[&one], &[], 0), register(&one, false));
+    assert_eq!(round(records, &[&one], &[full(&one)], 1), []);
+    assert_eq!(round(records, &[&one], &[full(&one)], BEAT_EVERY_MS), [Step::Beat(one.clone())]);
+    assert_eq!(round(records, &[], &[full(&one)], BEAT_EVERY_MS), [Step::Remove(full(&one))]);
+    assert_eq!(round(records, &[], &[one], 60_000), [], "what clients register is left alone");
+}
+
+#[test]
+fn a_client_on_both_sides_has_no_copy() {
+    let (one, records) = (instance(1), &mut Records::new());
+    round(records, &[&one], &[], 0);
+    let listed = [one.clone(), full(&one)];
+    assert_eq!(round(records, &[&one], &listed, 1), [Step::Remove(full(&one))]);
+    assert_eq!(round(records, &[&one], &listed[..1], 2), []);
+}
+
+#[test]
+fn a_copy_follows_health() {
+    let (one, records) = (instance(1), &mut Records::new());
+    let unhealthy = Instance { healthy: false, ..instance(1) };
+    round(records, &[&one], &[], 0);
+    assert_eq!(round(records, &[&unhealthy], &[full(&one)], 1), register(&unhealthy, false));
+    assert_eq!(round(records, &[&unhealthy], &[full(&unhealthy)], 2 * BEAT_EVERY_MS), []);
+    assert_eq!(
+        round(records, &[&one], &[full(&unhealthy)], 2 * BEAT_EVERY_MS),
+        [Step::Beat(one.clone())]
+    );
+}
+
+#[test]
+fn offline_is_copied_and_lifted_as_an_override() {
+    let (one, records) = (instance(1), &mut Records::new());
+    let offline = Instance { enabled: false, ..instance(1) };
+    assert_eq!(round(records, &[&offline], &[], 0), register(&offline, true));
+    assert_eq!(round(records, &[&one], &[full(&offline)], 1), register(&one, true));
+}
+
+#[test]
+fn an_edit_of_a_copy_stays_and_loses_the_mark() {
+    let (one, records) = (instance(1), &mut Records::new());
+    let edited = [Instance { weight: 5.0, ..full(&one) }];
+    round(records, &[&one], &[], 0);
+    assert_eq!(round(records, &[&one], &edited, LIST_LAG_MS), [Step::Unmark(edited[0].clone())]);
+    assert_eq!(round(records, &[&one], &edited, 2 * LIST_LAG_MS), []);
+}
+
+#[test]
+fn a_marked_instance_of_unknown_origin_is_removed_only_if_the_mark_is_no_override() {
+    let (marked, records) = ([full(&instance(1))], &mut Records::new());
+    assert_eq!(round(records, &[], &marked, 0), [Step::Unmark(marked[0].clone())]);
+    assert_eq!(round(records, &[], &marked, 1), []);
+    assert_eq!(round(records, &[], &marked, LIST_LAG_MS), [Step::Remove(marked[0].clone())]);
+}
+
+#[test]
+fn the_heartbeat_settings_of_a_client_do_not_apply_to_its_copy() {
+    let mut quick = instance(1);
+    quick.metadata.insert("preserved.heart.beat.interval".to_owned(), "100".to_owned());
+    quick.metadata.insert("preserved.heart.beat.timeout".to_owned(), "300".to_owned());
+    let copy = full(&quick);
+    assert_eq!(copy.metadata["preserved.heart.beat.timeout"], "30000");
+    assert!(!copy.metadata.contains_key("preserved.heart.beat.interval"));
+    assert_eq!(original(&copy).metadata, instance(1).metadata);
+}

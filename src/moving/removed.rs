@@ -1,0 +1,73 @@
+//! Items that an earlier import saw on the source and that are gone there: revoked permissions,
+//! stopped betas, removed instances. What only the target ever had is never touched.
+
+use super::copy_configs::log_write;
+use super::http::{Fault, Method};
+use super::item::Item;
+use super::parallel;
+use super::side::Side;
+use super::state::StateDirectory;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// Whether the source and the target have each item. It is read by itself, since a paged list can
+/// skip a row. `people` has the users, roles and permissions of both.
+pub fn locate(
+    sides: [&Side; 2],
+    people: Option<&[BTreeSet<Item>; 2]>,
+    items: &[Item],
+    jobs: usize,
+) -> Vec<Result<[bool; 2], Fault>> {
+    parallel::each(items, jobs, |item| match (item.namespace(), people) {
+        (None, Some(people)) => Ok(people.each_ref().map(|all| all.contains(item))),
+        _ => Ok([!read(sides[0], item)?.is_null(), !read(sides[1], item)?.is_null()]),
+    })
+}
+
+/// The value of an item; null if it is absent or has no value besides its name.
+fn read(side: &Side, item: &Item) -> Result<Value, Fault> {
+    Ok(match item {
+        Item::Config(name) => json!(side.config(name)?),
+        Item::Beta(name) => json!(side.beta(name)?),
+        Item::Instance(name, place) => json!(side.persistent(name, place)?),
+        _ => Value::Null,
+    })
+}
+
+/// Deletes items on the target, after logging their values. Returns what was rejected.
+///
+/// # Errors
+/// The server is unreachable.
+pub fn delete(
+    target: &Side,
+    items: &[Item],
+    state: Option<&StateDirectory>,
+) -> Result<Vec<String>, Fault> {
+    let mut rejected = Vec::new();
+    for item in items {
+        let logged = read(target, item).and_then(|value| log_write(state, "delete", item, &value));
+        match logged.and_then(|()| delete_one(target, item)) {
+            Err(fault) if fault.may_pass() => return Err(fault),
+            Err(fault) => rejected.push(format!("{item}: {fault}")),
+            Ok(()) => {}
+        }
+    }
+    Ok(rejected)
+}
+
+fn delete_one(target: &Side, item: &Item) -> Result<(), Fault> {
+    let request =
+        |path, pairs: &[(&str, &str)]| target.http.text(Method::Delete, path, pairs, &[]).map(drop);
+    match item {
+        Item::Config(name) => target.remove_config(name),
+        Item::Beta(name) => target.stop_beta(name),
+        Item::Instance(name, place) => target.deregister(name, place, false),
+        Item::Permission(role, resource, action) => request(
+            "/v3/auth/permission",
+            &[("role", role), ("resource", resource), ("action", action)],
+        ),
+        Item::Role(role, user) => request("/v3/auth/role", &[("role", role), ("username", user)]),
+        Item::User(name) => request("/v3/auth/user", &[("username", name)]),
+        Item::Namespace(_) => Err(Fault::rejected("an import deletes no namespaces")),
+    }
+}

@@ -1,0 +1,319 @@
+//! What the bridge stores on either server, and what it refuses to replace.
+
+use crate::process::{self, Address, Bridge};
+use crate::server::{Server, binary};
+use crate::support::{
+    administrator, content, count, data, get, import, output, post, post_with, publish, remove,
+    until,
+};
+use std::process::Command;
+
+fn has(server: &Server, data_id: &str, expected: &str) -> bool {
+    content(server, data_id).as_deref() == Some(expected)
+}
+
+fn in_sync(bridge: &Bridge, configs: u64) {
+    until("all is in sync", || {
+        let status = bridge.status();
+        status["configs"] == configs
+            && status["configs_differ"] == 0
+            && status["without_baseline"] == 0
+    });
+}
+
+fn run(command: &mut Command) {
+    let (text, exit) = output(command);
+    assert_eq!(exit, 0, "{text}");
+}
+
+#[test]
+fn changes_go_both_ways() {
+    let old = Server::start();
+    configs_go_both_ways(&old, &old.address());
+}
+
+#[test]
+fn changes_go_both_ways_with_2_x() {
+    let old = Server::start();
+    configs_go_both_ways(&old, &Address::as_2_x(&old).text());
+}
+
+fn configs_go_both_ways(old: &Server, address: &str) {
+    let new = Server::start();
+    post(old, "/v3/admin/core/namespace", &[("namespaceId", "dev"), ("namespaceName", "D")]);
+    publish(old, "from-old", "1");
+    publish(&new, "from-new", "1");
+    let bridge = Bridge::start(address, &new);
+    until("each has the other's", || has(&new, "from-old", "1") && has(old, "from-new", "1"));
+    for number in 2..6 {
+        let (from, to) = if number % 2 == 0 { (old, &new) } else { (&new, old) };
+        let content = number.to_string();
+        publish(from, "from-old", &content);
+        until("it is copied", || has(to, "from-old", &content));
+    }
+    remove(&new, "from-new");
+    until("a removal as well", || content(old, "from-new").is_none());
+    let namespaces = data(&new, "/v3/admin/core/namespace/list", &[]);
+    assert!(namespaces.to_string().contains("\"dev\""), "{namespaces}");
+    in_sync(&bridge, 1);
+}
+
+#[test]
+fn a_difference_without_a_baseline_is_a_conflict_until_a_user_resolves_it() {
+    let (old, new) = (Server::start(), Server::start());
+    publish(&old, "a", "of the old server");
+    publish(&new, "a", "of the new server");
+    let bridge = Bridge::start(&old.address(), &new);
+    let conflict = bridge.conflicts(1).remove(0);
+    assert_eq!(conflict["item"], "config public G a");
+    assert!(has(&old, "a", "of the old server") && has(&new, "a", "of the new server"));
+    until("it is counted", || bridge.file("metrics").contains("nacre_bridge_conflicts 1\n"));
+    assert_eq!(bridge.resolve(&[]).1, 1);
+
+    // A request does not apply to content that the user has not seen.
+    publish(&old, "a", "changed again");
+    until("a new id", || !bridge.resolve(&[]).0.contains(conflict["id"].as_str().unwrap()));
+    assert_eq!(bridge.resolve(&["--keep", "new", conflict["id"].as_str().unwrap()]).1, 1);
+    let (text, exit) = bridge.resolve(&["--keep", "new", "--all"]);
+    assert!(exit == 0 && has(&old, "a", "of the new server"), "{text}");
+    let log = std::fs::read_to_string(bridge.state().join("writes.jsonl")).expect("the write log");
+    assert!(log.contains("changed again"), "the replaced content is recoverable: {log}");
+}
+
+#[test]
+fn the_baseline_outlasts_the_bridge() {
+    let (old, new) = (Server::start(), Server::start());
+    for data_id in ["old", "new", "both", "gone"] {
+        publish(&old, data_id, "1");
+    }
+    let mut bridge = Bridge::start(&old.address(), &new);
+    in_sync(&bridge, 4);
+    let (text, exit) = output(&mut process::command(&old.address(), &new, &["--once"]));
+    assert!(exit == 2 && text.contains("another bridge is running"), "{text}");
+    bridge.kill();
+    for (server, data_id, content) in
+        [(&old, "old", "2"), (&new, "new", "2"), (&old, "both", "2"), (&new, "both", "3")]
+    {
+        publish(server, data_id, content);
+    }
+    remove(&new, "gone");
+    let once = |more: &[&str]| output(&mut process::command(&old.address(), &new, more));
+
+    let (text, exit) = once(&["--dry-run"]);
+    assert!(exit == 1 && text.contains("config public G gone: delete on the old server"), "{text}");
+    assert!(has(&new, "old", "1") && has(&old, "gone", "1"), "a dry run writes nothing");
+    let (text, exit) = once(&["--once"]);
+    assert!(exit == 1 && text.contains("G both: both sides changed"), "{text}");
+    assert!(has(&new, "old", "2") && has(&old, "new", "2") && content(&old, "gone").is_none());
+    assert!(has(&old, "both", "2") && has(&new, "both", "3"));
+    let (text, exit) = once(&["--once", "--conflict", "overwrite"]);
+    assert!(exit == 0 && has(&new, "both", "2"), "{text}");
+}
+
+#[test]
+fn cleaning_up_a_trial_import_deletes_nothing_on_the_old_server() {
+    let (old, new) = (Server::start(), Server::start());
+    (0..3).for_each(|number| publish(&old, &format!("c{number}"), "1"));
+    assert_eq!(import(&old.address(), &new, &[]).1, 0);
+    (0..3).for_each(|number| remove(&new, &format!("c{number}")));
+    let bridge = Bridge::start(&old.address(), &new);
+    bridge.conflicts(3);
+    assert_eq!(count(&old, "public"), 3);
+}
+
+#[test]
+fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
+    let (old, mut new) = (Server::start(), Server::start());
+    publish(&old, "changed", "1");
+    publish(&old, "deleted", "1");
+    let bridge = Bridge::start(&old.address(), &new);
+    in_sync(&bridge, 2);
+    let (backup, data) = (new.home().join("backup"), new.home().join("data"));
+    run(Command::new(binary()).arg("backup").arg(&backup).arg("--data").arg(&data));
+    publish(&old, "changed", "2");
+    remove(&old, "deleted");
+    publish(&old, "created", "1");
+    until("all is copied", || {
+        has(&new, "changed", "2") && has(&new, "created", "1") && count(&new, "public") == 2
+    });
+    in_sync(&bridge, 2);
+
+    new.kill();
+    std::fs::remove_dir_all(&data).expect("remove the data");
+    run(Command::new(binary()).arg("restore").arg(&backup).arg("--data").arg(&data));
+    new.start_again();
+    bridge.conflicts(2);
+    until("what is missing comes back", || has(&new, "created", "1"));
+    assert!(has(&old, "changed", "2") && content(&old, "deleted").is_none());
+}
+
+#[test]
+fn a_rollback_of_an_old_server_without_an_epoch_is_a_conflict() {
+    let (mut old, new) = (Server::start(), Server::start());
+    publish(&old, "changed", "1");
+    old.terminate();
+    let (data, snapshot) = (old.home().join("data"), old.home().join("snapshot"));
+    run(Command::new("cp").arg("-a").arg(&data).arg(&snapshot));
+    old.start_again();
+    publish(&old, "changed", "2");
+    publish(&old, "created", "1");
+    let bridge = Bridge::start(&Address::as_2_x(&old).text(), &new);
+    in_sync(&bridge, 2);
+
+    old.kill();
+    std::fs::remove_dir_all(&data)
+        .and_then(|()| std::fs::rename(snapshot, data))
+        .expect("roll back");
+    old.start_again();
+    let conflicts = bridge.conflicts(2);
+    assert!(
+        conflicts[0]["reason"].to_string().contains("old server was restored"),
+        "{conflicts:?}"
+    );
+    assert!(has(&new, "changed", "2") && has(&new, "created", "1"));
+    assert_eq!(bridge.resolve(&["--keep", "new", "--all"]).1, 0);
+    publish(&old, "changed", "3");
+    until("changes are copied again", || has(&new, "changed", "3"));
+}
+
+#[test]
+fn a_replaced_nacre_gets_its_configs_back() {
+    let (mut old, new) = (Server::start(), Server::start());
+    publish(&old, "kept", "1");
+    let bridge = Bridge::start(&old.address(), &new);
+    in_sync(&bridge, 1);
+    old.kill();
+    let empty = Server::begin_on(old.http_port(), &[]);
+    until("it is back", || content(&empty, "kept").is_some());
+    assert!(has(&new, "kept", "1"));
+}
+
+#[test]
+fn a_mass_deletion_waits_for_confirmation_also_after_a_restart() {
+    let (old, new) = (Server::start(), Server::start());
+    (0..4).for_each(|number| publish(&old, &format!("c{number}"), "1"));
+    let mut bridge = Bridge::start_with(&old.address(), &new, &["--max-deletions", "2"]);
+    in_sync(&bridge, 4);
+    bridge.kill();
+    (0..3).for_each(|number| remove(&new, &format!("c{number}")));
+    bridge.start_again();
+    let conflicts = bridge.conflicts(3);
+    assert_eq!((count(&old, "public"), &bridge.status()["paused_deletions"]), (4, &3.into()));
+
+    bridge.resolve(&["--keep", "old", conflicts[0]["id"].as_str().unwrap()]);
+    assert!(has(&new, "c0", "1"), "one deletion is undone");
+    bridge.kill();
+    bridge.start_again();
+    bridge.conflicts(2);
+    assert_eq!(count(&old, "public"), 4);
+    assert_eq!(bridge.resolve(&["--keep", "new", "--all"]).1, 0);
+    assert_eq!(count(&old, "public"), 2);
+}
+
+#[test]
+fn modes_limit_where_configs_are_written() {
+    let (old, new) = (Server::start(), Server::start());
+    publish(&old, "from-old", "1");
+    publish(&new, "from-new", "1");
+    for (mode, counts) in [("instances-only", (1, 1)), ("to-new", (1, 2)), ("to-old", (2, 2))] {
+        run(&mut process::command(&old.address(), &new, &["--once", "--mode", mode]));
+        assert_eq!((count(&old, "public"), count(&new, "public")), counts, "{mode}");
+    }
+}
+
+#[test]
+fn a_shared_database_turns_config_copies_off() {
+    // Two servers on one database list the same row ids, as do two new ones after the same writes.
+    let (old, new) = (Server::start(), Server::start());
+    publish(&old, "a", "1");
+    publish(&new, "a", "not seen yet");
+    let with_database =
+        Address::replacing(&new, &[(b"database\":\"false\"", b"database\":\"true\" ")]);
+    let mut command = Command::new(binary());
+    command.args(["bridge", &old.address(), "--to", &with_database.text(), "--dry-run"]);
+    let (text, exit) = output(&mut command);
+    assert!(exit == 0 && text.contains("appear to use one database"), "{text}");
+    remove(&new, "a");
+    publish(&new, "a", "another row");
+    let (text, exit) = output(&mut command);
+    assert!(exit == 1 && !text.contains("one database"), "{text}");
+}
+
+#[test]
+fn a_rejected_config_affects_only_itself() {
+    let old = Server::start();
+    let new = Server::start_with(&["-D", "maxContent=1024"]);
+    publish(&old, "a-large", &"x".repeat(2_000));
+    publish(&old, "b-small", "1");
+    let (text, exit) = output(&mut process::command(&old.address(), &new, &["--once"]));
+    assert!(exit == 1 && text.contains("failed: config public G a-large"), "{text}");
+    assert!(has(&new, "b-small", "1"));
+}
+
+#[test]
+fn the_bridge_logs_in_again() {
+    let expiry = "nacos.core.auth.plugin.nacos.token.expire.seconds=2";
+    let mut old = Server::start_with(&["-D", "nacos.core.auth.enabled=true", "-D", expiry]);
+    let (new, file) = (Server::start(), administrator(&old));
+    let password = std::fs::read_to_string(&file).expect("the password");
+    let login = [("username", "nacos"), ("password", &*password)];
+    let _bridge =
+        Bridge::start_with(&old.address(), &new, &["--user", "nacos", "--password-file", &file]);
+    // A token that is younger than the bridge's expires while no login is possible.
+    let url = format!("http://{}/nacos/v1/auth/users/login", old.address());
+    let response = ureq::post(url).send_form(login).expect("log in").body_mut().read_to_string();
+    let response: serde_json::Value =
+        serde_json::from_str(&response.expect("a body")).expect("JSON");
+    let token = [("accessToken", response["accessToken"].as_str().expect("a token"))];
+    old.kill();
+    old.start_again();
+    until("the token has expired", || get(&old, "/v3/admin/core/namespace/list", &token).is_none());
+    let config = [("dataId", "a"), ("group", "G"), ("content", "late")];
+    post(&old, "/v1/cs/configs", &[&config[..], &login].concat());
+    until("it is copied", || has(&new, "a", "late"));
+}
+
+#[test]
+fn encrypted_configs_keep_their_stored_form() {
+    let (old, new) = (Server::start(), Server::start());
+    let stored = |server: &Server, data_id: &str| {
+        let config =
+            data(server, "/v3/admin/cs/config", &[("dataId", data_id), ("groupName", "G")]);
+        ["content", "md5", "encryptedDataKey"].map(|member| config[member].clone())
+    };
+    publish(&old, "cipher-aes-db", "one");
+    // As a Nacos without the encryption plugin stores it.
+    let plain = [("dataId", "cipher-aes-plain"), ("groupName", "G"), ("content", "text")];
+    post_with(&old, "/v3/admin/cs/config", &plain, &[("nacre-verbatim", "true")]);
+    let address = Address::as_2_x(&old).text();
+    let (text, exit) = import(&address, &new, &[]);
+    assert_eq!(exit, 0, "{text}");
+    for (data_id, has_key) in [("cipher-aes-db", true), ("cipher-aes-plain", false)] {
+        assert_eq!(stored(&new, data_id), stored(&old, data_id));
+        assert_eq!(stored(&new, data_id)[2] != "", has_key);
+    }
+    let _bridge = Bridge::start(&address, &new);
+    publish(&new, "cipher-aes-db", "two");
+    until("it is copied", || has(&old, "cipher-aes-db", "two"));
+    assert_eq!(stored(&old, "cipher-aes-db"), stored(&new, "cipher-aes-db"));
+}
+
+#[test]
+fn the_first_format_of_the_baseline_is_read() {
+    let (old, new) = (Server::start(), Server::start());
+    publish(&old, "a", "2");
+    publish(&new, "a", "1");
+    let id = |server| data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();
+    let fixture = include_str!("recorded/baseline.v1.jsonl");
+    let records = fixture.replace("\"OLD\"", &id(&old)).replace("\"NEW\"", &id(&new));
+    let state = new.home().join("fixture");
+    std::fs::create_dir(&state).expect("a directory");
+    let once = |records: &str| {
+        std::fs::write(state.join("baseline.v1.jsonl"), records).expect("write the baseline");
+        output(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state))
+    };
+    let (text, exit) = once(&format!("damaged\n{records}"));
+    assert!(exit == 2 && text.contains("record 1") && has(&new, "a", "1"), "{text}");
+    let (text, exit) = once(&format!("{records}[{{\"a partial line"));
+    assert!(exit == 0 && has(&new, "a", "2"), "{text}");
+}

@@ -1,0 +1,170 @@
+//! A bridge as a process, and a proxy that stands for an address.
+
+use crate::server::{Server, binary};
+use crate::support::{output, until};
+use serde_json::Value;
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+/// `nacre bridge` with the default state directory, below the new server's home.
+pub fn command(old: &str, new: &Server, more: &[&str]) -> Command {
+    let mut command = Command::new(binary());
+    command.args(["bridge", old, "--to", &new.address()]).args(more);
+    command.env("XDG_STATE_HOME", new.home().join("state")).stdin(Stdio::null());
+    command
+}
+
+/// A running bridge; killed when dropped.
+pub struct Bridge {
+    pub child: Child,
+    command: Command,
+    home: PathBuf,
+}
+
+impl Bridge {
+    pub fn start(old: &str, new: &Server) -> Self {
+        Self::start_with(old, new, &[])
+    }
+
+    /// Returns when every equal item has a baseline.
+    pub fn start_with(old: &str, new: &Server, more: &[&str]) -> Self {
+        let bridge = Self::spawn(old, new, more);
+        bridge.wait_for_baseline();
+        bridge
+    }
+
+    pub fn spawn(old: &str, new: &Server, more: &[&str]) -> Self {
+        let (mut command, home) = (command(old, new, more), new.home().clone());
+        let mut log = std::fs::File::options();
+        let log = log.create(true).append(true).open(home.join("bridge.log")).expect("a log");
+        command.arg("--status").arg(home.join("status")).arg("--metrics").arg(home.join("metrics"));
+        command.stdout(log.try_clone().expect("share the log")).stderr(log);
+        Self { child: command.spawn().expect("start the bridge"), command, home }
+    }
+
+    pub fn wait_for_baseline(&self) {
+        until("the bridge has compared both sides", || self.status()["without_baseline"] == 0);
+    }
+
+    pub fn file(&self, name: &str) -> String {
+        std::fs::read_to_string(self.home.join(name)).unwrap_or_default()
+    }
+
+    pub fn status(&self) -> Value {
+        serde_json::from_str(&self.file("status")).unwrap_or_default()
+    }
+
+    pub fn log(&self) -> String {
+        self.file("bridge.log")
+    }
+
+    /// The state directory, as the bridge prints it.
+    pub fn state(&self) -> PathBuf {
+        let log = self.log();
+        log.lines().find_map(|line| line.strip_prefix("state directory: ")).expect("a line").into()
+    }
+
+    /// Waits for this many conflicts, and returns them.
+    pub fn conflicts(&self, count: usize) -> Vec<Value> {
+        let mut status = Value::Null;
+        until("the conflicts are listed", || {
+            status = self.status();
+            status["conflict_count"] == count
+                && self.resolve(&[]).0.ends_with(&format!("{count} conflicts\n"))
+        });
+        status["conflicts"].as_array().expect("conflicts").clone()
+    }
+
+    /// Runs `nacre bridge-resolve`.
+    pub fn resolve(&self, more: &[&str]) -> (String, i32) {
+        output(
+            Command::new(binary()).args(["bridge-resolve", "--state"]).arg(self.state()).args(more),
+        )
+    }
+
+    pub fn kill(&mut self) {
+        // Succeeds also if it has ended by itself.
+        self.child.kill().and_then(|()| self.child.wait()).expect("kill the bridge");
+    }
+
+    pub fn start_again(&mut self) {
+        std::fs::remove_file(self.home.join("status")).expect("remove the status");
+        self.child = self.command.spawn().expect("start the bridge");
+        self.wait_for_baseline();
+    }
+}
+
+impl Drop for Bridge {
+    fn drop(&mut self) {
+        self.kill();
+        if std::thread::panicking() {
+            eprintln!("--- bridge ---\n{}{:#}", self.log(), self.status());
+        }
+        let _ = std::fs::remove_file(self.home.join("status"));
+    }
+}
+
+/// An address that leads to one server and later to another one, as one that is taken over.
+pub struct Address {
+    port: u16,
+    pub leads_to: Arc<AtomicU16>,
+}
+
+/// Bytes that the proxy replaces by as many others, in both directions.
+type Replacements = &'static [(&'static [u8], &'static [u8])];
+
+impl Address {
+    pub fn of(server: &Server) -> Self {
+        Self::replacing(server, &[])
+    }
+
+    /// Behind this address a server looks like Nacos 2.x: no path of 3.x, and no cluster id.
+    pub fn as_2_x(server: &Server) -> Self {
+        Self::replacing(
+            server,
+            &[(b"/nacos/v3/", b"/nacos/no/"), (b"\"cluster_id\"", b"\"unknown_id\"")],
+        )
+    }
+
+    pub fn replacing(server: &Server, replacements: Replacements) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let port = listener.local_addr().expect("an address").port();
+        let leads_to = Arc::new(AtomicU16::new(server.http_port()));
+        let target = leads_to.clone();
+        std::thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                let port = target.load(Ordering::Relaxed);
+                let Ok(server) = TcpStream::connect(("127.0.0.1", port)) else { continue };
+                let back = (server.try_clone(), client.try_clone());
+                std::thread::spawn(move || pass(client, server, replacements));
+                let (server, client) = (back.0.expect("clone"), back.1.expect("clone"));
+                std::thread::spawn(move || pass(server, client, replacements));
+            }
+        });
+        Self { port, leads_to }
+    }
+
+    pub fn text(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+}
+
+fn pass(mut from: TcpStream, mut to: TcpStream, replacements: Replacements) {
+    let mut bytes = vec![0; 65_536];
+    to.set_nodelay(true).expect("no delay");
+    while let Ok(read @ 1..) = from.read(&mut bytes) {
+        for (before, after) in replacements {
+            if let Some(at) = bytes[..read].windows(before.len()).position(|part| part == *before) {
+                bytes[at..at + after.len()].copy_from_slice(after);
+            }
+        }
+        if to.write_all(&bytes[..read]).is_err() {
+            break;
+        }
+    }
+    let _ = to.shutdown(Shutdown::Both);
+}
