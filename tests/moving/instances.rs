@@ -102,10 +102,11 @@ fn persistent_instances_go_both_ways() {
     let persistent = |port| at(port, &[("ephemeral", "false")]);
     post(&old, INSTANCE, &persistent("1"));
     post(&old, INSTANCE, &persistent("9"));
-    assert_eq!(import(&old.address(), &new, &[]).1, 0);
+    let address = Address::as_2_x(&old).text();
+    assert_eq!(import(&address, &new, &[]).1, 0);
     delete(&old, INSTANCE, &persistent("9"));
     post(&new, INSTANCE, &persistent("2"));
-    let mut bridge = Bridge::start(&Address::as_2_x(&old).text(), &new);
+    let mut bridge = Bridge::start(&address, &new);
     until("the way back", || instance(&old, 2)["ephemeral"] == false);
     bridge.conflicts(1);
     assert!(instance(&old, 9).is_null(), "what was removed after the import does not come back");
