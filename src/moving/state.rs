@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::{error, fmt};
 
@@ -61,7 +61,7 @@ impl StateDirectory {
             let is_kept = |it: char| it.is_ascii_alphanumeric() || ".-".contains(it);
             address.trim_end_matches("/nacos").replace(|it| !is_kept(it), "_")
         };
-        Self(root.join(format!("{}--{}", name(old), name(new))))
+        Self(root.join(format!("{}--{}{}", name(old), name(new), network_suffix([old, new]))))
     }
 
     /// Creates the directory, readable by this user only: the write log holds config contents.
@@ -182,6 +182,14 @@ pub fn write_record(action: &str, server: &str, item: &Item, replaced: &Value) -
         "time_ms": wall_ms(), "action": action, "server": server, "item": item, "replaced": replaced,
     });
     format!("{record}\n")
+}
+
+/// Two loopback addresses are another pair of servers in each network namespace.
+fn network_suffix(bases: [&str; 2]) -> String {
+    let hosts = ["://127.", "://localhost:", "://[::1]"];
+    let is_loopback = bases.iter().all(|base| hosts.iter().any(|host| base.contains(host)));
+    let namespace = fs::metadata("/proc/self/ns/net").ok().filter(|_| is_loopback);
+    namespace.map(|it| format!("--net{}", it.ino())).unwrap_or_default()
 }
 
 fn append_to(path: &Path) -> io::Result<File> {
