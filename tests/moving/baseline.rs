@@ -252,7 +252,7 @@ fn a_rejected_config_affects_only_itself() {
 
 #[test]
 fn the_bridge_logs_in_again() {
-    let expiry = "nacos.core.auth.plugin.nacos.token.expire.seconds=2";
+    let expiry = "nacos.core.auth.plugin.nacos.token.expire.seconds=8";
     let mut old = Server::start_with(&["-D", "nacos.core.auth.enabled=true", "-D", expiry]);
     let (new, file) = (Server::start(), administrator(&old));
     let password = std::fs::read_to_string(&file).expect("the password");
