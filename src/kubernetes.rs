@@ -3,9 +3,11 @@
 
 mod access;
 mod api;
+mod baseline;
 mod configs;
 mod configurations;
 mod counts;
+mod data_objects;
 mod discoveries;
 mod export;
 mod exporter;
@@ -15,12 +17,17 @@ mod limits;
 mod namespaces;
 mod news;
 mod objects;
+mod plan;
+mod problems;
 mod publication;
 mod reporter;
 mod shard_calls;
 mod start;
 mod steps;
+mod sync_pass;
+mod sync_status;
 mod syncer;
+mod transport;
 mod turn;
 mod watch;
 mod world;
@@ -38,12 +45,13 @@ use crate::reactor::replica::Durable;
 use crate::reactor::shard_client::ShardClient;
 use nacre_shards::config::table::Tables;
 use shard_calls::CoreEnd;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use turn::Turn;
+use turn::{Position, Turn};
 
 /// How often the active node is determined.
 const TURN_EVERY: Duration = Duration::from_millis(100);
@@ -98,16 +106,28 @@ impl CoreSide {
     /// # Errors
     /// The limit of open files.
     pub fn serve(self, durable: Rc<Durable>, shard_client: ShardClient) -> io::Result<()> {
+        let (turn, session, election) = (self.turn, rand::random(), Cell::new(None));
+        let refresh_turn: Rc<dyn Fn()> = Rc::new(move || {
+            // A leader without a majority does not know whether there is another one.
+            let status = durable.group().map(|group| group.status());
+            let Some(status) = status.filter(|status| status.leader == Some(status.node)) else {
+                return turn.set(None);
+            };
+            let current = election.get().filter(|(term, _)| *term == status.term);
+            let (term, applied_at_election) =
+                current.unwrap_or((status.term, status.last_log.unwrap_or(0)));
+            election.set(Some((term, applied_at_election)));
+            let (cluster, applied) = (status.cluster, status.applied.unwrap_or(0));
+            turn.set_position(Position { cluster, session, applied_at_election, applied });
+            // Until a new leader has applied its log, recent configs look deleted or reverted.
+            turn.set((durable.tables.is_ready() && applied >= applied_at_election).then_some(term));
+        });
         for core_end in self.core_ends {
-            core_end.serve(shard_client.clone())?;
+            core_end.serve(shard_client.clone(), refresh_turn.clone())?;
         }
-        let turn = self.turn;
         executor::spawn(async move {
             loop {
-                // A leader without a majority does not know whether there is another one.
-                let status = durable.group().map(|group| group.status());
-                let leads = status.filter(|status| status.leader == Some(status.node));
-                turn.set(leads.map(|status| status.term));
+                refresh_turn();
                 executor::sleep(TURN_EVERY).await;
             }
         })

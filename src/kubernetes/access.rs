@@ -5,7 +5,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,6 +26,14 @@ pub struct Access {
     pub token: Option<Held>,
     /// A certificate and its key, PEM.
     pub client: Option<(Held, Held)>,
+    /// The name to expect in the server's certificate, if it is not the host of `server`.
+    pub tls_server_name: Option<String>,
+    /// The URL of an HTTP proxy. It may contain a password.
+    pub proxy: Option<Held>,
+    /// `Impersonate-*` headers.
+    pub impersonation: Vec<(String, String)>,
+    /// The kubeconfig that this was read from.
+    kubeconfig: Option<PathBuf>,
 }
 
 /// Something that is read when it is needed, or known already.
@@ -97,6 +107,10 @@ struct Cluster {
     certificate_authority_data: Option<String>,
     #[serde(default)]
     insecure_skip_tls_verify: bool,
+    #[serde(default)]
+    tls_server_name: Option<String>,
+    #[serde(default)]
+    proxy_url: Option<String>,
 }
 
 #[derive(Deserialize, Default)]
@@ -118,6 +132,31 @@ struct User {
     exec: Option<serde::de::IgnoredAny>,
     #[serde(default)]
     auth_provider: Option<serde::de::IgnoredAny>,
+    #[serde(default, rename = "as")]
+    as_user: Option<String>,
+    #[serde(default)]
+    as_uid: Option<String>,
+    #[serde(default)]
+    as_groups: Option<Vec<String>>,
+    #[serde(default)]
+    as_user_extra: Option<BTreeMap<String, Vec<String>>>,
+}
+
+impl User {
+    fn impersonation_headers(&self) -> Vec<(String, String)> {
+        let mut headers = Vec::new();
+        let mut add = |name: &str, values: &[String]| {
+            let values = values.iter().filter(|value| !value.is_empty());
+            headers.extend(values.map(|value| (format!("Impersonate-{name}"), value.clone())));
+        };
+        add("User", self.as_user.as_slice());
+        add("Uid", self.as_uid.as_slice());
+        add("Group", self.as_groups.as_deref().unwrap_or_default());
+        for (key, values) in self.as_user_extra.iter().flatten() {
+            add(&format!("Extra-{}", utf8_percent_encode(key, NON_ALPHANUMERIC)), values);
+        }
+        headers
+    }
 }
 
 impl Access {
@@ -139,6 +178,10 @@ impl Access {
             authorities: file("ca.crt"),
             token: file("token"),
             client: None,
+            tls_server_name: None,
+            proxy: None,
+            impersonation: Vec::new(),
+            kubeconfig: None,
         })
     }
 
@@ -148,7 +191,21 @@ impl Access {
     /// The file cannot be read, or asks for something that is not done.
     pub fn of_file(path: &Path) -> Result<Self, String> {
         let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
-        Self::parse(&text, path.parent().unwrap_or(Path::new("")))
+        let access = Self::parse(&text, path.parent().unwrap_or(Path::new("")))?;
+        Ok(Self { kubeconfig: Some(path.to_owned()), ..access })
+    }
+
+    /// Reads the kubeconfig again, for rotated credentials. The server must be the same: what is
+    /// missing in another cluster would look deleted.
+    pub(super) fn reload(&self) -> Result<Self, String> {
+        let Some(path) = &self.kubeconfig else { return Ok(self.clone()) };
+        let current =
+            Self::of_file(path).map_err(|error| format!("{}: {error}", path.display()))?;
+        if current.server != self.server {
+            let (path, server) = (path.display(), &current.server);
+            return Err(format!("{path}: the server has changed to {server}; restart to use it"));
+        }
+        Ok(current)
     }
 
     fn parse(text: &str, folder: &Path) -> Result<Self, String> {
@@ -175,6 +232,15 @@ impl Access {
         if !["http://", "https://"].iter().any(|scheme| server.starts_with(scheme)) {
             return Err(format!("its server '{server}' is no address such as https://host:6443"));
         }
+        let tls_server_name = cluster.tls_server_name.filter(|name| !name.is_empty());
+        let proxy = cluster.proxy_url.filter(|url| !url.is_empty());
+        if proxy
+            .as_ref()
+            .is_some_and(|url| !url.starts_with("http://") || tls_server_name.is_some())
+        {
+            return Err("proxy-url: expected an http:// proxy, and no tls-server-name".to_owned());
+        }
+        let impersonation = user.impersonation_headers();
         let held = |data: Option<String>, file: Option<PathBuf>| match (data, file) {
             (Some(data), _) => {
                 let bytes = STANDARD.decode(data.trim());
@@ -190,6 +256,10 @@ impl Access {
             authorities: held(cluster.certificate_authority_data, cluster.certificate_authority)?,
             token: token.or(user.token.map(|token| Held::Here(token.into_bytes()))),
             client: certificate.zip(key),
+            tls_server_name,
+            proxy: proxy.map(|url| Held::Here(url.into_bytes())),
+            impersonation,
+            kubeconfig: None,
         })
     }
 }
@@ -234,6 +304,7 @@ mod tests {
         for (cluster, user, why) in [
             ("server: k", "", "is no address"),
             (&format!("{server}, insecure-skip-tls-verify: true"), "", "certificate-authority"),
+            (&format!("{server}, proxy-url: \"socks5://p\""), "", "proxy-url"),
             (server, "exec: {command: aws}", "not supported"),
             (&format!("{server}, certificate-authority-data: \"%\""), "", "data:"),
         ] {

@@ -1,14 +1,12 @@
 //! Requests to the API server, which block the calling thread.
 
 use super::access::{Access, Held};
-use super::limits::{ANSWER_BYTES_MAX, ANSWER_WITHIN, CONNECT_WITHIN, SILENCE};
-use rustls::crypto::ring;
+use super::limits::{AGAIN_MS_MAX, ANSWER_BYTES_MAX, ANSWER_WITHIN, SILENCE};
+use super::transport;
 use serde_json::{Value, json};
 use std::fmt;
 use std::io::{BufReader, Read};
-use std::sync::Arc;
 use ureq::http::Response;
-use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
 use ureq::{Agent, Body};
 
 /// Why a request had no useful answer.
@@ -17,11 +15,13 @@ pub struct Fault {
     /// HTTP status; 0 if there was no answer.
     pub status: u16,
     pub text: String,
+    /// From the `Retry-After` header; 0 without one.
+    pub retry_after_ms: u64,
 }
 
 impl Fault {
     pub fn lost(text: impl Into<String>) -> Self {
-        Self { status: 0, text: text.into() }
+        Self { status: 0, text: text.into(), retry_after_ms: 0 }
     }
 
     /// A watch cannot go on from the version that was asked for: it is too old, or newer than all
@@ -44,7 +44,8 @@ impl fmt::Display for Fault {
 pub struct Api {
     agent: Agent,
     server: String,
-    token: Option<String>,
+    /// Authentication and impersonation.
+    headers: Vec<(String, String)>,
 }
 
 /// The events of a watch, a line each.
@@ -56,21 +57,22 @@ impl Api {
     /// # Errors
     /// A file cannot be read.
     pub fn new(access: &Access) -> Result<Self, Fault> {
-        let mut config = Agent::config_builder()
-            .http_status_as_error(false)
-            .timeout_connect(Some(CONNECT_WITHIN))
-            .max_redirects(0)
-            .proxy(None)
-            .user_agent(concat!("nacre/", env!("CARGO_PKG_VERSION")));
-        let is_tls = access.server.starts_with("https:");
-        if is_tls {
-            config = config.tls_config(tls(access).map_err(Fault::lost)?);
+        let access = access.reload().map_err(Fault::lost)?;
+        let (agent, server) = transport::agent(&access).map_err(Fault::lost)?;
+        let mut headers = access.impersonation.clone();
+        if let Some(token) = access.token.as_ref().filter(|_| server.starts_with("https:")) {
+            headers.push(("Authorization".to_owned(), bearer(token).map_err(Fault::lost)?));
         }
-        let token = match access.token.as_ref().filter(|_| is_tls) {
-            Some(token) => Some(bearer(token).map_err(Fault::lost)?),
-            None => None,
-        };
-        Ok(Self { agent: config.build().new_agent(), server: access.server.clone(), token })
+        Ok(Self { agent, server, headers })
+    }
+
+    /// An object or a list.
+    ///
+    /// # Errors
+    /// As [`Api::get`], or the response is not a JSON object.
+    pub fn get_json(&self, path: &str) -> Result<Value, Fault> {
+        let parsed = serde_json::from_slice(&self.get(path)?);
+        parsed.map(Value::Object).map_err(|error| Fault::lost(format!("{path}: {error}")))
     }
 
     /// The body of an answer that says yes.
@@ -135,10 +137,7 @@ impl Api {
     }
 
     fn logged_in<T>(&self, request: ureq::RequestBuilder<T>) -> ureq::RequestBuilder<T> {
-        match &self.token {
-            Some(token) => request.header("Authorization", token),
-            None => request,
-        }
+        self.headers.iter().fold(request, |request, (name, value)| request.header(name, value))
     }
 
     fn lost(&self, error: &ureq::Error) -> Fault {
@@ -148,9 +147,16 @@ impl Api {
     fn body(&self, answered: Result<Response<Body>, ureq::Error>) -> Result<Vec<u8>, Fault> {
         let response = answered.map_err(|error| self.lost(&error))?;
         let status = response.status().as_u16();
+        let retry_after = response.headers().get("retry-after");
+        let seconds = retry_after.and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+        let retry_after_ms = seconds.unwrap_or(0).saturating_mul(1_000).min(AGAIN_MS_MAX);
         let body = response.into_body().into_with_config().limit(ANSWER_BYTES_MAX).read_to_vec();
         let body = body.map_err(|error| self.lost(&error))?;
-        if (200..300).contains(&status) { Ok(body) } else { Err(refused(status, &body)) }
+        if (200..300).contains(&status) {
+            Ok(body)
+        } else {
+            Err(Fault { retry_after_ms, ..refused(status, &body) })
+        }
     }
 }
 
@@ -162,42 +168,10 @@ pub fn refused(status: u16, body: &[u8]) -> Fault {
         Some(message) => message.to_owned(),
         None => String::from_utf8_lossy(body).trim().to_owned(),
     };
-    Fault { status, text: text.chars().take(SHOWN_CHARACTERS).collect() }
+    Fault { status, text: text.chars().take(SHOWN_CHARACTERS).collect(), retry_after_ms: 0 }
 }
 
 fn bearer(token: &Held) -> Result<String, String> {
     let token = String::from_utf8(token.read()?).map_err(|_| "the token is no text")?;
     Ok(format!("Bearer {}", token.trim()))
-}
-
-fn tls(access: &Access) -> Result<TlsConfig, String> {
-    let roots = match &access.authorities {
-        Some(held) => certificates(&held.read()?)?,
-        None => {
-            let found = rustls_native_certs::load_native_certs().certs;
-            found.iter().map(|one| Certificate::from_der(one).to_owned()).collect()
-        }
-    };
-    let client = match &access.client {
-        Some((chain, key)) => {
-            let key = PrivateKey::from_pem(&key.read()?).map_err(|error| error.to_string())?;
-            Some(ClientCert::new_with_certs(&certificates(&chain.read()?)?, key))
-        }
-        None => None,
-    };
-    let tls = TlsConfig::builder()
-        .root_certs(RootCerts::new_with_certs(&roots))
-        .client_cert(client)
-        .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()));
-    Ok(tls.build())
-}
-
-fn certificates(pem: &[u8]) -> Result<Vec<Certificate<'static>>, String> {
-    let mut found = Vec::new();
-    for item in parse_pem(pem) {
-        if let PemItem::Certificate(one) = item.map_err(|error| error.to_string())? {
-            found.push(one);
-        }
-    }
-    if found.is_empty() { Err("there is no certificate in the PEM".to_owned()) } else { Ok(found) }
 }

@@ -3,6 +3,8 @@
 
 use super::configurations::{md5, object_of};
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
+use nacre_proto::text::{Pairs, Text};
+use nacre_shards::config::entry::Variant;
 use nacre_shards::config::table::{Slot, Tables};
 use nacre_shards::key::{ConfigName, SLOTS};
 use nacre_shards::message;
@@ -18,6 +20,9 @@ pub type Place = (String, String);
 /// Who has changed a config, in its history.
 const AUTHOR: &str = "kubernetes";
 
+/// The prefix of the groups that hold values replaced in Kubernetes by a conflict resolution.
+const BACKUP_PREFIX: &str = "replaced.";
+
 pub struct Configs {
     tables: Arc<Tables>,
     /// Of these namespaces.
@@ -29,8 +34,9 @@ pub struct Configs {
 }
 
 /// A config with its content.
-pub struct Item {
-    pub md5: String,
+#[derive(PartialEq)]
+pub struct Config {
+    pub variant: Variant,
     pub content: String,
 }
 
@@ -80,28 +86,66 @@ impl Configs {
     }
 
     /// One as it is now.
-    pub fn get(&self, namespace: &str, (group, data_id): &Place) -> Option<Item> {
+    pub fn get(&self, namespace: &str, (group, data_id): &Place) -> Option<Config> {
         let entry = self.tables.get(ConfigName { data_id, group, namespace })?;
-        let content = entry.formal.as_ref()?.content().into_owned();
-        Some(Item { md5: md5(&content), content })
+        let variant = entry.formal.clone()?;
+        Some(Config { content: variant.content().into_owned(), variant })
     }
 }
 
-/// Publishes a content, or removes the config.
-pub fn write(namespace: &str, (group, data_id): &Place, content: Option<String>) -> Call {
-    let by = By { client_ip: AUTHOR.into(), user: AUTHOR.into(), purpose: Purpose::Open };
-    let text = |text: &str| Some(text.to_owned().into());
-    let (data_id, group, tenant) = (text(data_id), text(group), text(namespace));
-    Call::Config(match content {
-        Some(content) => {
-            let content = Some(content.into());
-            let request =
-                ConfigPublishRequest { data_id, group, tenant, content, ..Default::default() };
-            message::config::Call::Publish { request: Box::new(request), by }
-        }
-        None => {
-            let request = ConfigRemoveRequest { data_id, group, tenant, tag: None };
-            message::config::Call::Remove { request: Box::new(request), by }
-        }
-    })
+/// Publishes content on the condition that the config is still `current`, and keeps its type,
+/// description and other attributes.
+pub fn publish(namespace: &str, place: &Place, content: String, current: Option<&Config>) -> Call {
+    let mut request = publish_request(namespace, place, content);
+    // Any MD5 matches an absent config, and that of empty content matches no existing one.
+    let stored_md5 =
+        |config: &Config| String::from_utf8_lossy(&config.variant.md5.hex()).into_owned();
+    request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
+    if let Some(details) = current.map(|config| config.variant.details()) {
+        let attributes = [
+            ("type", details.config_type),
+            ("appName", details.app_name),
+            ("config_tags", details.tags),
+            ("desc", details.description),
+            ("use", details.usage),
+            ("effect", details.effect),
+            ("schema", details.schema),
+        ];
+        let attributes = attributes.map(|(name, value)| (text(name), text(value)));
+        request.addition = Pairs(attributes.into_iter().collect());
+    }
+    Call::Config(message::config::Call::Publish { request, by: author() })
+}
+
+/// Saves a value that is about to be replaced in Kubernetes.
+pub fn back_up(namespace: &str, (group, data_id): &Place, content: String) -> Call {
+    let place = (format!("{BACKUP_PREFIX}{group}"), data_id.clone());
+    let request = publish_request(namespace, &place, content);
+    Call::Config(message::config::Call::Publish { request, by: author() })
+}
+
+pub fn remove(namespace: &str, (group, data_id): &Place) -> Call {
+    let [data_id, group, tenant] =
+        [data_id.as_str(), group, namespace].map(|part| Some(text(part)));
+    let request = Box::new(ConfigRemoveRequest { data_id, group, tenant, tag: None });
+    Call::Config(message::config::Call::Remove { request, by: author() })
+}
+
+fn publish_request(
+    namespace: &str,
+    (group, data_id): &Place,
+    content: String,
+) -> Box<ConfigPublishRequest<'static>> {
+    let [data_id, group, tenant] =
+        [data_id.as_str(), group, namespace].map(|part| Some(text(part)));
+    let content = Some(content.into());
+    Box::new(ConfigPublishRequest { data_id, group, tenant, content, ..Default::default() })
+}
+
+fn text(value: &str) -> Text<'static> {
+    value.to_owned().into()
+}
+
+fn author() -> By {
+    By { client_ip: AUTHOR.into(), user: AUTHOR.into(), purpose: Purpose::Open }
 }

@@ -1,6 +1,7 @@
 //! Counters for the metrics.
 
-use crate::telemetry::tally::{Tallied, Tally};
+use super::problems::Problems;
+use crate::telemetry::tally::{GaugeFamily, Tallied, Tally};
 
 #[derive(Debug)]
 pub struct Counts {
@@ -15,6 +16,7 @@ pub struct Counts {
     /// Services that could not be, and are tried again.
     pub not_imported: Tally,
     pub not_exported: Tally,
+    pub problems: Problems,
 }
 
 impl Default for Counts {
@@ -35,6 +37,7 @@ impl Default for Counts {
             exported: syncs("kubernetes", "done"),
             not_imported: syncs("here", "refused"),
             not_exported: syncs("kubernetes", "refused"),
+            problems: Problems::default(),
         }
     }
 }
@@ -44,5 +47,9 @@ impl Tallied for Counts {
         let requests = [&self.lists, &self.events, &self.failures];
         let syncs = [&self.imported, &self.exported, &self.not_imported, &self.not_exported];
         [&requests[..], &syncs[..]].concat()
+    }
+
+    fn gauges(&self) -> Vec<GaugeFamily> {
+        self.problems.gauges()
     }
 }

@@ -9,6 +9,9 @@ pub const FINALIZER: &str = "nacos.io/sd-finalizer";
 impl Discovery {
     /// Why it publishes nothing. `namespace` is the one here for services of its own one.
     pub fn refusal(&self, namespace: Option<&str>) -> Option<String> {
+        if self.parse_error.is_some() {
+            return self.parse_error.clone();
+        }
         let wanted = &self.spec.nacos_server.namespace;
         let namespace = namespace.unwrap_or_default();
         if wanted != namespace {

@@ -13,6 +13,9 @@ use std::net::IpAddr;
 /// The annotation that says which service of nacre an object is for.
 pub const SERVICE: &str = "nacre/service";
 
+/// The label that tells kube-proxy to skip a slice.
+const HEADLESS: &str = "service.kubernetes.io/headless";
+
 /// Endpoints of one slice; the API server takes no more.
 const ENDPOINTS_MAX: usize = 1_000;
 
@@ -139,6 +142,7 @@ impl ExportedSlice {
             there.addresses == [wanted.0.to_string()] && there.zone == wanted.1 && there.is_ready()
         };
         slice.address_type == self.address_type
+            && slice.metadata.labels.contains_key(HEADLESS)
             && ports == [i64::from(self.port)]
             && slice.endpoints.len() == self.endpoints.len()
             && self.endpoints.iter().zip(&slice.endpoints).all(is_same)
@@ -163,6 +167,7 @@ impl ExportedSlice {
                 "labels": {
                     SERVICE_NAME: of.name,
                     "endpointslice.kubernetes.io/managed-by": "nacre",
+                    HEADLESS: "",
                     OWNER: owner,
                 },
                 "ownerReferences": [

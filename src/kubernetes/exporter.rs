@@ -11,7 +11,8 @@ use super::known::{Begun, Known, Scope};
 use super::limits::{IDLE, LOOK_EVERY, LOOK_SHARE, NEWS_MAX, SERVICES_AT_ONCE, pause_ms};
 use super::news::News;
 use super::objects::{Kind, Metadata, Object, Service};
-use super::publication::OWNER;
+use super::problems::{Job, Problem};
+use super::publication;
 use super::shard_calls::{ShardCalls, Stopped};
 use super::turn::Turn;
 use crate::clock::Epoch;
@@ -23,7 +24,8 @@ use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Call, Name};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, ServiceRow, Wanted};
 use nacre_shards::naming::view::Filter;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -134,7 +136,7 @@ impl Exporter {
         let api = Api::new(&self.access).map_err(|fault| fault.to_string());
         for object in due {
             let done = match &api {
-                Ok(api) => self.reconcile(api, &object),
+                Ok(api) => self.reconcile(api, &object).and_then(|()| self.check_unique(&object)),
                 Err(why) => Err(Undone::Fault(why.clone())),
             };
             match done {
@@ -147,6 +149,8 @@ impl Exporter {
                 Err(Undone::Conflict(why)) => self.refuse(object, &why, false),
             }
         }
+        let problems = self.known.refused.keys().map(|key| Problem::error(Kind::Service, key));
+        self.counts.problems.report(Job::Publish, self.known.term(), problems);
         Ok(())
     }
 
@@ -154,7 +158,7 @@ impl Exporter {
         self.counts.not_exported.inc();
         let (times, is_new) = self.known.refuse(&object, why);
         if is_certain && is_new || times == CONFLICTS_TOLD {
-            tracing::warn!("the service {object} in Kubernetes is not as here: {why}");
+            tracing::warn!(service = %object, error = %why, "failed to publish a service to Kubernetes");
         }
         self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + pause_ms(times));
     }
@@ -190,7 +194,8 @@ impl Exporter {
                 let namespace = Some(namespace.clone());
                 let wanted = Wanted { namespace, rows: INSPECTION_ROWS_MAX, ..Wanted::default() };
                 let look = Box::new(Inspection::Services { from, wanted });
-                let Answer::InspectionReply(reply) = self.ask(Call::Inspection { core, look })?
+                let Answer::InspectionReply(reply) =
+                    self.shards.ask_one(Call::Inspection { core, look })?
                 else {
                     return Ok(None);
                 };
@@ -206,16 +211,12 @@ impl Exporter {
         Ok(Some(found))
     }
 
-    fn ask(&self, call: Call) -> Result<Answer, Stopped> {
-        self.shards.ask(vec![call])?.pop().ok_or(Stopped)
-    }
-
     /// The instances of a service that can be asked.
     fn instances(&self, key: &ServiceKey) -> Result<Vec<Instance>, Undone> {
         let [namespace, group, service] =
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
         let name = Name { namespace, group, service };
-        let view = match self.ask(Call::Follow { name, after: 0 })? {
+        let view = match self.shards.ask_one(Call::Follow { name, after: 0 })? {
             Answer::View(view) => view,
             other => return Err(Undone::Fault(format!("its instances are not known: {other:?}"))),
         };
@@ -235,17 +236,44 @@ impl Exporter {
         wanting.iter().find(has_it).or(wanting.first()).cloned()
     }
 
+    /// Reports the services that are not published because another one has their name.
+    fn check_unique(&self, object: &str) -> Result<(), Undone> {
+        let chosen = self.chosen(object);
+        let all = self.here.by_name.get(object).into_iter().flatten();
+        let others = all.filter(|key| Some(*key) != chosen.as_ref());
+        let names: Vec<_> =
+            others.map(|key| format!("{}@@{}", key.group(), key.service())).collect();
+        match names.is_empty() {
+            true => Ok(()),
+            false => {
+                Err(Undone::Fault(format!("name collision; not published: {}", names.join(", "))))
+            }
+        }
+    }
+
+    fn is_owned(&self, service: &Service) -> bool {
+        publication::owner(service) == Some(self.owner.as_str())
+    }
+
     fn reconcile(&mut self, api: &Api, object: &str) -> Result<(), Undone> {
         let (namespace, name) = object.split_once('/').unwrap_or_default();
         let Some(key) = self.chosen(object) else { return self.delete(api, object) };
         let instances = self.instances(&key)?;
-        let is_new = self.known.world.service(object).is_none();
-        if is_new && !instances.is_empty() && instances.iter().all(export::is_theirs) {
-            // It is there already, or is to be gone.
-            return Ok(());
-        }
         let export = export::of(&key, name, &instances);
-        let service = self.put_service(api, (namespace, name), &export)?;
+        // A Service is created only for an endpoint. In particular, the empty service that remains
+        // of an imported one must not bring its deleted Service back.
+        if export.slices.is_empty()
+            && !self.known.world.service(object).is_some_and(|it| self.is_owned(it))
+        {
+            return Ok(self.delete_slices(api, object)?);
+        }
+        let Some(service) = self.put_service(api, (namespace, name), &export)? else {
+            // Slices left from an earlier Service would add endpoints to the user's.
+            self.delete_slices(api, object)?;
+            let error =
+                format!("a Service with this name exists and is not owned by '{}'", self.owner);
+            return Err(Undone::Fault(error));
+        };
         let may_shrink = self.may_shrink(object, &export);
         let there: BTreeMap<_, _> = self
             .known
@@ -268,6 +296,7 @@ impl Exporter {
             match known {
                 None => api.put(&path, true, &slice)?,
                 Some(known) => {
+                    slice["metadata"]["uid"] = json!(known.metadata.uid);
                     slice["metadata"]["resourceVersion"] = json!(known.metadata.resource_version);
                     api.put(&format!("{path}/{slice_name}"), false, &slice)?
                 }
@@ -305,40 +334,42 @@ impl Exporter {
         self.known.due.entry(object.to_owned()).or_insert(at_ms);
     }
 
-    /// Creates the service or brings it up to date, unless it is somebody else's.
+    /// Creates the service or brings it up to date. `None` if it has another owner.
     fn put_service(
         &self,
         api: &Api,
         place: (&str, &str),
         export: &Export,
-    ) -> Result<Service, Undone> {
+    ) -> Result<Option<Service>, Undone> {
         let (namespace, name) = place;
         let path = Kind::Service.path(Some(namespace));
         let known = self.known.world.service(&format!("{namespace}/{name}"));
-        if let Some(service) = known.filter(|service| export.is_like(service)) {
-            return Ok(service.clone());
+        if let Some(service) = known.filter(|it| self.is_owned(it) && export.is_like(it)) {
+            return Ok(Some(service.clone()));
         }
         let one = format!("{path}/{name}");
-        let written = match api.get(&one) {
+        let written = match api.get_json(&one) {
             Err(fault) if fault.status == 404 => {
                 api.put(&path, true, &export.service(place, &self.owner))?
             }
             Err(fault) => return Err(fault.into()),
-            Ok(body) => {
-                let there: Value = serde_json::from_slice(&body).unwrap_or_default();
-                if there["metadata"]["labels"][OWNER] != self.owner.as_str() {
-                    let text =
-                        format!("there is a service that is not of the owner '{}'", self.owner);
-                    return Err(Undone::Fault(text));
+            Ok(there) => {
+                if !Service::deserialize(&there).is_ok_and(|service| self.is_owned(&service)) {
+                    return Ok(None);
                 }
                 api.put(&one, false, &export.renewed(there))?
             }
         };
         let written = std::str::from_utf8(&written).unwrap_or_default();
         match Kind::Service.read(written) {
-            Ok(Object::Service(service)) => Ok(service),
+            Ok(Object::Service(service)) => Ok(Some(service)),
             _ => Err(Undone::Fault("what was written is no service".to_owned())),
         }
+    }
+
+    fn delete_slices(&self, api: &Api, object: &str) -> Result<(), Fault> {
+        let mut slices = self.known.world.slices(object);
+        slices.try_for_each(|slice| delete(api, Kind::Slice, &slice.metadata))
     }
 
     /// No service wants these objects any more.
@@ -349,10 +380,8 @@ impl Exporter {
             }
             return Ok(());
         }
-        for slice in self.known.world.slices(object) {
-            delete(api, Kind::Slice, &slice.metadata)?;
-        }
-        if let Some(service) = self.known.world.service(object) {
+        self.delete_slices(api, object)?;
+        if let Some(service) = self.known.world.service(object).filter(|it| self.is_owned(it)) {
             delete(api, Kind::Service, &service.metadata)?;
         }
         self.here.by_name.remove(object);

@@ -3,9 +3,10 @@
 use super::access::Access;
 use super::counts::Counts;
 use super::known::{Begun, Known, Scope};
-use super::limits::{IDLE, NEWS_MAX, SERVICES_AT_ONCE, STEPS_MAX, pause_ms};
+use super::limits::{DRIFT_CHECK_MS, IDLE, NEWS_MAX, SERVICES_AT_ONCE, STEPS_MAX, pause_ms};
 use super::news::News;
-use super::objects::{Discovery, Metadata};
+use super::objects::{Discovery, Kind, Metadata};
+use super::problems::{Job, Problem};
 use super::publication::{self, Mark, Publication, Rules};
 use super::shard_calls::{ShardCalls, Stopped};
 use super::steps::{self, BY_CLIENTS, Step};
@@ -17,6 +18,7 @@ use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::key::{SLOTS, ServiceKey};
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
+use nacre_shards::message::config;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -34,6 +36,10 @@ pub struct Importer {
     pub known: Known,
     /// Where instances of a service of Kubernetes are here, or may be.
     pub placed: BTreeMap<String, BTreeSet<ServiceKey>>,
+    /// The version of the service tables at the last check for changes made in nacre.
+    pub services_version: u64,
+    /// The nacre namespaces that this process has created or found.
+    pub namespaces: BTreeSet<String>,
     /// Only services that `ServiceDiscovery` resources name.
     pub discovered: Option<Discovered>,
 }
@@ -59,10 +65,12 @@ impl Importer {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
             if self.is_active() {
+                self.queue_drifted();
                 if self.work().is_err() {
                     return;
                 }
                 self.report_if_due();
+                self.report_problems();
             }
         }
     }
@@ -74,9 +82,9 @@ impl Importer {
     /// The time until something is due.
     fn wait(&self) -> Duration {
         let report_ms = self.discovered.as_ref().and_then(|of| of.report_ms);
-        let next = [self.known.next_due_ms(), report_ms].into_iter().flatten().min();
-        let next = next.filter(|_| self.is_active());
         let now_ms = self.epoch.elapsed_ms();
+        let next = [self.known.next_due_ms(), report_ms, Some(now_ms + DRIFT_CHECK_MS)];
+        let next = next.into_iter().flatten().min().filter(|_| self.is_active());
         next.map_or(IDLE, |at_ms| Duration::from_millis(at_ms.saturating_sub(now_ms)))
     }
 
@@ -89,6 +97,51 @@ impl Importer {
             let placed = self.placed.keys().map(|object| (object.clone(), 0));
             self.known.due.extend(placed);
         }
+    }
+
+    /// Queues the services that may have been changed in nacre, for example by a deregistration.
+    fn queue_drifted(&mut self) {
+        let services = self.tables.services();
+        let checked = std::mem::replace(&mut self.services_version, services.version());
+        if checked == self.services_version {
+            return;
+        }
+        let at_ms = self.epoch.elapsed_ms() + DRIFT_CHECK_MS;
+        for (object, keys) in &self.placed {
+            if keys.iter().any(|key| services.is_newer(key.slot(), checked)) {
+                self.known.due.entry(object.clone()).or_insert(at_ms);
+            }
+        }
+    }
+
+    fn report_problems(&self) {
+        let job = if self.discovered.is_some() { Job::Discovery } else { Job::Import };
+        let services = self.known.refused.keys().filter(|key| *key != super::reporter::STATUS);
+        let problems = services.map(|object| Problem::error(Kind::Service, object));
+        self.counts.problems.report(job, self.known.term(), problems);
+    }
+
+    /// Creates the namespaces of new services, so that the console lists them.
+    fn create_namespaces(&mut self, calls: &[Call]) -> Result<(), Stopped> {
+        for call in calls {
+            let Call::Create { name, .. } = call else { continue };
+            if !self.namespaces.insert(name.namespace.clone()) {
+                continue;
+            }
+            let id: Box<str> = name.namespace.as_str().into();
+            let (name, description) = (id.clone(), "Imported from Kubernetes".into());
+            let create =
+                config::Call::Namespace { id: id.clone(), name, description, exists: false };
+            let answer = self.shards.ask_one(Call::Config(create))?;
+            let exists = matches!(&answer, Answer::Proposed(Ok(Decision::Refused(refused)))
+                if refused.code == Code::NamespaceAlreadyExist);
+            if let Some(error) = refusal(&answer, false).filter(|_| !exists) {
+                tracing::warn!(namespace = %id, %error, "failed to create the namespace of a Kubernetes service");
+                self.namespaces.remove(&*id);
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Finds the instances that an earlier active node has published.
@@ -136,6 +189,7 @@ impl Importer {
                 }
             }
         }
+        self.create_namespaces(&calls)?;
         let creates: Vec<_> =
             calls.iter().map(|call| matches!(call, Call::Create { .. })).collect();
         let answers = self.shards.ask(calls)?;
@@ -200,7 +254,7 @@ impl Importer {
         self.counts.not_imported.inc();
         let (times, is_new) = self.known.refuse(&object, why);
         if is_new {
-            tracing::warn!("the service {object} of Kubernetes is not up to date here: {why}");
+            tracing::warn!(service = %object, error = %why, "failed to import a Kubernetes service");
         }
         self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + pause_ms(times));
     }

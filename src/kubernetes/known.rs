@@ -35,6 +35,10 @@ pub enum Begun {
 }
 
 impl Known {
+    pub fn term(&self) -> u64 {
+        self.term
+    }
+
     pub fn is_active(&self, turn: &Turn, scopes: &[Scope]) -> bool {
         self.term > 0 && turn.now() == self.term && self.has_all(scopes)
     }
@@ -74,18 +78,15 @@ impl Known {
     }
 
     fn note_silence(&mut self, number: usize, why: String) {
-        if self.silent.is_empty() {
-            tracing::warn!(
-                "Kubernetes does not answer; what came from there stays as it is, and it is asked \
-                 again: {why}"
-            );
+        if !self.silent.values().any(|known| *known == why) {
+            tracing::warn!(error = %why, "Kubernetes watch failed; keeping the last state and retrying");
         }
         self.silent.insert(number, why);
     }
 
     fn note_answer(&mut self, number: usize) {
         if self.silent.remove(&number).is_some() && self.silent.is_empty() {
-            tracing::warn!("Kubernetes answers again");
+            tracing::warn!("Kubernetes watches have recovered");
         }
     }
 

@@ -43,6 +43,28 @@ pub const LOOK_SHARE: u64 = 20;
 /// Interval of looking for changes of configs that belong to objects of Kubernetes.
 pub const CONFIGS_EVERY: Duration = Duration::from_millis(500);
 
+/// Deletions of one `DynamicConfiguration` within the window that need no confirmation.
+pub const DELETIONS_MAX: usize = 10;
+pub const DELETIONS_WINDOW_MS: u64 = 60_000;
+
+/// Deleted keys that a baseline remembers. Without its tombstone, a restore brings a key back.
+pub const TOMBSTONES_MAX: usize = 2_048;
+
+/// Uncompressed bytes of a baseline. The 1 MiB limit of its Secret is reached first.
+pub const BASELINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// Keys that the message of a status names. The entries below it name all.
+pub const MESSAGE_KEYS_MAX: usize = 20;
+
+/// Objects per job that the metrics name. The total counts all.
+pub const PROBLEM_SERIES_MAX: usize = 100;
+
+/// Interval of checking whether imported services were changed in nacre, in milliseconds.
+pub const DRIFT_CHECK_MS: u64 = 1_000;
+
+/// A watch that ends sooner is reopened with backoff, in milliseconds.
+pub const WATCH_MS_MIN: u64 = 1_000;
+
 /// How long one watch lasts. The next one goes on where it has ended.
 pub const WATCH_SECONDS: u32 = 60;
 

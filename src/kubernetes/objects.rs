@@ -3,6 +3,7 @@
 use super::configurations::SyncStatus;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 
@@ -62,6 +63,8 @@ pub struct ServiceSpec {
     /// `IPv4` and `IPv6` in the order of the service; the first is its main one.
     #[serde(deserialize_with = "or_none")]
     pub ip_families: Vec<String>,
+    #[serde(deserialize_with = "or_none")]
+    pub selector: BTreeMap<String, String>,
 }
 
 /// A port of a service or of a slice.
@@ -113,6 +116,9 @@ pub struct Discovery {
     pub metadata: Metadata,
     pub spec: DiscoverySpec,
     pub status: DiscoveryStatus,
+    /// Why the resource could not be parsed. Only its metadata and status are set then.
+    #[serde(skip)]
+    pub parse_error: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -160,6 +166,9 @@ pub struct Configuration {
     pub metadata: Metadata,
     pub spec: ConfigurationSpec,
     pub status: ConfigurationStatus,
+    /// Why the resource could not be parsed. Only its metadata and status are set then.
+    #[serde(skip)]
+    pub parse_error: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -242,7 +251,33 @@ pub fn is_encoded(text: &str) -> bool {
     STANDARD.decode(text).is_ok()
 }
 
+/// The metadata and status of a custom resource whose spec is invalid, which a definition without a
+/// schema permits. It must not fail the whole list.
+fn salvage<S: DeserializeOwned + Default>(json: &str) -> serde_json::Result<(Metadata, S)> {
+    let resource: serde_json::Value = serde_json::from_str(json)?;
+    let status = S::deserialize(&resource["status"]).unwrap_or_default();
+    Ok((Metadata::deserialize(&resource["metadata"])?, status))
+}
+
+/// The message omits the position in the JSON text, which changes with every status update.
+fn parse_error(error: &serde_json::Error) -> Option<String> {
+    let text = error.to_string();
+    Some(format!("invalid resource: {}", text.rsplit_once(" at line ").map_or(&*text, |it| it.0)))
+}
+
 impl Kind {
+    /// The `kind` field of its objects.
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::Service => "Service",
+            Kind::Slice => "EndpointSlice",
+            Kind::Discovery => "ServiceDiscovery",
+            Kind::Configuration => "DynamicConfiguration",
+            Kind::ConfigMap => "ConfigMap",
+            Kind::Secret => "Secret",
+        }
+    }
+
     /// The path of a list, in one namespace or in all.
     pub fn path(self, namespace: Option<&str>) -> String {
         let (api, plural) = match self {
@@ -267,8 +302,26 @@ impl Kind {
         Ok(match self {
             Kind::Service => Object::Service(serde_json::from_str(json)?),
             Kind::Slice => Object::Slice(serde_json::from_str(json)?),
-            Kind::Discovery => Object::Discovery(serde_json::from_str(json)?),
-            Kind::Configuration => Object::Configuration(serde_json::from_str(json)?),
+            Kind::Discovery => Object::Discovery(serde_json::from_str(json).or_else(|error| {
+                let (spec, parse_error) = (DiscoverySpec::default(), parse_error(&error));
+                salvage(json).map(|(metadata, status)| Discovery {
+                    metadata,
+                    spec,
+                    status,
+                    parse_error,
+                })
+            })?),
+            Kind::Configuration => {
+                Object::Configuration(Box::new(serde_json::from_str(json).or_else(|error| {
+                    let (spec, parse_error) = (ConfigurationSpec::default(), parse_error(&error));
+                    salvage(json).map(|(metadata, status)| Configuration {
+                        metadata,
+                        spec,
+                        status,
+                        parse_error,
+                    })
+                })?))
+            }
             Kind::ConfigMap => Object::ConfigMap(serde_json::from_str(json)?),
             Kind::Secret => Object::Secret(serde_json::from_str(json)?),
         })

@@ -62,14 +62,15 @@ pub fn of<'a>(
     let metadata = &service.metadata;
     let said = |key: &str| metadata.annotations.get(key).map(|value| value.trim());
     let said = |key: &str| said(key).filter(|value| !value.is_empty());
-    if metadata.labels.contains_key(OWNER) || said(SYNC).is_some_and(|value| value == "false") {
+    if owner(service).is_some() || said(SYNC).is_some_and(|value| value == "false") {
         return None;
     }
-    let family = service.spec.ip_families.first().map_or("IPv4", String::as_str);
+    let slices: Vec<_> = slices.collect();
+    let family = address_type(service, &slices);
     let port = MainPort::of(service, said(PORT));
     let common = common(metadata, port.protocol);
     let mut instances: BTreeMap<_, Instance> = BTreeMap::new();
-    for slice in slices.filter(|slice| slice.address_type == family) {
+    for slice in slices.iter().filter(|slice| slice.address_type == family) {
         let Some(number) = port.number(&slice.ports) else { continue };
         for endpoint in &slice.endpoints {
             let Some(ip) = endpoint.addresses.first() else { continue };
@@ -95,6 +96,22 @@ pub fn of<'a>(
         service: said(NAME).unwrap_or(&metadata.name).to_owned(),
         instances,
     })
+}
+
+/// The nacre cluster that manages this Service. nacre never sets a selector: a user who applied a
+/// manifest with one has taken the Service over, although `kubectl apply` keeps the label.
+pub fn owner(service: &Service) -> Option<&str> {
+    let label = service.metadata.labels.get(OWNER);
+    label.filter(|_| service.spec.selector.is_empty()).map(String::as_str)
+}
+
+/// The type of the slices to import: the primary IP family. Slices of a Service without a selector
+/// are written by users and may have any type.
+fn address_type<'a>(service: &'a Service, slices: &[&Slice]) -> &'a str {
+    let primary = service.spec.ip_families.first().map_or("IPv4", String::as_str);
+    let is_present = |family: &&str| slices.iter().any(|slice| slice.address_type == *family);
+    let present = [primary, "IPv4", "IPv6", "FQDN"].into_iter().find(is_present);
+    present.filter(|_| service.spec.selector.is_empty()).unwrap_or(primary)
 }
 
 /// The port that clients of nacre are given: the first one of the service, or what it says.

@@ -5,15 +5,17 @@ use super::api::{Api, Fault};
 use super::discoveries::FINALIZER;
 use super::importer::Importer;
 use super::limits::pause_ms;
-use super::objects::{Discovery, DiscoveryStatus, Kind, Object, ServiceStatus};
+use super::objects::{Discovery, DiscoveryStatus, Kind, Metadata, Object, ServiceStatus};
 use super::publication;
 use crate::http1::date::iso_date;
 use serde_json::{Value, json};
 
+/// The key of failed status updates in `Known::refused`.
+pub const STATUS: &str = "the status of a ServiceDiscovery";
+
 impl Importer {
     /// Writes what is new, unless there is nothing or it is too early.
     pub fn report_if_due(&mut self) {
-        const STATUS: &str = "the status of a ServiceDiscovery";
         let now_ms = self.epoch.elapsed_ms();
         let Some(discovered) = &mut self.discovered else { return };
         if discovered.report_ms.take_if(|at_ms| *at_ms <= now_ms).is_none() {
@@ -39,7 +41,7 @@ impl Importer {
     /// Kubernetes does not take it: try again.
     fn report(&self, access: &Access) -> Result<(), Fault> {
         let now = iso_date(self.epoch.unix_ms());
-        let mut api = None;
+        let (mut api, mut result) = (None, Ok(()));
         for discovery in self.known.world.discoveries() {
             let status = self.status(discovery, &now);
             let waits = discovery.metadata.finalizers.iter().any(|name| name == FINALIZER);
@@ -52,14 +54,14 @@ impl Importer {
                 None => api.insert(Api::new(access)?),
             };
             let metadata = &discovery.metadata;
-            let path =
-                format!("{}/{}", Kind::Discovery.path(Some(&metadata.namespace)), metadata.name);
-            match is_done {
-                true => finish(api, &path, FINALIZER)?,
-                false => put_status(api, &path, json!(status))?,
-            }
+            let written = match is_done {
+                true => finish(api, Kind::Discovery, metadata, FINALIZER),
+                false => put_status(api, Kind::Discovery, metadata, json!(status)),
+            };
+            // One rejected resource must not block the others.
+            result = result.and(written);
         }
-        Ok(())
+        result
     }
 
     fn status(&self, discovery: &Discovery, now: &str) -> DiscoveryStatus {
@@ -87,35 +89,39 @@ impl Importer {
     }
 }
 
-/// Replaces the status of an object, whatever else has changed meanwhile.
+/// Replaces the status of a custom resource if it still has this UID and resource version.
 ///
 /// # Errors
-/// No answer, or one that says no.
-pub fn put_status(api: &Api, path: &str, status: Value) -> Result<(), Fault> {
-    let mut object = read(api, path)?;
-    object["status"] = status;
-    api.put(&format!("{path}/status"), false, &object)?;
-    Ok(())
+/// The request failed; 409 if the resource has changed.
+pub fn put_status(api: &Api, kind: Kind, metadata: &Metadata, status: Value) -> Result<(), Fault> {
+    let Metadata { name, namespace, uid, resource_version, .. } = metadata;
+    let resource = json!({
+        "apiVersion": "nacos.io/v1",
+        "kind": kind.name(),
+        "metadata": {"name": name, "uid": uid, "resourceVersion": resource_version},
+        "status": status,
+    });
+    api.put(&format!("{}/{name}/status", kind.path(Some(namespace))), false, &resource).map(drop)
 }
 
-/// Says that nothing is left to do for an object that is deleted.
+/// Removes a finalizer if this object is terminating and has it.
 ///
 /// # Errors
 /// As [`put_status`].
-pub fn finish(api: &Api, path: &str, finalizer: &str) -> Result<(), Fault> {
-    let mut object = read(api, path)?;
-    if let Some(all) = object["metadata"]["finalizers"].as_array_mut() {
-        all.retain(|name| name != finalizer);
+pub fn finish(api: &Api, kind: Kind, metadata: &Metadata, finalizer: &str) -> Result<(), Fault> {
+    if !metadata.is_going() || !metadata.finalizers.iter().any(|name| name == finalizer) {
+        return Ok(());
     }
-    api.put(path, false, &object)?;
-    Ok(())
-}
-
-/// An object as it is now.
-///
-/// # Errors
-/// As [`put_status`].
-pub fn read(api: &Api, path: &str) -> Result<Value, Fault> {
-    let body = api.get(path)?;
-    serde_json::from_slice(&body).map_err(|error| Fault::lost(format!("{path}: {error}")))
+    let path = format!("{}/{}", kind.path(Some(&metadata.namespace)), metadata.name);
+    let removed = api.get_json(&path).and_then(|mut object| {
+        object["metadata"]["uid"] = json!(metadata.uid);
+        if let Some(all) = object["metadata"]["finalizers"].as_array_mut() {
+            all.retain(|name| name != finalizer);
+        }
+        api.put(&path, false, &object)
+    });
+    match removed {
+        Err(fault) if fault.status != 404 => Err(fault),
+        _ => Ok(()),
+    }
 }

@@ -8,6 +8,7 @@ use crate::reactor::shard_client::ShardClient;
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use std::io;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
@@ -50,13 +51,25 @@ impl ShardCalls {
         let mut answers = Vec::with_capacity(calls.len());
         let mut left = calls.into_iter().peekable();
         while left.peek().is_some() {
-            let calls = left.by_ref().take(CALLS_MAX).collect();
-            let (done, answered) = sync_channel(1);
-            self.jobs.send(Job { calls, done }).map_err(|_| Stopped)?;
-            self.core_waker.wake_if_asleep();
-            answers.extend(answered.recv().map_err(|_| Stopped)?);
+            answers.extend(self.run(left.by_ref().take(CALLS_MAX).collect())?);
         }
         Ok(answers)
+    }
+
+    pub fn ask_one(&self, call: Call) -> Result<Answer, Stopped> {
+        self.run(vec![call])?.pop().ok_or(Stopped)
+    }
+
+    /// Waits until the Raft core has updated the `Turn`, which it does for an empty job.
+    pub fn refresh_turn(&self) -> Result<(), Stopped> {
+        self.run(Vec::new()).map(drop)
+    }
+
+    fn run(&self, calls: Vec<Call>) -> Result<Vec<Answer>, Stopped> {
+        let (done, answered) = sync_channel(1);
+        self.jobs.send(Job { calls, done }).map_err(|_| Stopped)?;
+        self.core_waker.wake_if_asleep();
+        answered.recv().map_err(|_| Stopped)
     }
 }
 
@@ -65,12 +78,12 @@ impl CoreEnd {
     ///
     /// # Errors
     /// The limit of open files.
-    pub fn serve(self, shard_client: ShardClient) -> io::Result<()> {
+    pub fn serve(self, shard_client: ShardClient, refresh_turn: Rc<dyn Fn()>) -> io::Result<()> {
         let woken = Pollable::new(self.core_waker.descriptor()?)?;
         executor::spawn(async move {
             loop {
                 if let Ok(job) = self.jobs.try_recv() {
-                    carry_out(job, &shard_client).await;
+                    carry_out(job, &shard_client, &*refresh_turn).await;
                     continue;
                 }
                 let mut job = None;
@@ -82,7 +95,7 @@ impl CoreEnd {
                     return;
                 }
                 if let Some(job) = job {
-                    carry_out(job, &shard_client).await;
+                    carry_out(job, &shard_client, &*refresh_turn).await;
                 }
             }
         })
@@ -91,7 +104,10 @@ impl CoreEnd {
     }
 }
 
-async fn carry_out(job: Job, shard_client: &ShardClient) {
+async fn carry_out(job: Job, shard_client: &ShardClient, refresh_turn: &dyn Fn()) {
+    if job.calls.is_empty() {
+        refresh_turn();
+    }
     // All are under way before the first answer is waited for.
     let asked: Vec<_> = job.calls.into_iter().map(|call| shard_client.ask(call)).collect();
     let mut answers = Vec::with_capacity(asked.len());

@@ -2,6 +2,7 @@
 
 use super::access::Access;
 use super::configs::Configs;
+use super::data_objects::field_selector;
 use super::exporter::{Exporter, Here};
 use super::importer::{Discovered, Importer};
 use super::known::{Known, Scope};
@@ -16,7 +17,7 @@ use super::turn::Turn;
 use super::watch::{self, Watch};
 use super::{CoreSide, Export, Means, Settings};
 use nacre_shards::key::DEFAULT_GROUP;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -28,7 +29,7 @@ use std::thread::Builder;
 /// # Errors
 /// A thread or a descriptor cannot be created.
 pub fn start(settings: &Settings, means: &Means) -> io::Result<CoreSide> {
-    let turn = Arc::<Turn>::default();
+    let turn = means.counts.problems.turn.clone();
     let mut starter = Starter { access: &settings.access, means, turn, core_ends: Vec::new() };
     if let Some(of) = &settings.import {
         let scopes = scopes(&[Kind::Service, Kind::Slice], &of.rules.namespaces.scopes());
@@ -87,7 +88,13 @@ impl Starter<'_> {
                 number,
                 kind: *kind,
                 access: self.access.clone(),
-                path: watch::path(*kind, namespace.as_deref(), select(*kind)),
+                path: watch::path(
+                    *kind,
+                    namespace.as_deref(),
+                    select(*kind),
+                    &field_selector(*kind),
+                ),
+                epoch: self.means.epoch,
                 turn: self.turn.clone(),
                 news: news.clone(),
                 counts: self.means.counts.clone(),
@@ -119,6 +126,8 @@ impl Starter<'_> {
             scopes,
             known: Known::default(),
             placed: BTreeMap::new(),
+            services_version: 0,
+            namespaces: BTreeSet::new(),
             discovered,
         };
         let run = move || importer.run(&inbox);
@@ -168,6 +177,8 @@ impl Starter<'_> {
             known: Known::default(),
             configs: Configs::new(self.means.tables.clone(), own),
             next_look_ms: 0,
+            counts: self.means.counts.clone(),
+            states: BTreeMap::new(),
         };
         let run = move || syncer.run(&inbox);
         Builder::new().name("kubernetes-sync".to_owned()).spawn(run)?;

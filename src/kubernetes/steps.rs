@@ -49,9 +49,16 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
         return step;
     }
     let known = |ip: &str, port| entry.and_then(|entry| entry.instance(ip, port));
+    // An operator's edit, even of the weight alone, also pins `enabled`. Clients would then still get
+    // an endpoint that is not ready, so it is deregistered instead.
+    let mut instances = wanted.instances.clone();
+    instances.retain(|(ip, port), instance| {
+        let edit = entry.and_then(|entry| entry.override_of(ip, *port, DEFAULT_CLUSTER));
+        instance.is_ready || edit.is_none_or(|edit| edit.enabled != Some(true))
+    });
     let mut calls = Vec::new();
     // What has come is registered first: no list gets shorter than it must.
-    for ((ip, port), instance) in &wanted.instances {
+    for ((ip, port), instance) in &instances {
         let is_same = match known(ip, *port) {
             // Somebody else's stays as it is.
             Some(kept) => !is_of(&kept.host, mark) || is_equal(&kept.host, instance),
@@ -61,7 +68,7 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
             calls.push(register(&key, ip, *port, instance));
         }
     }
-    calls.extend(gone(&key, mark, entry, &wanted.instances));
+    calls.extend(gone(&key, mark, entry, &instances));
     if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
 }
 

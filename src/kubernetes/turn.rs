@@ -1,6 +1,9 @@
 //! Which node of the cluster is the active one: the leader of the Raft group. The Raft core says
 //! so; the threads that talk to Kubernetes read it.
 
+use crate::reconcile::ClusterId;
+use arc_swap::ArcSwap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::park_timeout;
 use std::time::Duration;
@@ -8,17 +11,45 @@ use std::time::Duration;
 /// How often an idle thread looks.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// The term in which this node is the active one; 0 while it is not.
+/// The state of the replicated log on the active node.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Position {
+    pub cluster: u128,
+    /// A random number that identifies this process.
+    pub session: u32,
+    /// The last index of the log when this node was elected, and the last one applied.
+    pub applied_at_election: u64,
+    pub applied: u64,
+}
+
+impl Position {
+    pub fn cluster(&self) -> ClusterId {
+        ClusterId(self.cluster)
+    }
+}
+
 #[derive(Debug, Default)]
-pub struct Turn(AtomicU64);
+pub struct Turn {
+    /// The term in which this node is the active one; 0 while it is not.
+    term: AtomicU64,
+    position: ArcSwap<Position>,
+}
 
 impl Turn {
+    pub fn set_position(&self, position: Position) {
+        self.position.store(Arc::new(position));
+    }
+
+    pub fn position(&self) -> Position {
+        **self.position.load()
+    }
+
     pub fn set(&self, term: Option<u64>) {
-        self.0.store(term.map_or(0, |term| term.max(1)), Ordering::Release);
+        self.term.store(term.map_or(0, |term| term.max(1)), Ordering::Release);
     }
 
     pub fn now(&self) -> u64 {
-        self.0.load(Ordering::Acquire)
+        self.term.load(Ordering::Acquire)
     }
 
     /// Waits until this node is the active one.

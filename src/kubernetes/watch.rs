@@ -7,10 +7,13 @@
 use super::access::Access;
 use super::api::{Api, Fault, Lines, refused};
 use super::counts::Counts;
-use super::limits::{EVENT_BYTES_MAX, OBJECTS_MAX, PAGE_OBJECTS, WATCH_SECONDS, pause_ms};
+use super::limits::{
+    EVENT_BYTES_MAX, OBJECTS_MAX, PAGE_OBJECTS, WATCH_MS_MIN, WATCH_SECONDS, pause_ms,
+};
 use super::news::News;
 use super::objects::Kind;
 use super::turn::Turn;
+use crate::clock::Epoch;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::io::{BufRead, Read};
@@ -26,6 +29,7 @@ pub struct Watch {
     pub access: Access,
     /// The path of the list, with a question mark and what selects.
     pub path: String,
+    pub epoch: Epoch,
     pub turn: Arc<Turn>,
     pub news: SyncSender<News>,
     pub counts: Arc<Counts>,
@@ -95,7 +99,9 @@ impl Watch {
     /// Follows until another node is the active one.
     fn follow(&self, term: u64) -> Result<(), Over> {
         let (mut version, mut failures, mut lists) = (None::<String>, 0, 0);
+        let mut short_watches = 0;
         while self.turn.now() == term {
+            let (started_ms, is_watch) = (self.epoch.elapsed_ms(), version.is_some());
             let ended = match &mut version {
                 None => self.list(term).map(|at| version = Some(at)),
                 Some(at) => self.watch(term, at).map(|()| lists = 0),
@@ -104,6 +110,11 @@ impl Watch {
                 Ok(()) => {
                     if std::mem::take(&mut failures) > 0 {
                         self.tell(News::Answers { term, number: self.number })?;
+                    }
+                    let is_short = is_watch && self.epoch.elapsed_ms() < started_ms + WATCH_MS_MIN;
+                    short_watches = if is_short { short_watches + 1 } else { 0 };
+                    if is_short {
+                        self.back_off(term, pause_ms(short_watches));
                     }
                     continue;
                 }
@@ -115,16 +126,22 @@ impl Watch {
                 // A list is no proof that a watch can go on from it.
                 lists += 1;
                 let pause_ms = if lists > 1 { pause_ms(lists) } else { 0 };
-                self.turn.rest(term, Duration::from_millis(pause_ms));
+                self.back_off(term, pause_ms);
                 continue;
             }
             // What is known stays known: a connection that is lost costs no new list.
             failures += 1;
             self.counts.failures.inc();
             self.tell(News::Silent { term, number: self.number, why: fault.to_string() })?;
-            self.turn.rest(term, Duration::from_millis(pause_ms(failures)));
+            self.back_off(term, pause_ms(failures).max(fault.retry_after_ms));
         }
         Ok(())
+    }
+
+    /// Waits with up to 25 % of jitter, so that watches do not reconnect in step.
+    fn back_off(&self, term: u64, delay_ms: u64) {
+        let jitter_ms = rand::random_range(0..=delay_ms / 4);
+        self.turn.rest(term, Duration::from_millis(delay_ms + jitter_ms));
     }
 
     fn tell(&self, news: News) -> Result<(), Over> {
@@ -217,16 +234,18 @@ impl Watch {
 }
 
 /// The address of all objects of a kind, ready for further parameters.
-pub fn path(kind: Kind, namespace: Option<&str>, selector: &str) -> String {
-    let path = kind.path(namespace);
-    match selector {
-        "" => format!("{path}?"),
-        selector => format!("{path}?labelSelector={}&", encoded(selector)),
+pub fn path(kind: Kind, namespace: Option<&str>, labels: &str, fields: &str) -> String {
+    let mut path = format!("{}?", kind.path(namespace));
+    for (name, selector) in [("labelSelector", labels), ("fieldSelector", fields)] {
+        if !selector.is_empty() {
+            path += &format!("{name}={}&", encoded(selector));
+        }
     }
+    path
 }
 
 /// A value of a query.
-fn encoded(text: &str) -> String {
+pub fn encoded(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
         match byte {
@@ -245,7 +264,7 @@ mod tests {
 
     #[test]
     fn selectors_are_parts_of_the_address() {
-        let of = |namespace, selector| path(Kind::Slice, namespace, selector);
+        let of = |namespace, selector| path(Kind::Slice, namespace, selector, "");
         assert_eq!(of(None, ""), "/apis/discovery.k8s.io/v1/endpointslices?");
         assert_eq!(
             of(Some("a"), "x in (b,c)"),

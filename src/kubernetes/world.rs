@@ -105,7 +105,11 @@ impl World {
             all.map(|object| object.metadata().key())
         };
         match object {
-            Object::Service(_) | Object::Configuration(_) => _ = touched.insert(metadata.key()),
+            Object::Service(_) => _ = touched.insert(metadata.key()),
+            // Its scope decides which objects are left to the other resources.
+            Object::Configuration(_) => {
+                touched.extend(all_of(Kind::Configuration).chain([metadata.key()]));
+            }
             Object::Slice(slice) => touched.extend(slice.service()),
             Object::Discovery(_) => touched.extend(all_of(Kind::Service)),
             Object::ConfigMap(_) | Object::Secret(_) => touched.extend(all_of(Kind::Configuration)),

@@ -10,7 +10,7 @@ use crate::telemetry::members::{Member, Standing};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::process::Process;
 use crate::telemetry::request::{self, BUCKET_BOUNDS_US, OUTCOMES};
-use crate::telemetry::tally::Tally;
+use crate::telemetry::tally::{GaugeFamily, Tally};
 use nacre_proto::request::Kind;
 use nacre_shards::limits::{
     BEATING_PER_CORE_MAX, LANE_REQUESTS_PER_CORE, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX,
@@ -321,10 +321,17 @@ impl Scrape {
                     one_counter(&mut metric, &tally.labels, tally.count())?;
                 }
             }
-            for gauge in tallied.gauges() {
-                let kind = MetricType::Gauge;
-                let mut metric = out.encode_descriptor(gauge.name, gauge.help, None, kind)?;
-                one_gauge(&mut metric, &[], gauge.get())?;
+            for GaugeFamily { name, help, series } in tallied.gauges() {
+                let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+                for (mut labels, value) in series {
+                    for (_, text) in &mut labels {
+                        *text =
+                            text.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
+                    }
+                    let labels: Vec<_> =
+                        labels.iter().map(|(name, text)| (*name, &**text)).collect();
+                    one_gauge(&mut metric, &labels, value)?;
+                }
             }
         }
         Ok(())

@@ -12,11 +12,20 @@ pub struct Tally {
     count: AtomicU64,
 }
 
+/// A gauge whose label values are known only at run time.
+#[derive(Debug)]
+pub struct GaugeFamily {
+    pub name: &'static str,
+    pub help: &'static str,
+    /// Labels and value. The exposition escapes label values.
+    pub series: Vec<(Vec<(&'static str, String)>, u64)>,
+}
+
 /// What has counters of its own; all of one family follow each other.
 pub trait Tallied: std::fmt::Debug + Send + Sync {
     fn tallies(&self) -> Vec<&Tally>;
 
-    fn gauges(&self) -> Vec<&SharedGauge> {
+    fn gauges(&self) -> Vec<GaugeFamily> {
         Vec::new()
     }
 }
@@ -40,6 +49,10 @@ impl SharedGauge {
 
     pub fn get(&self) -> u64 {
         self.value.load(Ordering::Relaxed)
+    }
+
+    pub fn family(&self) -> GaugeFamily {
+        GaugeFamily { name: self.name, help: self.help, series: vec![(Vec::new(), self.get())] }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The `nacre_backup_*` metrics; exported only while a schedule is configured.
 
-use crate::telemetry::tally::{SharedGauge, Tallied, Tally};
+use crate::telemetry::tally::{GaugeFamily, SharedGauge, Tallied, Tally};
 use std::time::Duration;
 
 #[derive(Debug)]
@@ -47,7 +47,9 @@ impl Tallied for BackupMetrics {
         vec![&self.successes, &self.failures, &self.deleted]
     }
 
-    fn gauges(&self) -> Vec<&SharedGauge> {
-        vec![&self.failing, &self.last_success, &self.last_size, &self.retained, &self.interval]
+    fn gauges(&self) -> Vec<GaugeFamily> {
+        [&self.failing, &self.last_success, &self.last_size, &self.retained, &self.interval]
+            .map(SharedGauge::family)
+            .into()
     }
 }

@@ -1,0 +1,254 @@
+//! The durable baseline of a `DynamicConfiguration`: what both sides last had in common.
+//!
+//! It is stored in Kubernetes, so it outlives nacre's data, and in a Secret of its own, because the
+//! resource's schema drops unknown status fields. README.md documents the format.
+
+use super::api::{Api, Fault};
+use super::configs::Place;
+use super::limits::{BASELINE_BYTES_MAX, TOMBSTONES_MAX};
+use super::objects::{Configuration, Kind};
+use super::turn::Position;
+use crate::reconcile::{Baseline, ClusterId, Replica};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::io::{self, BufReader, Read, Write};
+
+/// The `type` of baseline Secrets.
+pub const SECRET_TYPE: &str = "nacre/baseline";
+pub const SECRET_PREFIX: &str = "nacre-baseline-";
+const SECRET_KEY: &str = "baseline.json.gz";
+const FORMAT_VERSION: u32 = 1;
+
+/// Matches no cluster. A baseline with this id permits no overwrite and no deletion.
+const UNKNOWN_CLUSTER: ClusterId = ClusterId(0);
+
+/// The sync state of one key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// Digests are MD5 sums; local revisions are the configs' modification times.
+    pub baseline: Baseline<String>,
+    /// The side that the content was last copied from, and when, in Unix milliseconds.
+    pub source: Option<Replica>,
+    pub synced_ms: u64,
+    /// The key is part of a mass deletion that waits for confirmation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
+}
+
+pub type Records = BTreeMap<Place, Record>;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Document {
+    version: u32,
+    /// The nacre namespace.
+    namespace: String,
+    /// The writer's process and its applied Raft index.
+    session: u32,
+    applied: u64,
+    records: Vec<(Place, Record)>,
+}
+
+/// The baseline Secret of one resource. Writes are conditional on the version last read or written.
+pub struct BaselineStore<'a> {
+    api: &'a Api,
+    resource: &'a Configuration,
+    /// `None` until the Secret exists.
+    secret: Option<Value>,
+    stored: Records,
+}
+
+impl Record {
+    /// A record without revisions. Without a digest it is a tombstone.
+    pub fn new(cluster: ClusterId, digest: Option<String>) -> Self {
+        let (local_revision, remote_revision, pending) = (None, None, None);
+        let baseline = Baseline { cluster, digest, local_revision, remote_revision, pending };
+        Self { baseline, source: None, synced_ms: 0, paused: false }
+    }
+}
+
+impl<'a> BaselineStore<'a> {
+    /// Reads the baseline from the API server. A cached copy could predate this node's own writes.
+    ///
+    /// # Errors
+    /// The request failed, or the Secret is corrupt or has a newer format.
+    pub fn load(
+        api: &'a Api,
+        resource: &'a Configuration,
+        position: &Position,
+    ) -> Result<(Self, Records), Fault> {
+        let mut store = Self { api, resource, secret: None, stored: Records::new() };
+        let secret = match api.get_json(&store.path()) {
+            Err(fault) if fault.status == 404 => return Ok((store, from_status(resource))),
+            other => other?,
+        };
+        let encoded = secret["data"][SECRET_KEY].as_str().unwrap_or_default();
+        let document = Document::decode(encoded).map_err(|error| {
+            let name = store.name();
+            Fault::lost(format!("invalid baseline Secret {name}: {error}; delete it to start over"))
+        })?;
+        store.stored = document.records.iter().cloned().collect();
+        store.secret = Some(secret);
+        Ok((store, document.into_records(&resource.spec.nacos_server.namespace, position)))
+    }
+
+    /// Stores the records if they have changed.
+    ///
+    /// # Errors
+    /// The request failed; 409 if another node has written the baseline since it was read.
+    pub fn save(&mut self, records: &Records, position: &Position) -> Result<(), Fault> {
+        if *records == self.stored {
+            return Ok(());
+        }
+        let document = Document {
+            version: FORMAT_VERSION,
+            namespace: self.resource.spec.nacos_server.namespace.clone(),
+            session: position.session,
+            applied: position.applied,
+            records: without_old_tombstones(records),
+        };
+        let encoded = document.encode().map_err(|error| Fault::lost(error.to_string()))?;
+        let mut secret = self.secret.clone().unwrap_or_else(|| self.new_secret());
+        secret["data"] = json!({ SECRET_KEY: encoded });
+        let path = if self.secret.is_some() { self.path() } else { self.list_path() };
+        let written = self.api.put(&path, self.secret.is_none(), &secret).map_err(|fault| {
+            Fault { text: format!("cannot store the baseline: {}", fault.text), ..fault }
+        })?;
+        let written = serde_json::from_slice(&written);
+        self.secret = Some(written.map_err(|error| Fault::lost(format!("{path}: {error}")))?);
+        self.stored = records.clone();
+        Ok(())
+    }
+
+    fn name(&self) -> String {
+        format!("{SECRET_PREFIX}{}", self.resource.metadata.uid)
+    }
+
+    fn list_path(&self) -> String {
+        Kind::Secret.path(Some(&self.resource.metadata.namespace))
+    }
+
+    fn path(&self) -> String {
+        format!("{}/{}", self.list_path(), self.name())
+    }
+
+    fn new_secret(&self) -> Value {
+        let resource = &self.resource.metadata;
+        let owner = json!({
+            "apiVersion": "nacos.io/v1",
+            "kind": "DynamicConfiguration",
+            "name": resource.name,
+            "uid": resource.uid,
+        });
+        let metadata = json!({"name": self.name(), "ownerReferences": [owner]});
+        json!({"apiVersion": "v1", "kind": "Secret", "type": SECRET_TYPE, "metadata": metadata})
+    }
+}
+
+impl Document {
+    fn encode(&self) -> io::Result<String> {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(&serde_json::to_vec(self)?)?;
+        Ok(STANDARD.encode(encoder.finish()?))
+    }
+
+    fn decode(encoded: &str) -> io::Result<Self> {
+        let compressed = STANDARD.decode(encoded).map_err(io::Error::other)?;
+        let json = BufReader::new(GzDecoder::new(&compressed[..]).take(BASELINE_BYTES_MAX));
+        let document: Self = serde_json::from_reader(json)?;
+        match document.version {
+            FORMAT_VERSION => Ok(document),
+            other => Err(io::Error::other(format!("unsupported format version {other}"))),
+        }
+    }
+
+    /// The records as they apply to this node. A data directory that was rolled back to a disk
+    /// snapshot keeps its cluster id, but its log ends before the index that the baseline recorded.
+    fn into_records(self, namespace: &str, position: &Position) -> Records {
+        if self.namespace != namespace {
+            return Records::new();
+        }
+        let mut records: Records = self.records.into_iter().collect();
+        if self.session != position.session && self.applied > position.applied_at_election {
+            records.values_mut().for_each(|record| record.baseline.cluster = UNKNOWN_CLUSTER);
+        }
+        records
+    }
+}
+
+/// Keys that the status lists were synced before, by `nacos-controller` or by a nacre cluster that
+/// left no baseline.
+fn from_status(resource: &Configuration) -> Records {
+    if resource.status.nacos_server_status.namespace != resource.spec.nacos_server.namespace {
+        return Records::new();
+    }
+    let mut records = Records::new();
+    for (group, statuses) in &resource.status.sync_statuses {
+        for status in statuses.iter().filter(|status| !status.md5.is_empty()) {
+            let record = Record::new(UNKNOWN_CLUSTER, Some(status.md5.clone()));
+            records.insert((group.clone(), status.data_id.clone()), record);
+        }
+    }
+    records
+}
+
+fn without_old_tombstones(records: &Records) -> Vec<(Place, Record)> {
+    let all = records.iter().map(|(place, record)| (place.clone(), record.clone()));
+    let (mut tombstones, mut kept): (Vec<_>, Vec<_>) = all.partition(|(_, record)| {
+        record.baseline.digest.is_none() && record.baseline.pending.is_none()
+    });
+    tombstones.sort_by_key(|(_, record)| std::cmp::Reverse(record.synced_ms));
+    kept.extend(tombstones.into_iter().take(TOMBSTONES_MAX));
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CLUSTER: ClusterId = ClusterId(0xab);
+
+    fn fixture() -> Document {
+        serde_json::from_str(include_str!("baseline-v1.json")).unwrap()
+    }
+
+    #[test]
+    fn format_version_1_is_stable() {
+        let stored: Value = serde_json::from_str(include_str!("baseline-v1.json")).unwrap();
+        assert_eq!(json!(fixture()), stored);
+        assert_eq!(Document::decode(&fixture().encode().unwrap()).unwrap(), fixture());
+        let newer = Document { version: 2, ..fixture() }.encode().unwrap();
+        assert!(Document::decode(&newer).unwrap_err().to_string().contains("version 2"));
+        assert!(Document::decode("YQ==").is_err());
+    }
+
+    #[test]
+    fn a_shorter_log_invalidates_the_baseline() {
+        let cluster = |session, applied_at_election| {
+            let position = Position { session, applied_at_election, ..Position::default() };
+            let records = fixture().into_records("prod", &position);
+            records.values().next().unwrap().baseline.cluster
+        };
+        assert_eq!(cluster(7, 0), CLUSTER, "written by this process");
+        assert_eq!(cluster(8, 42), CLUSTER);
+        assert_eq!(cluster(8, 41), UNKNOWN_CLUSTER);
+        assert!(fixture().into_records("test", &Position::default()).is_empty());
+    }
+
+    #[test]
+    fn the_oldest_tombstones_are_dropped() {
+        let record = |number: usize| {
+            let digest = (number == 0).then(|| "live".to_owned());
+            let record = Record { synced_ms: number as u64, ..Record::new(CLUSTER, digest) };
+            (("g".to_owned(), number.to_string()), record)
+        };
+        let kept = without_old_tombstones(&(0..TOMBSTONES_MAX + 2).map(record).collect());
+        assert_eq!(kept.len(), TOMBSTONES_MAX + 1);
+        assert!(kept.contains(&record(0)) && !kept.contains(&record(1)));
+    }
+}

@@ -1,0 +1,149 @@
+//! ConfigMaps and Secrets: which of them are synced, and conditional reads and writes.
+
+use super::api::{Api, Fault};
+use super::baseline;
+use super::objects::{Data, Kind, encoded, text_of};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+/// Secrets that are not configuration. A field selector keeps the API server from sending them.
+const EXCLUDED_TYPES: [&str; 3] =
+    ["kubernetes.io/service-account-token", "helm.sh/release.v1", baseline::SECRET_TYPE];
+
+/// Names that are reserved even before the object exists. Helm may also use ConfigMaps.
+const RESERVED_PREFIXES: [&str; 2] = ["sh.helm.release.v1.", baseline::SECRET_PREFIX];
+
+const NAME_BYTES_MAX: usize = 253;
+
+/// The field selector for objects that may be synced.
+pub fn field_selector(kind: Kind) -> String {
+    match kind {
+        Kind::Secret => EXCLUDED_TYPES.map(|excluded| format!("type!={excluded}")).join(","),
+        _ => String::new(),
+    }
+}
+
+/// Why no object with this name can be synced.
+pub fn name_error(name: &str) -> Option<&'static str> {
+    let is_label = |label: &str| {
+        let fits = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        !label.is_empty()
+            && label.bytes().all(fits)
+            && !label.starts_with('-')
+            && !label.ends_with('-')
+    };
+    if name.len() > NAME_BYTES_MAX || !name.split('.').all(is_label) {
+        return Some("invalid object name: expected lowercase letters, digits, '-' and '.'");
+    }
+    let is_reserved = RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    is_reserved.then_some("Helm releases and baseline Secrets are not synced")
+}
+
+/// Whether Kubernetes accepts this key in a ConfigMap or Secret.
+pub fn is_valid_key(key: &str) -> bool {
+    let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    key.len() <= NAME_BYTES_MAX && key.bytes().all(fits) && key != "." && !key.starts_with("..")
+}
+
+impl Data {
+    pub fn is_synced(&self) -> bool {
+        !EXCLUDED_TYPES.contains(&self.kind.as_str()) && name_error(&self.metadata.name).is_none()
+    }
+
+    /// The value of a key as config content: text, or Base64 for a Secret. A config cannot be
+    /// empty, so an empty value counts as absent, as do the keys of a terminating object.
+    ///
+    /// # Errors
+    /// The value is binary.
+    pub fn content(&self, key: &str) -> Result<Option<String>, &'static str> {
+        let content = match (self.data.get(key), self.binary_data.get(key)) {
+            _ if self.metadata.is_going() => None,
+            (Some(text), _) => Some(text.clone()),
+            (None, Some(binary)) => Some(text_of(binary).ok_or("the value is not UTF-8 text")?),
+            (None, None) => None,
+        };
+        Ok(content.filter(|text| !text.is_empty()))
+    }
+
+    pub fn keys(&self) -> impl Iterator<Item = &String> {
+        self.data.keys().chain(self.binary_data.keys())
+    }
+}
+
+/// An object as read from the API server, or one to be created.
+pub struct DataObject {
+    kind: Kind,
+    list_path: String,
+    name: String,
+    manifest: Value,
+    /// `None` if it does not exist.
+    pub data: Option<Data>,
+}
+
+impl DataObject {
+    /// Reads the current version. It uses a list request, because only that takes a field selector:
+    /// an excluded Secret appears absent, and creating it fails.
+    ///
+    /// # Errors
+    /// The request failed.
+    pub fn read(api: &Api, kind: Kind, namespace: &str, name: &str) -> Result<Self, Fault> {
+        let list_path = kind.path(Some(namespace));
+        let fields = format!("metadata.name={name},{}", field_selector(kind));
+        let query = super::watch::encoded(fields.trim_end_matches(','));
+        let list = api.get_json(&format!("{list_path}?fieldSelector={query}"))?;
+        let mut items = list["items"].as_array().into_iter().flatten();
+        let found = items.find(|item| item["metadata"]["name"] == name);
+        let data = found.map(Data::deserialize).transpose();
+        let data = data.map_err(|error| Fault::lost(format!("{list_path}/{name}: {error}")))?;
+        let (mut manifest, data) = match found.zip(data.filter(Data::is_synced)) {
+            Some((manifest, data)) => (manifest.clone(), Some(data)),
+            None => (json!({"metadata": {"namespace": namespace, "name": name}}), None),
+        };
+        manifest["apiVersion"] = json!("v1");
+        manifest["kind"] = json!(kind.name());
+        Ok(Self { kind, list_path, name: name.to_owned(), manifest, data })
+    }
+
+    /// Sets or removes a key. A key in `binaryData` stays there.
+    pub fn set(&mut self, key: &str, content: Option<&str>) {
+        let is_binary = self.data.as_ref().is_some_and(|data| data.binary_data.contains_key(key));
+        let field = &mut self.manifest[if is_binary { "binaryData" } else { "data" }];
+        match content {
+            Some(text) if is_binary => field[key] = json!(encoded(text)),
+            Some(text) => field[key] = json!(text),
+            None => _ = field.as_object_mut().and_then(|values| values.remove(key)),
+        }
+    }
+
+    /// Creates the object, or replaces it if its UID and resource version are still as read.
+    ///
+    /// # Errors
+    /// The request failed; 409 if the object has changed.
+    pub fn write(&self, api: &Api) -> Result<(), Fault> {
+        if self.data.is_some() {
+            let path = format!("{}/{}", self.list_path, self.name);
+            return api.put(&path, false, &self.manifest).map(drop);
+        }
+        api.put(&self.list_path, true, &self.manifest).map(drop).map_err(|mut fault| {
+            if fault.status == 409 && self.kind == Kind::Secret {
+                fault.text.push_str("; Helm releases and service account tokens are not synced");
+            }
+            fault
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_keys_are_validated() {
+        assert_eq!(name_error("app.v1-2"), None);
+        for name in ["", "My_App", "a..b", "-a", "..", "sh.helm.release.v1.shop.v1"] {
+            assert!(name_error(name).is_some(), "{name}");
+        }
+        assert!(is_valid_key(".App_1.yaml"));
+        assert!([".", "..a", "a:b"].iter().all(|key| !is_valid_key(key)));
+    }
+}

@@ -1,0 +1,216 @@
+//! What to do with each key of a `DynamicConfiguration`: the decision of [`crate::reconcile`], the
+//! resource's strategy, the mass-deletion guard and the operator's resolutions. No I/O.
+
+use super::baseline::Record;
+use super::configs::Place;
+use super::configurations::md5;
+use super::limits::DELETIONS_MAX;
+use super::objects::Strategy;
+use crate::reconcile::{self, Conflict, Decision, Observation, Replica};
+use std::collections::BTreeMap;
+
+/// Annotations by which an operator picks the winning side. Their value is a [`token`].
+pub const USE_KUBERNETES: &str = "nacre/use-kubernetes";
+pub const USE_NACRE: &str = "nacre/use-nacre";
+
+const TOKEN_DIGITS: usize = 12;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Action {
+    InSync,
+    /// Make `target` equal to the other side. `forced`: a policy or an operator chose the winner,
+    /// so the replaced content may exist nowhere else.
+    Write {
+        target: Replica,
+        forced: bool,
+    },
+    /// Deleted on one side, and `syncDeletion` is off.
+    Keep,
+    Conflict(Conflict),
+    /// Part of a mass deletion that waits for confirmation.
+    Paused,
+    Failed(String),
+}
+
+/// One key, as read on both sides.
+#[derive(Debug, Clone)]
+pub struct Item {
+    pub place: Place,
+    pub seen: Observation<String>,
+    pub record: Option<Record>,
+    pub action: Action,
+}
+
+impl Item {
+    pub fn new(
+        place: Place,
+        seen: Observation<String>,
+        record: Option<Record>,
+        strategy: &Strategy,
+    ) -> Self {
+        let mut baseline = record.as_ref().map(|record| record.baseline.clone());
+        if let Some(baseline) = &mut baseline {
+            // Two versions of a config can have the same modification time; only an earlier one is
+            // a rollback.
+            baseline.local_revision = baseline.local_revision.and_then(|ms| ms.checked_sub(1));
+        }
+        let action = match reconcile::decide(baseline.as_ref(), &seen) {
+            Decision::InSync => Action::InSync,
+            Decision::Delete { .. } if !strategy.sync_deletion => Action::Keep,
+            Decision::Copy { to: target } | Decision::Delete { from: target } => {
+                Action::Write { target, forced: false }
+            }
+            Decision::Conflict(conflict) => by_policy(conflict, &seen, strategy),
+        };
+        Self { place, seen, record, action }
+    }
+
+    /// The side from which the action deletes the key.
+    pub fn deletes_from(&self) -> Option<Replica> {
+        let Action::Write { target, .. } = self.action else { return None };
+        self.seen.version(target.other()).digest.is_none().then_some(target)
+    }
+
+    pub fn is_conflict(&self) -> bool {
+        matches!(self.action, Action::Conflict(_))
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.action == Action::Paused
+    }
+}
+
+/// `conflictPolicy` decides between two edits. It never deletes, and does not apply after a
+/// restore, when nacre's content may be no edit at all.
+fn by_policy(conflict: Conflict, seen: &Observation<String>, strategy: &Strategy) -> Action {
+    if !matches!(conflict, Conflict::NoBaseline | Conflict::BothChanged) {
+        return Action::Conflict(conflict);
+    }
+    let winner = match strategy.conflict_policy.as_str() {
+        "preferCluster" => Some(Replica::Remote),
+        "preferServer" => Some(Replica::Local),
+        _ => None,
+    };
+    let is_deleted = seen.local.digest.is_none() || seen.remote.digest.is_none();
+    match winner.filter(|winner| seen.version(*winner).digest.is_some()) {
+        Some(winner) => Action::Write { target: winner.other(), forced: true },
+        None if is_deleted && !strategy.sync_deletion => Action::Keep,
+        None => Action::Conflict(conflict),
+    }
+}
+
+/// Pauses all deletions if they exceed the limit together with the `recent` ones, if several
+/// configs are gone and none is left, or if earlier deletions are still paused.
+pub fn pause_mass_deletion(items: &mut [Item], recent: usize) {
+    let deletions: Vec<_> = items.iter().filter(|item| item.deletes_from().is_some()).collect();
+    let was_paused = |item: &&Item| item.record.as_ref().is_some_and(|record| record.paused);
+    let is_emptied =
+        deletions.len() > 1 && items.iter().all(|item| item.seen.local.digest.is_none());
+    if deletions.len() + recent > DELETIONS_MAX || is_emptied || deletions.iter().any(was_paused) {
+        for item in items.iter_mut().filter(|item| item.deletes_from().is_some()) {
+            item.action = Action::Paused;
+        }
+    }
+}
+
+/// Identifies the exact state of these keys, so that a resolution applies only to what the operator
+/// saw, and an annotation that is left behind has no effect on later conflicts.
+pub fn token<'a>(items: impl IntoIterator<Item = &'a Item>) -> String {
+    let state = |item: &Item| {
+        let synced_ms = item.record.as_ref().map(|record| record.synced_ms);
+        let Observation { cluster, local, remote } = &item.seen;
+        serde_json::json!([item.place, cluster, local, remote, synced_ms]).to_string()
+    };
+    md5(&items.into_iter().map(state).collect::<String>())[..TOKEN_DIGITS].to_owned()
+}
+
+/// Applies the operator's annotations. A token names one key, all conflicts, or all paused
+/// deletions. A key for which both sides are chosen stays unresolved.
+pub fn apply_resolutions(items: &mut [Item], annotations: &BTreeMap<String, String>) {
+    let conflicts = token(items.iter().filter(|item| item.is_conflict()));
+    let deletions = token(items.iter().filter(|item| item.is_paused()));
+    for item in items.iter_mut().filter(|item| item.is_conflict() || item.is_paused()) {
+        let (own, all) = (token([&*item]), if item.is_paused() { &deletions } else { &conflicts });
+        let is_chosen = |name: &str| {
+            let mut tokens = annotations.get(name).into_iter().flat_map(|value| value.split(','));
+            tokens.any(|given| given.trim() == own || given.trim() == all)
+        };
+        let target = match (is_chosen(USE_KUBERNETES), is_chosen(USE_NACRE)) {
+            (true, false) => Replica::Local,
+            (false, true) => Replica::Remote,
+            _ => continue,
+        };
+        item.action = Action::Write { target, forced: true };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::reconcile::{ClusterId, Version};
+
+    const CLUSTER: ClusterId = ClusterId(1);
+
+    /// The digests in nacre, in Kubernetes and in the baseline; `-` is absent.
+    fn item(sides: &str, cluster: ClusterId, policy: &str, sync_deletion: bool) -> Item {
+        let digest = |at: usize| Some(sides[at..=at].to_owned()).filter(|digest| digest != "-");
+        let version = |at| Version { digest: digest(at), revision: None };
+        let seen = Observation { cluster: CLUSTER, local: version(0), remote: version(1) };
+        let record = digest(2).map(|digest| Record::new(cluster, Some(digest)));
+        let conflict_policy = policy.to_owned();
+        let strategy = Strategy { conflict_policy, sync_deletion, ..Strategy::default() };
+        Item::new(("g".to_owned(), sides.to_owned()), seen, record, &strategy)
+    }
+
+    #[test]
+    fn a_policy_resolves_edits_but_never_deletes() {
+        let forced = |target| Action::Write { target, forced: true };
+        for (sides, policy, sync_deletion, expected) in [
+            ("ab-", "preferCluster", true, forced(Replica::Local)),
+            ("abc", "preferServer", true, forced(Replica::Remote)),
+            ("ab-", "", true, Action::Conflict(Conflict::NoBaseline)),
+            ("a-c", "preferCluster", true, Action::Conflict(Conflict::BothChanged)),
+            ("a-c", "preferCluster", false, Action::Keep),
+            ("a-a", "", false, Action::Keep),
+            ("a-a", "", true, Action::Write { target: Replica::Local, forced: false }),
+        ] {
+            assert_eq!(item(sides, CLUSTER, policy, sync_deletion).action, expected, "{sides}");
+        }
+        assert!(item("abb", ClusterId(2), "preferServer", true).is_conflict());
+    }
+
+    #[test]
+    fn only_an_earlier_modification_time_is_a_rollback() {
+        let is_conflict = |modified_ms| {
+            let Item { place, mut seen, mut record, .. } = item("abb", CLUSTER, "", true);
+            record.as_mut().unwrap().baseline.local_revision = Some(5);
+            seen.local.revision = Some(modified_ms);
+            Item::new(place, seen, record, &Strategy::default()).is_conflict()
+        };
+        assert_eq!([4, 5, 6].map(is_conflict), [true, false, false]);
+    }
+
+    #[test]
+    fn mass_deletions_stay_paused() {
+        let paused = |sides: &[&str], recent, was_paused| {
+            let mut items: Vec<_> = sides.iter().map(|it| item(it, CLUSTER, "", true)).collect();
+            items[0].record.as_mut().unwrap().paused = was_paused;
+            pause_mass_deletion(&mut items, recent);
+            items.iter().filter(|item| item.is_paused()).count()
+        };
+        assert_eq!(paused(&["-aa", "-bb", "ccc"], DELETIONS_MAX - 2, false), 0);
+        assert_eq!(paused(&["-aa", "-bb", "ccc"], DELETIONS_MAX - 1, false), 2);
+        assert_eq!(paused(&["-aa", "-bb", "ccc"], 0, true), 2);
+        assert_eq!(paused(&["-aa", "-bb"], 0, false), 2, "nacre is empty");
+    }
+
+    #[test]
+    fn a_token_resolves_only_the_state_it_was_issued_for() {
+        let conflict = |sides| item(sides, CLUSTER, "", true);
+        let annotations = [(USE_NACRE.to_owned(), token([&conflict("abc")]))].into();
+        let mut items = [conflict("abc"), conflict("adc")];
+        apply_resolutions(&mut items, &annotations);
+        assert_eq!(items[0].action, Action::Write { target: Replica::Remote, forced: true });
+        assert!(items[1].is_conflict());
+    }
+}
