@@ -1,4 +1,4 @@
-//! A node beside Kubernetes, for which a stand-in speaks. See README.md beside this file.
+//! Nodes against a real Kubernetes API server. See README.md beside this file.
 
 // Tests may wait, read the time, lock and start threads; code on a core may not.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
@@ -6,14 +6,14 @@
 mod api_server;
 #[path = "../process/certificates.rs"]
 mod certificates;
+mod configs;
+mod connection;
+mod discoveries;
 mod incoming;
 #[path = "../cluster/nodes.rs"]
 mod nodes;
-mod objects;
 mod outgoing;
-#[path = "../process/port.rs"]
-mod port;
-mod resources;
+mod relay;
 #[path = "../process/server.rs"]
 mod server;
 mod support;

@@ -1,115 +1,118 @@
-//! Services here are services of Kubernetes.
+//! nacre services are published as Kubernetes Services.
 
-use crate::api_server::ApiServer;
-use crate::nodes::ask;
-use crate::objects::{Objects, Place, Selection};
 use crate::server::Server;
-use crate::support::{Access, SERVICES, SLICES, addresses, put, run, service, slice};
-use crate::wait::until;
+use crate::support::{Namespace, SERVICES, SLICES, addresses, must, service, until};
 use serde_json::{Value, json};
 
-const PUBLISH: &str = "nacre.kubernetes.publish=prod=shop";
+const PUBLISH: &str = "publish=prod=NS";
 
-fn instance(node: &Server, method: &str, service: &str, ip: &str) {
-    let target = format!(
-        "/nacos/v1/ns/instance?namespaceId=prod&serviceName={service}&ip={ip}&port=8080&\
-         ephemeral=false"
-    );
-    let answer = ask(node.http_port(), method, &target, "").expect("an answer");
-    assert!(answer.ends_with("ok"), "{answer}");
+/// Registers a persistent instance. Kubernetes rejects loopback endpoints, so the health check is
+/// turned off first: nothing connects to the address.
+pub fn register(node: &Server, service: &str, ip: &str) {
+    let service = format!("namespaceId=prod&serviceName={service}");
+    must(node, "POST", &format!("ns/instance?{service}&ip=127.0.0.1&port=1&ephemeral=false"));
+    let checker = "healthChecker=%7B%22type%22%3A%22NONE%22%7D";
+    let cluster = format!("clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true&{checker}");
+    must(node, "PUT", &format!("ns/cluster?{service}&{cluster}"));
+    must(node, "POST", &format!("ns/instance?{service}&ip={ip}&port=8080&ephemeral=false"));
+    must(node, "DELETE", &format!("ns/instance?{service}&ip=127.0.0.1&port=1&ephemeral=false"));
 }
 
-fn listed(api: &ApiServer, kind: &str) -> Vec<Value> {
-    let (kind, labels) = (kind.to_owned(), String::new());
-    let selection = Selection { kind, namespace: Some("shop".to_owned()), labels };
-    api.change(|objects: &mut Objects| objects.list(&selection))
+fn deregister(node: &Server, service: &str, ip: &str) {
+    let instance = format!("serviceName={service}&ip={ip}&port=8080&ephemeral=false");
+    must(node, "DELETE", &format!("ns/instance?namespaceId=prod&{instance}"));
 }
 
-/// Names of services with the addresses of their slices.
-fn published(api: &ApiServer) -> Vec<(String, Vec<String>)> {
-    let slices = listed(api, SLICES);
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let of = |name: &str| {
-        let own = |slice: &&Value| {
-            slice["metadata"]["labels"]["kubernetes.io/service-name"].as_str() == Some(name)
-        };
-        let endpoints = slices.iter().filter(own).flat_map(|slice| slice["endpoints"].as_array());
-        let all = endpoints.flatten().map(|endpoint| text(&endpoint["addresses"][0]));
-        all.collect()
-    };
-    let services = listed(api, SERVICES);
-    let names = services.iter().map(|service| text(&service["metadata"]["name"]));
-    names.map(|name| (name.clone(), of(&name))).collect()
+/// The addresses in the slices of a Service.
+pub fn published(kube: &Namespace, name: &str) -> Vec<String> {
+    let slices = kube.list(SLICES);
+    let is_own = |slice: &&Value| slice["metadata"]["labels"]["kubernetes.io/service-name"] == name;
+    let endpoints = slices.iter().filter(is_own).flat_map(|slice| slice["endpoints"].as_array());
+    let addresses = endpoints.flatten().flat_map(|endpoint| endpoint["addresses"][0].as_str());
+    addresses.map(str::to_owned).collect()
 }
 
 #[test]
-fn instances_become_endpoints_and_go_again() {
-    let api = ApiServer::start(None);
-    let access = Access::of(&api);
-    let mut node = access.start(&[PUBLISH]);
-    let has = |expected: &[(&str, &[&str])]| {
-        let expected: Vec<_> = expected
-            .iter()
-            .map(|(name, all)| {
-                ((*name).to_owned(), all.iter().map(|of| (*of).to_owned()).collect())
-            })
-            .collect();
-        until(&format!("{expected:?}"), || published(&api) == expected);
+fn instances_become_endpoints_and_are_removed() {
+    const SLICE: &str = "order-service-v4-8080-0";
+    let Some(kube) = Namespace::create() else { return };
+    let mut node = kube.start(&[PUBLISH, "enabled=true", "namespaces=NS=prod"]);
+    let has = |expected: &[&str]| {
+        until(&format!("{expected:?}"), || published(&kube, "order-service") == expected);
     };
-    instance(&node, "POST", "Order.Service", "10.1.0.2");
-    instance(&node, "POST", "Order.Service", "10.1.0.1");
-    has(&[("order-service", &["10.1.0.1", "10.1.0.2"])]);
-    let service = &listed(&api, SERVICES)[0];
-    assert_eq!(service["spec"]["clusterIP"], "None");
-    assert_eq!(service["spec"]["ports"][0]["port"], 8080);
-    // Those that come from there do not go back.
-    run(&api, ("shop", "theirs"), &["10.0.0.1"]);
-    until("it is here", || addresses(node.http_port(), "shop", "theirs").len() == 1);
-    instance(&node, "DELETE", "Order.Service", "10.1.0.2");
-    has(&[("order-service", &["10.1.0.1"]), ("theirs", &["10.0.0.1"])]);
-    // What somebody has changed meanwhile is put right.
+    register(&node, "Order.Service", "192.0.2.2");
+    register(&node, "Order.Service", "192.0.2.1");
+    has(&["192.0.2.1", "192.0.2.2"]);
+    let spec = kube.get(SERVICES, "order-service")["spec"].take();
+    assert_eq!((&spec["clusterIP"], &spec["ports"][0]["port"]), (&json!("None"), &json!(8080)));
+    assert_eq!(kube.get(SLICES, SLICE)["metadata"]["labels"]["service.kubernetes.io/headless"], "");
+    kube.run("theirs", &["192.0.2.7"]);
+    until("it is imported", || addresses(node.http_port(), "prod", "theirs").len() == 1);
+    deregister(&node, "Order.Service", "192.0.2.2");
+    has(&["192.0.2.1"]);
+    // Drift is repaired.
     node.kill();
-    api.change(|objects| {
-        let name = "order-service-v4-8080-0".to_owned();
-        let place = Place { kind: SLICES.to_owned(), namespace: "shop".to_owned(), name };
-        let mut changed = objects.get(&place).expect("it is there");
-        changed["endpoints"] = json!([]);
-        objects.replace(place, changed, false).expect("it is replaced");
-    });
+    kube.patch(SLICES, SLICE, &json!({"endpoints": []}));
     node.start_again();
-    has(&[("order-service", &["10.1.0.1"]), ("theirs", &["10.0.0.1"])]);
-    instance(&node, "DELETE", "Order.Service", "10.1.0.1");
-    has(&[("order-service", &[]), ("theirs", &["10.0.0.1"])]);
-    let target = "/nacos/v1/ns/service?namespaceId=prod&serviceName=Order.Service";
-    ask(node.http_port(), "DELETE", target, "").expect("an answer");
-    has(&[("theirs", &["10.0.0.1"])]);
+    has(&["192.0.2.1"]);
+    deregister(&node, "Order.Service", "192.0.2.1");
+    has(&[]);
+    must(&node, "DELETE", "ns/service?namespaceId=prod&serviceName=Order.Service");
+    until("the Service is deleted", || kube.get(SERVICES, "order-service").is_null());
+    assert_eq!(kube.list(SERVICES).len(), 1, "imported services are not published");
 }
 
 #[test]
-fn what_others_have_made_is_never_changed() {
-    let api = ApiServer::start(None);
-    api.change(|objects| {
-        put(objects, SERVICES, ("shop", "orders"), &service());
-        put(objects, SLICES, ("shop", "orders-1"), &slice("orders", &["10.0.0.1"]));
-        let mut other = service();
-        other["metadata"]["labels"]["nacre/owner"] = json!("another");
-        put(objects, SERVICES, ("shop", "users"), &other);
-    });
-    let before = (listed(&api, SERVICES), listed(&api, SLICES));
-    let node = Access::of(&api).start(&["nacre.kubernetes.enabled=false", PUBLISH]);
-    instance(&node, "POST", "orders", "10.1.0.1");
-    instance(&node, "POST", "users", "10.1.0.1");
-    instance(&node, "POST", "mine", "10.1.0.1");
-    until("its own is there", || {
-        published(&api).iter().any(|(name, all)| name == "mine" && all.len() == 1)
-    });
-    for name in ["shop/orders", "shop/users"] {
-        let told = format!("the service {name} in Kubernetes is not as here: there is a service");
-        until(&told, || node.log_tail().contains(&told));
-    }
-    let left = |all: Vec<Value>| {
-        let others = |object: &Value| object["metadata"]["labels"]["nacre/owner"] != "nacre";
-        all.into_iter().filter(others).collect::<Vec<_>>()
+fn objects_of_other_owners_are_never_changed() {
+    let Some(kube) = Namespace::create() else { return };
+    kube.run("orders", &["192.0.2.1"]);
+    let mut other = service();
+    other["metadata"]["labels"]["nacre/owner"] = json!("another");
+    kube.add(SERVICES, "users", other);
+    let foreign = || {
+        let all = [kube.list(SERVICES), kube.list(SLICES)].concat().into_iter();
+        all.filter(|it| it["metadata"]["labels"]["nacre/owner"] != "nacre").collect::<Vec<_>>()
     };
-    assert_eq!((left(listed(&api, SERVICES)), left(listed(&api, SLICES))), before);
+    let before = foreign();
+    let node = kube.start(&[PUBLISH]);
+    for service in ["orders", "users", "mine"] {
+        register(&node, service, "192.0.2.9");
+    }
+    until("its own service is published", || published(&kube, "mine") == ["192.0.2.9"]);
+    for name in ["orders", "users"] {
+        until(name, || kube.has_problem(&node, name, "error"));
+    }
+    assert!(node.log_tail().contains("is not owned by 'nacre'"));
+    assert_eq!(foreign(), before);
+}
+
+#[test]
+fn a_service_that_a_user_takes_over_is_not_deleted() {
+    let Some(kube) = Namespace::create() else { return };
+    let node = kube.start(&[PUBLISH]);
+    register(&node, "orders", "192.0.2.1");
+    until("it is published", || published(&kube, "orders").len() == 1);
+    let spec = json!({"selector": {"app": "orders"}, "ipFamilyPolicy": "SingleStack", "ipFamilies": ["IPv4"]});
+    kube.patch(SERVICES, "orders", &json!({ "spec": spec }));
+    let taken_over = kube.get(SERVICES, "orders");
+    until("nacre withdraws its slices", || published(&kube, "orders").is_empty());
+    deregister(&node, "orders", "192.0.2.1");
+    must(&node, "DELETE", "ns/service?namespaceId=prod&serviceName=orders");
+    register(&node, "zulu", "192.0.2.9");
+    until("a later change is published", || published(&kube, "zulu").len() == 1);
+    assert_eq!(kube.get(SERVICES, "orders"), taken_over);
+}
+
+#[test]
+fn name_collisions_are_reported_and_host_names_are_not_published() {
+    let Some(kube) = Namespace::create() else { return };
+    let node = kube.start(&[PUBLISH]);
+    register(&node, "a-host", "localhost");
+    register(&node, "order.api", "192.0.2.1");
+    until("the first is published", || published(&kube, "order-api") == ["192.0.2.1"]);
+    register(&node, "order_api", "192.0.2.2");
+    until("the log names it", || node.log_tail().contains("published: DEFAULT_GROUP@@order_api"));
+    until("the metrics name it", || kube.has_problem(&node, "order-api", "error"));
+    assert_eq!(published(&kube, "order-api"), ["192.0.2.1"]);
+    assert!(kube.get(SERVICES, "a-host").is_null());
 }

@@ -1,71 +1,144 @@
-//! Objects as people write them, and what a node says of its services.
+//! A Kubernetes namespace for each test, kubeconfig files, and queries of a node.
 
-use crate::api_server::ApiServer;
-use crate::objects::{Objects, Place};
+use crate::api_server::{ApiServer, NACRE_TOKEN};
+use crate::nodes::ask;
 use crate::server::{Directory, Server, http_get};
 use serde_json::{Value, json};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
 
-pub const SERVICES: &str = "/api/v1/services";
-pub const SLICES: &str = "/apis/discovery.k8s.io/v1/endpointslices";
+/// API version, kind and plural name.
+pub type Kind = [&'static str; 3];
 
-/// A file for `kubectl`, and the settings that name it.
-pub struct Access {
-    file: Directory,
+pub const SERVICES: Kind = ["v1", "Service", "services"];
+pub const SLICES: Kind = ["discovery.k8s.io/v1", "EndpointSlice", "endpointslices"];
+pub const MAPS: Kind = ["v1", "ConfigMap", "configmaps"];
+pub const SECRETS: Kind = ["v1", "Secret", "secrets"];
+pub const DISCOVERIES: Kind = ["nacos.io/v1", "ServiceDiscovery", "servicediscoveries"];
+pub const CONFIGURATIONS: Kind = ["nacos.io/v1", "DynamicConfiguration", "dynamicconfigurations"];
+
+/// Waits for a condition. It polls less often than `wait::until`, to spare the API server.
+#[track_caller]
+pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let started = Instant::now();
+    while !holds() {
+        assert!(started.elapsed() < crate::wait::WAIT, "never: {what}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
 }
 
-impl Access {
-    /// `cluster` and `user` as in such a file, as JSON.
-    pub fn new(cluster: &Value, user: &Value) -> Self {
-        let file = Directory::new("kubernetes");
+/// A namespace of the shared API server, and a kubeconfig.
+pub struct Namespace {
+    pub api: &'static ApiServer,
+    pub name: String,
+    pub directory: Directory,
+}
+
+impl Namespace {
+    /// `None`: the test is skipped, see [`ApiServer::shared`].
+    pub fn create() -> Option<Self> {
+        static NEXT: AtomicU32 = AtomicU32::new(0);
+        let (api, number) = (ApiServer::shared()?, NEXT.fetch_add(1, Ordering::Relaxed));
+        let name = format!("test-{number}");
+        api.create("/api/v1/namespaces", &json!({"metadata": {"name": name}}));
+        let namespace = Self { api, name, directory: Directory::new("kubeconfig") };
+        namespace.write_kubeconfig(json!({}), &json!({"token": NACRE_TOKEN}));
+        Some(namespace)
+    }
+
+    /// Replaces the kubeconfig. The server defaults to the API server.
+    pub fn write_kubeconfig(&self, mut cluster: Value, user: &Value) {
+        if cluster["server"].is_null() {
+            cluster["server"] = json!(format!("https://127.0.0.1:{}", self.api.port));
+        }
+        cluster["certificate-authority"] = json!(self.api.ca_file());
         let text = json!({
             "current-context": "c",
             "contexts": [{"name": "c", "context": {"cluster": "k", "user": "u"}}],
             "clusters": [{"name": "k", "cluster": cluster}],
             "users": [{"name": "u", "user": user}],
         });
-        std::fs::write(file.path().join("config"), text.to_string()).expect("write the file");
-        Self { file }
+        let [new, config] = ["new", "config"].map(|name| self.directory.path().join(name));
+        std::fs::write(&new, text.to_string()).expect("write the kubeconfig");
+        std::fs::rename(new, config).expect("replace the kubeconfig");
     }
 
-    pub fn of(api: &ApiServer) -> Self {
-        let server = format!("http://127.0.0.1:{}", api.port());
-        Self::new(&json!({ "server": server }), &json!({}))
+    /// Settings below `nacre.kubernetes`, in which `NS` stands for this namespace.
+    pub fn settings(&self, settings: &[&str]) -> Vec<String> {
+        let config = format!("config={}", self.directory.path().join("config").display());
+        let all = settings.iter().map(|setting| setting.replace("NS", &self.name)).chain([config]);
+        all.map(|setting| format!("nacre.kubernetes.{setting}")).collect()
     }
 
-    pub fn settings(&self) -> Vec<String> {
-        let config = self.file.path().join("config");
-        let config = format!("nacre.kubernetes.config={}", config.display());
-        vec!["nacre.kubernetes.enabled=true".to_owned(), config]
-    }
-
-    /// Starts a node with these and further settings.
-    pub fn start(&self, more: &[&str]) -> Server {
-        let own = self.settings();
-        let all = own.iter().map(String::as_str).chain(more.iter().copied());
-        let arguments: Vec<&str> = all.flat_map(|setting| ["-D", setting]).collect();
+    pub fn start(&self, settings: &[&str]) -> Server {
+        let settings = self.settings(settings);
+        let arguments: Vec<&str> = settings.iter().flat_map(|setting| ["-D", setting]).collect();
         Server::start_with(&arguments)
     }
+
+    fn path(&self, [version, _, plural]: Kind) -> String {
+        let root = if version == "v1" { "api" } else { "apis" };
+        format!("/{root}/{version}/namespaces/{}/{plural}", self.name)
+    }
+
+    pub fn add(&self, kind: Kind, name: &str, mut object: Value) {
+        (object["apiVersion"], object["kind"]) = (json!(kind[0]), json!(kind[1]));
+        object["metadata"]["name"] = json!(name);
+        self.api.create(&self.path(kind), &object);
+    }
+
+    /// Applies a JSON merge patch.
+    pub fn patch(&self, kind: Kind, name: &str, patch: &Value) {
+        let path = format!("{}/{name}", self.path(kind));
+        let (status, body) = self.api.request("PATCH", &path, Some(patch));
+        assert_eq!(status, 200, "{path}: {body}");
+    }
+
+    pub fn delete(&self, kind: Kind, name: &str) {
+        let (status, body) =
+            self.api.request("DELETE", &format!("{}/{name}", self.path(kind)), None);
+        assert_eq!(status, 200, "{name}: {body}");
+    }
+
+    /// `Null` if the object does not exist.
+    pub fn get(&self, kind: Kind, name: &str) -> Value {
+        match self.api.request("GET", &format!("{}/{name}", self.path(kind)), None) {
+            (200, object) => object,
+            (404, _) => Value::Null,
+            (status, body) => panic!("{name}: {status} {body}"),
+        }
+    }
+
+    pub fn list(&self, kind: Kind) -> Vec<Value> {
+        let (status, list) = self.api.request("GET", &self.path(kind), None);
+        assert_eq!(status, 200, "{list}");
+        list["items"].as_array().cloned().unwrap_or_default()
+    }
+
+    /// Creates a Service with one slice.
+    pub fn run(&self, name: &str, addresses: &[&str]) {
+        self.add(SERVICES, name, service());
+        self.add(SLICES, &format!("{name}-1"), slice(name, addresses));
+    }
+
+    pub fn set_endpoints(&self, name: &str, addresses: &[&str]) {
+        self.patch(SLICES, &format!("{name}-1"), &slice(name, addresses));
+    }
+
+    /// Whether the node's metrics name this object, for this reason.
+    pub fn has_problem(&self, node: &Server, name: &str, reason: &str) -> bool {
+        let metrics = http_get(node.http_port(), "/nacos/actuator/prometheus").unwrap_or_default();
+        let labels = format!("object=\"{}/{name}\",reason=\"{reason}\"}} 1", self.name);
+        let is_it = |line: &str| line.starts_with("nacre_kubernetes_object_problem{");
+        metrics.lines().any(|line| is_it(line) && line.ends_with(&labels))
+    }
 }
 
-fn place(kind: &str, namespace: &str, name: &str) -> Place {
-    Place { kind: kind.to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
-}
-
-/// Creates or replaces an object.
-pub fn put(objects: &mut Objects, kind: &str, (namespace, name): (&str, &str), object: &Value) {
-    let mut object = object.clone();
-    object["metadata"]["name"] = json!(name);
-    object["metadata"]["namespace"] = json!(namespace);
-    let place = place(kind, namespace, name);
-    let stored = match objects.get(&place) {
-        Ok(_) => objects.replace(place, object, false),
-        Err(_) => objects.create(place, object),
-    };
-    stored.unwrap_or_else(|refusal| panic!("{refusal:?}"));
-}
-
-pub fn delete(objects: &mut Objects, kind: &str, (namespace, name): (&str, &str)) {
-    objects.delete(place(kind, namespace, name), &json!({})).expect("it is there");
+/// Sends a request to the v1 API that must succeed.
+pub fn must(node: &Server, method: &str, target: &str) {
+    let response = ask(node.http_port(), method, &format!("/nacos/v1/{target}"), "");
+    let response = response.expect("a response");
+    assert!(response.starts_with("HTTP/1.1 200"), "{target}: {response}");
 }
 
 /// A service with one port, 80.
@@ -85,14 +158,6 @@ pub fn slice(service: &str, addresses: &[&str]) -> Value {
         "endpoints": addresses.iter().map(endpoint).collect::<Vec<_>>(),
         "ports": [{"name": "", "port": 8080}],
     })
-}
-
-/// A service with one slice.
-pub fn run(api: &ApiServer, (namespace, name): (&str, &str), addresses: &[&str]) {
-    api.change(|objects| {
-        put(objects, SERVICES, (namespace, name), &service());
-        put(objects, SLICES, (namespace, &format!("{name}-1")), &slice(name, addresses));
-    });
 }
 
 /// A service as clients get it.

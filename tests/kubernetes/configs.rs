@@ -1,0 +1,288 @@
+//! `DynamicConfiguration` resources sync configs with ConfigMaps and Secrets, and lose no data.
+
+use crate::server::{Server, binary, http_get};
+use crate::support::{CONFIGURATIONS, MAPS, Namespace, SECRETS, must, until};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::process::Command;
+
+const APP: &str = "configmap.app";
+
+/// A node that syncs the ConfigMap `app`, by the resource `all`.
+struct Synced {
+    node: Server,
+    kube: Namespace,
+}
+
+fn resource(policy: &str) -> Value {
+    let strategy = json!({"scope": "full", "syncDeletion": true, "conflictPolicy": policy});
+    json!({"spec": {"nacosServer": {"namespace": "prod"}, "strategy": strategy}})
+}
+
+impl Synced {
+    fn start(policy: &str, data: &Value) -> Option<Self> {
+        let kube = Namespace::create()?;
+        kube.add(CONFIGURATIONS, "all", resource(policy));
+        kube.add(MAPS, "app", json!({ "data": data }));
+        let synced = Self { node: kube.start(&["resources=NS=prod"]), kube };
+        until("the first sync", || synced.status()["phase"] == "succeed");
+        Some(synced)
+    }
+
+    fn status(&self) -> Value {
+        self.kube.get(CONFIGURATIONS, "all")["status"].take()
+    }
+
+    fn key_status(&self, group: &str, key: &str) -> Value {
+        let status = self.status();
+        let mut all = status["syncStatuses"][group].as_array().into_iter().flatten();
+        all.find(|status| status["dataId"] == key).cloned().unwrap_or_default()
+    }
+
+    fn config(&self, group: &str, key: &str) -> Option<String> {
+        let path = format!("/nacos/v1/cs/configs?tenant=prod&dataId={key}&group={group}");
+        let response = http_get(self.node.http_port(), &path).expect("a response");
+        let (head, body) = response.split_once("\r\n\r\n")?;
+        head.starts_with("HTTP/1.1 200").then(|| body.to_owned())
+    }
+
+    fn publish(&self, group: &str, key: &str, content: &str) {
+        let target = format!("cs/configs?tenant=prod&dataId={key}&group={group}&content={content}");
+        must(&self.node, "POST", &target);
+    }
+
+    fn remove(&self, key: &str) {
+        must(&self.node, "DELETE", &format!("cs/configs?tenant=prod&dataId={key}&group={APP}"));
+    }
+
+    fn data(&self) -> Value {
+        self.kube.get(MAPS, "app")["data"].take()
+    }
+
+    fn edit(&self, data: &Value) {
+        self.kube.patch(MAPS, "app", &json!({ "data": data }));
+    }
+
+    /// Waits until a key of `app` has this content on both sides, and the baseline has recorded it.
+    #[track_caller]
+    fn wait_for(&self, key: &str, content: Option<&str>) {
+        let hex = |content| nacre_shards::config::md5::Md5::of(content).hex().to_vec();
+        let md5 = content.map(|content| String::from_utf8(hex(content)).expect("hex"));
+        until(&format!("{key} is {content:?}"), || {
+            let status = self.key_status(APP, key);
+            self.config(APP, key).as_deref() == content
+                && self.data()[key].as_str() == content
+                && (status["md5"].as_str() == md5.as_deref() && status["ready"] != false)
+        });
+    }
+
+    /// Waits until a key is reported with this message, and returns the whole message.
+    #[track_caller]
+    fn wait_for_error(&self, group: &str, key: &str, text: &str) -> String {
+        let mut message = String::new();
+        until(&format!("{group} {key}: {text}"), || {
+            let status = self.key_status(group, key);
+            message = status["message"].as_str().unwrap_or_default().to_owned();
+            status["ready"] == false && message.contains(text)
+        });
+        message
+    }
+
+    /// Sets an annotation to the last token in a status message.
+    fn resolve(&self, annotation: &str, message: &str) {
+        let token = message.trim_end_matches(')').rsplit([' ', '=']).next();
+        let patch = json!({"metadata": {"annotations": {annotation: token}}});
+        self.kube.patch(CONFIGURATIONS, "all", &patch);
+    }
+
+    /// Stops the node, calls `change` with its data directory, and starts it again.
+    fn restart(&mut self, change: impl FnOnce(&Path, &Namespace)) {
+        self.node.kill();
+        change(&self.node.home().join("data"), &self.kube);
+        self.node.start_again();
+    }
+}
+
+fn run(command: &mut Command) {
+    let output = command.output().expect("run a command");
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+fn wipe(data: &Path) {
+    std::fs::remove_dir_all(data).expect("remove the data directory");
+}
+
+#[test]
+fn changes_are_synced_both_ways() {
+    let Some(sync) = Synced::start("preferCluster", &json!({"a": "1", "b": "1"})) else { return };
+    assert_eq!(sync.status()["listenConfigs"][APP], json!(["a", "b"]));
+    sync.kube.add(SECRETS, "keys", json!({"data": {"key": "c2VjcmV0"}}));
+    until("the Secret", || sync.config("secret.keys", "key").as_deref() == Some("c2VjcmV0"));
+    sync.publish(APP, "a", "2&type=yaml&desc=kept");
+    sync.wait_for("a", Some("2"));
+    sync.publish("configmap.new", "c", "1");
+    until("a new ConfigMap", || sync.kube.get(MAPS, "new")["data"]["c"] == "1");
+    sync.edit(&json!({"a": "3", "b": null}));
+    sync.wait_for("a", Some("3"));
+    sync.wait_for("b", None);
+    let path = format!("/nacos/v1/cs/configs?show=all&tenant=prod&dataId=a&group={APP}");
+    let details = http_get(sync.node.http_port(), &path).expect("a response");
+    assert!(details.contains(r#""type":"yaml""#) && details.contains("kept"), "{details}");
+    sync.remove("a");
+    sync.wait_for("a", None);
+}
+
+#[test]
+fn an_empty_node_erases_nothing() {
+    let Some(mut sync) = Synced::start("preferServer", &json!({"a": "1"})) else { return };
+    sync.kube.add(SECRETS, "db", json!({"data": {"word": "eA=="}}));
+    until("the Secret is synced", || sync.key_status("secret.db", "word")["ready"] == true);
+    let before = (sync.kube.get(MAPS, "app"), sync.kube.get(SECRETS, "db"));
+    sync.restart(|data, _| wipe(data));
+    sync.wait_for("a", Some("1"));
+    until("the Secret is copied", || sync.config("secret.db", "word").is_some());
+    assert_eq!((sync.kube.get(MAPS, "app"), sync.kube.get(SECRETS, "db")), before);
+}
+
+/// Changes all keys after `save`, then brings the old state back with `restore`.
+fn an_old_state_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Path)) {
+    let data = json!({"changed": "old", "deleted": "old"});
+    let Some(mut sync) = Synced::start("preferServer", &data) else { return };
+    let copy = sync.node.home().join("copy");
+    sync.restart(|data, _| save(data, &copy));
+    sync.publish(APP, "changed", "new");
+    sync.publish(APP, "added", "new");
+    sync.remove("deleted");
+    for (key, content) in [("changed", Some("new")), ("added", Some("new")), ("deleted", None)] {
+        sync.wait_for(key, content);
+    }
+    sync.restart(|data, _| {
+        wipe(data);
+        restore(&copy, data);
+    });
+    for key in ["changed", "deleted"] {
+        sync.wait_for_error(APP, key, "conflict: nacre was restored");
+    }
+    sync.wait_for("added", Some("new"));
+    assert_eq!(sync.data(), json!({"changed": "new", "added": "new"}));
+    until("the metrics name it", || sync.kube.has_problem(&sync.node, "app", "conflict"));
+    sync.resolve("nacre/use-kubernetes", sync.status()["message"].as_str().expect("a message"));
+    sync.wait_for("changed", Some("new"));
+    sync.wait_for("deleted", None);
+    until("the metrics are clear", || !sync.kube.has_problem(&sync.node, "app", "conflict"));
+}
+
+#[test]
+fn a_restored_backup_reverts_nothing() {
+    an_old_state_reverts_nothing(
+        |data, to| run(Command::new(binary()).arg("backup").arg(to).arg("--data").arg(data)),
+        |from, data| run(Command::new(binary()).arg("restore").arg(from).arg("--data").arg(data)),
+    );
+}
+
+#[test]
+fn a_restored_disk_snapshot_reverts_nothing() {
+    let copy = |from: &Path, to: &Path| run(Command::new("cp").arg("-a").args([from, to]));
+    an_old_state_reverts_nothing(copy, copy);
+}
+
+#[test]
+fn the_baseline_survives_a_restart_and_conflicts_wait_for_the_operator() {
+    let data = json!({"a": "1", "b": "1", "c": "1"});
+    let Some(mut sync) = Synced::start("", &data) else { return };
+    let edits = json!({"data": {"a": "2", "b": null}});
+    sync.restart(|_, kube| kube.patch(MAPS, "app", &edits));
+    sync.wait_for("a", Some("2"));
+    sync.wait_for("b", None);
+    // An invalid spec suspends the sync while both sides are edited.
+    let set_scope = |scope| {
+        sync.kube.patch(CONFIGURATIONS, "all", &json!({"spec": {"strategy": {"scope": scope}}}));
+    };
+    set_scope("none");
+    until("the sync is suspended", || sync.status()["phase"] == "failed");
+    sync.edit(&json!({"c": "theirs"}));
+    sync.publish(APP, "c", "ours");
+    set_scope("full");
+    let message = sync.wait_for_error(APP, "c", "conflict: both sides changed");
+    assert_eq!(sync.data()["c"], "theirs");
+    assert_eq!(sync.config(APP, "c").as_deref(), Some("ours"));
+    sync.resolve("nacre/use-nacre", &message);
+    sync.wait_for("c", Some("ours"));
+    assert_eq!(sync.config("replaced.configmap.app", "c").as_deref(), Some("theirs"));
+}
+
+#[test]
+fn mass_deletions_wait_for_confirmation() {
+    let data: Value = (0..11).map(|number| (format!("k{number}"), json!("1"))).collect();
+    let Some(sync) = Synced::start("preferCluster", &data) else { return };
+    for (annotation, content) in [("nacre/use-nacre", Some("1")), ("nacre/use-kubernetes", None)] {
+        sync.kube.delete(MAPS, "app");
+        sync.wait_for_error(APP, "k0", "deletion paused: deleted in Kubernetes");
+        until("the metrics name it", || {
+            sync.kube.has_problem(&sync.node, "app", "deletion_paused")
+        });
+        assert!((0..11).all(|number| sync.config(APP, &format!("k{number}")).is_some()));
+        sync.resolve(annotation, sync.status()["message"].as_str().expect("a message"));
+        (0..11).for_each(|number| sync.wait_for(&format!("k{number}"), content));
+    }
+}
+
+#[test]
+fn a_rejected_object_affects_only_itself() {
+    let Some(sync) = Synced::start("preferCluster", &json!({"a": "1"})) else { return };
+    sync.kube.add(CONFIGURATIONS, "broken", json!({"spec": {"strategy": {"syncDeletion": "yes"}}}));
+    sync.kube.add(MAPS, "a-frozen", json!({"immutable": true, "data": {"a": "1"}}));
+    until("it is synced", || sync.key_status("configmap.a-frozen", "a")["ready"] == true);
+    sync.publish("configmap.My_App", "a", "1");
+    sync.publish("configmap.a-frozen", "a", "2");
+    sync.wait_for_error("configmap.My_App", "a", "invalid object name");
+    sync.wait_for_error("configmap.a-frozen", "a", "immutable");
+    sync.publish(APP, "a", "2");
+    sync.wait_for("a", Some("2"));
+    assert_eq!(sync.status()["phase"], "failed");
+    assert_eq!(sync.config("configmap.a-frozen", "a").as_deref(), Some("2"));
+    for name in ["My_App", "a-frozen", "broken"] {
+        until(name, || sync.kube.has_problem(&sync.node, name, "error"));
+    }
+}
+
+#[test]
+fn releases_tokens_and_encrypted_configs_are_left_alone() {
+    let Some(sync) = Synced::start("preferCluster", &json!({"a": "1"})) else { return };
+    let metadata = json!({"annotations": {"kubernetes.io/service-account.name": "default"}});
+    let types =
+        [("release", "helm.sh/release.v1"), ("token", "kubernetes.io/service-account-token")];
+    for (name, secret_type) in types {
+        let secret = json!({"metadata": metadata, "type": secret_type, "data": {"key": "YQ=="}});
+        sync.kube.add(SECRETS, name, secret);
+        let (group, before) = (format!("secret.{name}"), sync.kube.get(SECRETS, name));
+        sync.publish(&group, "key", "eHl6");
+        sync.wait_for_error(&group, "key", "are not synced");
+        assert_eq!(sync.config(&group, "key").as_deref(), Some("eHl6"));
+        assert_eq!(sync.kube.get(SECRETS, name), before);
+    }
+    sync.publish("secret.sh.helm.release.v1.shop.v2", "release", "eHl6");
+    sync.wait_for_error("secret.sh.helm.release.v1.shop.v2", "release", "are not synced");
+    sync.publish(APP, "cipher-aes-word", "example");
+    sync.wait_for_error(APP, "cipher-aes-word", "encrypted");
+    assert_eq!(sync.data(), json!({"a": "1"}));
+}
+
+#[test]
+fn rapid_publishes_are_not_reverted() {
+    let Some(sync) = Synced::start("preferCluster", &json!({"n": "0"})) else { return };
+    // A second resource covers the same ConfigMap.
+    sync.kube.add(CONFIGURATIONS, "second", resource("preferCluster"));
+    let (mut number, mut synced) = (0, std::collections::BTreeSet::new());
+    while synced.len() < 30 && number < 1_000 {
+        assert_eq!(sync.config(APP, "n"), Some(number.to_string()));
+        number += 1;
+        sync.publish(APP, "n", &number.to_string());
+        // Each event starts a pass while the watch cache is still behind.
+        let touch = json!({"metadata": {"annotations": {"touched": number.to_string()}}});
+        sync.kube.patch(CONFIGURATIONS, "all", &touch);
+        synced.insert(sync.data()["n"].to_string());
+    }
+    sync.wait_for("n", Some(&number.to_string()));
+    assert_eq!(sync.key_status(APP, "n")["lastSyncFrom"], "server");
+}

@@ -1,0 +1,49 @@
+//! `ServiceDiscovery` resources of `nacos-controller`.
+
+use crate::outgoing::{published, register};
+use crate::support::{DISCOVERIES, Namespace, SERVICES, addresses_of, service, until};
+use serde_json::json;
+
+#[test]
+fn a_service_discovery_imports_services_and_reports_them() {
+    let Some(kube) = Namespace::create() else { return };
+    kube.run("orders", &["192.0.2.1"]);
+    kube.run("users", &["192.0.2.2"]);
+    let spec = json!({"services": ["orders"], "nacosServer": {"namespace": "prod"}});
+    let metadata = json!({"finalizers": ["nacos.io/sd-finalizer"]});
+    kube.add(DISCOVERIES, "some", json!({"metadata": metadata, "spec": spec}));
+    kube.add(DISCOVERIES, "foreign", json!({"spec": {"nacosServer": {"namespace": "other"}}}));
+    kube.add(DISCOVERIES, "invalid", json!({"spec": {"services": 7}}));
+    let node = kube.start(&["resources=NS=prod"]);
+    let has = |service: &str| addresses_of(node.http_port(), ["prod", "DEFAULT_GROUP", service]);
+    until("the service is imported", || has("orders") == ["192.0.2.1:8080"]);
+    let status = |name: &str| kube.get(DISCOVERIES, name)["status"].take();
+    until("it is ready", || {
+        status("some")["syncStatuses"]["orders@@DEFAULT_GROUP"]["ready"] == true
+    });
+    for (name, error) in [("foreign", "belong to 'prod'"), ("invalid", "invalid resource")] {
+        until(error, || status(name)["message"].as_str().is_some_and(|text| text.contains(error)));
+    }
+    assert_eq!(has("users"), [""; 0]);
+    kube.delete(DISCOVERIES, "some");
+    until("its services are removed", || has("orders").is_empty());
+    until("its finalizer is removed", || kube.get(DISCOVERIES, "some").is_null());
+}
+
+#[test]
+fn a_deleted_service_is_not_published_back() {
+    let Some(kube) = Namespace::create() else { return };
+    kube.run("orders", &["192.0.2.1"]);
+    kube.add(DISCOVERIES, "all", json!({"spec": {"nacosServer": {"namespace": "prod"}}}));
+    let node = kube.start(&["resources=NS=prod", "publish=prod=NS"]);
+    let orders = || addresses_of(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
+    until("the service is imported", || orders().len() == 1);
+    kube.delete(SERVICES, "orders");
+    until("its instances are removed", || orders().is_empty());
+    register(&node, "later", "192.0.2.9");
+    until("a later change is published", || published(&kube, "later") == ["192.0.2.9"]);
+    register(&node, "zulu", "192.0.2.9");
+    until("the next one is published", || published(&kube, "zulu") == ["192.0.2.9"]);
+    kube.add(SERVICES, "orders", service());
+    until("the new Service is imported", || orders().len() == 1);
+}
