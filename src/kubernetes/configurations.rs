@@ -1,4 +1,4 @@
-//! `DynamicConfiguration` of `nacos-controller`: validation, and which objects and configs it covers.
+//! `DynamicConfiguration` of `nacos-controller`: validation, and the objects that it covers.
 
 use super::objects::{Configuration, Kind};
 use nacre_shards::config::md5::Md5;

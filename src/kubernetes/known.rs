@@ -50,7 +50,9 @@ impl Known {
     /// Takes a piece of news. What it concerns is due at once.
     pub fn take(&mut self, news: News, turn: &Turn, scopes: &[Scope]) -> Begun {
         let (term, mut begun) = (news.term(), Begun::Nothing);
-        if term != turn.now() {
+        // A leader can lose its quorum and regain it in the same term, unnoticed by its watches.
+        // Their events are not sent again, so they count while it is inactive.
+        if term < turn.now().max(self.term) {
             return begun;
         }
         if term != self.term {
@@ -131,7 +133,8 @@ mod tests {
     fn nothing_is_done_before_everything_was_listed_in_this_term() {
         let (mut known, turn) = (Known::default(), Turn::default());
         let scopes = [(Kind::Service, None), (Kind::Slice, None)];
-        assert_eq!(known.take(listed(1, 0), &turn, &scopes), Begun::Nothing, "not our turn");
+        assert_eq!(known.take(listed(1, 0), &turn, &scopes), Begun::Term);
+        assert!(!known.is_active(&turn, &scopes));
         turn.set(Some(2));
         assert_eq!(known.take(listed(1, 0), &turn, &scopes), Begun::Nothing, "an old term");
         assert_eq!(known.take(listed(2, 0), &turn, &scopes), Begun::Term);

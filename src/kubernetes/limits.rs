@@ -65,8 +65,9 @@ pub const DRIFT_CHECK_MS: u64 = 1_000;
 /// A watch that ends sooner is reopened with backoff, in milliseconds.
 pub const WATCH_MS_MIN: u64 = 1_000;
 
-/// How long one watch lasts. The next one goes on where it has ended.
-pub const WATCH_SECONDS: u32 = 60;
+/// How long one watch lasts. The next one goes on where it has ended. An idle watch notices a new
+/// term only when it ends, so this also bounds the pause after the leader is elected again.
+pub const WATCH_SECONDS: u32 = 15;
 
 /// A connection on which nothing has come for so long is lost: a watch would have ended by itself.
 pub const SILENCE: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 15);

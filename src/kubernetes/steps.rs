@@ -49,8 +49,8 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
         return step;
     }
     let known = |ip: &str, port| entry.and_then(|entry| entry.instance(ip, port));
-    // An operator's edit, even of the weight alone, also pins `enabled`. Clients would then still get
-    // an endpoint that is not ready, so it is deregistered instead.
+    // An operator's edit, even of the weight alone, also pins `enabled`. Clients would then still
+    // get an endpoint that is not ready, so it is deregistered instead.
     let mut instances = wanted.instances.clone();
     instances.retain(|(ip, port), instance| {
         let edit = entry.and_then(|entry| entry.override_of(ip, *port, DEFAULT_CLUSTER));

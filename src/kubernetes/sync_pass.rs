@@ -137,7 +137,7 @@ impl Pass<'_> {
                 _ => None,
             })
             .collect();
-        // Versions without baselines copy these Secrets like any other, as during a rolling upgrade.
+        // During a rolling upgrade, versions without baselines copy these Secrets like any other.
         let baselines = group(Kind::Secret, SECRET_PREFIX);
         keys.retain(|group, _| !group.starts_with(&baselines));
         keys.retain(|group, _| {

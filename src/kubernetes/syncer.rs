@@ -201,7 +201,7 @@ impl Syncer {
         Ok(items)
     }
 
-    /// Removes the finalizer of `nacos-controller` from terminating objects. Returns the last error.
+    /// Removes the controller's finalizer from terminating objects. Returns the last error.
     fn release(&self, api: &Api, namespace: &str, state: &mut ResourceState) -> Result<(), Fault> {
         let mut result = Ok(());
         for kind in [Kind::ConfigMap, Kind::Secret] {
