@@ -87,6 +87,8 @@ pub struct HomeState {
     pub(crate) trace: Trace,
     /// While the server is stopping: the first slot whose connection was not yet notified.
     pub(crate) reset_from: u32,
+    /// Running time in ms until which a disconnect is attributed to a stall of this process.
+    pub(crate) stall_window_until_ms: u64,
 }
 
 impl HomeState {
@@ -120,6 +122,7 @@ impl HomeState {
             counters: Counters::default(),
             trace: Trace::default(),
             reset_from: 0,
+            stall_window_until_ms: 0,
             hasher,
         }
     }

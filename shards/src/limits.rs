@@ -391,3 +391,10 @@ pub const SENDERS_RETAINED_MAX: usize = 192;
 /// Milliseconds that a naming client of a cluster has to acknowledge a redirect, and again to close
 /// its connection. Nacos' timeout for the acknowledgement.
 pub const REDIRECT_TIMEOUT_MS: u32 = 3_000;
+
+/// Milliseconds of a stall of this process after which clients may have failed over: SDK requests
+/// time out after 3 s, and one may have been in flight when the stall began.
+pub const FAILOVER_STALL_MS: u64 = 2_500;
+
+/// Milliseconds after such a stall in which a client that disconnects counts as redirected.
+pub const STALL_WINDOW_MS: u64 = 5_000;

@@ -12,7 +12,7 @@ use crate::counts::Counts;
 use crate::home::HomeState;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, Core, Home, Map, Owner};
-use crate::limits::{ENTRIES_KEPT, PUSHES_PER_TURN_MAX};
+use crate::limits::{ENTRIES_KEPT, FAILOVER_STALL_MS, PUSHES_PER_TURN_MAX, STALL_WINDOW_MS};
 use crate::look::{Clock, clients};
 use crate::message::answer::Answer;
 use crate::message::effect::{Effect, Effects};
@@ -59,6 +59,8 @@ pub struct Shard {
     blocked_at: Option<u64>,
     owner_tick: u64,
     stalled_ms: u64,
+    /// The last stall was long enough for clients to fail over, and no turn has followed it yet.
+    has_lost_clients: bool,
     room: owner::Room,
     sent: Vec<Effect>,
 }
@@ -80,6 +82,7 @@ impl Shard {
             blocked_at: None,
             owner_tick: 0,
             stalled_ms: 0,
+            has_lost_clients: false,
             room: owner::Room::default(),
             sent: Vec::new(),
         }
@@ -199,6 +202,7 @@ impl Shard {
     pub fn stalled(&mut self, gap_ms: u64) {
         self.stalled_ms += gap_ms;
         self.owner.stalled_ms = self.stalled_ms;
+        self.has_lost_clients |= gap_ms >= FAILOVER_STALL_MS && self.home.settings.has_peers;
     }
 
     /// When [`Shard::tick`] or [`Shard::drain`] next has something to do, in `tick_ms`.
@@ -289,6 +293,10 @@ impl Shard {
         act: impl FnOnce(&mut HomeState, &mut OwnerState, &mut Turn<'_>),
     ) {
         let lived_ms = now.tick_ms.saturating_sub(self.stalled_ms);
+        if self.has_lost_clients {
+            self.has_lost_clients = false;
+            self.home.stall_window_until_ms = lived_ms + STALL_WINDOW_MS;
+        }
         let mut turn = Turn { now, lived_ms, effects, local: &mut self.local };
         act(&mut self.home, &mut self.owner, &mut turn);
         while let Some(request) = turn.local.pop_front() {

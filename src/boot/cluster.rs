@@ -60,6 +60,8 @@ pub struct Node {
     pub distro: Rc<Distro>,
     /// It is a voter and has caught up.
     pub is_member: Cell<bool>,
+    /// It lists the instances of its last run, and their clients have not had time to reconnect.
+    pub awaits_clients: Cell<bool>,
     /// The error of its last join request.
     pub join_error: RefCell<Option<JoinError>>,
     dispatcher: Rc<Dispatcher>,
@@ -144,6 +146,7 @@ impl Node {
             links,
             distro,
             is_member: Cell::new(false),
+            awaits_clients: Cell::new(false),
             join_error: RefCell::default(),
             dispatcher,
             listeners: Cell::new(listeners),

@@ -133,7 +133,7 @@ pub async fn open(
     let loaded = unless_stopped(stop, async {
         let mut shows_earlier = remembered.load().await;
         if let Some(node) = &cluster
-            && startup::join(node, &group).await? == Instances::Known
+            && startup::join(node, &group, shows_earlier).await? == Instances::Known
             && shows_earlier
         {
             remembered.forget().await;

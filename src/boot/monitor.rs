@@ -169,6 +169,7 @@ impl Monitor {
             applied: status.applied.unwrap_or(0),
             voters: status.voters() as u16,
             membership_index: status.membership_index.unwrap_or(0),
+            awaits_clients: node.awaits_clients.get(),
             ..View::default()
         });
         let clients = CONNECTIONS[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));

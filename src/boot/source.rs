@@ -244,13 +244,18 @@ impl Layers {
 }
 
 /// Variables of the project's tests and load generator. Servers that they start inherit them.
-const OF_TESTS: [&str; 12] = [
+const OF_TESTS: [&str; 17] = [
+    "NACRE_AVAILABILITY",
     "NACRE_BIN",
     "NACRE_COMMIT",
+    "NACRE_EXPLORER_JOBS",
+    "NACRE_EXPLORER_OPERATIONS",
+    "NACRE_EXPLORER_SEEDS",
     "NACRE_FLIPS",
     "NACRE_FUZZ_SECONDS",
     "NACRE_FUZZ_SEED",
     "NACRE_KILLS",
+    "NACRE_OLD_BIN",
     "NACRE_POWER_CUTS",
     "NACRE_POWER_SEED",
     "NACRE_SDK_OUT",

@@ -3,6 +3,7 @@
 
 use crate::boot::cluster::Node;
 use crate::boot::monitor::Monitor;
+use crate::boot::remembered::REDO;
 use crate::cluster::assessment::{Assessment, HistoryConflict};
 use crate::cluster::bootstrap::{Candidate, Decision};
 use crate::cluster::hello::Hello;
@@ -122,10 +123,16 @@ pub async fn discover(node: &Node, folder: &Path) -> io::Result<Beginning> {
 }
 
 /// Takes part in the group that was opened. Returns when the node may serve clients.
+/// `has_last_run`: it has loaded the instances of its last run.
 ///
 /// # Errors
 /// It must not be a member of this cluster, or its data directory cannot be written.
-pub async fn join(node: &Rc<Node>, group: &Group<Replica>) -> Result<Instances, Fault> {
+pub async fn join(
+    node: &Rc<Node>,
+    group: &Group<Replica>,
+    has_last_run: bool,
+) -> Result<Instances, Fault> {
+    node.awaits_clients.set(has_last_run);
     node.me.identity.set(Some(group.identity()));
     node.links.renew();
     check_history(node, group).await?;
@@ -148,7 +155,15 @@ pub async fn join(node: &Rc<Node>, group: &Group<Replica>) -> Result<Instances, 
     for address in node.settings.members.iter().filter(is_stranger) {
         tracing::warn!(address, "a listed node is not a member; add it with `nacre cluster add`");
     }
-    Ok(take_over(node).await)
+    let instances = take_over(node).await;
+    let node = node.clone();
+    spawn(async move {
+        if instances == Instances::Unknown {
+            sleep(REDO).await;
+        }
+        node.awaits_clients.set(false);
+    });
+    Ok(instances)
 }
 
 /// Transfers leadership as soon as a stop is requested, while clients are still being drained.
@@ -296,7 +311,14 @@ fn obstacle(
 async fn take_over(node: &Node) -> Instances {
     let (began, mut progress) = (now(), Progress::new(node));
     let instances = loop {
-        if let Some(instances) = node.distro.taken_over(now() - began) {
+        // After a restart of all nodes, the instances of the last run are not replicated. A node
+        // without its own copy waits until their clients have registered with the others.
+        let observations = node.prober.observations();
+        let mut hellos = observations.values().filter_map(|seen| seen.hello());
+        let is_early = !node.awaits_clients.get()
+            && now() < began + REDO * 2
+            && hellos.any(|hello| hello.view.awaits_clients && !node.me.is_foreign(hello));
+        if let Some(instances) = node.distro.taken_over(now() - began).filter(|_| !is_early) {
             break instances;
         }
         progress.wait("waiting for the ephemeral instances of the other members").await;

@@ -182,8 +182,10 @@ impl Distro {
                 Act::Spared { node, services } => {
                     self.spared.set(self.spared.get() + u64::from(services));
                     tracing::warn!(
-                        "member {node:016x} did not come back; {services} services would lose too \
-                         much with it, so they keep its clients' instances for a while"
+                        member = format_args!("{node:016x}"),
+                        services,
+                        "retaining a departed node's instances for another 15 s in services that \
+                         would exceed nacre.naming.sudden-loss"
                     );
                 }
                 Act::Dropped { node, services } => self.tell_dropped(node, services),
@@ -200,11 +202,16 @@ impl Distro {
 
     fn tell_dropped(&self, node: u64, services: u32) {
         self.halved.set(self.halved.get() + u64::from(services));
-        let text = "what clients of a member published is dropped, since neither came back";
+        let member = format!("{node:016x}");
         if services == 0 {
-            tracing::info!("{text}: member {node:016x}");
+            tracing::info!(member, "the instances of a departed node have expired");
         } else {
-            tracing::warn!("{text}: member {node:016x}; {services} services lost much with it");
+            tracing::warn!(
+                member,
+                services,
+                "the instances of a departed node have expired; some services exceeded \
+                 nacre.naming.sudden-loss"
+            );
         }
     }
 

@@ -58,6 +58,8 @@ pub struct View {
     pub nominee: Option<String>,
     /// The node has data, and has no identity only because it is still loading it.
     pub is_loading: bool,
+    /// The node lists the instances of its last run, whose clients may not have reconnected yet.
+    pub awaits_clients: bool,
 }
 
 /// What a node tells about itself.
@@ -207,6 +209,7 @@ impl View {
         into.put_u64_le(self.membership_index);
         put_text(into, self.nominee.as_deref().unwrap_or_default());
         into.put_u8(u8::from(self.is_loading));
+        into.put_u8(u8::from(self.awaits_clients));
     }
 
     fn take(bytes: &mut Bytes) -> Result<Self, String> {
@@ -221,6 +224,7 @@ impl View {
             membership_index: bytes.try_get_u64_le().map_err(truncated)?,
             nominee: optional(take_text(bytes)?),
             is_loading: bytes.try_get_u8().map_err(truncated)? != 0,
+            awaits_clients: bytes.try_get_u8().map_err(truncated)? != 0,
         })
     }
 }
@@ -269,6 +273,7 @@ pub(super) mod tests {
             membership_index: 5,
             nominee: None,
             is_loading: true,
+            awaits_clients: true,
         };
         let mut encoded_view = Vec::new();
         view.put(&mut encoded_view);
@@ -303,7 +308,7 @@ pub(super) mod tests {
         let (hello, _) = Hello::decode([&head(1)[..], founders, status].concat().into()).unwrap();
         assert_eq!(hello, Hello { version: 1, ..member("a:1", 1, 2) });
 
-        let view = b"\x03\0b:2\0\x01\x0b\0\0\0\0\0\0\0\x03\0\x05\0\0\0\0\0\0\0\0\0\0";
+        let view = b"\x03\0b:2\0\x01\x0b\0\0\0\0\0\0\0\x03\0\x05\0\0\0\0\0\0\0\0\0\0\0";
         let version_2 = [&head(2)[..], b"\0\0", status, view].concat();
         let (hello, _) = Hello::decode(version_2.into()).unwrap();
         let (leader, is_ready) = (Some("b:2".to_owned()), true);

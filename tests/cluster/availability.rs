@@ -4,6 +4,7 @@
 use crate::testbed::network::Link;
 use crate::testbed::{DEADLINE, Testbed, throughout, wait_for, wait_until};
 use nacre_client::{Client, Profile, ServiceName, instance};
+use rustix::process::Signal;
 use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -125,4 +126,36 @@ fn a_node_that_restarts_in_a_partition_serves_no_short_list() {
     throughout(Duration::from_secs(25), || assert_ne!(list(), Ok(0)));
     bed.network.heal();
     assert_eq!(wait_for("node 2 to serve", list), 1);
+}
+
+#[test]
+fn a_provider_that_fails_over_from_a_frozen_node_stays_listed_when_it_resumes() {
+    let (bed, [_, frozen, _]) = Testbed::running(&[LONG_GRACE]);
+    let provider = provide(&bed, frozen, "orders");
+    wait_listed(&bed, &ALL, "orders", 1);
+    let others: Vec<usize> = ALL.into_iter().filter(|node| *node != frozen).collect();
+    bed[frozen].signal(Signal::STOP);
+    throughout(COMPARISON, || assert_listed(&bed, &others, "orders", 1));
+    provider.kill();
+    bed[frozen].signal(Signal::CONT);
+    throughout(COMPARISON, || assert_listed(&bed, &ALL, "orders", 1));
+}
+
+#[test]
+fn an_empty_node_is_not_ready_before_clients_could_return_after_a_full_restart() {
+    let (mut bed, _) = Testbed::running(&[]);
+    let _provider = provide(&bed, 0, "orders");
+    for node in [0, 1] {
+        let file = bed[node].data.join("instances");
+        let is_saved = |bytes: Vec<u8>| bytes.windows(6).any(|name| name == b"orders");
+        wait_until("the instance to be saved", || std::fs::read(&file).is_ok_and(is_saved));
+    }
+    ALL.into_iter().for_each(|node| bed[node].kill());
+    bed[2].wipe();
+    ALL.into_iter().for_each(|node| bed[node].start());
+    wait_until("a node with data", || bed[0].endpoint().is_ready());
+    throughout(COMPARISON, || assert!(!bed[2].endpoint().is_ready()));
+    let _provider = provide(&bed, 0, "orders");
+    wait_until("the empty node", || bed[2].endpoint().is_ready());
+    assert_listed(&bed, &[2], "orders", 1);
 }

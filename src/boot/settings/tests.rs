@@ -46,6 +46,7 @@ fn nothing_given() {
     };
     assert_eq!(settings.transport, transport);
     let naming = NamingSettings {
+        redirect_grace_ms: 30_000,
         param_check: true,
         metadata_chars_max: 1_024,
         push_delay_ms: None,

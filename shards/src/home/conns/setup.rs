@@ -121,7 +121,8 @@ impl HomeState {
         let profile = std::mem::replace(&mut connection.profile, END);
         let user = std::mem::replace(&mut connection.user, END);
         let links = connection.links.take();
-        let is_redirected = connection.waiting == Waiting::Reset
+        let is_stall_victim = turn.lived_ms < self.stall_window_until_ms;
+        let is_redirected = (connection.waiting == Waiting::Reset || is_stall_victim)
             && !self.settings.has_bug(PlantedBug::RedirectWithdraws);
         if profile != END {
             self.counters.modules[place(self.profiles.get(profile).module)] -= 1;
