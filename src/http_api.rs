@@ -13,6 +13,7 @@ mod delivery;
 mod describe;
 mod domains;
 mod encoding;
+mod facts;
 mod identity;
 mod input;
 mod insight;
@@ -35,32 +36,28 @@ mod targets;
 
 use crate::auth::Authenticator;
 use crate::auth::ext_authz::Reach;
-use crate::auth::first::FirstToken;
 use crate::auth::token::Claims;
 use crate::clock::Epoch;
-use crate::cluster::transfer::TransferSlot;
 use crate::console::{self, Browser};
 use crate::http1::body::{self, BodyRefusal, Room};
 use crate::http1::form::{self, Form};
 use crate::http1::reply::{self, Reply};
 use crate::http1::{Ends, Incoming, Method, Request, StatusCode, header, limits, pause};
-use crate::plugins::limits::Limits;
-use crate::plugins::{Plugins, audit};
+use crate::plugins::audit;
 use crate::reactor::core_query::CoreQuery;
 use crate::reactor::read_barrier::ReadBarrier;
 use crate::reactor::shard_client::ShardClient;
 use crate::telemetry::counter::Counter;
-use crate::telemetry::health::{Probe, Readiness, Shape};
-use crate::telemetry::members::Members;
-use crate::telemetry::metrics::{self, Metrics};
+use crate::telemetry::health::{Probe, Shape};
+use crate::telemetry::metrics;
 use bytes::Bytes;
 pub use config::archive;
+pub use facts::{Facts, Ports, Switches};
 use http::request::Parts;
 use input::Input;
 pub use insight::Kept;
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Resource};
-use nacre_shards::config::rules::Rules;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::durable::naming::Mode;
@@ -185,59 +182,6 @@ pub enum Endpoint {
     OpenApi,
     /// Not supported: a Nacos module that is off, or a path of another process.
     Off(&'static str),
-}
-
-/// The two ports of a node for clients.
-#[derive(Debug, Clone, Copy)]
-pub struct Ports {
-    pub http: u16,
-    pub grpc: u16,
-}
-
-/// Compatibility switches; true is on (`http-api.md` 1.7).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Switches {
-    pub client: bool,
-    pub admin: bool,
-    pub console: bool,
-}
-
-/// Data about the node that the HTTP API of every core shares.
-#[derive(Debug)]
-pub struct Facts {
-    /// Number of cores of this node.
-    pub cores: u16,
-    /// Empty, or with a leading slash and no trailing one.
-    pub context_path: Box<str>,
-    pub ports: Ports,
-    pub switches: Switches,
-    /// Proxies whose `X-Forwarded-For` is trusted.
-    pub trusted_proxies: Vec<IpAddr>,
-    /// Allows creating the first administrator from another machine.
-    pub first: FirstToken,
-    pub readiness: Readiness,
-    /// The nodes of the cluster.
-    pub members: Members,
-    pub transfers: TransferSlot,
-    pub metrics: Arc<Metrics>,
-    /// Whether the Prometheus discovery paths are on.
-    pub discovery: bool,
-    /// Whether the console's pages are shown.
-    pub pages: bool,
-    /// The names that browsers may use for this server, if it is open and on loopback alone.
-    pub hosts: Option<Vec<String>>,
-    /// Services that need somebody, as last seen.
-    pub troubles: Kept,
-    /// The values from which pushes are counted since the last reset.
-    pub push_base: ops::PushBase,
-    /// The limits and rules for configs.
-    pub config: Rules,
-    pub plugins: Arc<Plugins>,
-    /// The operator's rules for requests and connections.
-    pub limits: Arc<Limits>,
-    /// Set once the replicated log is open.
-    pub cluster_id: std::sync::OnceLock<crate::reconcile::ClusterId>,
-    pub has_database: bool,
 }
 
 impl Endpoint {

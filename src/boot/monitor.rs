@@ -221,7 +221,7 @@ impl Monitor {
         let before = self.node.shared.members.now();
         for Member { address, node, standing, .. } in members {
             let was_up = before.iter().any(|of| of.node == *node && of.standing == Standing::Up);
-            if *standing == Standing::Down && was_up {
+            if *standing == Standing::Down && was_up && self.node.me.serves.get() {
                 self.lost.insert(*node);
                 tracing::warn!(member = address, "a member is unreachable");
             } else if *standing == Standing::Up && self.lost.remove(node) {

@@ -101,15 +101,19 @@ impl<M: Machine> Inner<M> {
         self.promote(raft, node, replaced).await
     }
 
-    /// An unresponsive member whose address another member has taken. When addresses are reused,
+    /// A member at whose address another member has responded since. When addresses are reused,
     /// the node that lost this member's data comes back at a different one.
     fn displaced(&self, members: &Membership) -> Option<u64> {
-        let responds = |node| self.has_responded(node, self.settings.timing.quorum_timeout());
+        let seen = |node: u64| match node == self.identity.node {
+            true => Some(now()),
+            false => self.peers.last_response(node),
+        };
         let located = || members.nodes().map(|(id, at)| (*id, self.peers.address(*id, &at.addr)));
-        let is_taken = |address: &str| located().any(|(id, at)| at == address && responds(id));
-        located()
-            .find(|(node, address)| !responds(*node) && is_taken(address))
-            .map(|(node, _)| node)
+        let is_displaced = |(node, address): &(u64, String)| {
+            located()
+                .any(|(other, at)| other != *node && at == *address && seen(other) > seen(*node))
+        };
+        located().find(is_displaced).map(|(node, _)| node)
     }
 
     /// Responds with the committed membership that lacks the node, after a quorum has confirmed
