@@ -58,7 +58,7 @@ pub enum Tool {
     #[command(flatten)]
     AboutNode(AboutNode),
     #[command(flatten)]
-    Moving(Moving),
+    Moving(Box<Moving>),
     /// Create a new node, in a new cluster, from a backup. The directory given by --data must be
     /// empty, except for conf
     Restore {

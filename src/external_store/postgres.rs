@@ -93,7 +93,7 @@ impl Postgres {
             .tcp_user_timeout(target.answer_timeout)
             .keepalives_idle(target.answer_timeout);
         if let Some(schema) = &target.schema {
-            config.options(&format!("-c search_path={schema}"));
+            config.options(format!("-c search_path={schema}"));
         }
         config.ssl_mode(match target.encryption {
             Encryption::None => SslMode::Disable,
