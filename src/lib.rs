@@ -21,6 +21,7 @@ pub mod kubernetes;
 pub mod local_admin;
 pub mod mesh;
 pub mod moving;
+pub mod panic;
 pub mod plugins;
 pub mod probe;
 pub mod process;

@@ -13,6 +13,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    nacre::panic::abort_unless_isolated();
     if cfg!(target_feature = "crt-static") {
         names::use_built_in();
     }

@@ -336,16 +336,12 @@ fn restored(backup: &Path, path: &Path, address: String, kms: Option<&Kms>) -> S
     Ok((text, FINE))
 }
 
-/// A file can be so damaged that reading it panics. In a build where a panic aborts, the process
-/// would end without a result, so this prints the panic as a finding about the file.
+/// A file can be so damaged that reading it panics. The check reports that as a finding.
 fn say_what_panics() {
     let before = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| match check::reading() {
-        Some(file) if cfg!(panic = "abort") => {
-            print!("{}", verify::broken(file, &panic.to_string().replace('\n', " ")));
-            std::process::exit(i32::from(verify::WRONG));
+    std::panic::set_hook(Box::new(move |panic| {
+        if check::reading().is_none() {
+            before(panic);
         }
-        Some(_) => {}
-        None => before(panic),
     }));
 }

@@ -53,8 +53,3 @@ fn report(seen: &Look) -> (String, u8) {
     text.push_str(REMEDY);
     (text, WRONG)
 }
-
-/// The output if a file is so damaged that it cannot be checked further.
-pub fn broken(file: &str, why: &str) -> String {
-    format!("WRONG {file}: its pages cannot be read ({why})\n{REMEDY}")
-}

@@ -36,6 +36,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "src",
         &[
+            "panic",
             "properties",
             "reconcile",
             "executor",
