@@ -7,5 +7,6 @@ mod descriptors;
 mod fuzz;
 mod golden;
 mod judge;
+mod mutator;
 mod oracle;
 mod samples;
