@@ -6,6 +6,7 @@
 
 pub mod address_server;
 pub mod backups;
+mod budget;
 pub mod certificates;
 pub mod clock_file;
 pub mod cluster;

@@ -39,6 +39,7 @@ use crate::auth::ext_authz::Reach;
 use crate::auth::token::Claims;
 use crate::clock::Epoch;
 use crate::console::{self, Browser};
+use crate::heap;
 use crate::http1::body::{self, BodyRefusal, Room};
 use crate::http1::form::{self, Form};
 use crate::http1::reply::{self, Reply};
@@ -295,7 +296,8 @@ impl Api {
         let reply = match self.routes.find(&head.method, path) {
             Found::Route(route) => {
                 number = number_of(route);
-                self.serve(route, ends, &head, body).await
+                let reply = self.serve(route, ends, &head, body).await;
+                within_budget(reply, &head.method, route)
             }
             Found::OtherMethods(rows, at) => self.other_method(&head.method, path, rows, &at),
             Found::Nothing => self.nothing_there(&head.method, path),
@@ -672,6 +674,16 @@ fn off(why: &'static str) -> Refused {
     Refused::new(Reason::NotOffered, Code::ApiFunctionDisabled, why)
 }
 
+/// A large response stays in memory until the client has read it.
+fn within_budget(reply: Reply, method: &Method, route: &Route) -> Reply {
+    let is_large = method == Method::GET && reply.body().bytes().len() > heap::UNCHECKED_BYTES;
+    if !is_large || matches!(route.endpoint, Endpoint::Metrics) || heap::admit(0) {
+        return reply;
+    }
+    let refused = Refused::busy("not enough memory for the response; retry later");
+    response::refused(&refused, route.version())
+}
+
 fn of_body(refusal: BodyRefusal, bytes_max: usize) -> Refused {
     match refusal {
         BodyRefusal::TooLong => {
@@ -679,7 +691,9 @@ fn of_body(refusal: BodyRefusal, bytes_max: usize) -> Refused {
             Refused::new(Reason::TooLarge, Code::ParameterValidateError, text)
         }
         BodyRefusal::Broken => Refused::invalid("the body ended early"),
-        BodyRefusal::NoRoom => Refused::busy("too many bodies at once"),
+        BodyRefusal::NoRoom => Refused::busy(
+            "not enough memory for the request body: too many bodies at once, or the memory budget is exhausted",
+        ),
     }
 }
 

@@ -14,6 +14,7 @@ pub mod executor;
 pub mod external_store;
 pub mod grpc;
 pub mod grpc_api;
+pub mod heap;
 pub mod http1;
 pub mod http2;
 pub mod http_api;

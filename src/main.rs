@@ -4,13 +4,14 @@ use clap::Parser;
 use nacre::boot::command::Command;
 use nacre::boot::start;
 use nacre::boot::{offline, run, source};
+use nacre::heap::Counting;
+use nacre::process::allocator::Allocator;
 use nacre::process::failure::Failure;
 use nacre::process::names;
 use std::process::ExitCode;
 
-/// mimalloc: small heaps for each core, and freed memory is returned to the system.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Counting<Allocator> = Counting(Allocator);
 
 fn main() -> ExitCode {
     nacre::panic::abort_unless_isolated();

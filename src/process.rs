@@ -2,9 +2,11 @@
 
 #![allow(unsafe_code)]
 
+pub mod allocator;
 pub mod cores;
 pub mod failure;
 pub mod memory;
+pub mod memory_limit;
 pub mod names;
 pub mod signals;
 pub mod stop;

@@ -20,6 +20,7 @@ use crate::clock::Epoch;
 use crate::clock::redo::Redo;
 use crate::executor::sleep;
 use crate::grpc::{Kind, Method, Status};
+use crate::heap;
 use crate::plugins::Plugins;
 use crate::plugins::limits::{Limits, Point};
 use crate::reactor::read_barrier::ReadBarrier;
@@ -230,7 +231,18 @@ impl TypedApi {
     }
 }
 
-fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
+/// Decodes a request, if there is memory for the worst case: an element of a repeated field may have
+/// two bytes on the wire and 24 in memory.
+pub(crate) fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
+    const EXPANSION: usize = 24;
+    if message.len() > heap::UNCHECKED_BYTES && !heap::admit(message.len() * EXPANSION) {
+        return Err(Refusal::new(Status::ResourceExhausted, "not enough memory for the request"));
+    }
+    read_flat(message)
+}
+
+/// Decodes a request that has no repeated fields.
+fn read_flat<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     M::decode(message).map_err(|error| Refusal::invalid("", format!("malformed: {error}")))
 }
 

@@ -86,6 +86,7 @@ const FENCES: &[(&str, &[&str])] = &[
 const UNSAFE_HOMES: &[&str] = &[
     "src/engine",
     "src/boot",
+    "src/heap.rs",
     "src/process",
     "loadgen/src/engine",
     "bench/src/alloc.rs",

@@ -23,6 +23,16 @@ pub fn write_escaped(out: &mut Vec<u8>, text: &str) {
     }
 }
 
+/// The number of bytes that [`write_escaped`] appends.
+pub fn escaped_len(text: &str) -> usize {
+    let extra = |byte: u8| match byte {
+        b'"' | b'\\' | 0x08 | b'\t' | b'\n' | 0x0c | b'\r' => 1,
+        0..0x20 => 5,
+        _ => 0,
+    };
+    text.len() + text.bytes().map(extra).sum::<usize>()
+}
+
 /// Reverses [`write_escaped`]; borrows when there are no escapes. For other input the result is
 /// unspecified, but it does not panic.
 pub fn unescaped(escaped: &str) -> Cow<'_, str> {

@@ -125,6 +125,9 @@ where
     }
     let mut pairs = Vec::new();
     scan.object(|scan, key| {
+        if pairs.len() == LIST_ITEMS_MAX {
+            return Err(scan.error("an object of more than 65536 members"));
+        }
         pairs.push((Text(key), Option::<V>::read(scan)?));
         Ok(())
     })?;

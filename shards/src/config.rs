@@ -1,5 +1,6 @@
 //! The config module: what a config holds, and the tables from which every core reads.
 
+pub mod capacity;
 pub mod details;
 pub mod entry;
 pub mod gray;

@@ -132,7 +132,7 @@ mod tests {
 
     fn change(data_id: &str, told: bool, presence: Option<NameChange>) -> Change {
         let name = ConfigName { data_id, group: "g", namespace: "public" };
-        Change { key: ConfigKey::new(name), told, presence }
+        Change { key: ConfigKey::from_valid(name), told, presence }
     }
 
     fn drained(publisher: &mut Publisher, room: &mut [usize]) -> (Vec<(u16, usize)>, bool) {

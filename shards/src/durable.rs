@@ -4,10 +4,12 @@
 //! that, a command contains its time, ids, hashes and the limits in force, and applying it reads
 //! nothing else.
 
+pub mod admission;
 pub mod answer;
 pub mod capacity;
 pub mod command;
 mod configs;
+mod footprint;
 pub mod history;
 pub mod identity;
 pub mod namespace;

@@ -189,6 +189,12 @@ impl HomeState {
                 self.answer(waiter, body, turn);
                 self.has_seen(waiter.conn, &service, revision);
             }
+            CoreReply::Rejected { waiter, kind, rejection, unpublished } => {
+                if let (Some(service), Some(links)) = (unpublished, self.links(waiter)) {
+                    links.published.retract(&service);
+                }
+                self.refuse(waiter, kind, &rejection.into(), turn);
+            }
             CoreReply::Opened { waiter, answer } => self.opened(waiter, answer, turn),
             CoreReply::Confirmed => {}
             CoreReply::Subscribed { waiter, service, view, .. }

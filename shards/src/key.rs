@@ -92,18 +92,46 @@ impl From<ConnKey> for ClientKey {
     }
 }
 
+/// Bytes of one part of a name, whatever the parameter check allows.
+pub const NAME_PART_BYTES_MAX: usize = u16::MAX as usize;
+
+/// A name that no service or config can have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NameError;
+
+impl NameError {
+    pub const MESSAGE: &str = "invalid name: a part is longer than 65535 bytes, or contains a NUL";
+}
+
+impl fmt::Display for NameError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(Self::MESSAGE)
+    }
+}
+
+impl std::error::Error for NameError {}
+
 /// (namespace, group, service): the identity of a service. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ServiceKey {
     /// `namespace@@group@@service`, the form fuzzy watch and logs use.
     text: Arc<str>,
-    namespace_bytes: u16,
-    group_bytes: u16,
+    namespace_bytes: u32,
+    group_bytes: u32,
 }
 
 impl ServiceKey {
-    /// Joins the three parts, which `naming::check` has checked (≤ 64, 128, 512 characters).
-    pub fn new(namespace: &str, group: &str, service: &str) -> Self {
+    /// Validates and joins the three parts.
+    ///
+    /// # Errors
+    /// A part is longer than [`NAME_PART_BYTES_MAX`].
+    pub fn new(namespace: &str, group: &str, service: &str) -> Result<Self, NameError> {
+        let fits = [namespace, group, service].iter().all(|part| part.len() <= NAME_PART_BYTES_MAX);
+        fits.then(|| Self::from_valid(namespace, group, service)).ok_or(NameError)
+    }
+
+    /// Joins parts that `accept` or a decoder has validated.
+    pub(crate) fn from_valid(namespace: &str, group: &str, service: &str) -> Self {
         let mut text = String::with_capacity(namespace.len() + group.len() + service.len() + 4);
         text.push_str(namespace);
         text.push_str("@@");
@@ -112,8 +140,8 @@ impl ServiceKey {
         text.push_str(service);
         Self {
             text: text.into(),
-            namespace_bytes: u16::try_from(namespace.len()).expect("checked length"),
-            group_bytes: u16::try_from(group.len()).expect("checked length"),
+            namespace_bytes: namespace.len() as u32,
+            group_bytes: group.len() as u32,
         }
     }
 
@@ -178,7 +206,7 @@ impl ConfigName<'_> {
     /// Whether each part is valid in a key: not too long, and without NUL, which separates the
     /// parts in sorted name lists.
     pub fn fits(&self) -> bool {
-        let fits = |part: &str| part.len() <= usize::from(u16::MAX) && !part.contains('\0');
+        let fits = |part: &str| part.len() <= NAME_PART_BYTES_MAX && !part.contains('\0');
         [self.data_id, self.group, self.namespace].into_iter().all(fits)
     }
 }
@@ -188,13 +216,21 @@ impl ConfigName<'_> {
 pub struct ConfigKey {
     /// `dataId+group+namespace`: the group key of the protocol, but without escapes.
     text: Arc<str>,
-    data_id_bytes: u16,
-    group_bytes: u16,
+    data_id_bytes: u32,
+    group_bytes: u32,
 }
 
 impl ConfigKey {
-    /// Joins the parts. [`ConfigName::fits`] must be true.
-    pub fn new(name: ConfigName<'_>) -> Self {
+    /// Validates and joins the parts.
+    ///
+    /// # Errors
+    /// The name does not [fit](ConfigName::fits).
+    pub fn new(name: ConfigName<'_>) -> Result<Self, NameError> {
+        name.fits().then(|| Self::from_valid(name)).ok_or(NameError)
+    }
+
+    /// Joins parts that `accept` or a decoder has validated.
+    pub(crate) fn from_valid(name: ConfigName<'_>) -> Self {
         let ConfigName { data_id, group, namespace } = name;
         let mut text = String::with_capacity(data_id.len() + group.len() + namespace.len() + 2);
         text.push_str(data_id);
@@ -204,14 +240,14 @@ impl ConfigKey {
         text.push_str(namespace);
         Self {
             text: text.into(),
-            data_id_bytes: u16::try_from(data_id.len()).expect("checked length"),
-            group_bytes: u16::try_from(group.len()).expect("checked length"),
+            data_id_bytes: data_id.len() as u32,
+            group_bytes: group.len() as u32,
         }
     }
 
     pub fn name(&self) -> ConfigName<'_> {
-        let (data_id, rest) = self.text.split_at(usize::from(self.data_id_bytes));
-        let (group, rest) = rest[1..].split_at(usize::from(self.group_bytes));
+        let (data_id, rest) = self.text.split_at(self.data_id_bytes as usize);
+        let (group, rest) = rest[1..].split_at(self.group_bytes as usize);
         ConfigName { data_id, group, namespace: &rest[1..] }
     }
 }

@@ -3,6 +3,7 @@
 
 pub mod accept;
 pub mod auth;
+pub mod budget;
 pub mod codec;
 pub mod config;
 pub mod containers;

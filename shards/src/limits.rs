@@ -19,6 +19,9 @@ pub const PUSHES_PER_TURN_MAX: usize = 1_024;
 /// there can be any number; further ones are built for each use.
 pub const FILTERED_BODIES_MAX: usize = 16;
 
+/// Once the cached bodies of a service have this many bytes, further ones are built for each use.
+pub const FILTERED_BYTES_MAX: usize = 4 << 20;
+
 /// Subscriptions of one service that are processed in a row before the next service has its turn.
 pub const FAN_SLICE: usize = 128;
 
@@ -126,6 +129,10 @@ pub const PUSH_INDEX_BITS: u32 = 26;
 /// Fuzzy watches of one connection: three times the default limit of a whole Nacos node. Refused in
 /// the same way.
 pub const FUZZY_WATCHES_PER_CONNECTION_MAX: usize = 64;
+
+/// Fuzzy watch patterns of all namespaces on one core, in each module; every added or removed name
+/// is matched with all of them. Beyond it: rejected like a pattern over the namespace's limit.
+pub const FUZZY_PATTERNS_PER_CORE_MAX: usize = 4_096;
 
 /// Fuzzy watch messages of one connection that are waiting or unacknowledged. 20 patterns of 500
 /// names, ten a message, are 1,000. Beyond it the connection is closed as too slow; after it has

@@ -21,6 +21,7 @@ pub mod reset;
 pub mod waiter;
 
 use crate::auth::{Denial, Subject};
+use crate::budget::Rejection;
 use crate::distro;
 use crate::durable::answer::{Answer as Decision, Uncommitted};
 use crate::durable::question::StateQuery;
@@ -194,6 +195,9 @@ pub enum CoreReply {
     /// The response to a `Query` for a service in which the requesting home core is interested. No
     /// state older than `revision` may be pushed to that connection afterwards.
     Queried { waiter: Waiter, service: ServiceKey, revision: u64, body: Body },
+    /// The response to a `Publish` that the memory budget or a quota does not allow. `unpublished`
+    /// is the key of the request, if the connection publishes nothing for that service.
+    Rejected { waiter: Waiter, kind: Kind, rejection: Rejection, unpublished: Option<ServiceKey> },
     /// The response to an `Open`.
     Opened { waiter: Waiter, answer: answer::Answer },
     /// A [`CoreRequest`] without a client to respond to was carried out.

@@ -8,6 +8,7 @@
 //!   no change is lost.
 //! * Nothing here is done per subscriber, and a list is encoded only when it is needed.
 
+mod admission;
 mod api;
 mod asking;
 pub mod beat;
@@ -30,6 +31,7 @@ mod replicated;
 mod retention;
 mod settings;
 
+use crate::budget::usage::Ledger;
 use crate::counts::ServiceCounts;
 use crate::distro::NodeSet;
 use crate::key::{ClientKey, Core, Home, Map, Owner, Peer, ServiceKey};
@@ -57,6 +59,7 @@ use crate::time::Now;
 use crate::wheel::Wheel;
 use ahash::RandomState;
 use nacre_proto::code::Code;
+use nacre_proto::request::Kind;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -95,6 +98,8 @@ pub struct OwnerState {
     scan_left: usize,
     publications: usize,
     instances: usize,
+    /// What each namespace uses for ephemeral instances on this core.
+    ledger: Ledger,
     /// The replicated state of these services, and commands to be proposed.
     log: Log,
     heartbeats: HeartbeatTable,
@@ -194,6 +199,7 @@ impl OwnerState {
             scan_left: 0,
             publications: 0,
             instances: 0,
+            ledger: Ledger::default(),
             log: Log::new(core, map),
             wheel: Wheel::default(),
             stalled_ms: 0,
@@ -287,11 +293,18 @@ impl OwnerState {
         key: &ServiceKey,
         publication: Box<Publication>,
     ) -> CoreReply {
-        let answer = match *publication {
-            Publication::One(_) => response::naming::registered,
-            Publication::Batch(_) => response::naming::batch,
+        let (kind, answer): (_, fn() -> _) = match *publication {
+            Publication::One(_) => (Kind::Instance, response::naming::registered),
+            Publication::Batch(_) => (Kind::BatchInstance, response::naming::batch),
         };
-        match self.put(now, key, waiter.conn.into(), publication) {
+        let publisher = waiter.conn.into();
+        if let Err(rejection) = self.admit(key, Some(publisher), &publication) {
+            let is_published =
+                self.service(key).is_some_and(|it| it.publishers.get(publisher).is_some());
+            let unpublished = (!is_published).then(|| key.clone());
+            return CoreReply::Rejected { waiter, kind, rejection, unpublished };
+        }
+        match self.put(now, key, publisher, publication) {
             Ok(_) => done(waiter, answer),
             Err(text) if waiter.stream != 0 => CoreReply::Answer {
                 waiter,
@@ -341,6 +354,8 @@ impl OwnerState {
         let asks = asking::asks(publisher, &publication);
         let asked = self.checks.has_clients().then(|| asking::asking(service, publisher));
         let earlier = events::earlier(self.journal.as_deref(), service, publisher);
+        let old = service.publishers.get(publisher).map(|old| old.footprint(key));
+        self.ledger.add(key.namespace(), publication.footprint(key) - old.unwrap_or_default());
         let put = service.publishers.put(publisher, publication, &self.hasher);
         if let Some(distro) = &mut self.distro
             && (put != Put::Same || version != 0)
@@ -390,7 +405,8 @@ impl OwnerState {
     /// Removes what a client publishes.
     fn take(&mut self, now: Now, id: ServiceId, publisher: ClientKey, cause: Cause) {
         let Some(service) = self.services.get(id) else { return };
-        let version = service.publishers.versioned(publisher).map_or(0, |(version, _)| version);
+        let Some((version, publication)) = service.publishers.versioned(publisher) else { return };
+        self.ledger.add(service.key.namespace(), -publication.footprint(&service.key));
         let earlier = events::earlier(self.journal.as_deref(), service, publisher);
         let asked = self.checks.has_clients().then(|| asking::asking(service, publisher));
         let Some(instances) = service.publishers.withdraw(publisher, &self.hasher) else { return };
@@ -572,6 +588,7 @@ impl OwnerState {
     pub fn tick(&mut self, now: Now) {
         self.catch_up(now);
         self.directory.tick(now);
+        self.ledger.settle();
         if let Some(distro) = &mut self.distro {
             distro.tick(now.tick_ms);
         }

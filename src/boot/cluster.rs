@@ -24,6 +24,7 @@ use crate::telemetry::health::Readiness;
 use crate::telemetry::members::Members;
 use crate::telemetry::metrics::Metrics;
 use bytes::{Buf, Bytes};
+use nacre_shards::budget::Budget;
 use nacre_shards::distro::QUESTION;
 use nacre_shards::key::Map;
 use std::cell::{Cell, OnceCell, RefCell};
@@ -45,6 +46,7 @@ pub struct Shared {
     pub members: Members,
     pub transfers: TransferSlot,
     pub metrics: Arc<Metrics>,
+    pub budget: Arc<Budget>,
     pub shard_client: ShardClient,
     pub cores: u16,
 }

@@ -104,6 +104,7 @@ pub async fn open(
     let mut store = raft::Settings {
         address: address.map(ToString::to_string).unwrap_or_default(),
         reserve_bytes: settings.config.reserve_bytes,
+        memory_limit: durable.tables.budget().limit(),
         texts,
         ..raft::Settings::default()
     };

@@ -44,11 +44,20 @@ pub struct Monitor {
     quorum_at: Option<Instant>,
     /// Members that were up and are now down.
     lost: BTreeSet<u64>,
+    /// The memory limit that each member last reported. One that is down needs it when it returns.
+    memory_limits: BTreeMap<u64, u64>,
 }
 
 impl Monitor {
     pub fn new(node: Rc<Node>, group: Group<Replica>) -> Self {
-        Self { node, group, lag: Lag::default(), quorum_at: None, lost: BTreeSet::new() }
+        Self {
+            node,
+            group,
+            lag: Lag::default(),
+            quorum_at: None,
+            lost: BTreeSet::new(),
+            memory_limits: BTreeMap::new(),
+        }
     }
 
     /// Runs as long as the core does.
@@ -78,6 +87,7 @@ impl Monitor {
         let own = (self.group.identity(), node.me.address.as_str());
         self.group.set_routes(routes::resolve(own, members(), &observations));
         self.update_readiness(&cluster);
+        self.update_budget(&cluster);
         self.raise_alerts(&cluster);
         self.publish_view(&cluster);
         self.publish_members(&cluster);
@@ -109,6 +119,15 @@ impl Monitor {
             }
             Phase::Drain | Phase::Now => Some("the node is stopping"),
         });
+    }
+
+    fn update_budget(&mut self, cluster: &Assessment<'_>) {
+        let reported = cluster.peers().filter(|hello| hello.view.memory_limit > 0);
+        let limits = reported.filter_map(|of| Some((of.identity?.node, of.view.memory_limit)));
+        self.memory_limits.extend(limits);
+        let members = &cluster.status.members;
+        self.memory_limits.retain(|node, _| members.iter().any(|(member, ..)| member == node));
+        self.node.shared.budget.set_peer_limit(self.memory_limits.values().copied().min());
     }
 
     fn raise_alerts(&mut self, cluster: &Assessment<'_>) {
@@ -170,6 +189,7 @@ impl Monitor {
             voters: status.voters() as u16,
             membership_index: status.membership_index.unwrap_or(0),
             awaits_clients: node.awaits_clients.get(),
+            memory_limit: node.shared.budget.limit(),
             ..View::default()
         });
         let clients = CONNECTIONS[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));

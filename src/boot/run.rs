@@ -7,6 +7,7 @@ use crate::auth::oidc::Oidc;
 use crate::auth::oidc::client::Client;
 use crate::auth::worker::Elsewhere;
 use crate::auth::{Policy, worker};
+use crate::boot::budget::{self, BudgetMetrics};
 use crate::boot::certificates::Certificates;
 use crate::boot::cluster::{self, Answering};
 use crate::boot::consistency::{self, Halt};
@@ -136,12 +137,14 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     let stop = Stop::new(count).map_err(|error| failed("no descriptor for the stop", &error))?;
     let ports = core::mesh(count).map_err(|error| failed("no descriptor for a core", &error))?;
     let tls = tls_ports(&settings)?;
-    let (time, tables) = (clock_file::start(&settings.data), Arc::<Tables>::default());
+    let tables = Arc::new(Tables::new(budget::create(&settings)));
+    let time = clock_file::start(&settings.data);
     let (redo, limits) = (Redo::new(time.epoch, REDO), Arc::<Limits>::default());
     let vault = vault::open(&settings, &signals)?;
     let (webhook, mut kubernetes) = outside(&settings, &tables, (&redo, time.epoch), &vault)?;
     let shape = kubernetes.counted(webhook.counted(counted(&settings, &tls, (&limits, &vault))));
-    let readiness = shape.readiness.clone();
+    let (readiness, shape) =
+        (shape.readiness.clone(), shape.with(BudgetMetrics::new(tables.budget())));
     let metrics = Metrics::of(count, backups::start(&settings, &readiness, shape)?);
     let policy = Arc::new(settings.auth.policy(token_key::kept(&settings.data, &vault.texts())));
     let shared = Shared {
@@ -454,6 +457,8 @@ async fn serve(seat: Seat, shared: Shared, started: Started) -> io::Result<()> {
     let server = Server::with_places(shared.settings.open.connections_max as usize)
         .with_tls(shared.http_tls.clone());
     if core == 0 {
+        let (budget, members) = (shared.tables.budget().clone(), shared.facts.members.clone());
+        executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
         follow_certificates(&shared);
         plugins::follow_rules(&shared.settings, &shared.facts.limits);
     }
@@ -645,6 +650,7 @@ async fn open_store(
         members: shared.facts.members.clone(),
         transfers: shared.facts.transfers.clone(),
         metrics: shared.metrics.clone(),
+        budget: shared.tables.budget().clone(),
         shard_client,
         cores,
     };

@@ -19,6 +19,7 @@ mod dns;
 mod ext_authz;
 pub mod keys;
 mod kubernetes;
+mod memory;
 mod oidc;
 mod plugins;
 mod refuse;
@@ -30,6 +31,7 @@ pub use auth::{AuthSettings, key_of_file};
 pub use cluster::{AddressServer, ClusterSettings, read_secret};
 pub use consistency::ConsistencySettings;
 pub use database::DatabaseSettings;
+pub use memory::MemorySettings;
 pub use tls::TlsSettings;
 pub use xds::XdsSettings;
 
@@ -89,6 +91,7 @@ pub struct Settings {
     /// `None` if the node runs alone.
     pub cluster: Option<ClusterSettings>,
     pub consistency: ConsistencySettings,
+    pub memory: MemorySettings,
     /// Where the members are listed, if not in the settings.
     pub address_server: Option<AddressServer>,
     /// What it said.
@@ -341,6 +344,7 @@ impl Reader<'_> {
             database: None,
             cluster: None,
             consistency: consistency::read(self),
+            memory: memory::read(self),
             address_server: None,
             listed: None,
             tls: TlsSettings::default(),

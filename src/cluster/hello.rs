@@ -60,6 +60,8 @@ pub struct View {
     pub is_loading: bool,
     /// The node lists the instances of its last run, whose clients may not have reconnected yet.
     pub awaits_clients: bool,
+    /// The node's memory limit in bytes; 0 if it is not known yet.
+    pub memory_limit: u64,
 }
 
 /// What a node tells about itself.
@@ -210,6 +212,7 @@ impl View {
         put_text(into, self.nominee.as_deref().unwrap_or_default());
         into.put_u8(u8::from(self.is_loading));
         into.put_u8(u8::from(self.awaits_clients));
+        into.put_u64_le(self.memory_limit);
     }
 
     fn take(bytes: &mut Bytes) -> Result<Self, String> {
@@ -225,6 +228,7 @@ impl View {
             nominee: optional(take_text(bytes)?),
             is_loading: bytes.try_get_u8().map_err(truncated)? != 0,
             awaits_clients: bytes.try_get_u8().map_err(truncated)? != 0,
+            memory_limit: bytes.try_get_u64_le().map_err(truncated)?,
         })
     }
 }
@@ -274,6 +278,7 @@ pub(super) mod tests {
             nominee: None,
             is_loading: true,
             awaits_clients: true,
+            memory_limit: 1 << 30,
         };
         let mut encoded_view = Vec::new();
         view.put(&mut encoded_view);
@@ -309,12 +314,19 @@ pub(super) mod tests {
         assert_eq!(hello, Hello { version: 1, ..member("a:1", 1, 2) });
 
         let view = b"\x03\0b:2\0\x01\x0b\0\0\0\0\0\0\0\x03\0\x05\0\0\0\0\0\0\0\0\0\0\0";
-        let version_2 = [&head(2)[..], b"\0\0", status, view].concat();
+        let version_2 = [&head(2)[..], b"\0\0", status, view, b"\0\0\0\x40\0\0\0\0"].concat();
         let (hello, _) = Hello::decode(version_2.into()).unwrap();
         let (leader, is_ready) = (Some("b:2".to_owned()), true);
         let (applied, voters, membership_index) = (11, 3, 5);
-        let expected =
-            View { leader, is_ready, applied, voters, membership_index, ..View::default() };
+        let expected = View {
+            leader,
+            is_ready,
+            applied,
+            voters,
+            membership_index,
+            memory_limit: 1 << 30,
+            ..View::default()
+        };
         assert_eq!(hello.view, expected);
     }
 

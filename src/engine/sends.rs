@@ -6,6 +6,7 @@ use super::counters::Counters;
 use super::limits::LINGER_MS;
 use super::outbox::Outboxes;
 use super::table::{CloseWhy, NO_OUTBOX, Socket, State, Table};
+use crate::heap;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -77,7 +78,7 @@ impl Sends {
             entry.outbox = NO_OUTBOX;
             return Some(0);
         }
-        if backlog > self.backlog_bytes_max {
+        if backlog > self.backlog_bytes_max || !heap::admit_backlog(backlog) {
             self.end(socket, CloseWhy::BacklogFull, Leave::Reset);
             return None;
         }

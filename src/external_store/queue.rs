@@ -30,9 +30,10 @@ enum Subject {
 impl Job {
     fn subject(&self) -> Subject {
         let Job::Change { command, .. } = self else { return Subject::History };
+        let config = |name| ConfigKey::new(name).map_or(Subject::OtherTables, Subject::Config);
         match Command::decode(command) {
-            Ok(Command::Publish(publish)) => Subject::Config(ConfigKey::new(publish.name)),
-            Ok(Command::Remove(remove)) => Subject::Config(ConfigKey::new(remove.name)),
+            Ok(Command::Publish(publish)) => config(publish.name),
+            Ok(Command::Remove(remove)) => config(remove.name),
             Ok(Command::Identity(_)) => Subject::Accounts,
             _ => Subject::OtherTables,
         }

@@ -42,7 +42,7 @@ impl Tenants {
     /// The config that a row is about.
     pub fn key(&self, data_id: &str, group: &str, tenant: &str) -> Option<ConfigKey> {
         let name = ConfigName { data_id, group, namespace: self.namespace(tenant)? };
-        name.fits().then(|| ConfigKey::new(name))
+        ConfigKey::new(name).ok()
     }
 }
 

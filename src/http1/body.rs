@@ -1,5 +1,6 @@
 //! Reads request bodies into memory, up to a limit.
 
+use crate::heap;
 use bytes::{Bytes, BytesMut};
 use hyper::body::Body;
 use std::cell::Cell;
@@ -14,7 +15,7 @@ pub enum BodyRefusal {
     TooLong,
     /// The client sent something other than it announced, or disconnected.
     Broken,
-    /// The bodies of this core use up their shared budget. Answer 503.
+    /// The bodies of this core use up their shared budget, or memory is low. Answer 503.
     NoRoom,
 }
 
@@ -81,7 +82,9 @@ where
     let mut kept = BufferedBody { bytes: Bytes::new(), taken: 0, room: room.clone() };
     let taken = &mut kept.taken;
     let bytes = pieces(body, bytes_max, |bytes| {
-        *taken += if room.take(bytes) { bytes } else { return false };
+        let has_room =
+            heap::admit_request(room.taken() + bytes, *taken + bytes) && room.take(bytes);
+        *taken += if has_room { bytes } else { return false };
         true
     })
     .await?;

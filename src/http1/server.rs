@@ -2,6 +2,8 @@
 
 use crate::executor;
 use crate::executor::Pollable;
+use crate::heap;
+use crate::http1::limits::UNCHECKED_CONNECTIONS;
 use crate::http1::readiness::HEARD;
 use crate::http1::reply::{self, Reply};
 use crate::http1::stream::{Socket, Stream};
@@ -126,7 +128,8 @@ impl Server {
         H: Fn(Ends, Request) -> F + 'static,
         F: Future<Output = Reply> + 'static,
     {
-        let Some(place) = self.watches.enter() else {
+        let has_memory = || self.connections() < UNCHECKED_CONNECTIONS || heap::admit(0);
+        let Some(place) = self.watches.enter().filter(|_| has_memory()) else {
             count(&self.counters().refused);
             return;
         };

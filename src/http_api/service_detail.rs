@@ -201,7 +201,7 @@ mod tests {
             selector: NO_SELECTOR.into(),
         };
         ServiceDetail {
-            key: ServiceKey::new("public", "G", "s"),
+            key: ServiceKey::new("public", "G", "s").unwrap(),
             persistent: false,
             settings: Some(settings),
             clusters: vec![Cluster::untouched("east"), Cluster::untouched("we\"st")],

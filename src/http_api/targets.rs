@@ -158,7 +158,7 @@ mod tests {
             metadata: Pairs(pairs.collect()),
             ..Instance::default()
         };
-        let key = ServiceKey::new("n", "g", "s");
+        let key = ServiceKey::new("n", "g", "s").unwrap();
         let now = Now { tick_ms: 0, unix_ms: 0 };
         let host = Host::new(&instance, &key, &mut Ids::new(Core(0)), now);
         let mut list = b"[".to_vec();

@@ -196,9 +196,10 @@ mod tests {
             (DEFAULT_GROUP, "é", "s"),
             (DEFAULT_GROUP, &long, &long[..63]),
         ] {
-            assert_eq!(name(&ServiceKey::new("n", group, service)), expected);
+            assert_eq!(name(&ServiceKey::new("n", group, service).unwrap()), expected);
         }
-        let cut = name(&ServiceKey::new("n", DEFAULT_GROUP, &format!("{}-b", &long[..62])));
+        let cut =
+            name(&ServiceKey::new("n", DEFAULT_GROUP, &format!("{}-b", &long[..62])).unwrap());
         assert_eq!(cut.len(), 62, "no hyphen at the end");
     }
 
@@ -228,7 +229,7 @@ mod tests {
             ["127.0.0.1", "169.254.1.1", "224.0.0.1", "0.0.0.0", "db.example", "::ffff:1.2.3.4"]
                 .map(|ip| instance(ip, 80, &[])),
         );
-        let key = ServiceKey::new("n", DEFAULT_GROUP, "a");
+        let key = ServiceKey::new("n", DEFAULT_GROUP, "a").unwrap();
         let export = of(&key, "a", &all);
         let shown: Vec<_> =
             export.slices.iter().map(|(name, of)| (&**name, of.endpoints.len())).collect();

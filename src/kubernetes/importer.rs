@@ -210,7 +210,7 @@ impl Importer {
     /// What is to be done next for a service of Kubernetes, which may be gone.
     fn next(&mut self, object: &str) -> Step {
         let wanted = self.publication(object);
-        let wanted_key = wanted.as_ref().map(steps::key);
+        let wanted_key = wanted.as_ref().and_then(steps::key);
         let places = self.placed.remove(object).unwrap_or_default();
         let mark = Mark { key: self.rules.mark, of: object };
         let (mut calls, mut left) = (Vec::new(), BTreeSet::new());

@@ -8,7 +8,7 @@
 use super::publication::{Instance, Mark, Publication};
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::text::Pairs;
-use nacre_shards::key::ServiceKey;
+use nacre_shards::key::{NameError, ServiceKey};
 use nacre_shards::message::call::{Address, Call, Cluster, Name, Settings};
 use nacre_shards::naming::host::{DEFAULT_CLUSTER, Host};
 use nacre_shards::naming::replicated::{Checker, Entry};
@@ -27,8 +27,8 @@ pub enum Step {
 pub const BY_CLIENTS: &str = "clients register instances of this service themselves; give it another \
                               name or group, or leave it out";
 
-pub fn key(of: &Publication) -> ServiceKey {
-    ServiceKey::new(&of.namespace, &of.group, &of.service)
+pub fn key(of: &Publication) -> Option<ServiceKey> {
+    ServiceKey::new(&of.namespace, &of.group, &of.service).ok()
 }
 
 fn name(key: &ServiceKey) -> Name {
@@ -44,7 +44,7 @@ fn is_of(host: &Host, mark: Mark<'_>) -> bool {
 
 /// What to do next for a service that is published. `mark` is that of its instances.
 pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> Step {
-    let key = key(wanted);
+    let Some(key) = key(wanted) else { return Step::Impossible(NameError::MESSAGE) };
     if let Some(step) = prepare(&key, entry, wanted.instances.is_empty()) {
         return step;
     }

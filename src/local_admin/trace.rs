@@ -4,6 +4,7 @@
 use super::display;
 use super::handler::AdminHandler;
 use super::wire::{Answered, Out, Refusal, Traced};
+use nacre_shards::key::NameError;
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use nacre_shards::message::inspection::{
     Inspection, InspectionReply, Outcome, PushTrace, Stage, SubscriberTrace, Topic, TopicTrace,
@@ -17,16 +18,17 @@ const NAME_BYTES_MAX: usize = 4_096;
 
 /// Lists the subscribers of one service, or the listeners of one config.
 pub async fn trace(handler: &AdminHandler, about: &Traced, out: &mut impl Out) -> Answered {
+    let invalid = |_| Refusal::unseen(NameError::MESSAGE);
     let (topic, mut head) = match about {
         Traced::Service { namespace, group, name } => {
             fits([namespace, group, name])?;
-            let key = ServiceKey::new(namespace, group, name);
+            let key = ServiceKey::new(namespace, group, name).map_err(invalid)?;
             (Topic::Service(key.clone()), service_head(handler, key).await?)
         }
         Traced::Config { namespace, group, data_id } => {
             fits([namespace, group, data_id])?;
             let name = ConfigName { data_id, group, namespace };
-            (Topic::Config(ConfigKey::new(name)), config_head(handler, name)?)
+            (Topic::Config(ConfigKey::new(name).map_err(invalid)?), config_head(handler, name)?)
         }
     };
     let (mut overwritten, mut polls) = (0, 0);

@@ -1,6 +1,7 @@
 //! One executor per core, each on its own pinned thread.
 
 use crate::executor::{self, Thread};
+use crate::heap;
 use std::future::Future;
 use std::io;
 
@@ -22,5 +23,8 @@ where
     F: Future<Output = T> + 'static,
     T: Send + 'static,
 {
-    executor::spawn_thread(&format!("core-{cpu}"), Some(cpu), make)
+    executor::spawn_thread(&format!("core-{cpu}"), Some(cpu), || {
+        heap::report_in_steps();
+        make()
+    })
 }

@@ -37,6 +37,7 @@ use super::store::{Disk, Store};
 use super::timing::Timing;
 use super::types::{Entry, LogId, Membership, Payload, StoredMembership, Types, term_of};
 use crate::at_rest::Texts;
+use crate::raft::limits::MEMORY_SHARE_DIVISOR;
 use bytes::Bytes;
 use forward::Leaderless;
 use nacre_shards::durable::Table;
@@ -58,6 +59,8 @@ pub struct Settings {
     pub address: String,
     /// `nacre.store.reserve-bytes`: with less free space than this, writes are refused.
     pub reserve_bytes: u64,
+    /// The memory limit of the node. A start reads the whole log, so it bounds what is kept.
+    pub memory_limit: u64,
     /// The folder for temporary files, and how they are written.
     pub folder: PathBuf,
     pub texts: Texts,
@@ -94,6 +97,7 @@ impl Default for Settings {
         Self {
             address: "127.0.0.1:0".to_owned(),
             reserve_bytes: RESERVE_BYTES,
+            memory_limit: u64::MAX,
             folder: std::env::temp_dir(),
             texts: Texts::default(),
             transport: Rc::new(Isolated),
@@ -192,10 +196,12 @@ impl<M: Machine> Group<M> {
         let log = Log::new(store.clone(), opened, head.applied)?;
         let applied =
             Applied::new(store.clone(), log.clone(), machine, head.applied, head.membership);
+        let applied = applied.map_err(lacking)?;
+        applied.limit_pending_bytes(settings.memory_limit / MEMORY_SHARE_DIVISOR);
         let inner = Rc::new(Inner {
             store: store.clone(),
             log,
-            applied: applied.map_err(lacking)?,
+            applied,
             identity,
             peers: Peers::new(settings.transport.clone()),
             is_joining: Cell::new(Marker::Joining.is_set(&settings.folder)),

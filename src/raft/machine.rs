@@ -11,7 +11,9 @@ pub use installed::{Opened, finish, load, open};
 
 use super::encoding::unpack;
 use super::fault::Fault;
-use super::limits::{APPLY_SLICE, POSITION_BITS, SETTLE_COMMANDS_MAX};
+use super::limits::{
+    APPLY_SLICE, CHECKPOINT_WAITING_BYTES_MAX, POSITION_BITS, SETTLE_COMMANDS_MAX,
+};
 use super::log::Log;
 use super::runtime::{LocalGuard, LocalMutex, Sleepers};
 use super::snapshot::Parcel;
@@ -85,6 +87,7 @@ pub struct Applied<M: Machine> {
     last: Cell<Option<LogId>>,
     membership: RefCell<StoredMembership>,
     waiting: RefCell<Waiting>,
+    waiting_bytes_max: Cell<usize>,
     /// Records of the entry that is being applied. A checkpoint must not contain them: it ends at
     /// the previous entry, so this one is applied again after a restart or a snapshot.
     partial: RefCell<Vec<Record>>,
@@ -125,6 +128,7 @@ impl<M: Machine> Applied<M> {
             last: Cell::new(checkpointed),
             membership: RefCell::new(membership),
             waiting: RefCell::default(),
+            waiting_bytes_max: Cell::new(CHECKPOINT_WAITING_BYTES_MAX),
             partial: RefCell::default(),
             digests: Digests::default(),
             max_version: Cell::new(version::INITIAL),

@@ -17,6 +17,7 @@ use crate::clock::Clock;
 use crate::engine::{CloseWhy, Closing, Handler, Sends, Socket};
 use crate::grpc;
 use crate::grpc_api::unary::{self, Gate, Unary};
+use crate::heap;
 use crate::probe::Prober;
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
@@ -379,7 +380,7 @@ impl CoreState {
 impl Handler for CoreState {
     fn accepted(&mut self, sends: &mut Sends, socket: Socket, peer: SocketAddr) {
         let open = || self.node.connections() + self.metrics.of_node(Gauge::LongPolls);
-        if !self.node.limits.admits(open) {
+        if !self.node.limits.admits(open) || !heap::admit(0) {
             sends.close(socket, Closing::AtOnce);
             return;
         }

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::Record;
+use nacre_shards::durable::admission::Admission;
 use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::durable::answer::{self, Uncommitted};
 use nacre_shards::durable::command::Command;
@@ -164,6 +165,7 @@ pub struct Durable {
     database: RefCell<Option<Rc<Database>>>,
     /// Proposals without an answer yet.
     proposals: Rc<Cell<usize>>,
+    admission: Rc<RefCell<Admission>>,
     /// Questions that wait for the disk.
     state_reads: Rc<Cell<usize>>,
     /// Is told of the changes of configs that this node has taken.
@@ -179,7 +181,18 @@ impl Durable {
         let webhook = OnceCell::new();
         let current = Cell::new(version::INITIAL);
         let version = Rc::new(ClusterVersion { current, listener: OnceCell::new() });
-        Rc::new(Self { tables, outbox, version, group, database, proposals, state_reads, webhook })
+        let admission = Rc::default();
+        Rc::new(Self {
+            tables,
+            outbox,
+            version,
+            group,
+            database,
+            proposals,
+            admission,
+            state_reads,
+            webhook,
+        })
     }
 
     /// Has a webhook told of the changes of configs that this node takes.
@@ -268,6 +281,7 @@ impl Durable {
 
     /// Proposes a command. The answer comes through [`Durable::take`].
     pub fn propose(&self, proposal: Proposal) {
+        crate::panic::failpoint("state");
         let Proposal { from, waiter, purpose, command } = proposal;
         let (outbox, proposals) = (self.outbox.clone(), self.proposals.clone());
         proposals.set(proposals.get() + 1);
@@ -278,6 +292,15 @@ impl Durable {
                 note(&webhook, &command, purpose, &outcome);
             }
             outbox.put(Message::Proposed { to: from, waiter, purpose, outcome });
+        };
+        let admitted = self.admission.borrow_mut().admit(&self.tables, &command);
+        let (admission, reservation) = match admitted {
+            Ok(reservation) => (self.admission.clone(), reservation),
+            Err(outcome) => return answer(outcome),
+        };
+        let answer = move |outcome| {
+            admission.borrow_mut().release(reservation);
+            answer(outcome);
         };
         if let Some(database) = self.database_for(&command) {
             return database.change(command, answer);

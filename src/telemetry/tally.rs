@@ -69,6 +69,11 @@ impl Tally {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// For a counter that is kept elsewhere.
+    pub fn raise_to(&self, count: u64) {
+        self.count.fetch_max(count, Ordering::Relaxed);
+    }
+
     pub fn count(&self) -> u64 {
         self.count.load(Ordering::Relaxed)
     }

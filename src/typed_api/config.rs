@@ -38,7 +38,8 @@ fn named(key: Option<Key>) -> Outcome<ConfigKey> {
         text => text.to_owned(),
     };
     let (namespace, group) = (or(&namespace, PUBLIC), or(&group, DEFAULT_GROUP));
-    Ok(ConfigKey::new(ConfigName { data_id: &data_id, group: &group, namespace: &namespace }))
+    let name = ConfigName { data_id: &data_id, group: &group, namespace: &namespace };
+    ConfigKey::new(name).map_err(|error| Refusal::invalid("key", error.to_string()))
 }
 
 impl Caller<'_> {
@@ -87,7 +88,7 @@ pub fn hex(md5: Md5) -> String {
 }
 
 pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let request: PublishConfigRequest = read(message)?;
+    let request: PublishConfigRequest = super::read_flat(message)?;
     let key = named(request.key)?;
     let by = caller.author(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();

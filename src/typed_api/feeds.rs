@@ -182,7 +182,7 @@ mod tests {
         let shard_client = ShardClient::new(waker);
         let run = executor::run(async {
             let feeds = Feeds::new(shard_client.clone());
-            let key = |number: usize| ServiceKey::new("public", "g", &number.to_string());
+            let key = |number: usize| ServiceKey::new("public", "g", &number.to_string()).unwrap();
             let follow = |number| feeds.follow(key(number));
             let all: Outcome<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(follow).collect();
             let all = all.expect("there is room");

@@ -110,7 +110,7 @@ mod tests {
 
     /// The state of a service with one instance.
     fn view(service: &str, revision: u64, ip: &str) -> View {
-        let service = ServiceKey::new("public", "g", service);
+        let service = ServiceKey::new("public", "g", service).unwrap();
         let instance = nacre_proto::naming::Instance {
             ip: Some(ip.to_owned().into()),
             port: 80,

@@ -78,7 +78,7 @@ impl Names {
         };
         let is_short = [namespace, &group, service].iter().all(|part| part.len() <= 2_048);
         let is_whole = [namespace, &group, service].iter().all(|part| !part.trim().is_empty());
-        (is_short && is_whole).then(|| ServiceKey::new(namespace, &group, service))
+        ServiceKey::new(namespace, &group, service).ok().filter(|_| is_short && is_whole)
     }
 
     /// Which cluster routes of this name lead to.
@@ -99,7 +99,7 @@ mod tests {
             ("test-1", "shop.eu_1", "com.example.Orders"),
             (PUBLIC, "g", "providers:com.example.Orders:1.0:"),
         ] {
-            let key = ServiceKey::new(namespace, group, service);
+            let key = ServiceKey::new(namespace, group, service).unwrap();
             assert_eq!(names.service(&names.host(&key)), Some(key.clone()));
             assert_eq!(names.service(&names.cluster(&key, 8080)), Some(key.clone()));
             let short = names.host(&key).replace(".nacos", "");
@@ -109,7 +109,8 @@ mod tests {
 
     #[test]
     fn names_are_those_of_nacos() {
-        let (names, key) = (Names::new("nacos"), ServiceKey::new(PUBLIC, DEFAULT_GROUP, "orders"));
+        let (names, key) =
+            (Names::new("nacos"), ServiceKey::new(PUBLIC, DEFAULT_GROUP, "orders").unwrap());
         let cluster = "outbound|8080||orders.DEFAULT-GROUP.public.nacos";
         assert_eq!(names.cluster(&key, 8080), cluster);
         assert_eq!(names.service("orders"), Some(key));

@@ -76,7 +76,7 @@ impl RuleBook {
         if name.contains('.') {
             return Some(key);
         }
-        Some(ServiceKey::new(namespace, key.group(), key.service()))
+        ServiceKey::new(namespace, key.group(), key.service()).ok()
     }
 
     /// Reads what has changed. Returns whether rules are different now.

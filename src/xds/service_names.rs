@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     fn names(numbers: std::ops::Range<usize>) -> BTreeSet<ServiceKey> {
-        numbers.map(|number| ServiceKey::new("public", "g", &number.to_string())).collect()
+        numbers.map(|number| ServiceKey::new("public", "g", &number.to_string()).unwrap()).collect()
     }
 
     #[test]

@@ -198,7 +198,7 @@ mod tests {
         let run = executor::run(async {
             let services = Services::new(ShardClient::new(waker), Names::new("nacos"));
             let follow = |number: usize| {
-                services.follow(&ServiceKey::new("public", "g", &number.to_string()))
+                services.follow(&ServiceKey::new("public", "g", &number.to_string()).unwrap())
             };
             let all: Result<Vec<_>, Full> = (0..SERVICES_PER_CORE_MAX).map(follow).collect();
             let all = all.expect("there is room");

@@ -7,7 +7,7 @@ use super::session::Session;
 use super::watch::{Protocol, Watch};
 use crate::grpc::Status;
 use crate::telemetry::counter::Counter;
-use crate::typed_api::Refusal;
+use crate::typed_api::{Refusal, read};
 use nacre_proto::standard::Message;
 use nacre_proto::xds;
 use nacre_proto::xds::discovery::{
@@ -24,10 +24,6 @@ const HEAD_BYTES: usize = 160;
 const ALL: &str = "*";
 
 type Outcome<T> = Result<T, Refusal>;
-
-fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
-    M::decode(message).map_err(|error| Refusal::invalid("", format!("malformed: {error}")))
-}
 
 impl Session {
     /// Handles a request of the client.

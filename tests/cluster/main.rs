@@ -19,6 +19,7 @@ mod instances;
 mod leadership;
 mod linearizable;
 mod members;
+mod memory;
 mod nodes;
 mod outages;
 mod partitions;

@@ -33,6 +33,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// Polling interval while the server starts or stops.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
+/// Among the environment variables of a server: its `RLIMIT_DATA` in bytes.
+pub const DATA_LIMIT: &str = "TEST_RLIMIT_DATA";
+
 static NEXT_PORT: AtomicU16 = AtomicU16::new(0);
 static NEXT_DIRECTORY: AtomicU32 = AtomicU32::new(0);
 
@@ -274,7 +277,12 @@ fn spawn(
         .append(true)
         .open(home.path().join("log"))
         .expect("open the server's log");
-    Command::new(binary)
+    let mut command = Command::new(binary);
+    if let Some((_, bytes)) = environment.iter().find(|(name, _)| name == DATA_LIMIT) {
+        command = Command::new("prlimit");
+        command.arg(format!("--data={bytes}")).arg(binary);
+    }
+    command
         .args(["--host", "127.0.0.1", "--port", &http_port.to_string(), "--data"])
         .arg(home.path().join("data"))
         // Many servers run side by side, and the console has one default port on a host.

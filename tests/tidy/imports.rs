@@ -13,6 +13,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "key",
             "time",
             "limits",
+            "budget",
             "codec",
             "wheel",
             "health",
@@ -36,6 +37,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "src",
         &[
+            "heap",
             "panic",
             "properties",
             "reconcile",

@@ -19,6 +19,7 @@ mod auth_standing;
 mod backup;
 mod bad_heads;
 mod bad_input;
+mod boundary;
 #[path = "../process/certificates.rs"]
 mod certificates;
 mod client_queries;
@@ -54,6 +55,7 @@ mod http_naming;
 mod limits;
 mod limits_by_point;
 mod liveness;
+mod memory;
 mod naming;
 mod node_queries;
 mod one_slow_reader;
@@ -63,6 +65,9 @@ mod persistent;
 mod port;
 mod prometheus;
 mod push;
+mod quotas;
+#[path = "../crash/random.rs"]
+mod random;
 mod restart;
 mod scheduled_backups;
 #[path = "../process/server.rs"]

@@ -72,7 +72,7 @@ pub fn measure(gauge: &mut Gauge) {
     let mut out = [0; 1_232];
     let mut answer = || dns.answer((black_box(QUERY), HERE), Over::Udp, false, &mut out);
     let measured = executor::run(async {
-        let key = ServiceKey::new("public", "DEFAULT_GROUP", "orders");
+        let key = ServiceKey::new("public", "DEFAULT_GROUP", "orders").expect("a valid name");
         while !matches!(answer(), Step::Answered(_)) {
             while let Some((ticket, call)) = shard.take_call() {
                 let services = vec![key.clone()];

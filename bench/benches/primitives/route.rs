@@ -11,7 +11,7 @@ pub fn measure(gauge: &mut Gauge) {
     let map = Map { cores: 8 };
     gauge.measure("route: names to owner", ROUTE_NS, 10_000, |_| {
         let names = black_box(("public", "DEFAULT_GROUP", "orders-0000017"));
-        let key = ServiceKey::new(names.0, names.1, names.2);
+        let key = ServiceKey::new(names.0, names.1, names.2).expect("a valid name");
         black_box(map.owner(&key));
     });
 }

@@ -59,7 +59,7 @@ fn register(state: &mut OwnerState, rules: &Rules, ids: &mut Ids, at: usize, at_
 
 fn beat(at: usize) -> CheckedCall {
     let address = Place { ip: ip(at).into(), port: 80, cluster: "DEFAULT".into() };
-    let service = ServiceKey::new("public", "DEFAULT_GROUP", &service(at));
+    let service = ServiceKey::new("public", "DEFAULT_GROUP", &service(at)).expect("a valid name");
     CheckedCall::Beat { service, address, register: None }
 }
 

@@ -93,7 +93,10 @@ fn main() {
         ended: 0,
         flips: 0,
     };
-    let named = |at| ServiceKey::new("public", "DEFAULT_GROUP", &format!("service-{at:06}"));
+    let named = |at| {
+        ServiceKey::new("public", "DEFAULT_GROUP", &format!("service-{at:06}"))
+            .expect("a valid name")
+    };
     let services: Vec<ServiceKey> = (0..INSTANCES / EACH).map(named).collect();
     let before = live_bytes();
     for at in 0..INSTANCES {

@@ -121,7 +121,7 @@ impl World {
 
     fn withdraw(&mut self, at: usize) {
         let name = &self.names[at / self.instances_each];
-        let service = ServiceKey::new("public", "DEFAULT_GROUP", name);
+        let service = ServiceKey::new("public", "DEFAULT_GROUP", name).expect("a valid name");
         black_box(self.state.handle(
             NOW,
             Core(0),

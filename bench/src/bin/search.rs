@@ -38,6 +38,7 @@ fn key(at: usize) -> ConfigKey {
     let data_id = format!("app-{:05}.service-{at:07}.properties", at % 20_000);
     let group = format!("GROUP_{:02}", at % GROUPS);
     ConfigKey::new(ConfigName { data_id: &data_id, group: &group, namespace: "public" })
+        .expect("a valid name")
 }
 
 fn entry(at: usize, md5: Md5) -> Arc<Entry> {
@@ -124,7 +125,11 @@ fn services_of(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) {
     let hasher = RandomState::with_seed(1);
     let mut directory = Directory::new(1, hasher, &Settings::default().naming);
     for at in 0..SERVICES {
-        directory.named(ServiceKey::new("public", "DEFAULT_GROUP", &name(at)), true, true);
+        directory.named(
+            ServiceKey::new("public", "DEFAULT_GROUP", &name(at)).expect("a valid name"),
+            true,
+            true,
+        );
     }
     let bytes = live_bytes();
     for text in texts {
@@ -152,6 +157,7 @@ fn main() {
     names_cost("names without any order", |at| {
         let data_id = format!("{}.json", String::from_utf8_lossy(&Md5::of(&at.to_string()).hex()));
         ConfigKey::new(ConfigName { data_id: &data_id, group: "GROUP", namespace: "public" })
+            .expect("a valid name")
     });
 
     let exact = |turn: usize| key(turn * 7_919 % CONFIGS).name().data_id.to_owned();

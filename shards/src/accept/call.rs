@@ -165,7 +165,7 @@ impl Name {
                 return Err(Refused::param(check::too_long(name, FIELD_BYTES_MAX)));
             }
         }
-        Ok(ServiceKey::new(&namespace, &group, &self.service))
+        Ok(ServiceKey::from_valid(&namespace, &group, &self.service))
     }
 
     pub(crate) fn key_of_named(&self) -> Result<ServiceKey, Refused> {

@@ -82,7 +82,7 @@ impl<'a> Name<'a> {
 
     pub(crate) fn key(self) -> Result<ServiceKey, Refusal> {
         self.check_fits()?;
-        Ok(ServiceKey::new(self.namespace(), self.group(), self.service()))
+        Ok(ServiceKey::from_valid(self.namespace(), self.group(), self.service()))
     }
 
     /// The key of a service that will be stored, so its name must not be blank. The text is Nacos'.

@@ -19,7 +19,7 @@ pub fn wants(text: &str, rules: &Rules) -> Result<Vec<PollItem>, Refused> {
         let parts = [Some(probe.data_id), Some(probe.group), Some(probe.tenant)];
         let name = accept::config::listened(parts, rules)?;
         let with_tenant = !probe.tenant.trim().is_empty();
-        Ok(PollItem { key: ConfigKey::new(name), md5: probe.md5.into(), with_tenant })
+        Ok(PollItem { key: ConfigKey::from_valid(name), md5: probe.md5.into(), with_tenant })
     };
     probes.into_iter().map(want).collect()
 }

@@ -49,6 +49,11 @@ impl<'a> Details<'a> {
         ]
     }
 
+    /// The length of all texts.
+    pub fn bytes(&self) -> usize {
+        self.texts().iter().map(|text| text.len()).sum()
+    }
+
     pub(crate) fn write(&self, writer: &mut Writer) {
         self.texts().into_iter().for_each(|text| writer.text(text));
     }

@@ -309,7 +309,7 @@ impl Name<'_> {
 
     pub fn key(self) -> ConfigKey {
         let part = |bytes| str::from_utf8(bytes).expect("joined of texts");
-        ConfigKey::new(ConfigName {
+        ConfigKey::from_valid(ConfigName {
             data_id: part(self.data_id()),
             group: part(self.group()),
             namespace: part(&self.text[..self.group_at - 1]),

@@ -6,6 +6,8 @@
 //! nothing" besides the mesh.
 
 use crate::auth;
+use crate::budget::Budget;
+use crate::config::capacity::Capacities;
 use crate::config::entry::Entry;
 use crate::config::names::Names;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
@@ -54,6 +56,9 @@ pub struct Tables {
     names: ArcSwap<Names>,
     ready: AtomicBool,
     configs: AtomicUsize,
+    entries: AtomicUsize,
+    capacities: ArcSwap<Capacities>,
+    budget: Arc<Budget>,
     identities: auth::Shared,
     switches: switches::Shared,
     services: Shared,
@@ -61,20 +66,46 @@ pub struct Tables {
 
 impl Default for Tables {
     fn default() -> Self {
+        Self::new(Arc::default())
+    }
+}
+
+impl Tables {
+    pub fn new(budget: Arc<Budget>) -> Self {
         let empty = Arc::new(Slot::default());
         Self {
             slots: (0..SLOTS).map(|_| ArcSwap::new(empty.clone())).collect(),
             names: ArcSwap::default(),
             ready: AtomicBool::new(false),
             configs: AtomicUsize::new(0),
+            entries: AtomicUsize::new(0),
+            capacities: ArcSwap::default(),
+            budget,
             identities: auth::Shared::default(),
             switches: switches::Shared::default(),
             services: Shared::default(),
         }
     }
-}
 
-impl Tables {
+    /// The memory budget and the quotas of this node.
+    pub fn budget(&self) -> &Arc<Budget> {
+        &self.budget
+    }
+
+    /// Number of configs, including those that only have gray variants.
+    pub fn entries(&self) -> usize {
+        self.entries.load(Ordering::Relaxed)
+    }
+
+    /// The capacity limits that were set for namespaces and groups.
+    pub fn capacities(&self) -> Arc<Capacities> {
+        self.capacities.load_full()
+    }
+
+    pub(crate) fn set_capacities(&self, capacities: Capacities) {
+        self.capacities.store(Arc::new(capacities));
+    }
+
     /// Whether the log was replayed. Until then no config request may be answered: a client deletes
     /// its copy when it receives "no such config".
     pub fn is_ready(&self) -> bool {
@@ -231,6 +262,7 @@ impl TablesWriter {
     /// Makes the changed slots visible to readers.
     pub fn publish(&mut self, tables: &Tables) {
         self.publish_names(tables);
+        tables.entries.store(self.len, Ordering::Relaxed);
         for slot in self.touched.drain(..) {
             self.is_touched[slot as usize] = false;
             let WorkingSlot { entries, hashes } = self.slots[slot as usize].clone();
@@ -265,7 +297,7 @@ mod tests {
     use crate::key::ConfigKey;
 
     fn entry(data_id: &str, id: u64) -> Arc<Entry> {
-        let key = ConfigKey::new(name(data_id));
+        let key = ConfigKey::from_valid(name(data_id));
         let (md5, details) = (Md5::of(""), Details::default());
         let draft = Draft { content: "", md5, id, created_ms: 0, modified_ms: 0, details };
         Arc::new(Entry { key, formal: Some(Variant::new(&draft, None)), grays: [].into() })
@@ -309,6 +341,6 @@ mod tests {
         working.put(entry("d7", 4));
         working.publish(&tables);
         assert_eq!(tables.names().len(), 1);
-        assert_eq!(tables.names().get(0), Some(ConfigKey::new(name("d7"))));
+        assert_eq!(tables.names().get(0), Some(ConfigKey::from_valid(name("d7"))));
     }
 }

@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn equal_contents_have_equal_digests_in_any_order_and_on_any_number_of_cores() {
         let client = |slot: u32| Origin { core: 0, slot, generation: 1 };
-        let service = |n: u32| ServiceKey::new("public", "g", &format!("s{n}"));
+        let service = |n: u32| ServiceKey::from_valid("public", "g", &format!("s{n}"));
         let one = Map { cores: 1 };
         let (mut whole, two) = (SlotDigests::new(one, Core(0)), Map { cores: 2 });
         let mut halves = [0, 1].map(|core| SlotDigests::new(two, Core(core)));

@@ -3,7 +3,7 @@
 use super::Item;
 use super::registration::Registration;
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::key::{ClientKey, ConnKey, Core, Home, SLOTS, ServiceKey};
+use crate::key::{ClientKey, ConnKey, Core, Home, NameError, SLOTS, ServiceKey};
 use crate::naming::host::{Host, Publication};
 use bytes::{Buf, Bytes};
 
@@ -215,10 +215,7 @@ pub fn read(bytes: &[u8]) -> Result<Change, DecodeError> {
         return Ok(Change::Clock { unix_ms });
     }
     let (namespace, group, name) = (reader.text()?, reader.text()?, reader.text()?);
-    if [namespace, group].iter().any(|part| part.len() > usize::from(u16::MAX)) {
-        return Err("a name longer than 65,535 bytes");
-    }
-    let service = ServiceKey::new(namespace, group, name);
+    let service = ServiceKey::new(namespace, group, name).map_err(|_| NameError::MESSAGE)?;
     if kind == RELEASED {
         let (ip, port) = (reader.text()?.into(), reader.u32()? as i32);
         reader.finish()?;
@@ -297,7 +294,7 @@ mod tests {
 
     #[test]
     fn an_item_arrives_as_it_was_and_a_cut_one_is_refused() {
-        let service = ServiceKey::new("public", "g", "orders");
+        let service = ServiceKey::from_valid("public", "g", "orders");
         let now = Now { tick_ms: 0, unix_ms: 1 };
         let host = |port: i64| {
             let instance = Instance { ip: Some("10.0.0.1".into()), port, ..Instance::default() };
@@ -315,7 +312,7 @@ mod tests {
                 assert!(read(&bytes[..length]).is_err(), "{length} of {} bytes", bytes.len());
             }
         }
-        let short = ServiceKey::new("n", "g", "s");
+        let short = ServiceKey::from_valid("n", "g", "s");
         let bytes = b"\x0d\x01n\x01g\x01s\x01a\x50";
         assert_eq!(released(&short, "a", 80), bytes);
         assert_eq!(read(bytes), Ok(Change::Released { service: short, ip: "a".into(), port: 80 }));

@@ -1,6 +1,7 @@
 //! The result of applying a command.
 
 use crate::auth::Denial;
+use crate::budget::Rejection;
 use nacre_proto::code::Code;
 use std::borrow::Cow;
 
@@ -35,6 +36,8 @@ pub enum Uncommitted {
     Starting,
     /// The queue of writes is full.
     Full,
+    /// The memory budget or a quota does not allow it.
+    Rejected(Rejection),
     /// The command is larger than the limit.
     TooLarge,
     /// The disk is full or read-only.
@@ -61,6 +64,7 @@ impl Uncommitted {
         match self {
             Uncommitted::Starting => Denial::Starting.text(),
             Uncommitted::Full => "The server is busy writing, please try again later.",
+            Uncommitted::Rejected(rejection) => rejection.message(),
             Uncommitted::TooLarge => "The data to write is too large.",
             Uncommitted::Stopping => "The server is stopping, please try another.",
             Uncommitted::ReadOnly => "The server's disk is full, nothing can be written.",

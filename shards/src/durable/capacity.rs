@@ -2,42 +2,51 @@
 //! apply; each command contains them.
 
 use crate::codec::{DecodeError, Reader, Writer};
+pub use crate::config::capacity::{Capacities, Capacity};
+use crate::config::rules::Quotas;
 use crate::durable::answer::Answer;
-use crate::durable::command::{CapacityDraft, Scope, Sizes};
+use crate::durable::command::{CapacityDraft, Publish, Scope, Sizes};
 use crate::durable::state::State;
 use crate::durable::{Record, Table, record};
-use std::collections::BTreeMap;
+use nacre_proto::code::Code;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Capacity {
-    pub sizes: Sizes,
-    /// Unix milliseconds.
-    pub created_ms: u64,
-    pub modified_ms: u64,
+/// Numbers of configs before a new one is added.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Counts {
+    pub total: usize,
+    pub of_namespace: usize,
 }
 
-/// All quotas.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Capacities(BTreeMap<(Scope, Box<str>), Capacity>);
+/// Checks a publish in Nacos' order: the cluster's count, the size, the namespace's count. `counts`
+/// is `None` if the config exists.
+pub(super) fn check(
+    capacities: &Capacities,
+    publish: &Publish<'_>,
+    counts: Option<Counts>,
+) -> Result<(), Answer> {
+    let Some(quotas) = &publish.limits.quotas else { return Ok(()) };
+    let Quotas { cluster, namespace: namespace_max, content_bytes } = *quotas;
+    let name = publish.name;
+    let place = || format!("[group={}, namespaceId={}].", name.group, name.namespace);
+    let count =
+        |code| Err(Answer::refused(code, format!("Configuration limit exceeded {}", place())));
+    if counts.is_some_and(|counts| counts.total >= cluster as usize) {
+        return count(Code::ClusterQuotaReached);
+    }
+    let own = capacities.get(Scope::Namespace, name.namespace);
+    let own = own.map(|capacity| capacity.sizes).unwrap_or_default();
+    let or = |own: u32, default: u32| if own == 0 { default } else { own } as usize;
+    if publish.content.len() > or(own.content_bytes, content_bytes) {
+        let text = format!("Configuration content size limit exceeded {}", place());
+        return Err(Answer::refused(Code::ContentTooLarge, text));
+    }
+    if counts.is_some_and(|counts| counts.of_namespace >= or(own.quota, namespace_max)) {
+        return count(Code::TenantQuotaReached);
+    }
+    Ok(())
+}
 
 impl Capacities {
-    pub fn get(&self, scope: Scope, id: &str) -> Option<&Capacity> {
-        // Quotas are rare, so the allocation for the look-up does not matter.
-        if self.0.is_empty() { None } else { self.0.get(&(scope, id.into())) }
-    }
-
-    pub fn iter(&self) -> impl Iterator<Item = (Scope, &str, &Capacity)> {
-        self.0.iter().map(|((scope, id), capacity)| (*scope, &**id, capacity))
-    }
-
-    /// Sets a quota, or removes it.
-    pub(super) fn set(&mut self, scope: Scope, id: Box<str>, capacity: Option<Capacity>) {
-        match capacity {
-            Some(capacity) => _ = self.0.insert((scope, id), capacity),
-            None => _ = self.0.remove(&(scope, id)),
-        }
-    }
-
     pub(super) fn load(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
         let mut reader = Reader::new(key);
         let scope = Scope::of(reader.u8()?)?;
@@ -50,7 +59,7 @@ impl Capacities {
             modified_ms: reader.u64()?,
         };
         reader.finish()?;
-        self.0.insert((scope, id.into()), capacity);
+        self.set(scope, id.into(), Some(capacity));
         Ok(())
     }
 }
@@ -73,7 +82,8 @@ impl State {
         writer.u64(capacity.created_ms);
         writer.u64(capacity.modified_ms);
         records.push(record::there(Table::Capacity, key.finish().into(), writer));
-        self.capacities.0.insert((draft.scope, draft.id.into()), capacity);
+        self.capacities.set(draft.scope, draft.id.into(), Some(capacity));
+        self.capacities_touched = true;
         self.done()
     }
 }

@@ -4,6 +4,7 @@
 //! know, so a new kind needs a new [cluster version](super::version).
 
 use crate::codec::{DecodeError, Reader, Writer};
+pub use crate::config::capacity::{Scope, Sizes};
 use crate::config::details::Details;
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
@@ -111,24 +112,6 @@ pub struct CapacityDraft<'a> {
     /// Of the namespace or group.
     pub id: &'a str,
     pub sizes: Sizes,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[repr(u8)]
-pub enum Scope {
-    Namespace = 1,
-    Group = 2,
-}
-
-/// The numbers of a quota. 0 stands for the default of the settings.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Sizes {
-    /// Number of configs.
-    pub quota: u32,
-    /// Bytes of one content.
-    pub content_bytes: u32,
-    pub aggregate_count: u32,
-    pub aggregate_bytes: u32,
 }
 
 impl<'a> Command<'a> {

@@ -4,15 +4,15 @@ use crate::config::details::Details;
 use crate::config::entry;
 use crate::config::entry::{Draft, Entry, Gray, Variant};
 use crate::config::gray::TAG_PREFIX;
-use crate::config::rules::{Limits, Quotas};
+use crate::config::rules::Limits;
 use crate::durable::answer::Answer;
-use crate::durable::command::{GrayDraft, Publish, Remove, Scope};
+use crate::durable::capacity::{self, Counts};
+use crate::durable::command::{GrayDraft, Publish, Remove};
 use crate::durable::history::{Operation, Row};
 use crate::durable::state::{Author, Removal, State, Touched};
 use crate::durable::{Record, Table, record};
 use crate::key::{ConfigKey, ConfigName};
 use nacre_proto::code::Code;
-use std::sync::Arc;
 
 /// Source data for the history row.
 #[derive(Clone, Copy)]
@@ -53,7 +53,9 @@ impl State {
                 let text = "Cas publish fail, server md5 may have changed.";
                 return Err(Answer::refused(Code::ResourceConflict, text));
             }
-            return self.check_capacity(publish, formal.is_some());
+            let (total, of_namespace) = (self.census.total, self.census.of(publish.name.namespace));
+            let counts = formal.is_none().then_some(Counts { total, of_namespace });
+            return capacity::check(&self.capacities, publish, counts);
         };
         let grays = entry.map_or(&[][..], |entry| &entry.grays);
         let there = grays.iter().find(|gray| *gray.name == *draft.name);
@@ -65,31 +67,6 @@ impl State {
         if there.is_none() && grays.len() >= max as usize {
             let text = format!("gray config version is over max count :{max}");
             return Err(Answer::refused(Code::GrayOverMaxVersion, text));
-        }
-        Ok(())
-    }
-
-    /// In Nacos' order. A new config: the cluster's count, the size, the namespace's count. An
-    /// existing one: only the size.
-    fn check_capacity(&self, publish: &Publish<'_>, existed: bool) -> Result<(), Answer> {
-        let Some(quotas) = &publish.limits.quotas else { return Ok(()) };
-        let Quotas { cluster, namespace: namespace_max, content_bytes } = *quotas;
-        let name = publish.name;
-        let place = || format!("[group={}, namespaceId={}].", name.group, name.namespace);
-        let count =
-            |code| Err(Answer::refused(code, format!("Configuration limit exceeded {}", place())));
-        if !existed && self.census.total >= cluster as usize {
-            return count(Code::ClusterQuotaReached);
-        }
-        let own = self.capacities.get(Scope::Namespace, name.namespace);
-        let own = own.map(|capacity| capacity.sizes).unwrap_or_default();
-        let or = |own: u32, default: u32| if own == 0 { default } else { own } as usize;
-        if publish.content.len() > or(own.content_bytes, content_bytes) {
-            let text = format!("Configuration content size limit exceeded {}", place());
-            return Err(Answer::refused(Code::ContentTooLarge, text));
-        }
-        if !existed && self.census.of(name.namespace) >= or(own.quota, namespace_max) {
-            return count(Code::TenantQuotaReached);
         }
         Ok(())
     }
@@ -270,14 +247,11 @@ impl State {
     /// `existed`: whether the formal config existed before.
     pub(super) fn put(&mut self, entry: Entry, existed: bool, told: bool) {
         self.touched.push(Touched { key: entry.key.clone(), existed, told });
-        if entry.formal.is_none() && entry.grays.is_empty() {
-            return self.configs.remove(entry.key.name());
-        }
-        self.configs.put(Arc::new(entry));
+        self.store(entry);
     }
 }
 
 /// The key of the entry, or a new one if there is no entry.
 fn key_of(there: Option<&Entry>, name: ConfigName<'_>) -> ConfigKey {
-    there.map_or_else(|| ConfigKey::new(name), |there| there.key.clone())
+    there.map_or_else(|| ConfigKey::from_valid(name), |there| there.key.clone())
 }

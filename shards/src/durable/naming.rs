@@ -2,7 +2,7 @@
 //! encoding.
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::key::ServiceKey;
+use crate::key::{NAME_PART_BYTES_MAX, ServiceKey};
 use crate::naming::host::Host;
 
 /// One change. Texts and sizes were checked before it was proposed. Whether services and instances
@@ -120,16 +120,13 @@ pub struct PlaceDraft<'a> {
     pub seen: u64,
 }
 
-/// Maximum bytes of one part of a name, as in a [`ServiceKey`].
-const PART_BYTES_MAX: usize = u16::MAX as usize;
-
 impl<'a> Named<'a> {
     pub fn of(key: &'a ServiceKey) -> Self {
         Self { namespace: key.namespace(), group: key.group(), service: key.service() }
     }
 
-    pub fn key(self) -> ServiceKey {
-        ServiceKey::new(self.namespace, self.group, self.service)
+    pub(crate) fn key(self) -> ServiceKey {
+        ServiceKey::from_valid(self.namespace, self.group, self.service)
     }
 
     pub(crate) fn write(self, writer: &mut Writer) {
@@ -142,7 +139,7 @@ impl<'a> Named<'a> {
         let named =
             Self { namespace: reader.text()?, group: reader.text()?, service: reader.text()? };
         let longest = named.namespace.len().max(named.group.len()).max(named.service.len());
-        if longest > PART_BYTES_MAX {
+        if longest > NAME_PART_BYTES_MAX {
             return Err(INVALID_SERVICE_NAME);
         }
         Ok(named)

@@ -121,7 +121,7 @@ impl HistoryRow {
             number,
             operation: row.operation,
             at_ms: row.at_ms,
-            key: ConfigKey::new(row.name),
+            key: ConfigKey::from_valid(row.name),
             source_user: row.source_user.into(),
             source_ip: row.source_ip.into(),
             gray: row.gray.map(gray),
@@ -267,7 +267,7 @@ mod tests {
     use nacre_proto::request::{Kind, Request};
 
     fn key() -> ConfigKey {
-        ConfigKey::new(ConfigName { data_id: "a", group: "g", namespace: "public" })
+        ConfigKey::from_valid(ConfigName { data_id: "a", group: "g", namespace: "public" })
     }
 
     fn numbers(state: &State, question: &StateQuery) -> (usize, Vec<u64>) {

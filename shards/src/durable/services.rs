@@ -7,13 +7,16 @@
 
 mod record;
 
+pub(super) use record::cluster_of;
+
+use crate::budget::usage::Ledger;
 use crate::codec::{DecodeError, Reader};
-use crate::durable::Record;
 use crate::durable::answer::Answer;
 use crate::durable::naming::{
     Change, ClusterDraft, EditDraft, Flips, Form, Mode, Named, PlaceDraft, Places, Texts,
 };
 use crate::durable::state::State;
+use crate::durable::{Record, footprint};
 use crate::key::{SLOTS, ServiceKey};
 use crate::naming::host::Host;
 use crate::naming::replicated::{Cluster, Entry, Explicit, Override, PersistentInstance};
@@ -140,12 +143,15 @@ impl Services {
     }
 
     /// Publishes the changes to readers.
-    pub fn settle(&mut self, shared: &Shared) {
+    pub fn settle(&mut self, shared: &Shared, ledger: &mut Ledger) {
         for (key, draft) in std::mem::take(&mut self.drafts) {
             let slot = key.slot();
             let entries = &mut self.slots[slot as usize];
             let entry = draft.finish(key);
-            match (shared::find(entries, &entry.key), entry.is_empty()) {
+            let found = shared::find(entries, &entry.key);
+            let old = found.map(|at| footprint::service(&entries[at])).unwrap_or_default();
+            ledger.add(entry.key.namespace(), footprint::service(&entry) - old);
+            match (found, entry.is_empty()) {
                 (Ok(at), true) => _ = entries.remove(at),
                 (Ok(at), false) if *entries[at] == entry => continue,
                 (Ok(at), false) => entries[at] = Arc::new(entry),
@@ -369,7 +375,7 @@ impl State {
         let key = service.key();
         let explicit = self.services.draft(&key).explicit();
         let mut clusters = explicit.clusters.to_vec();
-        let new = Arc::new(record::cluster_of(cluster));
+        let new = Arc::new(cluster_of(cluster));
         let find = |known: &Arc<Cluster>| (*known.name).cmp(cluster.name);
         match clusters.binary_search_by(find) {
             Ok(at) => clusters[at] = new,
@@ -515,7 +521,7 @@ fn settings(texts: &Texts<'_>) -> ServiceSettings {
 }
 
 /// The override of an instance after an edit.
-fn wanted(
+pub(super) fn wanted(
     before: Option<&Override>,
     place: &PlaceDraft<'_>,
     edit: &EditDraft<'_>,

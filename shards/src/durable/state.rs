@@ -5,6 +5,7 @@
 //! settings. What readers see changes only in [`State::settle`] and [`State::loaded`]. So a batch
 //! becomes visible as a whole, and reads continue while a snapshot is loaded.
 
+use crate::budget::usage::{Amount, Ledger};
 use crate::config::entry;
 use crate::config::entry::Entry;
 use crate::config::table::{Tables, TablesWriter};
@@ -16,7 +17,7 @@ use crate::durable::identity::Identity;
 use crate::durable::namespace::Namespaces;
 use crate::durable::services::Services;
 use crate::durable::switches::SwitchState;
-use crate::durable::{Record, Table, record, version};
+use crate::durable::{Record, Table, footprint, record, version};
 use crate::key::{ConfigKey, SLOTS};
 use crate::naming::fuzzy::NameChange;
 use nacre_proto::code::Code;
@@ -78,6 +79,9 @@ pub struct State {
     pub(super) history: History,
     pub(super) namespaces: Namespaces,
     pub(super) capacities: Capacities,
+    pub(super) capacities_touched: bool,
+    /// What each namespace uses of this state.
+    pub(super) ledger: Ledger,
     pub(super) identity: Identity,
     pub(super) services: Services,
     pub(super) switches: SwitchState,
@@ -137,6 +141,8 @@ impl State {
     /// An empty state that publishes only this part of its data.
     pub fn of_part(tables: Arc<Tables>, part: Part) -> Self {
         Self {
+            ledger: Ledger::new(tables.budget().usage().clone()),
+            capacities_touched: true,
             tables,
             part,
             configs: TablesWriter::default(),
@@ -191,11 +197,12 @@ impl State {
     pub fn settle(&mut self) -> Arc<[Change]> {
         self.removals.clear();
         if self.part != Part::Stored {
-            self.services.settle(self.tables.services());
+            self.services.settle(self.tables.services(), &mut self.ledger);
             if std::mem::take(&mut self.switches.touched) {
                 self.tables.switches().show(&self.switches.sets);
             }
         }
+        self.ledger.settle();
         if self.part == Part::Naming {
             self.touched.clear();
             return Arc::new([]);
@@ -203,6 +210,9 @@ impl State {
         self.configs.publish(&self.tables);
         if std::mem::take(&mut self.identity.touched) {
             self.tables.identities().show(&self.identity.there);
+        }
+        if std::mem::take(&mut self.capacities_touched) {
+            self.tables.set_capacities(self.capacities.clone());
         }
         self.tables.set_configs(self.census.total);
         let mut touched = std::mem::take(&mut self.touched);
@@ -240,7 +250,8 @@ impl State {
         self.census = ConfigCounts::default();
         self.history.clear();
         self.namespaces = Namespaces::default();
-        self.capacities = Capacities::default();
+        (self.capacities, self.capacities_touched) = (Capacities::default(), true);
+        self.ledger.clear();
         self.identity = Identity { touched: true, ..Identity::default() };
         self.services.clear();
         self.switches = SwitchState { touched: true, ..SwitchState::default() };
@@ -264,16 +275,22 @@ impl State {
         match record.table {
             Table::Config => {
                 let name = record::read_config_key(&record.key)?;
-                let formal = record::read_config(value)?;
-                self.load_entry(ConfigKey::new(name), |entry| {
+                let mut formal = record::read_config(value)?;
+                // Readers keep the old tables while a snapshot is loaded. Sharing unchanged content
+                // with them keeps the state from being in memory twice.
+                let visible = self.tables.get(name).and_then(|entry| entry.formal.clone());
+                formal = visible.filter(|visible| *visible == formal).unwrap_or(formal);
+                self.load_entry(ConfigKey::from_valid(name), |entry| {
                     entry.formal = Some(formal);
                 });
                 self.census.appeared(name.namespace);
             }
             Table::Gray => {
                 let (name, gray) = record::read_gray_key(&record.key)?;
+                let visible = self.tables.get(name).and_then(|entry| entry.gray(gray).cloned());
                 let gray = record::read_gray(gray, value)?;
-                self.load_entry(ConfigKey::new(name), |entry| {
+                let gray = visible.filter(|visible| *visible == gray).unwrap_or(gray);
+                self.load_entry(ConfigKey::from_valid(name), |entry| {
                     let mut grays = std::mem::take(&mut entry.grays).into_vec();
                     grays.push(gray);
                     entry::sort(&mut grays);
@@ -286,7 +303,7 @@ impl State {
                 // Shares the key of the config, if the config still exists.
                 let key = match self.configs.get(row.name) {
                     Some(entry) => entry.key.clone(),
-                    None => ConfigKey::new(row.name),
+                    None => ConfigKey::from_valid(row.name),
                 };
                 self.unsorted.push((number, row.at_ms, weight, key));
             }
@@ -314,7 +331,20 @@ impl State {
             None => Entry { key, formal: None, grays: [].into() },
         };
         change(&mut entry);
-        self.configs.put(Arc::new(entry));
+        self.store(entry);
+    }
+
+    /// Replaces a config, or removes it if it has no variant.
+    pub(super) fn store(&mut self, entry: Entry) {
+        let name = entry.key.name();
+        let is_empty = entry.formal.is_none() && entry.grays.is_empty();
+        // With an external database, configs in the log are not served.
+        if self.part != Part::Naming {
+            let old = self.configs.get(name).map(|old| footprint::config(old));
+            let new = if is_empty { Amount::default() } else { footprint::config(&entry) };
+            self.ledger.add(name.namespace, new - old.unwrap_or_default());
+        }
+        if is_empty { self.configs.remove(name) } else { self.configs.put(Arc::new(entry)) }
     }
 
     /// Call after the last [`State::load`]. Publishes the state to readers. At the first start they

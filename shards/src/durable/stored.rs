@@ -107,6 +107,7 @@ impl State {
             StoredRow::Namespace { id, .. } if *id == *PUBLIC => {}
             StoredRow::Namespace { id, namespace } => self.namespaces.set(id, namespace),
             StoredRow::Capacity { scope, id, capacity } => {
+                self.capacities_touched |= self.capacities.get(scope, &id) != capacity.as_ref();
                 self.capacities.set(scope, id, capacity);
             }
             StoredRow::User { name, user } => {
@@ -263,7 +264,7 @@ impl Scratch {
     fn config_row(&self, name: ConfigName<'_>) -> StoredRow {
         let entry = self.0.configs.get(name);
         StoredRow::Config {
-            key: ConfigKey::new(name),
+            key: ConfigKey::from_valid(name),
             formal: entry.and_then(|entry| entry.formal.clone()),
             grays: entry.map_or_else(Default::default, |entry| entry.grays.clone()),
         }
@@ -300,6 +301,7 @@ impl Scratch {
         }
         state.census = Default::default();
         state.history.clear();
+        state.ledger.clear();
         state.namespaces = Default::default();
         state.capacities = Default::default();
         state.identity = Identity::default();

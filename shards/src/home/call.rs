@@ -104,7 +104,13 @@ impl HomeState {
     }
 
     /// Errors after row 8. A response with errorCode 503 is delayed by a second.
-    fn refuse(&mut self, waiter: Waiter, kind: Kind, refusal: &Refusal, turn: &mut Turn<'_>) {
+    pub(crate) fn refuse(
+        &mut self,
+        waiter: Waiter,
+        kind: Kind,
+        refusal: &Refusal,
+        turn: &mut Turn<'_>,
+    ) {
         if refusal.error_code != 503 && refusal.error_code != NOT_NAMING {
             self.counters.refusals.invalid += 1;
         }

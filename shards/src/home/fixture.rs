@@ -164,7 +164,7 @@ pub fn setup(source: &str, module: &str, abilities: bool) -> ConnectionSetupRequ
 pub fn service(n: usize) -> ServiceKey {
     let map = Map { cores: 2 };
     (0..)
-        .map(|n| ServiceKey::new("public", "DEFAULT_GROUP", &format!("orders-{n}")))
+        .map(|n| ServiceKey::from_valid("public", "DEFAULT_GROUP", &format!("orders-{n}")))
         .filter(|key| map.owner(key) == Owner(OWNER))
         .nth(n)
         .expect("core 1 owns half of all names")

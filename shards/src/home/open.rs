@@ -153,7 +153,7 @@ mod tests {
     fn delete() -> Call {
         let names = (0..).map(|number| format!("s{number}"));
         let others = |name: &String| {
-            let key = ServiceKey::new("public", "DEFAULT_GROUP", name);
+            let key = ServiceKey::from_valid("public", "DEFAULT_GROUP", name);
             Map { cores: 2 }.owner(&key).0 == OWNER
         };
         let service = names.into_iter().find(others).expect("the sequence is infinite");

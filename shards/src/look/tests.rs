@@ -11,7 +11,8 @@ use crate::settings::Settings;
 
 /// A service that the other core owns.
 fn service(name: &str) -> ServiceKey {
-    let names = (0..).map(|number| ServiceKey::new("public", "G", &format!("{name}{number}")));
+    let names =
+        (0..).map(|number| ServiceKey::from_valid("public", "G", &format!("{name}{number}")));
     let mut others = names.into_iter().filter(|key| Map { cores: 2 }.owner(key).0 == Core(1));
     others.next().expect("the sequence is infinite")
 }
@@ -119,7 +120,7 @@ fn who_has_left_is_still_told_of() {
 #[test]
 fn listeners_and_what_they_said_they_have() {
     let mut bench = Fixture::new(Settings::default());
-    let key = ConfigKey::new(ConfigName { data_id: "d", group: "G", namespace: "public" });
+    let key = ConfigKey::from_valid(ConfigName { data_id: "d", group: "G", namespace: "public" });
     let topic = Topic::Config(key.clone());
     let conn = bench.client(1);
     let md5 = Some(Md5::of("x"));
@@ -345,7 +346,7 @@ fn many_publishers_and_pollers_are_shown_in_pieces_each_once() {
     use crate::message::inspection::clients::{Client, Cursor, FollowerFilter};
     let count = INSPECTION_ROWS_MAX as u32 * 2 + 10;
     let (mut shard, now) = with_clients(count);
-    let service = ServiceKey::new("public", "DEFAULT_GROUP", "s");
+    let service = ServiceKey::from_valid("public", "DEFAULT_GROUP", "s");
     let (mut ips, mut steps) = (Vec::new(), 0);
     let mut at = Some(Cursor::default());
     while let Some(cursor) = at {

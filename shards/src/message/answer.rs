@@ -1,7 +1,8 @@
 //! Results of calls. Each API writes them in its own format.
 
+use crate::budget::Rejection;
 use crate::durable::question::StateReply;
-use crate::key::ServiceKey;
+use crate::key::{NameError, ServiceKey};
 use crate::message::inspection::InspectionReply;
 use crate::message::order::{Approved, Place};
 use crate::naming::detail::ServiceDetail;
@@ -146,5 +147,17 @@ impl Refused {
     /// A limit is reached, or a queue between cores is full.
     pub fn busy(text: &'static str) -> Self {
         Self::new(Reason::Busy, Code::OverThreshold, text)
+    }
+}
+
+impl From<NameError> for Refused {
+    fn from(_: NameError) -> Self {
+        Self::invalid(NameError::MESSAGE)
+    }
+}
+
+impl From<Rejection> for Refused {
+    fn from(rejection: Rejection) -> Self {
+        Self::busy(rejection.message())
     }
 }

@@ -109,8 +109,7 @@ impl Pattern {
 pub fn parse_key(text: &str) -> Option<ServiceKey> {
     let (namespace, rest) = text.split_once("@@")?;
     let (group, service) = rest.split_once("@@")?;
-    let fits = namespace.len().max(group.len()).max(service.len()) <= usize::from(u16::MAX);
-    fits.then(|| ServiceKey::new(namespace, group, service))
+    ServiceKey::new(namespace, group, service).ok()
 }
 
 /// `changedType` of fuzzy watch messages.
@@ -177,7 +176,7 @@ mod tests {
 
     #[test]
     fn keys_read_back() {
-        let key = ServiceKey::new("n", "g", "s@@x");
+        let key = ServiceKey::from_valid("n", "g", "s@@x");
         assert_eq!(parse_key(key.text()), Some(key));
         assert_eq!(parse_key("n@@g"), None);
         assert_eq!(parse_key(&format!("{}@@g@@s", "n".repeat(70_000))), None);

@@ -8,6 +8,7 @@ mod checked;
 mod edit;
 mod form;
 
+use crate::budget::usage::Amount;
 use crate::key::{Core, ServiceKey};
 use crate::naming::check::is_blank;
 use crate::naming::digits::Digits;
@@ -43,6 +44,15 @@ impl Publication {
             Publication::One(host) => std::slice::from_mut(host),
             Publication::Batch(hosts) => hosts,
         }
+    }
+
+    /// What it counts against the memory budget and the instance quota.
+    pub fn footprint(&self, service: &ServiceKey) -> Amount {
+        /// The records of the publication and, at worst, of a service of its own.
+        const RECORD_BYTES: usize = 256;
+        let instance_bytes = (RECORD_BYTES + service.text().len()) as i64;
+        let hosts = self.hosts().iter().map(|host| host.footprint(service));
+        Amount { instance_bytes, ..Amount::default() } + hosts.sum()
     }
 
     /// Heap and own bytes, as requested from the allocator.
@@ -251,6 +261,16 @@ impl Host {
     /// Bytes of its texts.
     pub fn text_bytes(&self) -> usize {
         self.text.len()
+    }
+
+    /// What it counts against the memory budget and the instance quota. That includes two service
+    /// lists, because the previous one is being sent while the next one is built.
+    pub fn footprint(&self, service: &ServiceKey) -> Amount {
+        /// Member names and default values in a list.
+        const LISTED_BYTES: usize = 320;
+        let listed = LISTED_BYTES + self.text.len() + 2 * service.grouped().len();
+        let instance_bytes = (size_of::<Self>() + self.text.len() + 2 * listed) as i64;
+        Amount { instances: 1, instance_bytes, ..Amount::default() }
     }
 
     /// Its cluster, `DEFAULT` unless named.

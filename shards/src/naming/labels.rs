@@ -100,7 +100,9 @@ mod tests {
 
     fn labels(names: &[&str]) -> Labels {
         let mut labels = Labels::new(RandomState::with_seeds(1, 2, 3, 4));
-        names.iter().for_each(|name| labels.insert(ServiceKey::new("public", "A_GROUP", name)));
+        names
+            .iter()
+            .for_each(|name| labels.insert(ServiceKey::from_valid("public", "A_GROUP", name)));
         labels
     }
 
@@ -132,7 +134,7 @@ mod tests {
         assert!(labels.alike("other", "a-group", "orders").is_empty());
         assert!(labels.alike("public", "b-group", "orders").is_empty());
         for name in names {
-            labels.remove(&ServiceKey::new("public", "A_GROUP", name));
+            labels.remove(&ServiceKey::from_valid("public", "A_GROUP", name));
         }
         assert!(labels.keys.is_empty() && labels.by_label.is_empty());
     }
@@ -141,9 +143,9 @@ mod tests {
     fn all_names_with_one_label_are_told_up_to_a_limit() {
         let mut labels = labels(&["a.b", "A.B", "a-b"]);
         assert_eq!(found(&labels, "a-b").len(), ALIKE_MAX);
-        labels.remove(&ServiceKey::new("public", "A_GROUP", "a.b"));
+        labels.remove(&ServiceKey::from_valid("public", "A_GROUP", "a.b"));
         assert_eq!(found(&labels, "a-b"), ["A.B", "a-b"]);
-        labels.remove(&ServiceKey::new("public", "A_GROUP", "A.B"));
+        labels.remove(&ServiceKey::from_valid("public", "A_GROUP", "A.B"));
         assert_eq!(found(&labels, "a-b"), ["a-b"]);
     }
 }

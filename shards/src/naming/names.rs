@@ -234,7 +234,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn key(name: &str) -> ServiceKey {
-        ServiceKey::new("n", "g", name)
+        ServiceKey::from_valid("n", "g", name)
     }
 
     fn names<'a>(keys: impl Iterator<Item = &'a ServiceKey>) -> Vec<&'a str> {

@@ -214,7 +214,7 @@ mod tests {
     fn publication(port: i64) -> Box<Publication> {
         let instance = Instance { ip: Some("1".into()), port, ..Instance::default() };
         let now = Now { tick_ms: 0, unix_ms: 0 };
-        let service = ServiceKey::new("n", "g", "s");
+        let service = ServiceKey::from_valid("n", "g", "s");
         Box::new(Publication::One(Host::new(&instance, &service, &mut Ids::new(Core(0)), now)))
     }
 

@@ -327,7 +327,7 @@ mod tests {
             let metadata = metadata.iter().copied().collect();
             let ip = Some("10.0.0.1".into());
             let instance = Instance { ip, port: 80, metadata, weight, ..Instance::default() };
-            let key = ServiceKey::new("n", "g", "s");
+            let key = ServiceKey::from_valid("n", "g", "s");
             Host::new(&instance, &key, &mut Ids::new(Core(0)), now)
         };
         let none = Override {

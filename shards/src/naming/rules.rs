@@ -9,7 +9,7 @@ pub struct Rules {
     pub param_check: bool,
     /// `nacos.naming.service.metadata.length`: UTF-16 units of all keys and values of one instance.
     pub metadata_units_max: usize,
-    /// `nacos.naming.fuzzy.watch.max.pattern.count`: patterns one directory core keeps.
+    /// `nacos.naming.fuzzy.watch.max.pattern.count`: patterns of one namespace.
     pub fuzzy_patterns_max: usize,
     /// `nacos.naming.fuzzy.watch.max.pattern.match.service.count`: names kept per pattern.
     pub fuzzy_matches_max: usize,

@@ -5,7 +5,7 @@
 //! that text.
 
 use crate::key::ServiceKey;
-use crate::limits::{FILTERED_BODIES_MAX, VIEW_BYTES_MAX};
+use crate::limits::{FILTERED_BODIES_MAX, FILTERED_BYTES_MAX, VIEW_BYTES_MAX};
 use crate::naming::check::is_blank;
 use crate::naming::digits::Digits;
 use crate::naming::host::{Grouped, Host};
@@ -372,7 +372,8 @@ impl BodyCache {
             return body.clone();
         }
         let body = view.build_body(filter, true);
-        if self.kept.len() < FILTERED_BODIES_MAX {
+        let kept_bytes: usize = self.kept.iter().map(|(_, body)| body.len()).sum();
+        if self.kept.len() < FILTERED_BODIES_MAX && kept_bytes < FILTERED_BYTES_MAX {
             self.kept.push((filter.clone(), body.clone()));
         }
         body

@@ -96,6 +96,11 @@ impl OwnerState {
         via: NodeSet,
     ) -> Outcome {
         let (lived_ms, times) = (self.run_time_ms(now), self.times(beats));
+        let publication = Box::new(Publication::One(host));
+        let host = &publication.hosts()[0];
+        let known = self.services.find(key);
+        let known = known.and_then(|id| self.heartbeats.find(id, host.ip(), host.port()));
+        self.admit(key, known.map(|at| self.heartbeats.publisher(at)), &publication)?;
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
         if !service.takes_clients(now.tick_ms) {
             let text = format!(
@@ -106,12 +111,12 @@ impl OwnerState {
         }
         let healthy = host.healthy();
         let (wheel, address) = (&mut self.wheel, (id, host.ip(), host.port()));
-        let at = match self.heartbeats.find(id, host.ip(), host.port()) {
+        let at = match known {
             Some(at) => {
                 self.heartbeats.renew(at, registration, healthy, times, lived_ms, wheel);
                 let before = service.publishers.get(self.heartbeats.publisher(at));
                 // A repetition costs the other nodes nothing.
-                if before.map(Publication::hosts) != Some(std::slice::from_ref(&host)) {
+                if before.map(Publication::hosts) != Some(publication.hosts()) {
                     self.rename(id, at);
                 }
                 at
@@ -129,7 +134,6 @@ impl OwnerState {
         self.heartbeats.add_via(at, via);
         let publisher = self.heartbeats.publisher(at);
         let (ip, port) = (host.ip().to_owned(), host.port());
-        let publication = Box::new(Publication::One(host));
         match self.put(now, key, publisher, publication) {
             Ok(id) => {
                 self.replace_earlier(now, id, publisher);
@@ -268,6 +272,10 @@ impl OwnerState {
     /// Subscribes a polling client. The service may have no publisher yet: the first one is a
     /// change.
     fn follow(&mut self, now: Now, key: &ServiceKey, filter: &Filter, poller: Poller) {
+        // The client polls anyway.
+        if self.log.tables.budget().admit_watches(0, 1).is_err() {
+            return;
+        }
         let lived_ms = self.run_time_ms(now);
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
         match self.pollers.follow(id, poller, filter, lived_ms, &mut self.wheel) {

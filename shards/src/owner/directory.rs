@@ -7,7 +7,7 @@
 //! by (client, service) too.
 
 use crate::key::{ConnKey, Core, Home, ServiceKey};
-use crate::limits::CHANGES_PER_TURN_MAX;
+use crate::limits::{CHANGES_PER_TURN_MAX, FUZZY_PATTERNS_PER_CORE_MAX};
 use crate::message::CoreReply;
 use crate::message::call::Page;
 use crate::message::effect::Effect;
@@ -174,7 +174,7 @@ impl Directory {
     fn insert(&mut self, service: &ServiceKey) {
         if !self.namespaces.contains_key(service.namespace()) {
             self.namespaces.insert(service.namespace().into(), BTreeMap::new());
-            self.label(|| ServiceKey::new(service.namespace(), "", ""), true);
+            self.label(|| ServiceKey::from_valid(service.namespace(), "", ""), true);
         }
         let groups = self.namespaces.get_mut(service.namespace()).expect("just made");
         let is_new = !groups.contains_key(service.group());
@@ -185,7 +185,7 @@ impl Directory {
         let is_added = names.insert(service.clone());
         self.names += usize::from(is_added);
         if is_new {
-            self.label(|| ServiceKey::new(service.namespace(), service.group(), ""), true);
+            self.label(|| ServiceKey::from_valid(service.namespace(), service.group(), ""), true);
         }
         if is_added {
             self.label(|| service.clone(), true);
@@ -209,10 +209,10 @@ impl Directory {
             self.label(|| service.clone(), false);
         }
         if is_last {
-            self.label(|| ServiceKey::new(service.namespace(), service.group(), ""), false);
+            self.label(|| ServiceKey::from_valid(service.namespace(), service.group(), ""), false);
         }
         if is_very_last {
-            self.label(|| ServiceKey::new(service.namespace(), "", ""), false);
+            self.label(|| ServiceKey::from_valid(service.namespace(), "", ""), false);
         }
     }
 
@@ -313,10 +313,14 @@ impl Directory {
     /// `None`: too many patterns, or an invalid one (which the home core has refused before).
     fn add_pattern(&mut self, now: Now, text: &str) -> Option<usize> {
         let pattern = Pattern::parse(text)?;
-        if self.patterns.len() >= self.patterns_max {
+        let is_own = |watched: &Watched| watched.pattern.namespace() == pattern.namespace();
+        let is_at_limit = self.patterns.iter().filter(|it| is_own(it)).count() >= self.patterns_max;
+        if is_at_limit || self.patterns.len() >= FUZZY_PATTERNS_PER_CORE_MAX.max(self.patterns_max)
+        {
             // Nacos refuses until its cleaner has run; we remove a pattern without watchers at
             // once.
-            let idle = self.patterns.iter().position(|watched| watched.watchers.is_empty())?;
+            let is_idle = |it: &Watched| it.watchers.is_empty() && (!is_at_limit || is_own(it));
+            let idle = self.patterns.iter().position(is_idle)?;
             self.patterns.remove(idle);
         }
         let mut matched = BTreeSet::new();

@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn instances_that_move_are_limited_until_they_are_due() {
         let mut endings = Endings::default();
-        let service = ServiceKey::new("public", "g", "s");
+        let service = ServiceKey::from_valid("public", "g", "s");
         let client = ClientKey::Heartbeats { slot: 1, generation: 1 };
         while endings.has_room() {
             endings.moves(0, service.clone(), client);

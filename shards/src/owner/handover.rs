@@ -5,7 +5,7 @@
 //! over to it.
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::key::ServiceKey;
+use crate::key::{NameError, ServiceKey};
 use crate::message::answer::{Answer, Reason, Refused};
 use crate::message::order::{CheckedCall, Place};
 use crate::naming::host::{Beats, Host};
@@ -59,10 +59,7 @@ pub fn decode(bytes: &[u8]) -> Result<CheckedCall, DecodeError> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
     let (namespace, group, name) = (reader.text()?, reader.text()?, reader.text()?);
-    if [namespace, group].iter().any(|part| part.len() > usize::from(u16::MAX)) {
-        return Err("a name longer than 65,535 bytes");
-    }
-    let service = ServiceKey::new(namespace, group, name);
+    let service = ServiceKey::new(namespace, group, name).map_err(|_| NameError::MESSAGE)?;
     let order = match kind {
         REGISTER => {
             let (host, beats) = take_host(&mut reader)?;
@@ -169,7 +166,7 @@ mod tests {
     use nacre_proto::naming::Instance;
 
     fn calls() -> Vec<CheckedCall> {
-        let service = ServiceKey::new("public", "g", "orders");
+        let service = ServiceKey::from_valid("public", "g", "orders");
         let instance = Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() };
         let now = Now { tick_ms: 0, unix_ms: 1 };
         let host = Host::new(&instance, &service, &mut Ids::new(Core(0)), now);

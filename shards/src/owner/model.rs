@@ -74,7 +74,7 @@ fn view_ports(view: &View) -> Vec<i64> {
 impl World {
     fn new() -> Self {
         let owned = |key: &ServiceKey| MAP.owner(key).0 == Core(0);
-        let names = (0..).map(|name| ServiceKey::new("public", "G", &format!("s{name}")));
+        let names = (0..).map(|name| ServiceKey::from_valid("public", "G", &format!("s{name}")));
         Self {
             state: OwnerState::new(Core(0), MAP, 3, Rules::default()),
             now: Now { tick_ms: 0, unix_ms: 1_000_000 },

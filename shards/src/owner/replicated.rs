@@ -5,6 +5,7 @@
 //! compares. To remove settings and overrides that are no longer used, it proposes a command with
 //! the revision it saw, and checks again later; no client waits for the result.
 
+use crate::budget::usage::Ledger;
 use crate::config::table::Tables;
 use crate::durable::command::Command;
 use crate::durable::naming::{Change, Named, PlaceDraft, Places};
@@ -123,6 +124,7 @@ impl Log {
 impl OwnerState {
     /// Sets the tables with the replicated state; to be called before the first message.
     pub fn read_from(&mut self, tables: Arc<Tables>) {
+        self.ledger = Ledger::new(tables.budget().usage().clone());
         self.log.tables = tables;
     }
 

@@ -18,7 +18,8 @@ fn at(tick_ms: u64) -> Now {
 
 /// A name that core 0 owns.
 fn service(number: usize) -> ServiceKey {
-    let names = (0..).map(|salt| ServiceKey::new("public", "G", &format!("s{number:05}-{salt}")));
+    let names =
+        (0..).map(|salt| ServiceKey::from_valid("public", "G", &format!("s{number:05}-{salt}")));
     names.into_iter().find(|key| MAP.owner(key).0 == Core(0)).unwrap()
 }
 

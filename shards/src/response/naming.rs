@@ -4,6 +4,7 @@
 //! Clients accept the keys in any order; which keys are present is as in Nacos. Responses carry no
 //! `requestId`; requests to a client carry `headers` (empty) and `module`.
 
+use crate::budget::Rejection;
 use crate::durable::answer::{Answer, Uncommitted};
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
@@ -389,6 +390,12 @@ impl Refusal {
 pub(crate) fn over_limit(message: &'static str) -> Refusal {
     let message = Cow::Borrowed(message);
     Refusal { typed: true, result_code: 500, error_code: 503, message }
+}
+
+impl From<Rejection> for Refusal {
+    fn from(rejection: Rejection) -> Self {
+        over_limit(rejection.message())
+    }
 }
 
 #[cfg(test)]

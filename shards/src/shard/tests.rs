@@ -43,7 +43,7 @@ fn on_one_core_everything_happens_within_the_call() {
     assert!(!shard.started());
     handle(&mut shard, 0, Message::Started);
     let (provider, consumer) = (client(&mut shard, 1), client(&mut shard, 2));
-    let service = ServiceKey::new("public", "DEFAULT_GROUP", "orders");
+    let service = ServiceKey::from_valid("public", "DEFAULT_GROUP", "orders");
 
     let effects = call(&mut shard, 1, consumer, subscribe(&service, true, ""));
     let [Effect::Reply { body, .. }] = &effects[..] else { panic!("{effects:?}") };
@@ -80,7 +80,7 @@ fn changes_wait_for_room_and_are_tried_again_soon() {
     let provider = client(&mut shard, 1);
     shard.tick(now(1), &mut Effects::default());
     let service = (0..)
-        .map(|n| ServiceKey::new("public", "G", &format!("s{n}")))
+        .map(|n| ServiceKey::from_valid("public", "G", &format!("s{n}")))
         .find(|service| map.owner(service) == Owner(Core(0)))
         .unwrap();
     let waiter = crate::message::waiter::Waiter { conn: key(9), stream: 3 };

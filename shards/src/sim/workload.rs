@@ -33,7 +33,7 @@ pub enum Act {
 pub fn services(count: u64) -> Vec<ServiceKey> {
     let service = |n: u64| {
         let (namespace, group) = SPACES[n as usize % 2];
-        ServiceKey::new(namespace, group, &format!("s{n}"))
+        ServiceKey::from_valid(namespace, group, &format!("s{n}"))
     };
     (0..count).map(service).collect()
 }

@@ -425,6 +425,15 @@ keys! {
         "Interval of comparing the members' replicated state, at least 100. 0: no checks.";
     LINEARIZABLE_READS = "nacre.config.linearizable-reads", [], Shape::Flag, "false",
         "A config read on this node sees every acknowledged write, and fails without a quorum.";
+    MEMORY_LIMIT = "nacre.memory.limit", [],
+        Shape::Text("a size of at least 64MiB, such as 512MiB or 4GiB"), "",
+        "Memory limit of the node. Default: the lowest of cgroup, rlimit and physical memory.";
+    INSTANCE_QUOTA = "nacre.quota.instances", [],
+        Shape::Text("limits by namespace ID, such as *=10000,dev=500,prod=unlimited"), "",
+        "Maximum number of instances in a namespace.";
+    STORAGE_QUOTA = "nacre.quota.stored-bytes", [],
+        Shape::Text("sizes by namespace ID, such as *=64MiB,prod=unlimited"), "",
+        "Maximum size of the configs, persistent instances and service metadata in a namespace.";
     STORE_RESERVE = "nacre.store.reserve-bytes", [],
         Shape::Whole { min: 0, max: 1 << 50, unit: "bytes" }, "67108864",
         "Free space of the data directory's file system below which writes are refused.";

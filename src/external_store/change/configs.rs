@@ -31,7 +31,7 @@ pub fn change(
         Command::Remove(remove) => (remove.name, None, None),
         _ => return Err(Failure::Refused("this is no command about a config".to_owned())),
     };
-    let key = ConfigKey::new(name);
+    let key = ConfigKey::new(name).map_err(|error| Failure::Refused(error.to_string()))?;
     let there = Entry::read(session, tenants, &key, true)?;
     let mut known = vec![there.row()];
     let mut counted = Counted::default();

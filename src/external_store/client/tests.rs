@@ -46,7 +46,7 @@ fn row() -> StoredRow {
     let (md5, details) = (Md5::of("one"), Details::default());
     let draft = Draft { content: "one", md5, id: 1, created_ms: 1, modified_ms: 1, details };
     let formal = Some(Variant::new(&draft, None));
-    StoredRow::Config { key: ConfigKey::new(NAME), formal, grays: [].into() }
+    StoredRow::Config { key: ConfigKey::new(NAME).unwrap(), formal, grays: [].into() }
 }
 
 #[test]

@@ -4,6 +4,7 @@ use super::*;
 use crate::grpc::call::Gather;
 use crate::grpc::compress::{self, Encoding, InflateError};
 use crate::grpc::message::{PREFIX_BYTES, Prefix};
+use crate::heap;
 
 /// Why a request is refused. It is answered with a status; the connection stays open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -179,6 +180,7 @@ impl<S: Service> Intake<'_, S> {
         let limits = &self.codec.limits;
         if *self.body_bytes as usize + bytes > limits.connection_body_bytes_max
             || self.codec.body_bytes + bytes > limits.core_body_bytes_max
+            || !heap::admit_request(self.codec.body_bytes + bytes, gather.bytes.len() + bytes)
         {
             return Err(Refusal::NoRoom);
         }

@@ -1,5 +1,6 @@
 //! Responses: HEADERS, DATA as far as flow control and the socket allow, and the end.
 
+use crate::heap;
 use bytes::{Buf, Bytes};
 
 use super::*;
@@ -156,6 +157,7 @@ impl<C: Default> Connection<C> {
         let limits = &core.limits;
         if self.held_bytes as usize + bytes > limits.held_bytes_max
             || core.held_bytes + bytes > limits.core_held_bytes_max
+            || !heap::admit_backlog(self.held_bytes as usize)
         {
             return Sent::Closed(self.close(Reason::HeldTooMuch, core, out));
         }

@@ -34,16 +34,16 @@ pub struct Search {
 }
 
 impl Search {
-    fn filter(&self) -> FollowerFilter {
+    fn filter(&self) -> Result<FollowerFilter, Refused> {
         let (namespace, group, service) = &self.name;
-        match self.is_like {
+        Ok(match self.is_like {
             true => FollowerFilter::Like {
                 namespace: namespace.as_str().into(),
                 group: group.as_str().into(),
                 service: service.as_str().into(),
             },
-            false => FollowerFilter::One(ServiceKey::new(namespace, group, service)),
-        }
+            false => FollowerFilter::One(ServiceKey::new(namespace, group, service)?),
+        })
     }
 }
 
@@ -165,7 +165,7 @@ async fn of_all(api: &Api, search: &Search, from: u64, size: usize) -> Result<Pa
 
 /// The number of subscribers of this node, and some of them, merged or not.
 pub async fn own(api: &Api, search: &Search, from: u64, size: usize) -> Result<Page, Refused> {
-    let which = search.filter();
+    let which = search.filter()?;
     let mut counts = Vec::new();
     for core in api.core_query.cores() {
         counts.push((core, count(api, core, &which).await?));

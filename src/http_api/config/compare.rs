@@ -123,6 +123,7 @@ impl Comparison {
         let [here, there] = [0, 1].map(|at| {
             ConfigKey::new(ConfigName { data_id, group, namespace: &self.namespaces[at] })
         });
+        let (here, there) = (here.ok()?, there.ok()?);
         let may_read = |key: &ConfigKey| {
             let name = key.name();
             self.reader.may_read(Kind::Config, [name.namespace, group, data_id])

@@ -161,7 +161,7 @@ fn one(input: &Input<'_>, known: StateReply, id: u64) -> Answered {
 fn key(api: &Api, input: &Input<'_>) -> Result<ConfigKey, Fail> {
     let parts = Parts::of(input)?.given();
     let name = accept::config::named(parts, &api.facts.config).map_err(Refused::from)?;
-    Ok(ConfigKey::new(name))
+    Ok(ConfigKey::new(name).map_err(Refused::from)?)
 }
 
 fn id(input: &Input<'_>, name: &str) -> Result<u64, Fail> {

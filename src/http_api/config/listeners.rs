@@ -92,7 +92,7 @@ async fn gather(api: &Api, input: &Input<'_>, of: Listening) -> Result<Map<Strin
 pub async fn own(api: &Api, of: &Listening) -> Result<Map<String, Value>, Refused> {
     let of = match of {
         Listening::To((namespace, group, data_id)) => {
-            ListenerFilter::Config(ConfigKey::new(ConfigName { data_id, group, namespace }))
+            ListenerFilter::Config(ConfigKey::new(ConfigName { data_id, group, namespace })?)
         }
         Listening::Client(ip) => ListenerFilter::Client(ip.as_str().into()),
     };

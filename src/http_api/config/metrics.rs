@@ -56,7 +56,7 @@ pub async fn of_clients(api: &Api, input: &Input<'_>) -> Answered {
 fn key(api: &Api, input: &Input<'_>) -> Result<Box<str>, Fail> {
     let parts = Parts::of(input)?.given();
     let name = accept::config::named(parts, &api.facts.config).map_err(Refused::from)?;
-    let key = group_key(&ConfigKey::new(name));
+    let key = group_key(&ConfigKey::new(name).map_err(Refused::from)?);
     let is_blank = parts[2].is_none_or(is_blank) && input.version != Version::V3;
     let plain = key.strip_suffix(&format!("+{PUBLIC}")).filter(|_| is_blank);
     Ok(plain.unwrap_or(&key).into())

@@ -48,7 +48,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
     let content = input.form.get("content");
     let mine = within(content.map_or_else(|| required(input, "content", None), Ok)?, "content")?;
     accept::read::serving(&api.tables)?;
-    let key = ConfigKey::new(name);
+    let key = ConfigKey::new(name).map_err(Refused::from)?;
     let entry = api.tables.get(key.name()).filter(|entry| entry.formal.is_some());
     let published = entry.as_deref().map(readable).unwrap_or_default();
     let (mut base, mut deleted) = (None, Value::Null);

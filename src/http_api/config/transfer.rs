@@ -200,7 +200,8 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
         add(input, &mut report, unrecognized);
         return Ok(failed_with(input, Failure::Empty, &why, report));
     }
-    let mut report = put_all(api, input, &target, items, policy).await?;
+    let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
+    let mut report = put_all(api, input, &target, (names, items.into_iter()), policy).await?;
     add(input, &mut report, unrecognized);
     Ok(told(input, &report))
 }
@@ -274,17 +275,26 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
         let of = |entry: &&Arc<Entry>| entry.formal.as_ref().map(|formal| formal.id) == wanted.id();
         let Some(entry) = found.iter().find(of) else { continue };
         may(api, input, Action::Read, entry.key.name())?;
-        let Some(formal) = shown::formal(entry) else { continue };
-        let mut item = item(formal);
-        let given = |text: &Option<String>| text.clone().filter(|text| !text.trim().is_empty());
-        item.data_id = given(&wanted.data_id).unwrap_or(item.data_id);
-        item.group = given(&wanted.group).unwrap_or(item.group);
-        items.push(item);
+        let Some((name, formal)) = shown::formal(entry) else { continue };
+        let data_id = given(&wanted.data_id).unwrap_or(name.data_id);
+        let group = given(&wanted.group).unwrap_or(name.group);
+        items.push((data_id, group, (name, formal)));
     }
     if items.is_empty() {
         return Ok(failed(input, Failure::Empty, "no config has one of these ids"));
     }
-    Ok(told(input, &put_all(api, input, &target, items, policy).await?))
+    let names = items.iter().map(|(data_id, group, _)| ((*data_id).into(), (*group).into()));
+    // The same large config may be named many times, so each is copied only when it is published.
+    let copies = items.iter().map(|(data_id, group, source)| Item {
+        data_id: (*data_id).to_owned(),
+        group: (*group).to_owned(),
+        ..item(*source)
+    });
+    Ok(told(input, &put_all(api, input, &target, (names.collect(), copies), policy).await?))
+}
+
+fn given(text: &Option<String>) -> Option<&str> {
+    text.as_deref().filter(|text| !text.trim().is_empty())
 }
 
 /// The target namespace.
@@ -314,24 +324,25 @@ fn may(api: &Api, input: &Input<'_>, action: Action, name: ConfigName<'_>) -> Re
 }
 
 /// Publishes the configs one after the other. If the user may not write all of them, none is
-/// published.
+/// published. `names` has the data ID and group of each item.
 async fn put_all(
     api: &Api,
     input: &Input<'_>,
     target: &str,
-    items: Vec<Item>,
+    (names, items): (Vec<(String, String)>, impl Iterator<Item = Item>),
     policy: Policy,
 ) -> Result<Value, Fail> {
-    for item in &items {
-        let (data_id, group) = (&*item.data_id, &*item.group);
+    for (data_id, group) in &names {
         may(api, input, Action::Write, ConfigName { data_id, group, namespace: target })?;
     }
     if let Some(patience) = input.patience {
         patience.lasts(SECONDS_MAX);
     }
     let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
-    let mut items = items.into_iter();
-    for item in items.by_ref() {
+    let mut names = names.iter();
+    for (item, _) in items.zip(names.by_ref()) {
+        // Skipping awaits nothing, and copying the content may take milliseconds.
+        crate::executor::yield_now().await;
         let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
         let there = name.fits() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
         let mut named = json!({ "dataId": item.data_id, "group": item.group });
@@ -353,7 +364,7 @@ async fn put_all(
             break;
         }
     }
-    skipped.extend(items.map(|item| json!({ "dataId": item.data_id, "group": item.group })));
+    skipped.extend(names.map(|(data_id, group)| json!({ "dataId": data_id, "group": group })));
     let mut report = json!({ "succCount": done, "skipCount": skipped.len() });
     if !failed.is_empty() {
         report["failData"] = failed.into();

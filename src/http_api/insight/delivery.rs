@@ -46,10 +46,10 @@ pub async fn own(api: &Api, of: Followed, name: &Name) -> Result<Value, Refused>
     let reply = match of {
         Followed::Config => {
             let name = ConfigName { data_id: name, group, namespace };
-            delivery::of_config(api, ConfigKey::new(name)).await?
+            delivery::of_config(api, ConfigKey::new(name)?).await?
         }
         Followed::Service => {
-            delivery::of_service_here(api, ServiceKey::new(namespace, group, name)).await?
+            delivery::of_service_here(api, ServiceKey::new(namespace, group, name)?).await?
         }
     };
     let mut answer: Value = serde_json::from_slice(reply.body().bytes()).map_err(|_| strange())?;

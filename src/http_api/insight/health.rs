@@ -74,7 +74,7 @@ fn joined(places: &[At], hosts: &[Value], said: Said) -> (Vec<Value>, Vec<String
 /// What this node knows about instances of a service, each with its position in `places`.
 pub async fn own(api: &Api, service: &Name, places: &[At]) -> Result<Value, Refused> {
     let (namespace, group, name) = service;
-    let service = ServiceKey::new(namespace, group, name);
+    let service = ServiceKey::new(namespace, group, name)?;
     let core = api.core_query.map().owner(&service).0;
     let place = |(ip, port, cluster): &At| Place {
         ip: ip.as_str().into(),

@@ -211,7 +211,7 @@ mod tests {
     #[test]
     fn the_worst_is_named_first() {
         let row = |instances, healthy, protect_threshold, watched, listed| ServiceRow {
-            service: ServiceKey::new("public", "G", "s"),
+            service: ServiceKey::new("public", "G", "s").unwrap(),
             instances,
             healthy,
             publishers: instances,

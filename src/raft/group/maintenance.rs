@@ -6,7 +6,8 @@ use crate::process::memory;
 use crate::raft::fault::Fault;
 use crate::raft::limits::{
     CHECKPOINT_EVERY, GIVE_BACK_COMMANDS, LOG_KEEP_ALONE_BYTES, LOG_KEEP_BYTES,
-    LOG_KEEP_CATCH_UP_BYTES, LOG_KEEP_ENTRIES, LOOK_EVERY, REOPEN_FREE_BYTES_MIN,
+    LOG_KEEP_CATCH_UP_BYTES, LOG_KEEP_ENTRIES, LOOK_EVERY, MEMORY_SHARE_DIVISOR,
+    REOPEN_FREE_BYTES_MIN,
 };
 use crate::raft::machine::Machine;
 use crate::raft::runtime::CoreRuntime;
@@ -157,12 +158,16 @@ impl<M: Machine> Inner<M> {
         let members = Self::membership(raft);
         let others = || members.nodes().map(|(id, _)| *id).filter(|id| *id != self.identity.node);
         let keep = if others().next().is_none() { LOG_KEEP_ALONE_BYTES } else { LOG_KEEP_BYTES };
-        let usual = self.log.purge_for_bytes(keep).max(checkpointed.checked_sub(LOG_KEEP_ENTRIES));
+        let share = self.settings.memory_limit / MEMORY_SHARE_DIVISOR;
+        let usual = self
+            .log
+            .purge_for_bytes(keep.min(share))
+            .max(checkpointed.checked_sub(LOG_KEEP_ENTRIES));
         let timeout = self.settings.timing.quorum_timeout();
         let responding = others().filter(|node| self.has_responded(*node, timeout));
         let upto = match responding.map(|node| Self::matched(raft, node)).min() {
             Some(slowest) if slowest < usual => {
-                slowest.max(self.log.purge_for_bytes(LOG_KEEP_CATCH_UP_BYTES))
+                slowest.max(self.log.purge_for_bytes(LOG_KEEP_CATCH_UP_BYTES.min(2 * share)))
             }
             _ => usual,
         };

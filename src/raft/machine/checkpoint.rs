@@ -81,6 +81,12 @@ impl Waiting {
 }
 
 impl<M: Machine> Applied<M> {
+    /// Lowers [`CHECKPOINT_WAITING_BYTES_MAX`].
+    pub fn limit_pending_bytes(&self, bytes: u64) {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        self.waiting_bytes_max.set(bytes.clamp(CHECKPOINT_BYTES, CHECKPOINT_WAITING_BYTES_MAX));
+    }
+
     /// Whether enough has changed for a checkpoint.
     pub(super) fn is_due(&self) -> bool {
         let waiting = self.waiting.borrow();
@@ -111,7 +117,7 @@ impl<M: Machine> Applied<M> {
             return;
         }
         let too_much =
-            || this.waiting.borrow().bytes >= CHECKPOINT_WAITING_BYTES_MAX && this.writing.get();
+            || this.waiting.borrow().bytes >= this.waiting_bytes_max.get() && this.writing.get();
         poll_fn(|cx| {
             if !too_much() {
                 return Poll::Ready(());

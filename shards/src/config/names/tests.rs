@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use std::collections::BTreeSet;
 
 fn key(namespace: &str, group: &str, data_id: &str) -> ConfigKey {
-    ConfigKey::new(ConfigName { data_id, group, namespace })
+    ConfigKey::from_valid(ConfigName { data_id, group, namespace })
 }
 
 fn shown(names: &Names, range: Range<usize>) -> Vec<String> {

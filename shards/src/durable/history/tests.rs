@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 fn key(number: u8) -> ConfigKey {
     let data_id = format!("c{number}");
-    ConfigKey::new(ConfigName { data_id: &data_id, group: "g", namespace: "public" })
+    ConfigKey::from_valid(ConfigName { data_id: &data_id, group: "g", namespace: "public" })
 }
 
 /// The same logic with a plain list.

@@ -35,7 +35,7 @@ fn variant(content: &str, id: u64) -> Variant {
 }
 
 fn formal(formal: Option<Variant>) -> StoredRow {
-    StoredRow::Config { key: ConfigKey::new(NAME), formal, grays: [].into() }
+    StoredRow::Config { key: ConfigKey::from_valid(NAME), formal, grays: [].into() }
 }
 
 fn there(content: &str) -> StoredRow {

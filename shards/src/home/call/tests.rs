@@ -102,7 +102,7 @@ fn requests_go_to_their_owner_and_answers_come_back() {
 fn refusals_of_the_rules_are_typed_answers() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    let service = crate::key::ServiceKey::new("public", "bad group!", "s");
+    let service = crate::key::ServiceKey::from_valid("public", "bad group!", "s");
     let (kind, text, delay) = reply(&bench.register(conn, &service, "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 0));
     assert!(text.contains("Param check invalid"), "{text}");

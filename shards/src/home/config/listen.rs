@@ -9,14 +9,19 @@ use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::config::notify::Listener;
 use crate::home::push::subscription::{List, Stage};
-use crate::key::{ConfigKey, ConnKey};
+use crate::key::{ConfigKey, ConfigName, ConnKey};
 use crate::limits::{LISTENERS_PER_CONNECTION_MAX, LISTENERS_PER_CORE_MAX};
 use crate::response::naming::{Refusal, over_limit};
 
 impl HomeState {
-    /// Checks the limits for `more` further configs. Configs that the connection already listens to
-    /// are counted again, so a client near its limit may be refused early, but never late.
-    pub(crate) fn may_listen(&mut self, conn: ConnKey, more: usize) -> Result<(), Refusal> {
+    /// Checks the limits for further listeners. The limits on their number count configs that the
+    /// connection already listens to again, so a client may be rejected early, but never late.
+    pub(crate) fn may_listen(
+        &mut self,
+        conn: ConnKey,
+        names: &[ConfigName<'_>],
+    ) -> Result<(), Refusal> {
+        let more = names.len();
         let links = self.table.get(conn).and_then(|connection| connection.links.as_ref());
         let count = links.map_or(0, |links| links.listeners.count as usize);
         let over = count.saturating_add(more) > LISTENERS_PER_CONNECTION_MAX
@@ -24,6 +29,17 @@ impl HomeState {
         if over && more > 0 {
             self.counters.configs.listeners_refused += 1;
             return Err(over_limit("Too many configs listened to by this connection."));
+        }
+        let budget = self.config_tables.budget();
+        if !budget.has_watch_room(count, more) {
+            // SDKs periodically listen again to all their configs, which adds nothing.
+            let is_new = |name: &&ConfigName<'_>| {
+                self.listeners.find(conn.slot, &ConfigKey::from_valid(**name)).is_none()
+            };
+            let new = names.iter().filter(is_new).count();
+            if new > 0 {
+                budget.admit_watches(count, new)?;
+            }
         }
         Ok(())
     }

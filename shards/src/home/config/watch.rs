@@ -61,7 +61,7 @@ pub fn parse_group_key(text: &str) -> Option<ConfigKey> {
         return None;
     }
     let name = ConfigName { data_id: &data_id, group: &group, namespace };
-    name.fits().then(|| ConfigKey::new(name))
+    ConfigKey::new(name).ok()
 }
 
 #[cfg(test)]

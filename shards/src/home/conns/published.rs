@@ -31,9 +31,10 @@ impl Published {
         self.position(service).is_some()
     }
 
-    /// Adds a service, if it is not in the set.
+    /// Adds a service. The set keeps the key of the latest request.
     pub fn insert(&mut self, service: &ServiceKey, hasher: &RandomState) {
-        if self.contains(service) {
+        if let Some(at) = self.position(service) {
+            self.list[at] = service.clone();
             return;
         }
         self.list.push(service.clone());
@@ -55,6 +56,15 @@ impl Published {
             if let Some(moved) = self.list.get(at) {
                 index.insert(moved.clone(), at as u32);
             }
+        }
+    }
+
+    /// Undoes the insertion of a rejected request, unless a later request for the same service is
+    /// in flight. Each request allocates its own key, which identifies it.
+    pub fn retract(&mut self, service: &ServiceKey) {
+        let is_latest = |at: usize| std::ptr::eq(self.list[at].text(), service.text());
+        if self.position(service).is_some_and(is_latest) {
+            self.remove(service);
         }
     }
 
@@ -87,7 +97,7 @@ mod tests {
     #[test]
     fn stays_a_set_beyond_the_searched_list() {
         let hasher = RandomState::with_seed(1);
-        let key = |n: usize| ServiceKey::new("public", "G", &format!("s{n}"));
+        let key = |n: usize| ServiceKey::from_valid("public", "G", &format!("s{n}"));
         let mut published = Published::default();
         for round in 0..2 {
             for n in 0..100 {

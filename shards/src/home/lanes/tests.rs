@@ -12,7 +12,7 @@ fn what_may_not_be_refused_waits_in_order() {
     let limits = LaneLimits::for_cores(2);
     let sent = bench.turn(|home, turn| {
         for n in 0..limits.requests_max + 3 {
-            let service = crate::key::ServiceKey::new("n", "g", &n.to_string());
+            let service = crate::key::ServiceKey::from_valid("n", "g", &n.to_string());
             home.lanes.send_or_queue(Owner(OWNER), CoreRequest::Uninterested { service }, turn);
         }
     });
@@ -48,7 +48,7 @@ fn what_may_be_refused_waits_behind_a_crowd_that_leaves() {
     let share = limits.requests_max - limits.requests_reserved;
     bench.turn(|home, turn| {
         for n in 0..2 * limits.requests_max {
-            let service = crate::key::ServiceKey::new("n", "g", &n.to_string());
+            let service = crate::key::ServiceKey::from_valid("n", "g", &n.to_string());
             home.lanes.send_or_queue(Owner(OWNER), CoreRequest::Uninterested { service }, turn);
         }
         for _ in 0..share {

@@ -114,6 +114,7 @@ impl HomeState {
             self.counters.refusals.fuzzy_watches += 1;
             return Err(over_limit("Too many fuzzy watches on this connection."));
         }
+        self.config_tables.budget().admit_watches(0, 1)?;
         fuzzy.watches.push(Watching { pattern: pattern.into(), active: false });
         Ok(())
     }

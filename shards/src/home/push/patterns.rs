@@ -72,6 +72,11 @@ impl<N: Name> Patterns<N> {
         self.records.is_empty()
     }
 
+    /// The namespace of each watched pattern.
+    pub fn namespaces(&self) -> impl Iterator<Item = &str> {
+        self.records.iter().map(|(_, record)| record.pattern.namespace())
+    }
+
     /// Whether any connection watches this pattern.
     pub fn has(&self, text: &str) -> bool {
         self.by_text.contains_key(text)

@@ -37,6 +37,7 @@ impl HomeState {
             self.counters.refusals.subscriptions += 1;
             return Err(over_limit("Too many subscriptions on this connection."));
         }
+        self.config_tables.budget().admit_watches(connection.subscriptions.count as usize, 1)?;
         let filter = self.filters.take(filter.clone());
         let list = &mut connection.subscriptions;
         let index = self.subscriptions.add(conn.slot, list, service, filter);

@@ -34,11 +34,11 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         home.counters.configs.listens += 1;
         if !self.listen {
             for name in names {
-                home.unlisten(waiter.conn, &ConfigKey::new(name));
+                home.unlisten(waiter.conn, &ConfigKey::from_valid(name));
             }
             return Ok(Some(response::config::changed([].iter())));
         }
-        home.may_listen(waiter.conn, names.len())?;
+        home.may_listen(waiter.conn, &names)?;
         let who = home.who(waiter, tag);
         let mut changed = Vec::new();
         for (context, name) in contexts.iter().zip(names) {
@@ -49,7 +49,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             if !seen.map_or(given.is_empty(), |seen| seen.md5.is(given)) {
                 changed.push(context);
             }
-            let key = entry.map_or_else(|| ConfigKey::new(name), |entry| entry.key.clone());
+            let key = entry.map_or_else(|| ConfigKey::from_valid(name), |entry| entry.key.clone());
             let blank_tenant = accept::config::is_blank_tenant(&context.tenant);
             drop(slot);
             let listener = Listener { md5: Md5::parse(given), blank_tenant, tries: 0 };

@@ -28,7 +28,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         let Some(entry) = slot.get(op.name) else {
             drop(slot);
             if listens {
-                home.has_read(waiter.conn, &ConfigKey::new(op.name), None);
+                home.has_read(waiter.conn, &ConfigKey::from_valid(op.name), None);
             }
             return Ok(Some(response::config::not_found(op.tag)));
         };

@@ -95,7 +95,7 @@ mod tests {
         let metadata = metadata.iter().copied().collect();
         let instance =
             Instance { ip: Some("10.0.0.1".into()), port: 80, metadata, ..Instance::default() };
-        let (key, now) = (ServiceKey::new("n", "g", "s"), Now { tick_ms: 0, unix_ms: 0 });
+        let (key, now) = (ServiceKey::from_valid("n", "g", "s"), Now { tick_ms: 0, unix_ms: 0 });
         Host::new(&instance, &key, &mut Ids::new(Core(0)), now)
     }
 

@@ -123,7 +123,7 @@ mod tests {
     use serde_json::Value;
 
     fn key() -> ServiceKey {
-        ServiceKey::new("n", "g", "s")
+        ServiceKey::from_valid("n", "g", "s")
     }
 
     fn host(instance: &Instance<'_>) -> Host {

@@ -119,7 +119,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn host(instance: &Instance<'_>) -> Host {
-        let (key, now) = (ServiceKey::new("n", "g", "s"), Now { tick_ms: 0, unix_ms: 0 });
+        let (key, now) = (ServiceKey::from_valid("n", "g", "s"), Now { tick_ms: 0, unix_ms: 0 });
         Host::new(instance, &key, &mut Ids::new(Core(0)), now).persistent()
     }
 
@@ -179,7 +179,7 @@ mod tests {
             bytes[at] = byte;
             if let Ok(host) = Host::read_form(&mut Reader::new(&bytes)) {
                 let mut out = Vec::new();
-                host.write(&super::super::Grouped::of(&ServiceKey::new("n", "g", "s")), &mut out);
+                host.write(&super::super::Grouped::of(&ServiceKey::from_valid("n", "g", "s")), &mut out);
             }
         }
     }

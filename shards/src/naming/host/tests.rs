@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 const NOW: Now = Now { tick_ms: 5, unix_ms: 1_795_264_929_711 };
 
 fn service() -> ServiceKey {
-    ServiceKey::new("public", "DEFAULT_GROUP", "j31-svc")
+    ServiceKey::from_valid("public", "DEFAULT_GROUP", "j31-svc")
 }
 
 fn host(instance: &Instance<'_>) -> Host {

@@ -75,7 +75,7 @@ mod tests {
         let hasher = RandomState::with_seed(1);
         let now = Now { tick_ms: 0, unix_ms: 0 };
         for name in ["s", "with \"quotes\"", "é"] {
-            let key = ServiceKey::new("n", "g", name);
+            let key = ServiceKey::from_valid("n", "g", name);
             let instance = |port: i64, cluster: &'static str| {
                 let cluster_name = Some(cluster.into());
                 let ip = Some("10.0.0.1".into());

@@ -11,7 +11,7 @@ fn hasher() -> RandomState {
 }
 
 fn service() -> ServiceKey {
-    ServiceKey::new("public", "DEFAULT_GROUP", "j31-svc")
+    ServiceKey::from_valid("public", "DEFAULT_GROUP", "j31-svc")
 }
 
 /// (ip, cluster, healthy, enabled)

@@ -32,7 +32,7 @@ const A: &str = "10.0.0.1";
 const SELF: Core = Core(0);
 
 fn key() -> ServiceKey {
-    ServiceKey::new("public", "G", "s")
+    ServiceKey::from_valid("public", "G", "s")
 }
 
 fn place(ip: &str) -> Place {

@@ -18,7 +18,7 @@ struct Fixture {
 }
 
 fn key() -> ServiceKey {
-    ServiceKey::new("public", "G", "s")
+    ServiceKey::from_valid("public", "G", "s")
 }
 
 fn client(slot: u32) -> Waiter {

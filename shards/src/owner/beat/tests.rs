@@ -20,7 +20,7 @@ impl Fixture {
     }
 
     fn service(&mut self, name: &str) -> ServiceId {
-        self.services.get_or_create(&ServiceKey::new("n", "g", name), 0).0
+        self.services.get_or_create(&ServiceKey::from_valid("n", "g", name), 0).0
     }
 
     fn insert(&mut self, service: ServiceId, port: i32, times: Times, now_ms: u64) -> u32 {

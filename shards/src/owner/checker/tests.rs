@@ -26,7 +26,7 @@ impl Fixture {
             policy: Policy::default(),
             now_ms: 0,
             stalled_ms: 0,
-            service: ServiceKey::new("n", "g", "s"),
+            service: ServiceKey::from_valid("n", "g", "s"),
             probe: Some(Probe::Connect),
             check_port: None,
             members: None,
@@ -417,7 +417,7 @@ fn services_and_ports_are_told_apart() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     bench.put("10.0.0.1", 81, true);
-    bench.service = ServiceKey::new("n", "g", "t");
+    bench.service = ServiceKey::from_valid("n", "g", "t");
     bench.put("10.0.0.1", 80, true);
     bench.put("10.0.0.1", 80, true);
     assert_eq!(bench.checks.tally().checked, 3);

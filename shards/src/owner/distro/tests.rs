@@ -23,7 +23,7 @@ fn node() -> OwnerState {
 }
 
 fn service(n: u32) -> ServiceKey {
-    ServiceKey::new("public", "g", &format!("s{n}"))
+    ServiceKey::from_valid("public", "g", &format!("s{n}"))
 }
 
 fn client(slot: u32) -> ClientKey {

@@ -32,7 +32,7 @@ struct Fixture {
 }
 
 fn key() -> ServiceKey {
-    ServiceKey::new("public", "G", "s")
+    ServiceKey::from_valid("public", "G", "s")
 }
 
 fn host(port: i64, weight: f64) -> Host {

@@ -25,7 +25,7 @@ struct Fixture {
 }
 
 fn key() -> ServiceKey {
-    ServiceKey::new("public", "G", "s")
+    ServiceKey::from_valid("public", "G", "s")
 }
 
 impl Fixture {

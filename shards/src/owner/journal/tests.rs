@@ -8,7 +8,7 @@ const READER: Waiter = Waiter::of_ticket(Home(Core(0)), 7);
 
 fn event(namespace: &str, number: usize) -> Event {
     let (data_id, group) = (&*number.to_string(), "g");
-    let key = ConfigKey::new(ConfigName { data_id, group, namespace });
+    let key = ConfigKey::from_valid(ConfigName { data_id, group, namespace });
     let author = Author::default();
     let subject = Subject::Config { key, gray: "".into(), md5: Some(Md5([0; 16])), author };
     Event { unix_ms: 0, kind: Kind::ConfigChanged, subject }

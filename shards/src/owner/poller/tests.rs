@@ -14,7 +14,7 @@ impl Fixture {
     fn new() -> Self {
         let hasher = RandomState::with_seeds(1, 2, 3, 4);
         let mut services = Services::new(hasher.clone());
-        let service = services.get_or_create(&ServiceKey::new("n", "g", "s"), 0).0;
+        let service = services.get_or_create(&ServiceKey::from_valid("n", "g", "s"), 0).0;
         let pollers = Pollers::new(hasher);
         Self { pollers, wheel: Wheel::default(), service, now_ms: 1_000, ended: Vec::new() }
     }

@@ -19,7 +19,7 @@ fn now(tick_ms: u64) -> Now {
 }
 
 fn service() -> ServiceKey {
-    ServiceKey::new("public", "g", "orders")
+    ServiceKey::from_valid("public", "g", "orders")
 }
 
 /// A node of one core that knows of no other one, and so judges all clients itself.

@@ -14,7 +14,7 @@ fn read<M: Named>(body: &Body) -> M {
 }
 
 fn key(namespace: &str) -> ConfigKey {
-    ConfigKey::new(ConfigName { data_id: "a.yaml", group: "G", namespace })
+    ConfigKey::from_valid(ConfigName { data_id: "a.yaml", group: "G", namespace })
 }
 
 #[test]
@@ -107,12 +107,13 @@ fn the_end_of_a_synchronisation_has_no_contexts() {
 
 #[test]
 fn group_keys_are_escaped() {
-    let odd = ConfigKey::new(ConfigName { data_id: "a+b", group: "100%", namespace: "public" });
+    let odd =
+        ConfigKey::from_valid(ConfigName { data_id: "a+b", group: "100%", namespace: "public" });
     assert_eq!(group_key(&odd), "a%2Bb+100%25+public");
     assert_eq!(crate::home::config::watch::parse_group_key(&group_key(&odd)), Some(odd));
     assert_eq!(
         crate::home::config::watch::parse_group_key("a+b"),
-        Some(ConfigKey::new(ConfigName { data_id: "a", group: "b", namespace: "public" }))
+        Some(ConfigKey::from_valid(ConfigName { data_id: "a", group: "b", namespace: "public" }))
     );
     for text in ["", "a", "a+b+c+d"] {
         assert_eq!(crate::home::config::watch::parse_group_key(text), None, "{text}");

@@ -10,7 +10,7 @@ fn json_of(body: &Body) -> Value {
 }
 
 fn key(name: &str) -> ServiceKey {
-    ServiceKey::new("public", "DEFAULT_GROUP", name)
+    ServiceKey::from_valid("public", "DEFAULT_GROUP", name)
 }
 
 /// Recorded messages of a Nacos server to Java 3.1.1 and 2.5.1 and Go 2.3.2, one of each shape:

@@ -183,7 +183,7 @@ fn a_listener_has_what_it_has_read() {
     centre.publish("a", "1");
     centre.listen(conn, "a", r#""""#, ONE);
     centre.publish("a", "2");
-    let key = ConfigKey::new(ConfigName { namespace: "public", group: "g", data_id: "a" });
+    let key = ConfigKey::from_valid(ConfigName { namespace: "public", group: "g", data_id: "a" });
     let has = |centre: &ConfigFixture| {
         let listeners = &centre.bench.home.listeners;
         listeners.records[listeners.find(conn.slot, &key).unwrap()].client.md5

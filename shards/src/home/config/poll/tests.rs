@@ -19,7 +19,7 @@ fn centre() -> ConfigFixture {
 }
 
 fn key(data_id: &str) -> ConfigKey {
-    ConfigKey::new(ConfigName { data_id, group: "g", namespace: "public" })
+    ConfigKey::from_valid(ConfigName { data_id, group: "g", namespace: "public" })
 }
 
 fn want(data_id: &str, md5: &str) -> PollItem {

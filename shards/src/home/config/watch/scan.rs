@@ -10,6 +10,7 @@ use crate::home::push::fuzzy_delivery::{Fuzzy, Pace};
 use crate::home::push::patterns::Patterns;
 use crate::home::turn::Turn;
 use crate::key::{ConfigKey, ConnKey, SLOTS};
+use crate::limits::FUZZY_PATTERNS_PER_CORE_MAX;
 use crate::message::body::Body;
 use crate::message::waiter::Waiter;
 use crate::naming::fuzzy::{NameChange, Pattern, Watch};
@@ -79,22 +80,27 @@ impl HomeState {
         // This watch also covers what an unfinished earlier one would have sent.
         let from_nothing = self.end_scans(waiter, &watch.pattern, turn);
         watch.initializing |= from_nothing;
-        if self.patterns_with(&watch.pattern) > self.settings.config.fuzzy_patterns_max {
+        let pattern = Pattern::parse(&watch.pattern).expect("parsed when it was accepted");
+        if !self.has_pattern_room(&watch.pattern, pattern.namespace()) {
             self.counters.configs.patterns_refused += 1;
             return Err(over(Code::FuzzyWatchPatternOverLimit));
         }
         self.watch::<Configs>(waiter.conn, &watch.pattern)?;
-        let pattern = Pattern::parse(&watch.pattern).expect("parsed when it was accepted");
         let found = BTreeSet::new();
         self.scans.push_back(Scan { waiter, watch, pattern, from_nothing, next_slot: 0, found });
         Ok(None)
     }
 
-    /// Number of watched patterns, including this one.
-    fn patterns_with(&self, pattern: &str) -> usize {
-        let scanned = self.scans.iter().map(|scan| &*scan.watch.pattern);
-        let new = scanned.chain([pattern]).filter(|pattern| !self.config_patterns.has(pattern));
-        self.config_patterns.len() + new.collect::<BTreeSet<_>>().len()
+    /// Whether the limits of the namespace and of the core allow this pattern.
+    fn has_pattern_room(&self, text: &str, namespace: &str) -> bool {
+        let scanned =
+            self.scans.iter().map(|scan| (&*scan.watch.pattern, scan.pattern.namespace()));
+        let new = scanned.chain([(text, namespace)]);
+        let new: BTreeSet<_> = new.filter(|(text, _)| !self.config_patterns.has(text)).collect();
+        let all = self.config_patterns.namespaces().chain(new.iter().map(|(_, of)| *of));
+        let max = self.settings.config.fuzzy_patterns_max;
+        all.filter(|of| *of == namespace).count() <= max
+            && self.config_patterns.len() + new.len() <= FUZZY_PATTERNS_PER_CORE_MAX.max(max)
     }
 
     /// A config appeared: adds it to running scans, which may have passed its slot.

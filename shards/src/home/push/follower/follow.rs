@@ -44,6 +44,7 @@ impl HomeState {
         {
             return Err(Refused::busy("Server is busy, please try again later."));
         }
+        self.config_tables.budget().admit_watches(0, 1)?;
         let waiter = Waiter::of_ticket(self.table.home(), 0);
         let filter = Box::new(Filter::all());
         let request = CoreRequest::Subscribe { waiter, service: key.clone(), filter };

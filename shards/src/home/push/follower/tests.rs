@@ -11,8 +11,8 @@ use crate::settings::Settings;
 
 /// A service of the other core.
 fn service() -> ServiceKey {
-    let keys =
-        (0..).map(|number| ServiceKey::new("public", "DEFAULT_GROUP", &format!("s{number}")));
+    let keys = (0..)
+        .map(|number| ServiceKey::from_valid("public", "DEFAULT_GROUP", &format!("s{number}")));
     let others = |key: &ServiceKey| Map { cores: 2 }.owner(key).0 == OWNER;
     keys.into_iter().find(others).expect("the sequence is infinite")
 }

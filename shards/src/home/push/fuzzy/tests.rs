@@ -12,7 +12,7 @@ use nacre_proto::request::Request;
 const PATTERN: &str = "ns-0>>DEFAULT_GROUP>>order*";
 
 fn name(n: usize) -> ServiceKey {
-    ServiceKey::new(namespace(), "DEFAULT_GROUP", &format!("order-{n}"))
+    ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", &format!("order-{n}"))
 }
 
 fn pattern() -> String {
@@ -130,7 +130,7 @@ fn names_that_come_and_go_are_told_to_their_watchers_once() {
     let conn = watching(&mut bench, 1);
     let change = NameChange::Added;
     bench.tell(CoreReply::NameChanged { service: name(3), change });
-    let other = ServiceKey::new(namespace(), "DEFAULT_GROUP", "billing");
+    let other = ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", "billing");
     bench.tell(CoreReply::NameChanged { service: other, change });
     let told = bench.drain();
     let [text] = &texts(&told)[..] else { panic!("{told:?}") };

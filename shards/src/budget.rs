@@ -1,0 +1,243 @@
+//! The memory budget and the namespace quotas, which decide whether state may grow.
+//!
+//! Requests are checked before they change anything. Committed commands and the publications of
+//! other nodes are never checked, or the members would diverge.
+//!
+//! The thresholds are shares of the capacity, so that a tenant that exhausts one leaves room for
+//! the others, for request buffers, and for replaying the log after a restart.
+
+pub mod quota;
+pub mod usage;
+
+use quota::Quotas;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use usage::{Amount, Usage};
+
+/// Up to this share of the capacity, any state may grow.
+const STATE_PERCENT: u64 = 50;
+
+/// Up to this share, small namespaces may grow, and users and namespaces may be created.
+const RESERVE_PERCENT: u64 = 60;
+
+/// Up to this share, clients with few watches may add more.
+const WATCH_PERCENT: u64 = 70;
+
+/// Up to this share, connections are accepted and large requests and responses are buffered.
+const BUFFER_PERCENT: u64 = 75;
+
+/// A namespace that uses at most this share of the capacity for one resource is small.
+const SMALL_NAMESPACE_PERCENT: u64 = 3;
+
+/// A connection with fewer subscriptions or listeners has few.
+const FEW_WATCHES: usize = 1_000;
+
+/// Kernel memory of an idle TCP socket.
+const SOCKET_BYTES: u64 = 4_608;
+
+/// Why state may not grow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rejection {
+    Memory,
+    InstanceQuota,
+    StorageQuota,
+}
+
+impl Rejection {
+    /// The error message for the client.
+    pub const fn message(self) -> &'static str {
+        match self {
+            Self::Memory => {
+                "The server's memory budget is exhausted: delete configs or instances, or raise \
+                 nacre.memory.limit."
+            }
+            Self::InstanceQuota => {
+                "The namespace has reached its instance quota (nacre.quota.instances)."
+            }
+            Self::StorageQuota => {
+                "The namespace has reached its storage quota (nacre.quota.stored-bytes)."
+            }
+        }
+    }
+}
+
+/// Shared by all cores of a node. The default has no limit and no quotas.
+#[derive(Debug)]
+pub struct Budget {
+    limit: u64,
+    /// The lowest limit among the members of the cluster, including this node.
+    cluster_limit: AtomicU64,
+    /// Returns the bytes of all live allocations.
+    heap: fn() -> u64,
+    /// The heap of the empty node.
+    baseline: u64,
+    /// Memory outside the heap: sockets, stacks and fragmentation.
+    overhead: AtomicU64,
+    quotas: Quotas,
+    usage: Arc<Usage>,
+    rejections: [AtomicU64; 3],
+}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self::new(u64::MAX, || 0, Quotas::default())
+    }
+}
+
+impl Budget {
+    /// Call it before any state is loaded: what `heap` returns now is not available for state.
+    pub fn new(limit: u64, heap: fn() -> u64, quotas: Quotas) -> Self {
+        Self {
+            limit,
+            cluster_limit: AtomicU64::new(limit),
+            heap,
+            baseline: heap(),
+            overhead: AtomicU64::new(0),
+            quotas,
+            usage: Arc::default(),
+            rejections: Default::default(),
+        }
+    }
+
+    /// The memory limit of this node.
+    pub fn limit(&self) -> u64 {
+        self.limit
+    }
+
+    pub fn usage(&self) -> &Arc<Usage> {
+        &self.usage
+    }
+
+    /// Sets the lowest limit among the other members. State is replicated to all of them.
+    pub fn set_peer_limit(&self, limit: Option<u64>) {
+        self.cluster_limit.store(limit.map_or(self.limit, |peer| peer.min(self.limit)), Relaxed);
+    }
+
+    /// Sets the memory of the process that is not live heap, such as stacks and fragmentation, and
+    /// the number of its sockets. Both reduce the capacity.
+    pub fn set_overhead(&self, bytes: u64, sockets: u64) {
+        self.overhead.store(bytes + sockets * SOCKET_BYTES, Relaxed);
+    }
+
+    /// Bytes in use. Service lists are built on demand, so the estimate for the stored state counts
+    /// if it is higher than the heap.
+    pub fn used(&self) -> u64 {
+        self.heap_used().max(self.usage.total_bytes())
+    }
+
+    /// The value of [`Budget::used`] from which large namespaces cannot grow.
+    pub fn state_limit(&self) -> u64 {
+        share(self.cluster_capacity(), STATE_PERCENT)
+    }
+
+    /// The heap size from which large buffers are rejected.
+    pub fn heap_limit(&self) -> u64 {
+        self.baseline + share(self.capacity(), BUFFER_PERCENT)
+    }
+
+    /// Whether this many bytes may be allocated temporarily.
+    pub fn has_buffer_room(&self, bytes: u64) -> bool {
+        (self.heap)() + bytes <= self.heap_limit()
+    }
+
+    /// Whether the smallest member has room for this many temporary bytes to apply a command.
+    pub fn has_apply_room(&self, bytes: u64) -> bool {
+        self.heap_used() + bytes <= share(self.cluster_capacity(), BUFFER_PERCENT)
+    }
+
+    /// Checks that a namespace may grow. `pending` is its growth that was admitted but is not
+    /// accounted yet, and `pending_bytes` that of all namespaces.
+    ///
+    /// # Errors
+    /// The limit that would be exceeded. The caller [counts](Budget::count) it.
+    pub fn check_growth(
+        &self,
+        namespace: &str,
+        growth: Amount,
+        (pending, pending_bytes): (Amount, u64),
+    ) -> Result<(), Rejection> {
+        let after = || self.usage.of(namespace) + pending + growth;
+        let exceeds = |quota: Option<u64>, field: fn(Amount) -> i64| {
+            field(growth) > 0 && quota.is_some_and(|quota| positive(field(after())) > quota)
+        };
+        if exceeds(self.quotas.instances.of(namespace), |amount| amount.instances) {
+            return Err(Rejection::InstanceQuota);
+        }
+        if exceeds(self.quotas.stored_bytes.of(namespace), |amount| amount.stored_bytes) {
+            return Err(Rejection::StorageQuota);
+        }
+        if growth.bytes() <= 0 {
+            return Ok(());
+        }
+        let capacity = self.cluster_capacity();
+        let used = self.used() + pending_bytes + positive(growth.bytes());
+        let is_small = || {
+            let small = Some(share(capacity, SMALL_NAMESPACE_PERCENT));
+            !exceeds(small, |amount| amount.stored_bytes)
+                && !exceeds(small, |amount| amount.instance_bytes)
+        };
+        let fits = used <= share(capacity, STATE_PERCENT)
+            || used <= share(capacity, RESERVE_PERCENT) && is_small();
+        if fits { Ok(()) } else { Err(Rejection::Memory) }
+    }
+
+    /// Checks that state outside of namespaces, such as users, may grow.
+    ///
+    /// # Errors
+    /// As [`Budget::check_growth`].
+    pub fn check_global_growth(&self, bytes: u64) -> Result<(), Rejection> {
+        let fits = self.used() + bytes <= share(self.cluster_capacity(), RESERVE_PERCENT);
+        if fits { Ok(()) } else { Err(Rejection::Memory) }
+    }
+
+    /// Whether a client with `held` subscriptions, listeners or long polls may add `more`.
+    pub fn has_watch_room(&self, held: usize, more: usize) -> bool {
+        /// A watch, its topic and a typical name.
+        const WATCH_BYTES: u64 = 256;
+        let percent = if held < FEW_WATCHES { WATCH_PERCENT } else { STATE_PERCENT };
+        self.heap_used() + more as u64 * WATCH_BYTES <= share(self.capacity(), percent)
+    }
+
+    /// [`Budget::has_watch_room`] as a result.
+    ///
+    /// # Errors
+    /// The budget is exhausted. The rejection is counted.
+    pub fn admit_watches(&self, held: usize, more: usize) -> Result<(), Rejection> {
+        if self.has_watch_room(held, more) { Ok(()) } else { Err(self.count(Rejection::Memory)) }
+    }
+
+    /// Counts a rejection, and returns it.
+    pub fn count(&self, rejection: Rejection) -> Rejection {
+        self.rejections[rejection as usize].fetch_add(1, Relaxed);
+        rejection
+    }
+
+    /// Requests that were rejected for this reason.
+    pub fn rejections(&self, rejection: Rejection) -> u64 {
+        self.rejections[rejection as usize].load(Relaxed)
+    }
+
+    fn heap_used(&self) -> u64 {
+        (self.heap)().saturating_sub(self.baseline)
+    }
+
+    fn capacity(&self) -> u64 {
+        self.limit.saturating_sub(self.baseline + self.overhead.load(Relaxed))
+    }
+
+    /// The overhead of this node says nothing about that of a peer.
+    fn cluster_capacity(&self) -> u64 {
+        self.capacity().min(self.cluster_limit.load(Relaxed).saturating_sub(self.baseline))
+    }
+}
+
+const fn share(bytes: u64, percent: u64) -> u64 {
+    bytes / 100 * percent
+}
+
+fn positive(number: i64) -> u64 {
+    number.try_into().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,67 @@
+use super::quota::{Quota, Quotas};
+use super::usage::{Amount, Ledger};
+use super::{Budget, Rejection};
+
+const MIB: usize = 1 << 20;
+
+fn budget(quotas: Quotas) -> (Budget, Ledger) {
+    let budget = Budget::new(100 * MIB as u64, || 0, quotas);
+    let ledger = Ledger::new(budget.usage().clone());
+    (budget, ledger)
+}
+
+fn check(budget: &Budget, namespace: &str, growth: Amount) -> Result<(), Rejection> {
+    budget.check_growth(namespace, growth, Default::default())
+}
+
+fn instances(instances: i64) -> Amount {
+    Amount { instances, instance_bytes: instances * 1_000, ..Amount::default() }
+}
+
+#[test]
+fn a_large_namespace_leaves_a_reserve_for_small_ones() {
+    let (budget, mut ledger) = budget(Quotas::default());
+    ledger.add("large", Amount::stored(50 * MIB));
+    assert_eq!(check(&budget, "large", Amount::stored(1)), Err(Rejection::Memory));
+    assert_eq!(check(&budget, "large", -Amount::stored(1)), Ok(()));
+    assert_eq!(check(&budget, "large", instances(1)), Ok(()), "configs do not block instances");
+    assert_eq!(check(&budget, "small", Amount::stored(MIB)), Ok(()));
+    assert_eq!(check(&budget, "small", Amount::stored(4 * MIB)), Err(Rejection::Memory));
+    assert_eq!(budget.check_global_growth(1), Ok(()));
+    ledger.add("others", Amount::stored(10 * MIB));
+    assert_eq!(check(&budget, "small", Amount::stored(1)), Err(Rejection::Memory));
+    assert_eq!(budget.check_global_growth(1), Err(Rejection::Memory));
+    drop(ledger);
+    assert_eq!((budget.used(), budget.usage().of("large")), (0, Amount::default()));
+}
+
+#[test]
+fn the_smallest_member_and_sockets_reduce_the_capacity() {
+    let (budget, _) = budget(Quotas::default());
+    assert_eq!(budget.state_limit(), 50 * MIB as u64);
+    budget.set_peer_limit(Some(25 * MIB as u64));
+    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Err(Rejection::Memory));
+    assert!(budget.has_buffer_room(70 * MIB as u64) && !budget.has_apply_room(20 * MIB as u64));
+    budget.set_peer_limit(None);
+    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Ok(()));
+    budget.set_overhead(0, 20_000);
+    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Err(Rejection::Memory));
+}
+
+#[test]
+fn a_quota_covers_all_ledgers_and_pending_growth() {
+    let quota = Quota { default: Some(3), by_namespace: [("free".into(), None)].into() };
+    let (budget, mut first) = budget(Quotas { instances: quota, ..Quotas::default() });
+    let mut second = Ledger::new(budget.usage().clone());
+    first.add("n", instances(1));
+    second.add("n", instances(1));
+    assert_eq!(check(&budget, "n", instances(1)), Ok(()));
+    assert_eq!(check(&budget, "n", instances(2)), Err(Rejection::InstanceQuota));
+    let pending = (instances(1), 0);
+    assert_eq!(budget.check_growth("n", instances(1), pending), Err(Rejection::InstanceQuota));
+    assert_eq!(check(&budget, "other", instances(3)), Ok(()));
+    assert_eq!(check(&budget, "free", instances(100)), Ok(()));
+    second.add("n", instances(-1));
+    second.settle();
+    assert_eq!(check(&budget, "n", instances(2)), Ok(()));
+}

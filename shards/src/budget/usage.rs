@@ -1,0 +1,206 @@
+//! What each namespace uses.
+//!
+//! Each owner core and the replicated state have a [`Ledger`] with one account for each namespace.
+//! An account has one writer, so cores do not contend. Readers add up a namespace's accounts, which
+//! only happens if it has a quota or memory is low.
+
+use crate::key::slot_of;
+use ahash::RandomState;
+use arc_swap::ArcSwap;
+use std::collections::HashMap;
+use std::iter::Sum;
+use std::ops::{Add, Neg, Sub};
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+
+/// Adding an account copies its bucket.
+const BUCKETS: usize = 256;
+
+/// A ledger updates the shared total in steps of this many bytes.
+const REPORT_BYTES: u64 = 64 << 10;
+
+/// An amount of resources, or a change of one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Amount {
+    /// Ephemeral and persistent instances.
+    pub instances: i64,
+    /// Configs, including those that only have gray variants.
+    pub configs: i64,
+    /// Configs, gray variants, persistent instances, service settings and instance overrides.
+    pub stored_bytes: i64,
+    /// Memory of instances and of the service lists that contain them.
+    pub instance_bytes: i64,
+}
+
+impl Amount {
+    /// Stored bytes only.
+    pub fn stored(bytes: usize) -> Self {
+        Self { stored_bytes: bytes as i64, ..Self::default() }
+    }
+
+    /// The estimated memory.
+    pub fn bytes(self) -> i64 {
+        self.stored_bytes + self.instance_bytes
+    }
+
+    /// Without the fields that decrease.
+    pub fn increase(self) -> Self {
+        Self::from_fields(self.fields().map(|field| field.max(0)))
+    }
+
+    fn fields(self) -> [i64; 4] {
+        [self.instances, self.configs, self.stored_bytes, self.instance_bytes]
+    }
+
+    fn from_fields([instances, configs, stored_bytes, instance_bytes]: [i64; 4]) -> Self {
+        Self { instances, configs, stored_bytes, instance_bytes }
+    }
+}
+
+impl Add for Amount {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        let (own, other) = (self.fields(), other.fields());
+        Self::from_fields(std::array::from_fn(|at| own[at] + other[at]))
+    }
+}
+
+impl Neg for Amount {
+    type Output = Self;
+
+    fn neg(self) -> Self {
+        Self::from_fields(self.fields().map(Neg::neg))
+    }
+}
+
+impl Sub for Amount {
+    type Output = Self;
+
+    fn sub(self, other: Self) -> Self {
+        self + -other
+    }
+}
+
+impl Sum for Amount {
+    fn sum<I: Iterator<Item = Self>>(amounts: I) -> Self {
+        amounts.fold(Self::default(), Add::add)
+    }
+}
+
+#[derive(Debug)]
+struct Account {
+    namespace: Arc<str>,
+    fields: [AtomicI64; 4],
+}
+
+impl Account {
+    fn amount(&self) -> Amount {
+        Amount::from_fields(self.fields.each_ref().map(|field| field.load(Relaxed)))
+    }
+}
+
+/// The accounts of all ledgers of a node.
+#[derive(Debug)]
+pub struct Usage {
+    buckets: Box<[ArcSwap<Vec<Weak<Account>>>]>,
+    total_bytes: AtomicI64,
+}
+
+impl Default for Usage {
+    fn default() -> Self {
+        let empty = Arc::new(Vec::new());
+        let buckets = (0..BUCKETS).map(|_| ArcSwap::new(empty.clone())).collect();
+        Self { buckets, total_bytes: AtomicI64::new(0) }
+    }
+}
+
+impl Usage {
+    /// What a namespace uses on this node.
+    pub fn of(&self, namespace: &str) -> Amount {
+        let bucket = self.bucket(namespace).load();
+        let accounts = bucket.iter().filter_map(Weak::upgrade);
+        accounts.filter(|of| *of.namespace == *namespace).map(|account| account.amount()).sum()
+    }
+
+    /// The estimated memory of all namespaces.
+    pub fn total_bytes(&self) -> u64 {
+        self.total_bytes.load(Relaxed).try_into().unwrap_or(0)
+    }
+
+    fn bucket(&self, namespace: &str) -> &ArcSwap<Vec<Weak<Account>>> {
+        &self.buckets[slot_of(namespace) as usize % BUCKETS]
+    }
+
+    fn open(&self, namespace: &str) -> Arc<Account> {
+        let account = Arc::new(Account { namespace: namespace.into(), fields: Default::default() });
+        self.bucket(namespace).rcu(|accounts| {
+            let open = accounts.iter().filter(|account| account.strong_count() > 0).cloned();
+            open.chain([Arc::downgrade(&account)]).collect::<Vec<_>>()
+        });
+        account
+    }
+}
+
+/// The accounts of one writer. Dropping it removes them from the [`Usage`].
+#[derive(Debug, Default)]
+pub struct Ledger {
+    usage: Arc<Usage>,
+    accounts: HashMap<Arc<str>, Arc<Account>, RandomState>,
+    unreported_bytes: i64,
+    has_empty: bool,
+}
+
+impl Ledger {
+    pub fn new(usage: Arc<Usage>) -> Self {
+        Self { usage, accounts: HashMap::default(), unreported_bytes: 0, has_empty: false }
+    }
+
+    pub fn add(&mut self, namespace: &str, change: Amount) {
+        if change == Amount::default() {
+            return;
+        }
+        let account = match self.accounts.get(namespace) {
+            Some(account) => account,
+            None => {
+                let account = self.usage.open(namespace);
+                self.accounts.entry(account.namespace.clone()).or_insert(account)
+            }
+        };
+        let amount = account.amount() + change;
+        for (field, value) in account.fields.iter().zip(amount.fields()) {
+            field.store(value, Relaxed);
+        }
+        self.has_empty |= amount == Amount::default();
+        self.unreported_bytes += change.bytes();
+        if self.unreported_bytes.unsigned_abs() >= REPORT_BYTES {
+            self.report();
+        }
+    }
+
+    /// Closes empty accounts and updates the total. Call it periodically.
+    pub fn settle(&mut self) {
+        if std::mem::take(&mut self.has_empty) {
+            self.accounts.retain(|_, account| account.amount() != Amount::default());
+        }
+        self.report();
+    }
+
+    pub fn clear(&mut self) {
+        let accounts = self.accounts.drain();
+        self.unreported_bytes -= accounts.map(|(_, account)| account.amount().bytes()).sum::<i64>();
+        self.report();
+    }
+
+    fn report(&mut self) {
+        if self.unreported_bytes != 0 {
+            self.usage.total_bytes.fetch_add(std::mem::take(&mut self.unreported_bytes), Relaxed);
+        }
+    }
+}
+
+impl Drop for Ledger {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}

@@ -1,0 +1,52 @@
+//! Nacos' capacity limits of namespaces and groups (`config.md` 12).
+
+use std::collections::BTreeMap;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum Scope {
+    Namespace = 1,
+    Group = 2,
+}
+
+/// The numbers of a quota. 0 stands for the default of the settings.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Sizes {
+    /// Number of configs.
+    pub quota: u32,
+    /// Bytes of one content.
+    pub content_bytes: u32,
+    pub aggregate_count: u32,
+    pub aggregate_bytes: u32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Capacity {
+    pub sizes: Sizes,
+    /// Unix milliseconds.
+    pub created_ms: u64,
+    pub modified_ms: u64,
+}
+
+/// All quotas.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Capacities(BTreeMap<(Scope, Box<str>), Capacity>);
+
+impl Capacities {
+    pub fn get(&self, scope: Scope, id: &str) -> Option<&Capacity> {
+        // Quotas are rare, so the allocation for the look-up does not matter.
+        if self.0.is_empty() { None } else { self.0.get(&(scope, id.into())) }
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (Scope, &str, &Capacity)> {
+        self.0.iter().map(|((scope, id), capacity)| (*scope, &**id, capacity))
+    }
+
+    /// Sets a quota, or removes it.
+    pub(crate) fn set(&mut self, scope: Scope, id: Box<str>, capacity: Option<Capacity>) {
+        match capacity {
+            Some(capacity) => _ = self.0.insert((scope, id), capacity),
+            None => _ = self.0.remove(&(scope, id)),
+        }
+    }
+}

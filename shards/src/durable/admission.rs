@@ -1,0 +1,255 @@
+//! Checks commands against the memory budget and the quotas before they are proposed, whichever
+//! API they come from and whichever store they go to.
+
+use crate::budget::Rejection;
+use crate::budget::usage::Amount;
+use crate::codec::Reader;
+use crate::config::table::Tables;
+use crate::durable::answer::{Answer, Uncommitted};
+use crate::durable::capacity::{self, Counts};
+use crate::durable::command::{Command, Publish, Remove};
+use crate::durable::footprint::{self, OBJECT_BYTES};
+use crate::durable::identity::change::Change as IdentityChange;
+use crate::durable::naming::{Change, EditDraft, Named, Places};
+use crate::durable::services;
+use crate::key::ServiceKey;
+use crate::naming::host::Host;
+use crate::naming::replicated::{self, Cluster};
+use nacre_proto::json;
+use nacre_proto::open_api::json_object;
+use std::collections::BTreeMap;
+
+/// Copies of a command while it is written: the log entry, its encoding and buffer, the record, and
+/// the pages of the checkpoint, whose size is a power of two.
+const COMMAND_COPIES: u64 = 6;
+
+/// Copies of replaced content on its way into the history.
+const REPLACED_COPIES: u64 = 4;
+
+/// Temporary bytes that commands which free memory may always use together.
+const RELEASE_BYTES: u64 = 4 << 20;
+
+/// The commands of this node that were admitted and have no outcome yet.
+#[derive(Debug, Default)]
+pub struct Admission {
+    by_namespace: BTreeMap<Box<str>, Amount>,
+    total: Amount,
+    temporary_bytes: u64,
+}
+
+/// What one admitted command holds until [`Admission::release`].
+#[derive(Debug, Default)]
+pub struct Reservation {
+    namespace: Box<str>,
+    growth: Amount,
+    temporary_bytes: u64,
+}
+
+/// The effect of a command on memory.
+enum Impact<'a> {
+    /// It changes what a namespace uses, and moves this many bytes of content to the history.
+    Namespace { namespace: &'a str, growth: Amount, replaced_bytes: usize },
+    /// It adds something outside of namespaces.
+    Global,
+    /// It is small, and the node cannot be operated or repaired without it.
+    Essential,
+}
+
+impl Admission {
+    /// Reserves what the command needs.
+    ///
+    /// # Errors
+    /// The outcome of a command that must not be proposed.
+    pub fn admit(
+        &mut self,
+        tables: &Tables,
+        encoded: &[u8],
+    ) -> Result<Reservation, Result<Answer, Uncommitted>> {
+        // The store rejects a command that cannot be decoded.
+        let Ok(command) = Command::decode(encoded) else { return Ok(Reservation::default()) };
+        let budget = tables.budget();
+        let reject = |rejection| Err(Uncommitted::Rejected(budget.count(rejection)));
+        let pending_bytes = self.total.bytes() as u64;
+        let mut temporary_bytes = encoded.len() as u64 * COMMAND_COPIES;
+        let (namespace, growth) = match impact(tables, &command) {
+            Impact::Essential => return Ok(Reservation::default()),
+            Impact::Global => {
+                let bytes = OBJECT_BYTES + encoded.len();
+                budget.check_global_growth(pending_bytes + bytes as u64).map_err(reject)?;
+                ("", Amount::stored(bytes))
+            }
+            Impact::Namespace { namespace, growth, replaced_bytes } => {
+                let pending = self.by_namespace.get(namespace).copied().unwrap_or_default();
+                if let Command::Publish(publish) = &command {
+                    self.check_capacity(tables, publish, growth, pending).map_err(Ok)?;
+                }
+                budget.check_growth(namespace, growth, (pending, pending_bytes)).map_err(reject)?;
+                temporary_bytes += replaced_bytes as u64 * REPLACED_COPIES;
+                (namespace, growth)
+            }
+        };
+        let all_temporary = self.temporary_bytes + temporary_bytes;
+        if !budget.has_apply_room(pending_bytes + growth.increase().bytes() as u64 + all_temporary)
+        {
+            let is_release = growth.bytes() < 0 || matches!(command, Command::Remove(_));
+            if !is_release {
+                return Err(reject(Rejection::Memory));
+            }
+            // Memory can always be freed, but large configs only one at a time.
+            if self.temporary_bytes > 0 && all_temporary > RELEASE_BYTES {
+                budget.count(Rejection::Memory);
+                return Err(Err(Uncommitted::Full));
+            }
+        }
+        let reservation =
+            Reservation { namespace: namespace.into(), growth: growth.increase(), temporary_bytes };
+        self.temporary_bytes = all_temporary;
+        self.add(&reservation.namespace, reservation.growth);
+        Ok(reservation)
+    }
+
+    /// Call it when the command has its outcome. The tables then include its effect.
+    pub fn release(&mut self, reservation: Reservation) {
+        self.temporary_bytes -= reservation.temporary_bytes;
+        self.add(&reservation.namespace, -reservation.growth);
+    }
+
+    fn add(&mut self, namespace: &str, change: Amount) {
+        self.total = self.total + change;
+        let pending = self.by_namespace.remove(namespace).unwrap_or_default() + change;
+        if pending != Amount::default() {
+            self.by_namespace.insert(namespace.into(), pending);
+        }
+    }
+
+    /// Nacos' capacity limits, for what applying a command does not check: gray variants, and
+    /// configs that only have such. Applying must stay as released, or a replay would differ.
+    fn check_capacity(
+        &self,
+        tables: &Tables,
+        publish: &Publish<'_>,
+        growth: Amount,
+        pending: Amount,
+    ) -> Result<(), Answer> {
+        let is_new = growth.configs > 0;
+        if publish.limits.quotas.is_none() || publish.gray.is_none() && !is_new {
+            return Ok(());
+        }
+        let counts = is_new.then(|| Counts {
+            total: tables.entries() + self.total.configs as usize,
+            of_namespace: (tables.budget().usage().of(publish.name.namespace) + pending).configs
+                as usize,
+        });
+        capacity::check(&tables.capacities(), publish, counts)
+    }
+}
+
+fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
+    match command {
+        Command::Publish(publish) => publish_impact(tables, publish),
+        Command::Remove(remove) => remove_impact(tables, remove),
+        Command::Naming(change) => naming_impact(tables, change),
+        Command::CreateNamespace(_)
+        | Command::UpdateNamespace(_)
+        | Command::SetCapacity(_)
+        | Command::SetSwitch { .. }
+        | Command::Identity(
+            IdentityChange::CreateUser { .. }
+            | IdentityChange::AddRole { .. }
+            | IdentityChange::AddPermission { .. },
+        ) => Impact::Global,
+        Command::Identity(_)
+        | Command::DeleteNamespace { .. }
+        | Command::SweepHistory { .. }
+        | Command::RaiseVersion { .. }
+        | Command::CheckState => Impact::Essential,
+    }
+}
+
+fn publish_impact<'a>(tables: &Tables, publish: &Publish<'a>) -> Impact<'a> {
+    let entry = tables.get(publish.name);
+    let mut new = footprint::content(json::escaped_len(publish.content), &publish.details);
+    if entry.is_none() {
+        new = new + footprint::config_name(publish.name);
+    }
+    let old = match &publish.gray {
+        None => entry.and_then(|entry| entry.formal.as_ref().map(footprint::variant)),
+        Some(gray) => {
+            new = new + Amount::stored(gray.name.len() + gray.rule.expression.len());
+            entry.and_then(|entry| entry.gray(gray.name).map(footprint::gray))
+        }
+    };
+    let old = old.unwrap_or_default();
+    let (namespace, replaced_bytes) = (publish.name.namespace, old.stored_bytes as usize);
+    Impact::Namespace { namespace, growth: new - old, replaced_bytes }
+}
+
+fn remove_impact<'a>(tables: &Tables, remove: &Remove<'a>) -> Impact<'a> {
+    let largest = tables.get(remove.name).and_then(|entry| match remove.gray.trim() {
+        "" => entry.formal.as_ref().map(|formal| formal.escaped.len()),
+        _ => entry.grays.iter().map(|gray| gray.variant.escaped.len()).max(),
+    });
+    let (namespace, replaced_bytes) = (remove.name.namespace, largest.unwrap_or(0));
+    Impact::Namespace { namespace, growth: Amount::default(), replaced_bytes }
+}
+
+fn naming_impact<'a>(tables: &Tables, change: &Change<'a>) -> Impact<'a> {
+    type Growth<'g> = &'g dyn Fn(&ServiceKey, Option<&replicated::Entry>) -> Amount;
+    let impact = |service: Named<'a>, growth: Growth<'_>| {
+        let key = service.key();
+        let growth = growth(&key, tables.services().get(&key).as_deref());
+        Impact::Namespace { namespace: service.namespace, growth, replaced_bytes: 0 }
+    };
+    match *change {
+        Change::Register { service, instance } => impact(service, &|key, entry| {
+            let Ok(host) = Host::read_form(&mut Reader::new(instance.0)) else {
+                return Amount::default();
+            };
+            let old = entry.and_then(|entry| {
+                let at =
+                    replicated::find_instance(&entry.instances, host.ip(), host.port()).ok()?;
+                Some(footprint::instance(key, &entry.instances[at].host))
+            });
+            footprint::instance(key, &host) - old.unwrap_or_default()
+        }),
+        Change::Create { service, texts, .. } | Change::Update { service, texts } => {
+            impact(service, &|key, entry| {
+                let old = entry.and_then(|entry| entry.explicit.as_ref()).map(|old| {
+                    footprint::settings(key, &old.settings.metadata, &old.settings.selector)
+                });
+                footprint::settings(key, texts.metadata, texts.selector) - old.unwrap_or_default()
+            })
+        }
+        Change::SetCluster { service, cluster } => impact(service, &|_, entry| {
+            let new: Cluster = services::cluster_of(&cluster);
+            let old = entry.and_then(|entry| entry.cluster(cluster.name));
+            footprint::cluster(&new) - old.map(|old| footprint::cluster(old)).unwrap_or_default()
+        }),
+        Change::Edit { service, edit, places } => {
+            impact(service, &|key, entry| override_growth(key, entry, &edit, places))
+        }
+        Change::Deregister { .. }
+        | Change::SetHealth { .. }
+        | Change::Remove { .. }
+        | Change::Forget { .. } => Impact::Essential,
+    }
+}
+
+/// One edit may set the same metadata on many instances.
+fn override_growth(
+    key: &ServiceKey,
+    entry: Option<&replicated::Entry>,
+    edit: &EditDraft<'_>,
+    places: Places<'_>,
+) -> Amount {
+    let metadata = edit.metadata.and_then(json_object);
+    let overrides = entry.map_or(&[][..], |entry| &entry.overrides);
+    let growth = places.iter().map(|place| {
+        let at = replicated::find_override(overrides, place.ip, place.port, place.cluster).ok();
+        let old = at.map(|at| &*overrides[at]);
+        let new = services::wanted(old, &place, edit, metadata.as_ref(), 0);
+        let old = old.map(|old| footprint::instance_override(key, old));
+        footprint::instance_override(key, &new) - old.unwrap_or_default()
+    });
+    growth.sum()
+}

@@ -1,0 +1,70 @@
+//! What replicated objects count against the memory budget and the storage quota.
+
+use crate::budget::usage::Amount;
+use crate::config::details::Details;
+use crate::config::entry::{self, Gray, Variant};
+use crate::key::{ConfigName, ServiceKey};
+use crate::naming::host::Host;
+use crate::naming::replicated::{self, Cluster, Override};
+
+/// Added to the texts of each object, for its records and indexes.
+pub const OBJECT_BYTES: usize = 256;
+
+/// A config without its variants.
+pub fn config_name(name: ConfigName<'_>) -> Amount {
+    let bytes = name.data_id.len() + name.group.len() + name.namespace.len();
+    Amount { configs: 1, ..Amount::stored(bytes) }
+}
+
+/// A variant whose content has this length as JSON. Its author is left out, so that an update does
+/// not grow only because it comes from another user or address.
+pub fn content(escaped_bytes: usize, details: &Details<'_>) -> Amount {
+    let details = Details { source_user: "", source_ip: "", ..*details };
+    Amount::stored(OBJECT_BYTES + escaped_bytes + details.bytes())
+}
+
+pub fn variant(variant: &Variant) -> Amount {
+    content(variant.escaped.len(), &variant.details())
+}
+
+pub fn gray(gray: &Gray) -> Amount {
+    variant(&gray.variant) + Amount::stored(gray.name.len() + gray.rule().expression.len())
+}
+
+pub fn config(entry: &entry::Entry) -> Amount {
+    let variants = entry.formal.iter().map(variant).chain(entry.grays.iter().map(gray));
+    config_name(entry.key.name()) + variants.sum()
+}
+
+pub fn instance(service: &ServiceKey, host: &Host) -> Amount {
+    host.footprint(service)
+        + Amount::stored(OBJECT_BYTES + service.text().len() + host.text_bytes())
+}
+
+pub fn settings(service: &ServiceKey, metadata: &str, selector: &str) -> Amount {
+    Amount::stored(OBJECT_BYTES + service.text().len() + metadata.len() + selector.len())
+}
+
+pub fn cluster(cluster: &Cluster) -> Amount {
+    let Cluster { name, checker, metadata, .. } = cluster;
+    Amount::stored(OBJECT_BYTES + name.len() + checker.len() + metadata.len())
+}
+
+pub fn instance_override(service: &ServiceKey, over: &Override) -> Amount {
+    /// Two texts in a list.
+    const PAIR_BYTES: usize = 48;
+    let pairs = over.metadata.iter().map(|(key, value)| PAIR_BYTES + key.len() + value.len());
+    let names = service.text().len() + over.ip.len() + over.cluster.len();
+    Amount::stored(OBJECT_BYTES + names + pairs.sum::<usize>())
+}
+
+pub fn service(entry: &replicated::Entry) -> Amount {
+    let key = &entry.key;
+    let explicit = entry.explicit.iter().map(|explicit| {
+        let clusters = explicit.clusters.iter().map(|it| cluster(it)).sum();
+        settings(key, &explicit.settings.metadata, &explicit.settings.selector) + clusters
+    });
+    let instances = entry.instances.iter().map(|it| instance(key, &it.host));
+    let overrides = entry.overrides.iter().map(|it| instance_override(key, it));
+    explicit.chain(instances).chain(overrides).sum()
+}

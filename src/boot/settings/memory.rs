@@ -1,0 +1,96 @@
+//! Settings of the memory budget and of namespace quotas.
+
+use super::Reader;
+use super::keys::{self, Key};
+use nacre_shards::budget::quota::{Quota, Quotas};
+
+/// Below this, a node cannot write a checkpoint of the largest config.
+const LIMIT_BYTES_MIN: u64 = 64 << 20;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MemorySettings {
+    /// `None`: the limit that the kernel reports.
+    pub limit: Option<u64>,
+    pub quotas: Quotas,
+}
+
+pub(super) fn read(reader: &mut Reader<'_>) -> MemorySettings {
+    let limit = |text: &str| match text {
+        "" => Some(None),
+        _ => size(text).filter(|bytes| *bytes >= LIMIT_BYTES_MIN).map(Some),
+    };
+    let instances = |text: &str| quota(text, |number| number.parse().ok());
+    MemorySettings {
+        limit: parsed(reader, &keys::MEMORY_LIMIT, limit),
+        quotas: Quotas {
+            instances: parsed(reader, &keys::INSTANCE_QUOTA, instances),
+            stored_bytes: parsed(reader, &keys::STORAGE_QUOTA, |text| quota(text, size)),
+        },
+    }
+}
+
+fn parsed<T: Default>(reader: &mut Reader<'_>, key: &Key, parse: impl Fn(&str) -> Option<T>) -> T {
+    let (value, origin) = reader.text(key);
+    parse(value.trim()).unwrap_or_else(|| {
+        reader.refuse(key, &value, origin, format!("allowed: {}", key.shape.allowed()));
+        T::default()
+    })
+}
+
+/// Bytes, with an optional binary unit as the JVM, systemd, Docker or Kubernetes spell it.
+fn size(text: &str) -> Option<u64> {
+    let (number, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    let shift = match unit.trim().to_ascii_lowercase().as_str() {
+        "" | "b" => 0,
+        "k" | "kb" | "ki" | "kib" => 10,
+        "m" | "mb" | "mi" | "mib" => 20,
+        "g" | "gb" | "gi" | "gib" => 30,
+        "t" | "tb" | "ti" | "tib" => 40,
+        _ => return None,
+    };
+    number.parse::<u64>().ok()?.checked_mul(1 << shift)
+}
+
+/// A list of `namespace=limit`. `*`, or no namespace, sets the default.
+fn quota(text: &str, limit: impl Fn(&str) -> Option<u64>) -> Option<Quota> {
+    let mut quota = Quota::default();
+    for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
+        let (namespace, value) = item.split_once('=').unwrap_or(("*", item));
+        let value = match value.trim() {
+            "unlimited" => None,
+            value => Some(limit(value)?),
+        };
+        let namespace = Some(namespace.trim()).filter(|namespace| !namespace.is_empty())?;
+        if quota.by_namespace.insert(namespace.into(), value).is_some() {
+            return None;
+        }
+    }
+    quota.default = quota.by_namespace.remove("*").flatten();
+    Some(quota)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_have_binary_units() {
+        for text in ["268435456", "256m", "256M", "256Mi", "256 MiB", "262144kb"] {
+            assert_eq!(size(text), Some(256 << 20), "{text}");
+        }
+        for text in ["", "MiB", "1.5g", "-1", "256x", "99999999999t"] {
+            assert_eq!(size(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn quotas_have_a_default_and_exceptions() {
+        let parsed = quota("*=1k, dev = 10 ,prod=unlimited,", size).unwrap();
+        assert_eq!(["dev", "prod", "x"].map(|of| parsed.of(of)), [Some(10), None, Some(1_024)]);
+        assert_eq!(quota("5", size).unwrap().of("x"), Some(5));
+        assert_eq!(quota("dev=5", size).unwrap().of("x"), None);
+        for text in ["dev", "dev=", "=5", "dev=1,dev=2", "1,2"] {
+            assert_eq!(quota(text, size), None, "{text}");
+        }
+    }
+}

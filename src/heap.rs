@@ -1,0 +1,121 @@
+//! Counts the bytes of all live allocations, and limits buffers by them.
+//!
+//! Unlike resident memory, the count covers every kind of state without delay, and falls as soon as
+//! something is deleted.
+
+#![allow(unsafe_code)]
+
+use std::alloc::{GlobalAlloc, Layout};
+use std::cell::Cell;
+use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering::Relaxed};
+
+/// A core updates the shared count in steps of this many bytes, so that cores do not contend.
+const CORE_STEP_BYTES: usize = 64 << 10;
+
+/// Buffers up to this size are not checked, so heartbeats and small requests are always served.
+pub const UNCHECKED_BYTES: usize = 64 << 10;
+
+/// Copies of a request while it is decoded and turned into a command.
+const REQUEST_COPIES: usize = 3;
+
+static ALLOCATED: AtomicIsize = AtomicIsize::new(0);
+static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
+static REJECTIONS: AtomicU64 = AtomicU64::new(0);
+
+thread_local! {
+    /// Bytes that this thread has not added to [`ALLOCATED`], and its step.
+    static UNREPORTED: Cell<(isize, usize)> = const { Cell::new((0, 0)) };
+}
+
+/// An allocator that counts what `A` allocates.
+#[derive(Debug)]
+pub struct Counting<A>(pub A);
+
+#[inline]
+fn count(bytes: isize) {
+    let (unreported, step) = UNREPORTED.get();
+    let unreported = unreported + bytes;
+    if unreported.unsigned_abs() < step {
+        UNREPORTED.set((unreported, step));
+    } else {
+        UNREPORTED.set((0, step));
+        ALLOCATED.fetch_add(unreported, Relaxed);
+    }
+}
+
+// SAFETY: every method passes its arguments to `A` and returns its result. Counting does not
+// allocate or unwind.
+unsafe impl<A: GlobalAlloc> GlobalAlloc for Counting<A> {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        count(layout.size() as isize);
+        // SAFETY: the caller's guarantees.
+        unsafe { self.0.alloc(layout) }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        count(layout.size() as isize);
+        // SAFETY: the caller's guarantees.
+        unsafe { self.0.alloc_zeroed(layout) }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        count(-(layout.size() as isize));
+        // SAFETY: the caller's guarantees.
+        unsafe { self.0.dealloc(block, layout) }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        count(size as isize - layout.size() as isize);
+        // SAFETY: the caller's guarantees.
+        unsafe { self.0.realloc(block, layout, size) }
+    }
+}
+
+/// Makes this thread report in steps. Only for threads that run as long as the process.
+pub fn report_in_steps() {
+    UNREPORTED.set((0, CORE_STEP_BYTES));
+}
+
+/// Bytes of all live allocations; 0 unless the global allocator is [`Counting`].
+pub fn allocated() -> u64 {
+    ALLOCATED.load(Relaxed).try_into().unwrap_or(0)
+}
+
+/// Sets the heap size from which buffers are rejected.
+pub fn set_limit(bytes: u64) {
+    LIMIT.store(bytes, Relaxed);
+}
+
+/// Whether this many further bytes fit below the limit. Counts a rejection otherwise.
+pub fn admit(bytes: usize) -> bool {
+    counted(allocated() + bytes as u64 <= LIMIT.load(Relaxed))
+}
+
+/// Whether a core that buffers `buffered` bytes of requests may continue to receive one that has
+/// `request` bytes so far.
+pub fn admit_request(buffered: usize, request: usize) -> bool {
+    buffered <= UNCHECKED_BYTES || admit(request * REQUEST_COPIES)
+}
+
+/// Whether a connection may keep this many bytes that its peer has not read. The alternative is to
+/// close it, so the threshold is higher than for anything else.
+pub fn admit_backlog(bytes: usize) -> bool {
+    let limit = || LIMIT.load(Relaxed).saturating_add(LIMIT.load(Relaxed) / 16);
+    bytes <= UNCHECKED_BYTES || counted(allocated() <= limit())
+}
+
+/// Buffers and connections that were rejected.
+pub fn rejections() -> u64 {
+    REJECTIONS.load(Relaxed)
+}
+
+fn counted(is_admitted: bool) -> bool {
+    if !is_admitted {
+        REJECTIONS.fetch_add(1, Relaxed);
+    }
+    is_admitted
+}

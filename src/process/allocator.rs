@@ -1,0 +1,116 @@
+//! The allocator: mimalloc, configured so that an rlimit counts only memory that is in use.
+//!
+//! `RLIMIT_DATA` and `RLIMIT_AS` count mapped memory. mimalloc maps it in advance, and keeps freed
+//! memory mapped for the thread that allocated it. So under such a limit, nothing is mapped in
+//! advance, and each large block has its own mapping.
+
+use libmimalloc_sys::{mi_option_set, mi_option_t};
+use mimalloc::MiMalloc;
+use rustix::process::{Resource, getrlimit};
+use std::alloc::{GlobalAlloc, Layout};
+use std::ptr::null_mut;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// The numbers of `mi_option_eager_commit` and `mi_option_arena_reserve`, which the binding lacks.
+const EAGER_COMMIT: mi_option_t = 3;
+const ARENA_RESERVE: mi_option_t = 23;
+
+/// The smallest block with its own mapping.
+const LARGE_BYTES: usize = 128 << 10;
+
+/// The alignment that every mapping has.
+const PAGE_BYTES: usize = 4_096;
+
+/// Set before the first allocation, and never changed.
+static HAS_RLIMIT: AtomicBool = AtomicBool::new(false);
+
+#[used]
+#[unsafe(link_section = ".init_array")]
+static BEFORE_MAIN: extern "C" fn() = configure;
+
+extern "C" fn configure() {
+    if [Resource::Data, Resource::As].into_iter().any(|limit| getrlimit(limit).current.is_some()) {
+        HAS_RLIMIT.store(true, Relaxed);
+        // SAFETY: both options exist, and no other thread runs yet.
+        unsafe {
+            mi_option_set(EAGER_COMMIT, 0);
+            mi_option_set(ARENA_RESERVE, 0);
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct Allocator;
+
+#[inline]
+fn is_mapped(size: usize, align: usize) -> bool {
+    size >= LARGE_BYTES && align <= PAGE_BYTES && HAS_RLIMIT.load(Relaxed)
+}
+
+fn block_or_null(mapping: *mut libc::c_void) -> *mut u8 {
+    if mapping == libc::MAP_FAILED { null_mut() } else { mapping.cast() }
+}
+
+#[cold]
+fn map(size: usize) -> *mut u8 {
+    let access = libc::PROT_READ | libc::PROT_WRITE;
+    let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
+    // SAFETY: a new anonymous mapping at an address of the kernel's choice affects no other memory.
+    block_or_null(unsafe { libc::mmap(null_mut(), size, access, flags, -1, 0) })
+}
+
+// SAFETY: a block's layout decides whether it is a mapping or belongs to mimalloc, and that decision
+// never changes. Mappings are zeroed and aligned to a page.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        if is_mapped(layout.size(), layout.align()) {
+            return map(layout.size());
+        }
+        // SAFETY: the caller's guarantees.
+        unsafe { MiMalloc.alloc(layout) }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        if is_mapped(layout.size(), layout.align()) {
+            return map(layout.size());
+        }
+        // SAFETY: the caller's guarantees.
+        unsafe { MiMalloc.alloc_zeroed(layout) }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        if is_mapped(layout.size(), layout.align()) {
+            // SAFETY: the block is a whole mapping of this size, and is no longer used.
+            unsafe { libc::munmap(block.cast(), layout.size()) };
+        } else {
+            // SAFETY: the caller's guarantees.
+            unsafe { MiMalloc.dealloc(block, layout) }
+        }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        let (old, align) = (layout.size(), layout.align());
+        match (is_mapped(old, align), is_mapped(size, align)) {
+            // SAFETY: the caller's guarantees.
+            (false, false) => unsafe { MiMalloc.realloc(block, layout, size) },
+            // SAFETY: the block is a whole mapping of the old size.
+            (true, true) => block_or_null(unsafe {
+                libc::mremap(block.cast(), old, size, libc::MREMAP_MAYMOVE)
+            }),
+            // SAFETY: the caller guarantees a valid new layout. The blocks do not overlap, and both
+            // have at least the copied size.
+            _ => unsafe {
+                let new = self.alloc(Layout::from_size_align_unchecked(size, align));
+                if !new.is_null() {
+                    new.copy_from_nonoverlapping(block, old.min(size));
+                    self.dealloc(block, layout);
+                }
+                new
+            },
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! The memory budget of a cluster is that of its smallest member.
+
+use crate::nodes::Nodes;
+use crate::server::http_get;
+use crate::wait::until;
+use serde_json::json;
+
+#[test]
+fn writes_through_a_large_member_are_limited_by_the_smallest() {
+    let mut nodes = Nodes::start(3);
+    nodes.nodes[2].kill();
+    nodes.nodes[2].add_arguments(&["-D", "nacre.memory.limit=64MiB"]);
+    nodes.nodes[2].start_again();
+    until("the limit is known to the others", || {
+        let page = http_get(nodes.nodes[0].http_port(), "/metrics").unwrap_or_default();
+        let limit = page.lines().find_map(|it| it.strip_prefix("nacre_memory_state_limit_bytes "));
+        limit.is_some_and(|bytes| bytes.parse::<u64>().unwrap() <= 32 << 20)
+    });
+    until("writes are accepted", || nodes.publish(0, "first", "x"));
+    let (client, content) = (nodes.client(0), "x".repeat(500_000));
+    let rejection = (0..100).find_map(|number| {
+        let body = json!({"dataId": format!("d{number}"), "group": "g", "content": content});
+        let response = client.call_raw("ConfigPublishRequest", body.to_string().as_bytes(), &[]);
+        let message = response.unwrap().json().unwrap();
+        message["message"].as_str().map(|message| (number, message.to_owned()))
+    });
+    let (stored, message) = rejection.expect("50 MB do not fit");
+    assert!(stored >= 10 && message.contains("memory budget"), "{stored}: {message}");
+    let last = format!("d{}", stored - 1);
+    until("the small member has applied everything", || {
+        nodes.content(2, &last).is_some_and(|found| found == content)
+    });
+}

@@ -1,0 +1,211 @@
+//! The memory budget, under a limit that the kernel enforces.
+
+use crate::http_client::{Answer, Http, must};
+use crate::server::{DATA_LIMIT, Directory, Server};
+use crate::support::*;
+use crate::tool::{data, tool};
+use nacre_client::{Client, ClientError, ServiceName, instance};
+use serde_json::json;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+const MB: usize = 1_000_000;
+const EXHAUSTED: &str = "memory budget is exhausted";
+const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
+
+fn limited_server() -> Server {
+    let server = Server::start_in(Directory::new("memory"), &[], &[(DATA_LIMIT, "268435456")]);
+    assert_eq!(metric(&server, "nacre_memory_limit_bytes"), 268_435_456.0);
+    server
+}
+
+fn config_path(namespace: &str, data_id: &str) -> String {
+    format!("/nacos/v1/cs/configs?tenant={namespace}&group=g&dataId={data_id}")
+}
+
+pub fn publish(server: &Server, namespace: &str, data_id: &str, content: &str) -> Answer {
+    let (target, body) = (config_path(namespace, data_id), format!("content={content}"));
+    Http::connect(server).ask_with("POST", &target, FORM, body.as_bytes())
+}
+
+pub fn service_in(namespace: &str, name: impl Into<String>) -> ServiceName {
+    ServiceName { namespace: namespace.to_owned(), ..ServiceName::public(name) }
+}
+
+/// Publishes configs until one is rejected. Returns how many were stored.
+fn fill_with_configs(server: &Server, prefix: &str, content: &str) -> usize {
+    let rejected = (0..1_000).find_map(|count| {
+        let response = publish(server, "large", &format!("{prefix}{count}"), content);
+        (response.status != 200).then_some((count, response))
+    });
+    let (count, response) = rejected.expect("a rejection");
+    assert!(response.status == 503 && response.text().contains(EXHAUSTED), "{response:?}");
+    count
+}
+
+/// Registers batches of instances and reads their lists until one is rejected.
+fn fill_with_instances(client: &Client) -> usize {
+    let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
+    for count in 0..1_000 {
+        let service = service_in("large", format!("s{count}"));
+        match client.batch(&service, &batch) {
+            Ok(()) => drop(client.call_raw("ServiceQueryRequest", &query_body(&service), &[])),
+            Err(ClientError::Refused { error_code: 503, message, .. }) => {
+                assert!(message.contains(EXHAUSTED), "{message}");
+                return count;
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+    panic!("a million instances were admitted");
+}
+
+fn query_body(service: &ServiceName) -> Vec<u8> {
+    json!({"namespace": service.namespace, "serviceName": service.name}).to_string().into()
+}
+
+/// `NACRE_FLOOD_SECONDS=300` runs the loop for five minutes.
+#[test]
+fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
+    let seconds = std::env::var("NACRE_FLOOD_SECONDS").map_or(2, |text| text.parse().unwrap());
+    let mut server = limited_server();
+    let (provider, subscriber, orders) =
+        (client(&server), client(&server), service_in("small", "o"));
+    subscriber.subscribe(&orders, "").unwrap();
+    let content = "x".repeat(MB);
+    let stored = fill_with_configs(&server, "c", &content);
+    assert!((60..135).contains(&stored), "{stored} configs of 1 MB");
+    let flooder = client(&server);
+    fill_with_instances(&flooder);
+    let is_over = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let (server, is_over, content) = (&server, &is_over, &content);
+        scope.spawn(move || {
+            let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
+            for round in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+                publish(server, "large", &format!("loop{round}"), content);
+                let _ = flooder.batch(&service_in("large", format!("loop{round}")), &batch);
+            }
+        });
+        let other_tenant = scope.spawn(move || {
+            let end = Instant::now() + Duration::from_secs(seconds);
+            for port in (1..=u16::MAX).take_while(|port| *port == 1 || Instant::now() < end) {
+                provider.register(&orders, &instance("127.0.0.1", port, &[])).unwrap();
+                let is_new = |host: &nacre_proto::client::Instance| host.port == i64::from(port);
+                subscriber.wait_service(WAIT, |list| list.hosts.iter().any(is_new)).unwrap();
+                assert_eq!(publish(server, "small", "c", &port.to_string()).status, 200);
+                let read = must(server, "GET", &config_path("small", "c"));
+                assert_eq!(read.text(), port.to_string());
+                std::thread::sleep(Duration::from_millis(50));
+            }
+        });
+        let served = other_tenant.join();
+        is_over.store(true, Ordering::Relaxed);
+        served.expect("the other tenant is served");
+    });
+    assert!(metric(&server, r#"nacre_memory_rejected_total{kind="state"}"#) >= 2.0);
+    tool(&data(&server), &["status"]).says(1, EXHAUSTED);
+
+    server.kill();
+    server.start_again();
+    let last = config_path("large", &format!("c{}", stored - 1));
+    assert_eq!(must(&server, "GET", &last).body.len(), MB);
+    for number in 0..40 {
+        must(&server, "DELETE", &config_path("large", &format!("c{number}")));
+    }
+    until("deleting makes room", || publish(&server, "large", "new", &content).status == 200);
+}
+
+#[test]
+fn instances_and_their_lists_stay_within_the_limit() {
+    let server = limited_server();
+    let client = client(&server);
+    let batches = fill_with_instances(&client);
+    assert!(batches >= 100, "{batches} batches of 1,000 instances");
+    // Repeating a registration adds nothing, and a deregistration makes room.
+    let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
+    client.batch(&service_in("large", "s0"), &batch).unwrap();
+    client.deregister(&service_in("large", "s0"), &batch[0]).unwrap();
+    client.deregister(&service_in("large", "s1"), &batch[0]).unwrap();
+    client.batch(&service_in("large", "new"), &batch).unwrap();
+}
+
+#[test]
+fn large_configs_are_deleted_concurrently_and_the_node_restarts() {
+    let mut server = limited_server();
+    // Each of these characters takes six bytes in memory.
+    let escaped = fill_with_configs(&server, "e", &"%01x".repeat(MB / 2));
+    let client = client(&server);
+    let remove = |number| {
+        let body = json!({"dataId": format!("e{number}"), "group": "g", "tenant": "large"});
+        client.call_later("ConfigRemoveRequest", body.to_string().as_bytes()).unwrap()
+    };
+    until("all are deleted", || {
+        let calls: Vec<_> = (0..escaped).map(remove).collect();
+        let codes: Vec<_> =
+            calls.iter().map(|it| outcome(&it.recv().unwrap().unwrap()).2).collect();
+        assert!(codes.iter().all(|code| [0, 503].contains(code)), "{codes:?}");
+        codes.iter().all(|code| *code == 0)
+    });
+    server.kill();
+    server.start_again();
+    let largest = "x".repeat(10 * MB);
+    until("a config of the maximum size fits", || {
+        publish(&server, "large", "largest", &largest).status == 200
+    });
+}
+
+#[test]
+fn a_clone_copies_one_config_at_a_time() {
+    let server = limited_server();
+    assert_eq!(publish(&server, "public", "d", &"x".repeat(2 * MB)).status, 200);
+    let detail = must(&server, "GET", "/nacos/v3/admin/cs/config?groupName=g&dataId=d").json();
+    let body = json!(vec![json!({"cfgId": detail["data"]["id"]}); 1_000]).to_string();
+    let target = "/nacos/v3/console/cs/config/clone?namespaceId=public&policy=SKIP";
+    let report = Http::connect(&server).ask_with("POST", target, "", body.as_bytes()).json();
+    assert_eq!(report["data"]["skipCount"], 1_000, "{report}");
+}
+
+#[test]
+fn responses_that_nobody_reads_and_unfinished_requests_stay_within_the_limit() {
+    let server = limited_server();
+    // With an escaped character, each response is a copy.
+    assert_eq!(publish(&server, "public", "d", &format!("%22{}", "x".repeat(8 * MB))).status, 200);
+    let unread: Vec<_> = (0..60)
+        .map(|_| {
+            let mut http = Http::connect(&server);
+            http.begin("GET", &config_path("public", "d"), "", b"");
+            http
+        })
+        .collect();
+    let rejected = r#"nacre_memory_rejected_total{kind="buffer"}"#;
+    until_metric(&server, rejected, 1.0);
+    drop(unread);
+    let before = settled(&server, rejected);
+    let part = vec![b'x'; 9 * MB];
+    let unfinished: Vec<_> = (0..40)
+        .map(|_| {
+            let mut http = Http::connect(&server);
+            let target = config_path("public", "e");
+            let head =
+                format!("POST {target} HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n", 10 * MB);
+            http.send(head.as_bytes());
+            http.try_send(&part);
+            http
+        })
+        .collect();
+    until_metric(&server, rejected, before + 1.0);
+    client(&server).health_check().unwrap();
+    drop(unfinished);
+    until("memory is free again", || publish(&server, "public", "small", "x").status == 200);
+}
+
+#[test]
+fn a_panic_in_replicated_state_stops_the_node() {
+    let environment = [("NACRE_FAILPOINT_PANIC", "state")];
+    let mut server = Server::start_in(Directory::new("panic"), &[], &environment);
+    let mut http = Http::connect(&server);
+    http.begin("POST", &format!("{}&content=x", config_path("public", "d")), "", b"");
+    let status = server.wait_ended(WAIT).expect("the node stops");
+    assert_eq!(std::os::unix::process::ExitStatusExt::signal(&status), Some(libc::SIGABRT));
+}
