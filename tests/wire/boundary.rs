@@ -1,0 +1,106 @@
+//! Sends boundary values in every field of every API: each request gets a response, and nothing
+//! panics.
+//!
+//! The requests are generated, so new routes and fields are covered automatically: those of HTTP
+//! from the OpenAPI document of the route table, those of the typed API from the `.proto` files, and
+//! those of Nacos' gRPC from recorded SDK requests. `NACRE_BOUNDARY_SEED` selects other values.
+
+mod grpc;
+mod http;
+
+use crate::random::Random;
+use crate::server::Server;
+use crate::support::metric;
+
+/// The name that every field has unless it is under test.
+const NAME: &str = "b";
+
+/// The server connects to persistent instances.
+const IP: &str = "127.0.0.1";
+
+const NUMBERS: [&str; 12] = [
+    "-1",
+    "0",
+    "2147483647",
+    "9223372036854775807",
+    "-9223372036854775808",
+    "65536",
+    "2147483648",
+    "4294967296",
+    "18446744073709551615",
+    "1e999",
+    "NaN",
+    "1e-320",
+];
+
+/// Values to try in one field: the most dangerous ones, and a few others chosen by the seed.
+struct Values {
+    random: Random,
+    texts: Vec<String>,
+}
+
+impl Values {
+    fn new() -> Self {
+        let seed = std::env::var("NACRE_BOUNDARY_SEED").map_or(1, |seed| seed.parse().unwrap());
+        println!("NACRE_BOUNDARY_SEED={seed}");
+        let long = "x".repeat(65_536);
+        let mut texts = vec![
+            long.clone(),
+            "a\0b".to_owned(),
+            // No power of two is a character boundary.
+            format!("x{}", "\u{1f600}".repeat(300)),
+            long[1..].to_owned(),
+            format!("{long}@@{long}"),
+            format!("{long}>>{long}>>{long}"),
+            format!("{long}##{long}@@{long}"),
+            format!("{long}\u{2}{long}\u{2}x\u{2}{long}\u{1}"),
+            format!("k={long}"),
+            "[".repeat(20_000),
+            "*a".repeat(2_000),
+            ",".repeat(70_000),
+            "\u{1}".repeat(70_000),
+        ];
+        for field in ["ip", "serviceName", "cluster", "clusterName", "type", "path", "expression"] {
+            let object = format!(r#"{{"ip":"{IP}","port":1,"type":"HTTP","{field}":"{long}"}}"#);
+            texts.extend([format!("[{object}]"), object]);
+        }
+        let short =
+            ["", " ", "\r\n", "@@", "*", "%", "../..", "{}", "[]", "[{}]", "null", "\u{feff}"];
+        texts.extend(short.into_iter().chain(NUMBERS).map(str::to_owned));
+        Self { random: Random::new(seed), texts }
+    }
+
+    fn texts(&mut self) -> Vec<String> {
+        pick(&mut self.random, &self.texts, 3)
+    }
+
+    fn numbers(&mut self) -> Vec<String> {
+        pick(&mut self.random, &NUMBERS.map(str::to_owned), 5)
+    }
+}
+
+/// The first `always` values and two more, or all with `NACRE_BOUNDARY_ALL`.
+fn pick(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
+    if std::env::var_os("NACRE_BOUNDARY_ALL").is_some() {
+        return values.to_vec();
+    }
+    let (first, others) = values.split_at(always);
+    let chosen = (0..2).map(|_| others[random.below(others.len() as u64) as usize].clone());
+    first.iter().cloned().chain(chosen).collect()
+}
+
+/// Runs `send` against a server with the parameter check, and one without.
+fn against_both(send: impl Fn(&Server, &mut Values) -> usize, least: usize) {
+    let mut values = Values::new();
+    for is_checked in [true, false] {
+        let setting = format!("nacos.core.param.check.enabled={is_checked}");
+        let server = Server::start_with(&["-D", &setting, "-D", "nacre.memory.limit=1GiB"]);
+        let requests = send(&server, &mut values);
+        assert!(requests >= least, "only {requests} requests were generated");
+        assert_eq!(metric(&server, "nacre_panics_recovered_total"), 0.0, "{}", server.log_tail());
+    }
+}
+
+fn abbreviated(text: &str) -> String {
+    format!("{:?} ({} bytes)", text.chars().take(40).collect::<String>(), text.len())
+}
