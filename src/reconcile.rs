@@ -183,7 +183,8 @@ fn is_newer(revision: Option<u64>, than: Option<u64>) -> bool {
 }
 
 impl<D: Clone + Eq> Baseline<D> {
-    fn revision(&self, side: Replica) -> Option<u64> {
+    /// The highest revision seen on one side.
+    pub fn revision(&self, side: Replica) -> Option<u64> {
         match side {
             Replica::Local => self.local_revision,
             Replica::Remote => self.remote_revision,

@@ -10,6 +10,7 @@ mod copies;
 mod discovery;
 mod instances;
 mod journal;
+mod lineage;
 pub mod options;
 mod scanner;
 mod status;

@@ -31,6 +31,12 @@ const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 /// History rows searched for the newest change of the formal config; gray releases have rows too.
 const REVISION_ROWS: usize = 50;
 
+/// History rows listed to find the first changes after a revision; Nacos returns no more.
+const LINEAGE_ROWS: usize = 500;
+
+/// The first changes after a revision whose content is read, with one request each.
+const LINEAGE_READS_MAX: usize = 20;
+
 /// The name of a config.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Name {
@@ -255,6 +261,19 @@ impl Side {
         }
     }
 
+    /// The number of configs that Nacos 1.x or 2.x stores under the literal tenant `public`, which
+    /// is not its default namespace.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn literal_public_configs(&self) -> Result<u64, Fault> {
+        let names = [("dataId", ""), ("group", ""), ("tenant", PUBLIC)];
+        let first = [("search", "blur"), ("pageNo", "1"), ("pageSize", "1")];
+        let page = self.get(LIST, &[names, first].concat())?;
+        let is_literal = rows(&page, &["pageItems"]).iter().any(|row| row["tenant"] == PUBLIC);
+        Ok(page["totalCount"].as_u64().filter(|_| is_literal).unwrap_or(0))
+    }
+
     fn named<'a>(&self, name: &'a Name) -> [Pair<'a>; 3] {
         [("dataId", &*name.data_id), self.group(&name.group), self.tenant(&name.namespace)]
     }
@@ -389,6 +408,31 @@ impl Side {
         }))
     }
 
+    /// Whether one of the first history rows after the revision `since` has this content.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn has_held(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, Fault> {
+        let page = self.history(name, LINEAGE_ROWS)?;
+        let formal = rows(&page, &["pageItems"]).iter().filter(|row| row["publishType"] != "gray");
+        let later = formal.rev().map(id).filter(|id| id.parse().is_ok_and(|id: u64| id > since));
+        for id in later.take(LINEAGE_READS_MAX) {
+            let Some(row) = self.history_row(name, &id)? else { continue };
+            // The content may be decrypted, and the md5 column is outdated after an SQL edit.
+            let stored = row["md5"].as_str().and_then(Md5::parse);
+            if stored == Some(md5) || Md5::of(&text(&row, &["content"])) == md5 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn history_row(&self, name: &Name, id: &str) -> Result<Option<Value>, Fault> {
+        let mut pairs = self.named(name).to_vec();
+        pairs.push(("nid", id));
+        found(self.get(FORMER, &pairs))
+    }
+
     /// Up to `most` contents that a config had before, oldest first.
     ///
     /// # Errors
@@ -402,10 +446,7 @@ impl Side {
             if operation.trim() == "I" || text(row, &["publishType"]) == "gray" {
                 continue;
             }
-            let id = id(row);
-            let mut pairs = self.named(name).to_vec();
-            pairs.push(("nid", &id));
-            let Some(value) = found(self.get(FORMER, &pairs))? else { continue };
+            let Some(value) = self.history_row(name, &id(row))? else { continue };
             let extended: Value =
                 serde_json::from_str(&text(&value, &["extInfo"])).unwrap_or_default();
             // A version whose stored form cannot be restored is left out of the copied history.

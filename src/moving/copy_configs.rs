@@ -10,6 +10,7 @@ use super::side::Side;
 use super::source::Source;
 use super::state::{StateDirectory, write_record};
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
@@ -44,6 +45,8 @@ pub struct Tally {
     pub differing_betas: u64,
     /// The configs and beta releases of the source.
     pub items: Vec<Item>,
+    /// Those of them that the target lacks.
+    pub absent: Vec<Item>,
     /// Those that cannot be compared, with the reason.
     pub failures: Vec<String>,
 }
@@ -56,6 +59,7 @@ impl Tally {
         self.only_there += other.only_there;
         self.differing_betas += other.differing_betas;
         self.items.extend(other.items);
+        self.absent.extend(other.absent);
         self.failures.extend(other.failures);
         self.named.extend(other.named);
         self.named.truncate(NAMED_MAX);
@@ -76,8 +80,12 @@ impl Tally {
             self.named.push(format!("beta of {name}"));
         }
         self.named.truncate(NAMED_MAX);
-        self.items.extend(formal.map(|_| Item::Config(name.clone())));
-        self.items.extend(beta.map(|_| Item::Beta(name.clone())));
+        for (state, item) in
+            [(formal, Item::Config(name.clone())), (beta, Item::Beta(name.clone()))]
+        {
+            self.absent.extend((state == Some(State::Missing)).then(|| item.clone()));
+            self.items.extend(state.map(|_| item));
+        }
     }
 }
 
@@ -109,6 +117,8 @@ pub struct Copier<'a> {
     pub history: usize,
     /// Configs that have only a beta release; no list has them.
     pub beta_only: &'a [Name],
+    /// Items that are not copied, because they were deleted on the target.
+    pub excluded: &'a BTreeSet<Item>,
     /// Where replaced content is logged, if the directory is usable.
     pub state: Option<&'a StateDirectory>,
     /// Whether a signal has asked to stop. A config that was begun is finished.
@@ -270,10 +280,12 @@ impl Copier<'_> {
         let is_wanted = |state| {
             state == State::Missing || state == State::Differs && self.policy == Policy::Overwrite
         };
+        let listed = listed.filter(|_| !self.excluded.contains(&Item::Config(name.clone())));
         if listed.map(|state| self.formal_state(name, state)).transpose()?.is_some_and(is_wanted) {
             done.copied = self.copy_formal(name)?;
         }
-        if let Some(beta) = self.beta(name)?.filter(|beta| is_wanted(beta.state)) {
+        let is_excluded = self.excluded.contains(&Item::Beta(name.clone()));
+        if let Some(beta) = self.beta(name)?.filter(|beta| !is_excluded && is_wanted(beta.state)) {
             if let Some(replaced) = &beta.there {
                 log_write(self.state, "update", &Item::Beta(name.clone()), &json!(replaced))?;
             }

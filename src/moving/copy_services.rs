@@ -10,6 +10,7 @@ use super::services::{Cluster, Instance, Service, ServiceName};
 use super::side::Side;
 use super::state::StateDirectory;
 use serde_json::json;
+use std::collections::BTreeSet;
 
 /// Services whose data are in memory at a time.
 const CHUNK: usize = 200;
@@ -29,6 +30,8 @@ pub struct Tally {
     pub overridden: u64,
     /// The persistent instances of the source.
     pub items: Vec<Item>,
+    /// Those of them that the target lacks.
+    pub absent: Vec<Item>,
     /// The first of those that differ.
     pub named: Vec<String>,
 }
@@ -42,13 +45,16 @@ impl Tally {
         self.ephemeral += other.ephemeral;
         self.overridden += other.overridden;
         self.items.extend(other.items);
+        self.absent.extend(other.absent);
         self.named.extend(other.named);
         self.named.truncate(NAMED_MAX);
     }
 
-    fn count(&mut self, service: &Service, state: State) {
+    fn count(&mut self, service: &Service, there: Option<&Service>) {
         let item = |instance: &Instance| Item::Instance(service.name.clone(), instance.place());
         self.items.extend(persistent(service).map(item));
+        let is_absent = |it: &&Instance| there.and_then(|there| counterpart(it, there)).is_none();
+        self.absent.extend(persistent(service).filter(is_absent).map(item));
         let overridden =
             service.instances.iter().filter(|it| it.ephemeral && it.may_be_overridden());
         self.overridden += overridden.count() as u64;
@@ -58,7 +64,7 @@ impl Tally {
             return;
         }
         self.instances += persistent;
-        match state {
+        match state(service, there) {
             State::Equal => self.equal += 1,
             State::Missing => self.missing += 1,
             State::Differs => {
@@ -121,6 +127,8 @@ fn state(service: &Service, there: Option<&Service>) -> State {
 pub struct Writer<'a> {
     pub policy: Policy,
     pub state: Option<&'a StateDirectory>,
+    /// Items that are not copied, because they were deleted on the target.
+    pub excluded: &'a BTreeSet<Item>,
 }
 
 /// Compares the services of a namespace, and copies them if there is a `writer`.
@@ -142,7 +150,7 @@ pub fn services(
             match done {
                 // It has gone since it was listed.
                 Ok(None) => {}
-                Ok(Some((service, state))) => tally.count(&service, state),
+                Ok(Some((service, there))) => tally.count(&service, there.as_ref()),
                 Err(fault) if fault.may_pass() => return Err(fault),
                 Err(fault) => refused.push(format!("service {name}: {fault}")),
             }
@@ -151,15 +159,16 @@ pub fn services(
     Ok((tally, refused))
 }
 
+/// Returns the service on the source, and as it was on the target.
 fn one(
     source: &Side,
     target: &Side,
     name: &ServiceName,
     writer: Option<Writer<'_>>,
-) -> Result<Option<(Service, State)>, Fault> {
+) -> Result<Option<(Service, Option<Service>)>, Fault> {
     let Some(service) = source.service(name)? else { return Ok(None) };
     if !is_stored(&service) {
-        return Ok(Some((service, State::Equal)));
+        return Ok(Some((service, None)));
     }
     let there = target.service(name)?;
     let state = state(&service, there.as_ref());
@@ -169,18 +178,19 @@ fn one(
     if let Some(writer) = writer.filter(is_wanted) {
         copy_settings(target, &service, there.as_ref())?;
         for instance in persistent(&service) {
+            let item = Item::Instance(name.clone(), instance.place());
             match there.as_ref().and_then(|there| counterpart(instance, there)) {
+                None if writer.excluded.contains(&item) => {}
                 None => target.register(name, instance)?,
                 Some(replaced) if replaced.has_values_of(instance) => {}
                 Some(replaced) => {
-                    let item = Item::Instance(name.clone(), instance.place());
                     log_write(writer.state, "update", &item, &json!(replaced))?;
                     target.replace_persistent(name, instance)?;
                 }
             }
         }
     }
-    Ok(Some((service, state)))
+    Ok(Some((service, there)))
 }
 
 /// Copies the settings of a service and its clusters. Call it before instances are registered, so

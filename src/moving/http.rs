@@ -23,6 +23,9 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 /// Milliseconds between two logins, so that a missing right does not become a flood of them.
 const LOGIN_EVERY_MS: u64 = 2_000;
 
+/// The [`Fault::status`] of a permanent error that no server has reported.
+const LOCAL_ERROR: u16 = 1;
+
 /// A parameter of a request.
 pub type Pair<'a> = (&'a str, &'a str);
 
@@ -55,7 +58,7 @@ impl Fault {
 
     /// An error that a retry of the same request does not fix.
     pub fn rejected(text: impl Into<String>) -> Self {
-        Self { status: 400, code: 0, text: text.into() }
+        Self { status: LOCAL_ERROR, code: 0, text: text.into() }
     }
 
     /// The server was not reached, or is starting or too busy: the same may work later.
@@ -82,7 +85,7 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.status {
-            0 => f.write_str(&self.text),
+            0 | LOCAL_ERROR => f.write_str(&self.text),
             status => write!(f, "HTTP {status}: {}", self.text),
         }
     }

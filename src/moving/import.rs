@@ -66,13 +66,20 @@ pub struct Plan {
     imported: Imported,
     /// Those of them that the source no longer has, and the target has.
     removed: Vec<Item>,
+    /// Those of them that the source still has, and that were deleted on the target.
+    deleted: BTreeSet<Item>,
+    /// Those of `deleted` that the policy does not copy again.
+    excluded: BTreeSet<Item>,
+    /// What the source has and the target lacks.
+    absent: BTreeSet<Item>,
 }
 
 impl Plan {
-    /// Whether something is there with other content, or was removed on the source.
+    /// Whether something is there with other content, or was removed on one side.
     pub fn conflicts(&self) -> bool {
         self.configs.differing + self.configs.differing_betas + self.services.differing > 0
             || !self.removed.is_empty()
+            || !self.deleted.is_empty()
     }
 
     /// What `--conflict overwrite` deletes.
@@ -91,6 +98,7 @@ impl Import<'_> {
     /// # Errors
     /// A server does not answer, or does not tell this user.
     pub fn plan(&self) -> Result<Plan, Fault> {
+        self.check_distinct()?;
         let mut plan = Plan::default();
         let (namespaces, there) = (self.namespaces()?, self.target.namespaces()?);
         for namespace in namespaces {
@@ -121,13 +129,27 @@ impl Import<'_> {
         Ok(plan)
     }
 
+    /// A comparison of the target with itself would report a complete import.
+    fn check_distinct(&self) -> Result<(), Fault> {
+        let Some(source) = self.source.server() else { return Ok(()) };
+        let id = self.target.cluster_id()?;
+        if id.is_some() && id == source.cluster_id()? {
+            return Err(Fault::rejected(format!(
+                "{} is the new server itself; if its DNS name was repointed, use the old \
+                 server's IP address and the same --state",
+                source.http.base()
+            )));
+        }
+        Ok(())
+    }
+
     /// Also returns what could not be compared.
     fn compare_namespace(
         &self,
         id: &str,
         betas: bool,
     ) -> Result<(copy_configs::Tally, copy_services::Tally, Vec<String>), Fault> {
-        let mut configs = self.copier().compare(id, betas)?;
+        let mut configs = self.copier(&BTreeSet::new()).compare(id, betas)?;
         let compare =
             |source| copy_services::services(source, self.target, id, self.choices.jobs, None);
         let (services, mut failures) =
@@ -154,12 +176,15 @@ impl Import<'_> {
         plan.imported.clusters = [source.cluster_id()?, self.target.cluster_id()?];
         // The list outlasts a restore of the target, which may bring removed items back.
         let is_same_source = earlier.clusters[0] == plan.imported.clusters[0];
+        let is_same_pair = earlier.clusters == plan.imported.clusters;
+        let copied = if is_same_pair { earlier.copied } else { BTreeSet::new() };
         let earlier = if is_same_source { earlier.items } else { BTreeSet::new() };
         plan.imported.items.extend(plan.namespaces.iter().map(|it| Item::Namespace(it.id.clone())));
         plan.imported
             .items
             .extend(plan.configs.items.drain(..).chain(plan.services.items.drain(..)));
         plan.imported.items.extend(people.iter().flat_map(|[source, _]| source).cloned());
+        self.plan_deleted(copied, people, plan);
         let wanted = &self.choices.namespaces;
         let is_selected = |item: &Item| match item.namespace() {
             Some(id) => wanted.is_empty() || wanted.iter().any(|it| it == id),
@@ -180,7 +205,58 @@ impl Import<'_> {
             }
             plan.imported.items.insert(item);
         }
+        let Imported { items, copied, .. } = &mut plan.imported;
+        copied.retain(|item| items.contains(item));
         Ok(())
+    }
+
+    /// Finds what the target had after an earlier import and no longer has. Copying it again would
+    /// undo a deletion or a revocation, so it is a conflict.
+    fn plan_deleted(
+        &self,
+        mut copied: BTreeSet<Item>,
+        people: Option<&[BTreeSet<Item>; 2]>,
+        plan: &mut Plan,
+    ) {
+        plan.absent.extend(plan.configs.absent.drain(..).chain(plan.services.absent.drain(..)));
+        plan.absent.extend(plan.new.iter().map(|it| Item::Namespace(it.id.clone())));
+        plan.absent.extend(people.iter().flat_map(|[from, to]| from.difference(to)).cloned());
+        plan.deleted = plan.absent.intersection(&copied).cloned().collect();
+        if self.choices.policy == Policy::Overwrite {
+            copied.retain(|item| !plan.deleted.contains(item));
+        } else {
+            plan.excluded.clone_from(&plan.deleted);
+            plan.people.remove(&plan.excluded);
+            plan.new.retain(|it| !plan.excluded.contains(&Item::Namespace(it.id.clone())));
+        }
+        copied.extend(plan.imported.items.difference(&plan.absent).cloned());
+        plan.imported.copied = copied;
+    }
+
+    fn save(&self, imported: &Imported) -> Result<(), Fault> {
+        let state = self.state.filter(|_| self.source.server().is_some());
+        let saved = state.map_or(Ok(()), |state| state.save_imported(imported));
+        saved.map_err(|error| Fault::rejected(error.to_string()))
+    }
+
+    /// Records what this run has created. `absent` has the configs and instances that the target
+    /// still lacks.
+    fn save_copied(
+        &self,
+        plan: &Plan,
+        absent: &BTreeSet<Item>,
+        has_refusals: bool,
+    ) -> Result<(), Fault> {
+        let people = (!plan.people.is_empty()).then(|| People::of(self.target)).transpose()?;
+        let people = people.unwrap_or_default().items();
+        let is_copied = |item: &&Item| match item {
+            Item::Config(_) | Item::Instance(..) => !absent.contains(item),
+            Item::Namespace(_) | Item::Beta(_) => !has_refusals,
+            Item::User(_) | Item::Role(..) | Item::Permission(..) => people.contains(item),
+        };
+        let mut imported = plan.imported.clone();
+        imported.copied.extend(plan.absent.iter().filter(is_copied).cloned());
+        self.save(&imported)
     }
 
     /// Lists what no import can find, and checks whether the source's tokens are valid here.
@@ -193,6 +269,19 @@ impl Import<'_> {
             let text = "namespaces that were never created: Nacos 3.x may not list them; name them \
                         with --namespace";
             plan.cannot.push(text.to_owned());
+        }
+        // nacre itself writes such rows to a shared database.
+        if source.generation == Generation::First && !self.target.has_database {
+            match source.literal_public_configs() {
+                Ok(0) => {}
+                Ok(count) => plan.cannot.push(format!(
+                    "{count} configs with the literal tenant_id 'public', which is not the default \
+                     namespace of this Nacos; publish them again if clients use them"
+                )),
+                Err(fault) => {
+                    plan.warnings.push(format!("tenant 'public' is not checked: {fault}"))
+                }
+            }
         }
         if plan.services.overridden > 0 {
             plan.cannot.push(format!(
@@ -272,7 +361,7 @@ impl Import<'_> {
             if side.config_page(id, 1, 1)?.1 == 0 && side.services(id)?.is_empty() {
                 let known: Vec<_> = found.iter().map(|one| &*one.id).collect();
                 let text = format!("no namespace {id}; there are: {}", known.join(", "));
-                return Err(Fault { status: 404, code: 0, text });
+                return Err(Fault::rejected(text));
             }
             found.push(named(id));
         }
@@ -284,8 +373,9 @@ impl Import<'_> {
         if (self.is_stopped)() { Err(Fault::lost(STOPPED)) } else { Ok(()) }
     }
 
-    fn copier(&self) -> Copier<'_> {
+    fn copier<'c>(&'c self, excluded: &'c BTreeSet<Item>) -> Copier<'c> {
         Copier {
+            excluded,
             source: self.source,
             target: self.target,
             policy: self.choices.policy,
@@ -303,10 +393,7 @@ impl Import<'_> {
     /// # Errors
     /// A server does not answer. Running the import again goes on from there.
     pub fn run(&self, plan: &Plan) -> Result<(String, bool), Fault> {
-        if let (Some(state), Some(_)) = (self.state, self.source.server()) {
-            let saved = state.save_imported(&plan.imported);
-            saved.map_err(|error| Fault::rejected(error.to_string()))?;
-        }
+        self.save(&plan.imported)?;
         let mut refused = Vec::new();
         let mut isolate = |id: &str, result: Result<Vec<String>, Fault>| {
             match result {
@@ -322,14 +409,14 @@ impl Import<'_> {
         let Plan { configs, .. } = plan;
         let total = configs.equal + configs.missing + configs.differing;
         let mut progress = Progress::new(self.clock, "configs", total);
-        let mut copied = Copied::default();
+        let (mut copied, copier) = (Copied::default(), self.copier(&plan.excluded));
         for Namespace { id, .. } in &plan.namespaces {
-            isolate(id, self.copier().copy(id, &mut progress, &mut copied).map(|()| Vec::new()))?;
+            isolate(id, copier.copy(id, &mut progress, &mut copied).map(|()| Vec::new()))?;
         }
         let mut text = format!("{}\n", progress.end());
         let Choices { policy, jobs, .. } = *self.choices;
         if let Some(source) = self.source.server() {
-            let writer = Some(Writer { policy, state: self.state });
+            let writer = Some(Writer { policy, state: self.state, excluded: &plan.excluded });
             for Namespace { id, .. } in &plan.namespaces {
                 self.check_signal()?;
                 let copied = copy_services::services(source, self.target, id, jobs, writer);
@@ -349,13 +436,15 @@ impl Import<'_> {
         let refusals = copied.refusals + refused.len() as u64;
         refused.extend(copied.refused);
         list(&mut text, &format!("refused by the new server: {refusals}"), &refused);
-        let is_complete = self.compare(plan, &mut text)?;
+        let (is_complete, absent) = self.compare(plan, &mut text)?;
+        self.save_copied(plan, &absent, refusals > 0)?;
         let is_kept = policy != Policy::Overwrite && plan.conflicts();
         Ok((text, is_complete && refusals == 0 && !is_kept && !plan.has_failures()))
     }
 
-    /// Compares both sides by md5 and writes down how they differ.
-    fn compare(&self, plan: &Plan, text: &mut String) -> Result<bool, Fault> {
+    /// Compares both sides by md5 and writes down how they differ. Returns whether the target has
+    /// everything, and the configs and instances that it lacks.
+    fn compare(&self, plan: &Plan, text: &mut String) -> Result<(bool, BTreeSet<Item>), Fault> {
         let mut configs = copy_configs::Tally::default();
         let mut services = copy_services::Tally::default();
         let mut failures = Vec::new();
@@ -380,7 +469,8 @@ impl Import<'_> {
         list(text, "different:", &named);
         list(text, "failed:", &failures);
         let lacks = configs.differing + configs.missing + services.differing + services.missing;
-        Ok(lacks == 0 && failures.is_empty())
+        let absent = configs.absent.into_iter().chain(services.absent).collect();
+        Ok((lacks == 0 && failures.is_empty(), absent))
     }
 
     /// The plan for people.
@@ -421,6 +511,8 @@ impl Import<'_> {
         list(&mut text, "different on the new server:", &named);
         let removed: Vec<_> = plan.removed.iter().map(ToString::to_string).collect();
         list(&mut text, "removed on the old server since an earlier import:", &removed);
+        let deleted: Vec<_> = plan.deleted.iter().map(ToString::to_string).collect();
+        list(&mut text, "deleted on the new server since an earlier import:", &deleted);
         list(&mut text, "failed:", &plan.failures);
         list(&mut text, "cannot come:", &plan.cannot);
         list(&mut text, "warning:", &plan.warnings);

@@ -91,6 +91,15 @@ impl People {
         items
     }
 
+    /// Removes these users, roles and permissions.
+    pub fn remove(&mut self, items: &BTreeSet<Item>) {
+        self.users.retain(|user| !items.contains(&Item::User(user.name.clone())));
+        self.roles.retain(|(role, user)| !items.contains(&Item::Role(role.clone(), user.clone())));
+        self.permissions.retain(|(role, resource, action)| {
+            !items.contains(&Item::Permission(role.clone(), resource.clone(), action.clone()))
+        });
+    }
+
     pub fn is_empty(&self) -> bool {
         self.users.is_empty() && self.roles.is_empty() && self.permissions.is_empty()
     }

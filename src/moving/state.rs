@@ -42,11 +42,14 @@ impl fmt::Display for StateError {
 impl error::Error for StateError {}
 
 /// The items that imports have seen on the source.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Imported {
     /// The cluster ids of the source and the target at the last import; Nacos has none.
     pub clusters: [Option<ClusterId>; 2],
     pub items: BTreeSet<Item>,
+    /// Those of them that the target has had. If one is missing there, it was deleted.
+    #[serde(default)]
+    pub copied: BTreeSet<Item>,
 }
 
 /// The directory; it may not exist yet.
@@ -164,7 +167,11 @@ impl StateDirectory {
     /// # Errors
     /// The file is unreadable or invalid.
     pub fn imported(&self) -> Result<Imported, StateError> {
-        Ok(self.load(IMPORTED)?.unwrap_or_default())
+        let with_remedy = |StateError { path, cause }| {
+            let text = format!("{cause}; repair the file, or delete it to forget earlier imports");
+            StateError::new(&path, io::Error::other(text))
+        };
+        Ok(self.load(IMPORTED).map_err(with_remedy)?.unwrap_or_default())
     }
 
     /// Stores what [`Self::imported`] returns.

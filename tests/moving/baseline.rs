@@ -177,6 +177,57 @@ fn a_rollback_of_an_old_server_without_an_epoch_is_a_conflict() {
 }
 
 #[test]
+fn a_disk_snapshot_of_the_new_server_changes_nothing_on_the_old_one() {
+    let (old, mut new) = (Server::start(), Server::start());
+    publish(&old, "a", "1");
+    assert_eq!(import(&old.address(), &new, &[]).1, 0);
+    new.terminate();
+    let (data, snapshot) = (new.home().join("data"), new.home().join("snapshot"));
+    run(Command::new("cp").arg("-a").arg(&data).arg(&snapshot));
+    new.start_again();
+    let bridge = Bridge::start(&old.address(), &new);
+    let instance =
+        [("serviceName", "db"), ("ip", "127.0.0.1"), ("port", "1"), ("ephemeral", "false")];
+    let has_instance = |server: &Server| get(server, "/v1/ns/instance", &instance).is_some();
+    post(&old, "/v1/ns/instance", &instance);
+    publish(&old, "a", "2");
+    until("both are copied", || has(&new, "a", "2") && has_instance(&new));
+    until("both have a baseline", || bridge.log().matches("on the new server").count() == 2);
+    in_sync(&bridge, 1);
+
+    new.kill();
+    std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(snapshot, data)).expect("restore");
+    new.start_again();
+    bridge.conflicts(2);
+    assert!(has_instance(&old));
+
+    // An edit of the outdated content has a higher revision than the baseline.
+    (0..10).for_each(|number| publish(&new, "other", &number.to_string()));
+    publish(&new, "a", "1, edited");
+    let edited_md5 = "00a8776a429166fb0cdbc5ec2e2c554d";
+    let listed = || bridge.status()["conflicts"].to_string();
+    until("the edit is a conflict too", || listed().contains(edited_md5));
+    assert!(has(&old, "a", "2"));
+}
+
+#[test]
+fn an_outdated_baseline_does_not_undo_a_rollback() {
+    let (old, new) = (Server::start(), Server::start());
+    let state = new.home().join("given");
+    let once =
+        || output(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state));
+    publish(&old, "a", "1");
+    assert_eq!(once().1, 0);
+    let outdated = std::fs::read(state.join("baseline.v1.jsonl")).expect("the baseline");
+    publish(&old, "a", "2");
+    assert_eq!(once().1, 0);
+    publish(&new, "a", "1");
+    std::fs::write(state.join("baseline.v1.jsonl"), outdated).expect("restore the baseline");
+    let (text, exit) = once();
+    assert!(exit == 1 && text.contains("both sides changed") && has(&new, "a", "1"), "{text}");
+}
+
+#[test]
 fn a_replaced_nacre_gets_its_configs_back() {
     let (mut old, new) = (Server::start(), Server::start());
     publish(&old, "kept", "1");
@@ -301,6 +352,7 @@ fn encrypted_configs_keep_their_stored_form() {
 #[test]
 fn the_first_format_of_the_baseline_is_read() {
     let (old, new) = (Server::start(), Server::start());
+    publish(&old, "a", "1");
     publish(&old, "a", "2");
     publish(&new, "a", "1");
     let id = |server| data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();

@@ -177,7 +177,8 @@ fn bad_addresses_and_files_are_named() {
     let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     let (text, exit) = import(manifest, &new, &[]);
     assert!(exit == 2 && text.contains("Cargo.toml"), "{text}");
-    let (text, exit) = import(&new.address(), &new, &["--namespace", "devv"]);
+    let old = Server::start();
+    let (text, exit) = import(&old.address(), &new, &["--namespace", "devv"]);
     assert!(exit == 2 && text.contains("no namespace devv; there are: public"), "{text}");
     assert!(get(&new, "/v3/admin/core/state", &[]).is_some(), "the server still answers");
 }
@@ -275,6 +276,48 @@ fn a_second_import_finds_what_was_removed_on_the_old_server() {
     assert_eq!(data(&new, "/v3/auth/permission/list", &page)["totalCount"], 0);
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 0 && !text.contains("removed on the old server"), "{text}");
+}
+
+#[test]
+fn a_second_import_does_not_undo_deletions_on_the_new_server() {
+    let (old, new) = (Server::start(), Server::start());
+    let instance =
+        [("serviceName", "db"), ("ip", "127.0.0.1"), ("port", "1"), ("ephemeral", "false")];
+    let permission = [("role", "reader"), ("resource", "dev:*:*"), ("action", "r")];
+    publish(&old, "gone", "1");
+    post(&old, "/v1/ns/instance", &instance);
+    post(&old, "/v3/auth/user", &[("username", "shop"), ("password", "Only-for-this-test-1")]);
+    post(&old, "/v3/auth/role", &[("username", "shop"), ("role", "reader")]);
+    post(&old, "/v3/auth/permission", &permission);
+    assert_eq!(import(&old.address(), &new, &[]).1, 0);
+    remove(&new, "gone");
+    delete(&new, "/v1/ns/instance", &instance);
+    delete(&new, "/v3/auth/permission", &permission);
+    publish(&old, "later", "1");
+    let present = || {
+        let page = [("pageNo", "1"), ("pageSize", "9")];
+        [
+            content(&new, "gone").is_some(),
+            get(&new, "/v1/ns/instance", &instance).is_some(),
+            data(&new, "/v3/auth/permission/list", &page)["totalCount"] == 1,
+        ]
+    };
+    for more in [&[][..], &["--conflict", "skip"], &[]] {
+        let (text, exit) = import(&old.address(), &new, more);
+        assert!(exit == 1 && text.contains("deleted on the new server"), "{text}");
+        assert_eq!(present(), [false; 3]);
+    }
+    assert!(content(&new, "later").is_some());
+    let (text, exit) = import(&old.address(), &new, &["--conflict", "overwrite"]);
+    assert_eq!((exit, present()), (0, [true; 3]), "{text}");
+}
+
+#[test]
+fn an_address_that_leads_to_the_new_server_is_rejected() {
+    let new = Server::start();
+    let (text, exit) = import(&Address::of(&new).text(), &new, &[]);
+    assert!(exit == 2 && text.contains("is the new server itself"), "{text}");
+    assert!(!text.contains("HTTP 4"), "no server has reported it: {text}");
 }
 
 #[test]

@@ -19,8 +19,8 @@ const LIST_EVERY_MS: u64 = 300_000;
 #[derive(Debug, Default)]
 pub struct PersistentInstances {
     pub digests: HashMap<Item, [Option<Digest>; 2]>,
-    /// Changes whenever the old server restarts; `None` while it is unreachable.
-    pub old_incarnation: Option<u64>,
+    /// Changes whenever that server restarts; `None` while it is unreachable.
+    pub incarnations: [Option<u64>; 2],
 }
 
 /// The result of one scan.

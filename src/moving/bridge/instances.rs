@@ -216,9 +216,9 @@ impl<'a> Instances<'a> {
     }
 
     fn persistent(&self, lists: &Lists) -> PersistentInstances {
-        let old = &self.ends[0];
-        let old_incarnation = old.down_since_ms.is_none().then_some(old.since_ms);
-        let mut found = PersistentInstances { digests: HashMap::new(), old_incarnation };
+        let incarnation = |end: &End<'_>| end.down_since_ms.is_none().then_some(end.since_ms);
+        let incarnations = self.ends.each_ref().map(incarnation);
+        let mut found = PersistentInstances { digests: HashMap::new(), incarnations };
         for at in [0, 1] {
             for (name, list) in &lists[at] {
                 for instance in list.iter().filter(|it| !it.ephemeral) {

@@ -6,13 +6,14 @@ use super::access::{self, Reading};
 use super::conflicts::{self, Conflict, ConflictList};
 use super::discovery::{Discovery, PersistentInstances};
 use super::journal::{Digest, Entry, Journal};
+use super::lineage;
 use super::options::{Mode, Options, REPLICAS, SIDE_NAMES, index};
 use crate::moving::http::Fault;
 use crate::moving::item::Item;
 use crate::moving::parallel;
 use crate::moving::side::{Namespace, Side};
 use crate::moving::state::{StateDirectory, StateError, write_record};
-use crate::reconcile::{Baseline, ClusterId, Observation, Replica};
+use crate::reconcile::{self, Baseline, ClusterId, Observation, Replica};
 use plan::{Evidence, Plan};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
@@ -108,6 +109,8 @@ struct Observed {
     id: String,
     readings: [Reading; 2],
     seen: Observation<Digest>,
+    /// What [`lineage::check`] has found.
+    lineage_conflict: Option<reconcile::Conflict>,
 }
 
 /// A planned write.
@@ -150,8 +153,8 @@ pub struct Stored<'a> {
     /// Items to read: those that differ, then those that only need a baseline.
     queues: [BTreeSet<Item>; 2],
     problems: BTreeMap<Item, Problem>,
-    /// Persistent instances that matched their baseline on the old server since it last started.
-    watched: HashSet<Item>,
+    /// Persistent instances that matched their baseline on each server since it last started.
+    watched: [HashSet<Item>; 2],
     paused: BTreeSet<Item>,
     deleted_ms: VecDeque<u64>,
     requests: HashMap<String, Replica>,
@@ -180,7 +183,7 @@ impl<'a> Stored<'a> {
             imported: BTreeSet::new(),
             queues: Default::default(),
             problems: BTreeMap::new(),
-            watched: HashSet::new(),
+            watched: Default::default(),
             saved: (None, paused.clone()),
             paused,
             deleted_ms: VecDeque::new(),
@@ -286,9 +289,7 @@ impl<'a> Stored<'a> {
             self.imported =
                 items.filter(|it| matches!(it, Item::Instance(..) | Item::Namespace(_))).collect();
         }
-        if instances.old_incarnation != self.discovery.instances.old_incarnation {
-            self.watched.clear();
-        }
+        self.watch(&instances);
         let mut changes = self.discovery.scan(instances.clone(), now_ms)?;
         self.clusters = Some(clusters);
         if is_new {
@@ -301,6 +302,10 @@ impl<'a> Stored<'a> {
             self.paused.retain(|item| is_synced(&item));
             changes.notified.extend(self.paused.iter().cloned());
         }
+        // A copy can be lost again between two lists, so a difference counts without a change.
+        let differing = instances.digests.iter().filter(|(_, [old, new])| old != new);
+        let unnoticed = differing.filter(|(item, _)| !self.problems.contains_key(item));
+        changes.listed.extend(unnoticed.map(|(item, _)| item.clone()));
         for item in changes.listed {
             let [old, new] = self.discovery.digests(&item);
             let baseline = self.valid_baseline(&item).filter(|it| it.pending.is_none());
@@ -310,17 +315,26 @@ impl<'a> Stored<'a> {
                 self.queues[1].insert(item);
             }
         }
-        for (item, [old, _]) in &instances.digests {
-            let is_unchanged = self.valid_baseline(item).is_some_and(|it| it.digest == *old);
-            if is_unchanged && instances.old_incarnation.is_some() && !self.watched.contains(item) {
-                self.watched.insert(item.clone());
-            }
-        }
         self.queues[0].extend(changes.notified);
         if let Some(namespaces) = changes.namespaces {
             self.create_namespaces(&namespaces)?;
         }
         self.queue_problems(now_ms)
+    }
+
+    /// Updates [`Self::watched`] from the latest lists.
+    fn watch(&mut self, instances: &PersistentInstances) {
+        for (at, incarnation) in instances.incarnations.into_iter().enumerate() {
+            if incarnation != self.discovery.instances.incarnations[at] {
+                self.watched[at].clear();
+            }
+            for (item, digests) in instances.digests.iter().filter(|_| incarnation.is_some()) {
+                let matches = self.valid_baseline(item).is_some_and(|it| it.digest == digests[at]);
+                if matches && !self.watched[at].contains(item) {
+                    self.watched[at].insert(item.clone());
+                }
+            }
+        }
     }
 
     fn queue_problems(&mut self, now_ms: u64) -> Result<(), RoundError> {
@@ -381,10 +395,11 @@ impl<'a> Stored<'a> {
         clusters: [Option<ClusterId>; 2],
         now_ms: u64,
     ) -> Result<(), RoundError> {
-        let [old, new] = self.sides;
-        let read =
-            |item: &Item| Ok::<_, Fault>([access::read(old, item)?, access::read(new, item)?]);
-        let results = parallel::each(&batch, self.options.jobs, read);
+        let (sides, cluster) = (self.sides, self.cluster());
+        let jobs: Vec<_> = batch.iter().map(|item| (item, self.valid_baseline(item))).collect();
+        let results = parallel::each(&jobs, self.options.jobs, |(item, baseline)| {
+            Observed::read(sides, item, cluster, *baseline)
+        });
         if self.cluster_ids()? != clusters {
             return Err(Fault::lost("a server was replaced while it was read").into());
         }
@@ -394,12 +409,7 @@ impl<'a> Stored<'a> {
                 queue.remove(&item);
             }
             match result {
-                Ok(readings) => {
-                    let [remote, local] = readings.each_ref().map(|it| it.version.clone());
-                    let seen = Observation { cluster: self.cluster(), local, remote };
-                    let id = conflicts::id(&item, &seen);
-                    writes.extend(self.decide(Observed { item, id, readings, seen }, now_ms));
-                }
+                Ok(observed) => writes.extend(self.decide(observed, now_ms)),
                 Err(fault) => self.postpone(&item, Cause::Failure(fault.to_string()), None, now_ms),
             }
         }
@@ -411,7 +421,7 @@ impl<'a> Stored<'a> {
     }
 
     fn decide(&mut self, observed: Observed, now_ms: u64) -> Option<Write> {
-        let Observed { item, id, readings, seen } = &observed;
+        let Observed { item, id, readings, seen, lineage_conflict } = &observed;
         for (at, reading) in readings.iter().enumerate() {
             self.cache(at, item, reading);
         }
@@ -420,7 +430,8 @@ impl<'a> Stored<'a> {
             entry: self.journal.get(item),
             old_cluster: self.old_cluster(),
             is_stable: first_seen.is_some_and(|(it, ms)| it == id && now_ms >= ms + RETRY_MS_MIN),
-            is_watched: self.watched.contains(item),
+            is_watched: self.watched.each_ref().map(|it| it.contains(item)),
+            lineage_conflict: *lineage_conflict,
             is_imported: self.imported.contains(item),
             is_paused: self.paused.contains(item),
             request: self.requests.get(id).copied(),
@@ -456,9 +467,12 @@ impl<'a> Stored<'a> {
     fn settle(&mut self, item: &Item) {
         self.problems.remove(item);
         self.paused.remove(item);
-        if matches!(item, Item::Instance(..)) && self.discovery.instances.old_incarnation.is_some()
+        for (watched, incarnation) in
+            self.watched.iter_mut().zip(self.discovery.instances.incarnations)
         {
-            self.watched.insert(item.clone());
+            if matches!(item, Item::Instance(..)) && incarnation.is_some() {
+                watched.insert(item.clone());
+            }
         }
     }
 
@@ -502,7 +516,7 @@ impl<'a> Stored<'a> {
         }
         let mut records = String::new();
         for write @ Write { observed, target, .. } in &writes {
-            let Observed { item, id, readings, seen } = observed;
+            let Observed { item, id, readings, seen, .. } = observed;
             // Until the write is done the item must stay due, also if the state cannot be saved.
             self.postpone(item, Cause::Unconfirmed, Some(id), now_ms);
             let (at, action) = (index(*target), write.action());
@@ -580,6 +594,24 @@ impl<'a> Stored<'a> {
 }
 
 impl Observed {
+    /// Reads an item from both servers. `baseline` is its valid baseline.
+    fn read(
+        sides: [&Side; 2],
+        item: &Item,
+        cluster: ClusterId,
+        baseline: Option<&Baseline<Digest>>,
+    ) -> Result<Self, Fault> {
+        let readings = [access::read(sides[0], item)?, access::read(sides[1], item)?];
+        let [remote, local] = readings.each_ref().map(|it| it.version.clone());
+        let seen = Observation { cluster, local, remote };
+        let lineage_conflict = match (item, baseline) {
+            (Item::Config(name), Some(baseline)) => lineage::check(sides, name, baseline, &seen)?,
+            _ => None,
+        };
+        let id = conflicts::id(item, &seen);
+        Ok(Self { item: item.clone(), id, readings, seen, lineage_conflict })
+    }
+
     fn conflict(&self, reason: String) -> Cause {
         let (old, new) = (self.seen.remote.digest, self.seen.local.digest);
         Cause::Conflict(Conflict {

@@ -15,8 +15,10 @@ pub struct Evidence<'a> {
     pub old_cluster: Option<ClusterId>,
     /// An earlier read returned the same versions.
     pub is_stable: bool,
-    /// The old server has not restarted since it last had the baseline's version.
-    pub is_watched: bool,
+    /// For each server: it has not restarted since it last had the baseline's version.
+    pub is_watched: [bool; 2],
+    /// The histories show that the change does not descend from the baseline.
+    pub lineage_conflict: Option<Conflict>,
     /// An import has copied it, so both servers once had it.
     pub is_imported: bool,
     /// Its deletion waits for confirmation.
@@ -88,7 +90,7 @@ fn target(
         },
         entry => decide(entry.map(|it| &it.baseline), seen),
     };
-    let target = match decision {
+    let target = match evidence.lineage_conflict.map_or(decision, Decision::Conflict) {
         Decision::Copy { to: target } | Decision::Delete { from: target } => target,
         Decision::Conflict(Conflict::RolledBack(side)) => {
             let side = SIDE_NAMES[index(side)];
@@ -103,9 +105,11 @@ fn target(
         let side = SIDE_NAMES[index(target)];
         return Err(format!("deleted on the {side} server before a baseline existed"));
     }
-    let replaces_new = target == Replica::Local && replaced.digest.is_some();
-    if matches!(item, Item::Instance(..)) && replaces_new && !evidence.is_watched {
-        return Err("changed on the old server while it or the bridge was down".to_owned());
+    let source = index(target.other());
+    let replaces_instance = matches!(item, Item::Instance(..)) && replaced.digest.is_some();
+    if replaces_instance && !evidence.is_watched[source] {
+        let side = SIDE_NAMES[source];
+        return Err(format!("changed on the {side} server while it or the bridge was down"));
     }
     Ok(target)
 }
