@@ -166,7 +166,7 @@ pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V1 => ("list", input.required("clusterName")?),
         _ => ("instances", input.get("clusterName").unwrap_or_default()),
     };
-    let (clusters, name) = (clusters.to_owned(), input.name()?);
+    let (clusters, name) = (clusters.to_owned(), input.grouped_name()?);
     let page_no = input.required_whole("pageNo")?;
     let page_size = input.required_whole("pageSize")?.min(PAGE_SIZE_MAX);
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);

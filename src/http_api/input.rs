@@ -163,9 +163,18 @@ impl Input<'_> {
     /// The name of a service. In v1 `serviceName` may be `group@@service`, which overrides
     /// `groupName`.
     pub fn name(&self) -> Result<Name, Refused> {
+        self.parse_name(self.version == Version::V1)
+    }
+
+    /// The name of a service, for a route that accepts `group@@service` in every version.
+    pub fn grouped_name(&self) -> Result<Name, Refused> {
+        self.parse_name(true)
+    }
+
+    fn parse_name(&self, may_be_grouped: bool) -> Result<Name, Refused> {
         let service = self.required("serviceName")?;
         let (namespace, group) = (self.text("namespaceId"), self.text("groupName"));
-        if self.version != Version::V1 {
+        if !may_be_grouped {
             return Ok(Name { namespace, group, service: service.to_owned() });
         }
         match service.split_once("@@") {

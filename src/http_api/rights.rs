@@ -254,7 +254,8 @@ fn naming<'a>(route: &Route, input: &'a Input<'_>) -> Resource<'a> {
     let text = |name| input.get(name).unwrap_or_default();
     let (namespace, service) = (text("namespaceId"), text("serviceName"));
     let group = input.get("groupName").unwrap_or(DEFAULT_GROUP);
-    let split = service.split_once("@@").filter(|_| route.version() == Version::V1);
+    let is_grouped = route.version() == Version::V1 || route.endpoint == Endpoint::CatalogInstances;
+    let split = service.split_once("@@").filter(|_| is_grouped);
     let (group, name) = split.unwrap_or((group, service));
     // A service list covers the whole group, whatever service is named; a catalog covers all
     // groups.

@@ -125,3 +125,11 @@ fn persistent_instances_go_both_ways() {
     bridge.conflicts(1);
     assert!(instance(&new, 1).is_object());
 }
+
+#[test]
+fn the_v2_catalog_accepts_a_grouped_service_name() {
+    let server = Server::start();
+    post(&server, INSTANCE, &at("1", &[("groupName", "G"), LONG_TTL]));
+    let query = [("serviceName", "G@@s"), ("pageNo", "1"), ("pageSize", "9")];
+    until("it is listed", || data(&server, "/v2/ns/catalog/instances", &query)["count"] == 1);
+}
