@@ -688,7 +688,9 @@ async fn open_store(
     // Wake the cores, so that each opens its gRPC port.
     shared.core_wakers.iter().for_each(|core_waker| core_waker.wake());
     let days = shared.settings.config.retention_days;
-    executor::spawn(durable::sweep(durable.clone(), shared.epoch, days)).detach();
+    if shared.settings.database.as_ref().is_none_or(|database| database.prunes_history) {
+        executor::spawn(durable::sweep(durable.clone(), shared.epoch, days)).detach();
+    }
     let (facts, policy) = (Arc::clone(&shared.facts), Arc::clone(&shared.policy));
     let tables = Arc::clone(&shared.tables);
     executor::spawn(async move { offer_first_token(&facts.first, &policy, &tables).await })

@@ -254,6 +254,7 @@ impl Settings {
         settings.warnings = told::what_has_no_effect(&mut reader, sources, &settings);
         settings.warnings.extend(auth::warning(&settings));
         settings.warnings.extend(oidc::warnings(&settings));
+        settings.warnings.extend(database::warnings(&mut reader, settings.database.as_ref()));
         if reader.refusals.is_empty() { Ok(settings) } else { Err(reader.refusals) }
     }
 

@@ -10,7 +10,6 @@ use super::rows::Tenants;
 use super::session::{Failure, Row, Session, Statement};
 use super::statements as sql;
 pub use accounts::read as read_accounts;
-pub use configs::complete_deletion;
 use nacre_shards::durable::answer::Answer;
 use nacre_shards::durable::capacity::Capacity;
 use nacre_shards::durable::command::{CapacityDraft, Command, Scope, Sizes};

@@ -1,5 +1,6 @@
 //! The connection in use, and finding the server that takes writes.
 
+use super::isolated::{IsolatedSession, isolate};
 use super::mysql::MySql;
 use super::older;
 use super::postgres::Postgres;
@@ -28,6 +29,7 @@ fn open(target: &Target) -> Result<Connection, Failure> {
     };
     let is_writable = session.is_writable()?;
     let (session, lost) = older::adapt(session)?;
+    let session = Box::new(IsolatedSession::new(session));
     Ok(Connection { session, is_writable, target: target.to_string(), lost, zone_lead_s })
 }
 
@@ -40,7 +42,7 @@ pub fn connect(targets: &[Target]) -> Result<Connection, Failure> {
     let mut readable = None;
     let (mut failures, mut is_setup) = (Vec::new(), true);
     for target in targets {
-        match open(target) {
+        match isolate(|| open(target)) {
             Ok(connection) if connection.is_writable => return Ok(connection),
             Ok(connection) => _ = readable.get_or_insert(connection),
             Err(failure) => {

@@ -4,6 +4,7 @@
 //! change only one. The choice between them depends on the tables alone, so that all nodes agree,
 //! before and after a restart.
 
+use super::leftover::{self, Change};
 use super::limits::CONFIGS_PER_BATCH;
 use super::rows::{self, COPIER, Found, Mark, Origin, Tenants, baseline, label};
 use super::session::{Failure, Row, Session, Value};
@@ -23,32 +24,19 @@ pub struct Entry {
     pub grays: Vec<Found<Gray>>,
     /// Gray variants that cannot be served.
     pub invalid_grays: Vec<Mark>,
-    /// A user's last change of the formal config. Read only if the rows leave a question open.
-    last_change: Option<Change>,
+    /// The name under which a user last changed the formal config. Read only if the rows differ.
+    last_tenant: Option<String>,
+    /// The rows that are not served; see [`leftover`].
+    pub leftovers: Vec<Slot>,
 }
 
-/// One version of one row of a config.
+/// One row of a config.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Slot {
     /// The name of the gray variant; `None` for the formal config.
     pub gray: Option<Box<str>>,
     pub tenant: String,
     pub id: u64,
-    print: u64,
-}
-
-/// Whether a row exists in this version, and none under the namespace's other name.
-pub fn is_alone(slots: &[Slot], slot: &Slot) -> bool {
-    slots.iter().filter(|other| other.gray == slot.gray).eq([slot])
-}
-
-/// A row of history.
-pub struct Change {
-    pub number: u64,
-    pub tenant: String,
-    pub gray: Option<Box<str>>,
-    pub is_deletion: bool,
-    pub is_copy: bool,
 }
 
 /// The values that select a config.
@@ -62,17 +50,17 @@ pub fn named(tenants: Tenants, key: &ConfigKey) -> [Value; 4] {
 ///
 /// # Errors
 /// See [`Failure`].
-pub fn last_changes(
+fn last_changes(
     session: &mut dyn Session,
     tenants: Tenants,
     key: &ConfigKey,
 ) -> Result<Vec<Change>, Failure> {
     let read = |mut row: Row| {
-        let (number, [tenant, kind, gray, operation, user]) =
+        let (time_ms, [tenant, kind, gray, operation, user]) =
             (row.number(), [(); 5].map(|()| row.text()));
         let gray = (kind == "gray").then(|| gray.into());
         let (is_deletion, is_copy) = (operation.trim_end() == "D", user == COPIER);
-        Change { number, tenant, gray, is_deletion, is_copy }
+        Change { time_ms, tenant, gray, is_deletion, is_copy }
     };
     Ok(session.read(sql::LAST_CHANGES, &named(tenants, key))?.into_iter().map(read).collect())
 }
@@ -80,8 +68,8 @@ pub fn last_changes(
 impl Entry {
     /// An entry without rows.
     pub fn new(key: ConfigKey) -> Self {
-        let (formals, grays, invalid_grays) = Default::default();
-        Self { key, formals, grays, invalid_grays, last_change: None }
+        let (formals, grays, invalid_grays, leftovers) = Default::default();
+        Self { key, formals, grays, invalid_grays, last_tenant: None, leftovers }
     }
 
     /// Reads the rows. `locked`: they stay unchanged until the transaction ends.
@@ -108,10 +96,15 @@ impl Entry {
         // PostgreSQL compares with the column's collation, which may be nondeterministic.
         entry.formals.retain(|row| row.mark.key.as_ref() == Some(key));
         entry.grays.retain(|row| row.mark.key.as_ref() == Some(key));
-        let is_single = matches!(&entry.formals[..], [only] if !only.origin.tenant.is_empty());
-        if entry.needs_history() || (is_single && tenants.has_two_names(key)) {
+        if entry.needs_history() || entry.may_have_leftovers(tenants) {
             let changes = last_changes(session, tenants, key)?;
-            entry.last_change = changes.into_iter().find(|it| it.gray.is_none() && !it.is_copy);
+            let is_leftover = |(slot, row): &(Slot, &Origin)| {
+                leftover::is_leftover(row, changes.iter().filter(|it| it.gray == slot.gray))
+            };
+            let leftovers = entry.candidates(tenants).into_iter().filter(is_leftover);
+            entry.leftovers = leftovers.map(|(slot, _)| slot).collect();
+            let last = changes.into_iter().find(|it| it.gray.is_none() && !it.is_copy);
+            entry.last_tenant = last.map(|last| last.tenant);
         }
         Ok(entry)
     }
@@ -165,7 +158,7 @@ impl Entry {
         formals.chain(grays).map(|(mark, origin, variant, gray)| {
             let name = gray.map(|gray: &Gray| gray.name.clone());
             let tenant = origin.tenant.clone();
-            (Slot { gray: name, tenant, id: mark.id, print: mark.print }, variant, gray)
+            (Slot { gray: name, tenant, id: mark.id }, variant, gray)
         })
     }
 
@@ -173,31 +166,57 @@ impl Entry {
         self.variants().map(|(slot, ..)| slot).collect()
     }
 
+    /// The rows without a counterpart that may be leftovers.
+    fn candidates(&self, tenants: Tenants) -> Vec<(Slot, &Origin)> {
+        let slots = self.slots();
+        let is_alone = |slot: &Slot| slots.iter().filter(|it| it.gray == slot.gray).count() == 1;
+        let origins = self.formals.iter().map(|row| &row.origin);
+        let rows = slots.iter().cloned().zip(origins.chain(self.grays.iter().map(|it| &it.origin)));
+        let has_two_names = tenants.has_two_names(&self.key);
+        rows.filter(|(slot, row)| has_two_names && is_alone(slot) && leftover::is_candidate(row))
+            .collect()
+    }
+
+    /// Whether only history can tell if all rows are served.
+    pub fn may_have_leftovers(&self, tenants: Tenants) -> bool {
+        !self.candidates(tenants).is_empty()
+    }
+
+    fn is_leftover(&self, gray: Option<&str>) -> bool {
+        self.leftovers.iter().any(|slot| slot.gray.as_deref() == gray)
+    }
+
     /// What readers are to see.
     pub fn row(&self) -> StoredRow {
         let names: BTreeSet<&str> = self.grays.iter().map(|row| &*row.what.name).collect();
         let gray =
             |name: &str| choose(self.grays.iter().filter(|row| *row.what.name == *name), None);
-        let grays = names.into_iter().filter_map(gray).map(|(row, _)| row.what.clone()).collect();
+        let served = names.into_iter().filter(|name| !self.is_leftover(Some(name)));
+        let grays = served.filter_map(gray).map(|(row, _)| row.what.clone()).collect();
         let formal = self.formal().map(|(row, _)| row.what.clone());
         StoredRow::Config { key: self.key.clone(), formal, grays: sorted(grays) }
     }
 
     fn formal(&self) -> Option<(&Found<Variant>, bool)> {
-        choose(self.formals.iter(), self.last_change.as_ref().map(|last| &*last.tenant))
+        choose(self.formals.iter(), self.last_tenant.as_deref()).filter(|_| !self.is_leftover(None))
     }
 
     /// Describes an ambiguity that a user has to resolve.
     pub fn problem(&self) -> Option<String> {
+        if let Some(Slot { gray, tenant, id }) = self.leftovers.first() {
+            let table = if gray.is_some() { "config_info_gray" } else { "config_info" };
+            return Some(format!(
+                "{table} id {id} is not served: another server deleted {} but left this row under \
+                 tenant_id '{tenant}'; delete or publish the config here",
+                label(&self.key)
+            ));
+        }
         let (served, is_conflict) = self.formal()?;
         let (id, tenant) = (served.mark.id, &served.origin.tenant);
-        let is_deleted = |last: &Change| last.is_deletion && last.tenant != *tenant;
         let what = if self.formals.iter().filter(|row| row.origin.tenant == *tenant).count() > 1 {
             "has duplicate rows, because config_info lacks its unique key"
         } else if is_conflict {
             "has conflicting rows under tenant_id '' and 'public'; publish it to resolve this"
-        } else if self.formals.len() == 1 && self.last_change.as_ref().is_some_and(is_deleted) {
-            "was deleted under tenant_id '' but not under 'public'; delete or publish it"
         } else {
             return None;
         };

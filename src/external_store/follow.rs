@@ -4,13 +4,13 @@
 //! * Both tables of configs are compared page by page (`scan`), which finds SQL edits.
 //! * The small tables are read whole.
 //!
-//! Loading never writes. Polling writes in one case only: [`change::complete_deletion`].
+//! Neither loading nor polling writes.
 
 use super::change;
-use super::entry::{self, Entry, Slot};
+use super::entry::{Entry, Slot};
 use super::limits::{
     CONFIGS_PER_BATCH, CONFIGS_PER_PAGE, HISTORY_BACKLOG_MAX, HISTORY_OVERLAP, MARKS_PER_PAGE,
-    READ_TIME_PER_POLL, REMOVALS_SEARCHED, RESTORE_GRACE,
+    READ_TIME_PER_POLL, REMOVALS_PER_PAGE, REMOVALS_SEARCHED, RESTORE_GRACE,
 };
 use super::rows::{self, Tenants, label};
 use super::scan::Scan;
@@ -30,9 +30,6 @@ struct Tail {
     last: u64,
     /// Those within [`HISTORY_OVERLAP`] of the last, and newer ones of our own.
     seen: BTreeSet<u64>,
-    /// `last` after the two most recent polls that left no config unread, oldest first. Only
-    /// deletions after the older one are completed: earlier history is never replayed.
-    settled: [u64; 2],
 }
 
 type SmallRows = BTreeMap<(u8, Box<str>), StoredRow>;
@@ -89,20 +86,16 @@ impl Follower {
     ) -> Result<(), Failure> {
         *self = Self::new(self.tenants);
         let last = last_history(session)?;
-        self.tail = Tail { last, settled: [last; 2], seen: BTreeSet::new() };
+        self.tail = Tail { last, seen: BTreeSet::new() };
         // Configs that need more than their rows of `config_info` are read one by one.
         let mut separate = HashSet::new();
         self.grays.restart();
         while self.grays.is_urgent() {
             self.grays.compare(session, self.tenants, (now, false), &mut separate)?;
         }
-        let since = last.saturating_sub(REMOVALS_SEARCHED);
-        for mut row in session.read(sql::DELETIONS_SINCE, &[since.into()])? {
-            separate.extend(self.tenants.key(&row.text(), &row.text(), ""));
-        }
         self.load_configs(session, &mut separate, sink)?;
         for key in separate {
-            self.refresh(session, &key, false, sink)?;
+            self.refresh(session, &key, sink)?;
         }
         self.compare_small(session, false, sink)
     }
@@ -141,8 +134,29 @@ impl Follower {
             })?;
             sink(ready);
         }
+        let tenants = self.tenants;
+        if halves.values().any(|entry| entry.may_have_leftovers(tenants)) {
+            let deleted = self.deleted_by_nacos_2(session)?;
+            let needs_history = |key: &ConfigKey, entry: &mut Entry| {
+                let is_copy = entry.formals.iter().any(|row| row.origin.is_copy);
+                entry.may_have_leftovers(tenants) && (is_copy || deleted.contains(key))
+            };
+            separate.extend(halves.extract_if(needs_history).map(|(key, _)| key));
+        }
         sink(halves.values().map(|entry| self.observe(entry)).collect());
         Ok(())
+    }
+
+    /// The configs with a deletion under `''` in the last [`REMOVALS_SEARCHED`] rows of history.
+    fn deleted_by_nacos_2(&self, session: &mut dyn Session) -> Result<HashSet<ConfigKey>, Failure> {
+        let (last, mut deleted) = (self.tail.last, HashSet::new());
+        for after in (last.saturating_sub(REMOVALS_SEARCHED)..last).step_by(REMOVALS_PER_PAGE) {
+            let range = [after.into(), (after + REMOVALS_PER_PAGE as u64).into()];
+            for mut row in session.read(sql::DELETIONS, &range)? {
+                deleted.extend(self.tenants.key(&row.text(), &row.text(), ""));
+            }
+        }
+        Ok(deleted)
     }
 
     /// Compares all pages without pauses: much may have changed, or the server is another one.
@@ -205,9 +219,6 @@ impl Follower {
         }
         let may_restore = may_restore || self.configs.awaits_restore();
         despite_lock(self.compare_small(session, may_restore, sink))?;
-        if lock.is_none() && self.changed.is_empty() && self.retries.is_empty() {
-            self.tail.settled = [self.tail.settled[1], self.tail.last];
-        }
         lock.map_or(Ok(()), Err)
     }
 
@@ -232,7 +243,7 @@ impl Follower {
             for key in singles {
                 self.changed.remove(&key);
                 self.retries.remove(&key);
-                if let Err(failure) = self.refresh(session, &key, true, sink) {
+                if let Err(failure) = self.refresh(session, &key, sink) {
                     self.retries.insert(key);
                     return Err(failure);
                 }
@@ -258,7 +269,9 @@ impl Follower {
         let (mut rows, mut singles) = (Vec::new(), Vec::new());
         for entry in entries {
             let has_problem = self.config_problems.contains_key(&entry.key);
-            if has_problem || entry.needs_history() || !self.orphans(&entry).is_empty() {
+            let has_same_rows = self.slots.get(&entry.key) == Some(&entry.slots());
+            let may_have_leftovers = !has_same_rows && entry.may_have_leftovers(self.tenants);
+            if has_problem || entry.needs_history() || may_have_leftovers {
                 singles.push(entry.key);
             } else {
                 self.changed.remove(&entry.key);
@@ -274,10 +287,9 @@ impl Follower {
         &mut self,
         session: &mut dyn Session,
         key: &ConfigKey,
-        completes_deletions: bool,
         sink: Sink<'_>,
     ) -> Result<(), Failure> {
-        let mut entry = match Entry::read(session, self.tenants, key, false) {
+        let entry = match Entry::read(session, self.tenants, key, false) {
             Err(Failure::Refused(reason)) => {
                 let problem = format!("{} cannot be read: {reason}", label(key));
                 self.config_problems.insert(key.clone(), problem);
@@ -285,30 +297,8 @@ impl Follower {
             }
             entry => entry?,
         };
-        let since = self.tail.settled[0];
-        for orphan in self.orphans(&entry).iter().filter(|_| completes_deletions) {
-            match change::complete_deletion(session, self.tenants, (key, orphan), since) {
-                Ok(()) => entry = Entry::read(session, self.tenants, key, false)?,
-                Err(failure @ (Failure::Lost(_) | Failure::Locked(_))) => return Err(failure),
-                Err(error) => tracing::warn!(
-                    config = label(key),
-                    %error,
-                    "failed to delete the second row of a config; it is still served"
-                ),
-            }
-        }
         sink(vec![self.observe(&entry)]);
         Ok(())
-    }
-
-    /// The unchanged rows whose counterpart under the namespace's other name has just vanished.
-    fn orphans(&self, entry: &Entry) -> Vec<Slot> {
-        let Some(before) = self.slots.get(&entry.key) else { return Vec::new() };
-        let now = entry.slots();
-        let is_orphan = |slot: &&Slot| {
-            before.contains(slot) && !entry::is_alone(before, slot) && entry::is_alone(&now, slot)
-        };
-        now.iter().filter(is_orphan).cloned().collect()
     }
 
     /// Records the rows of a config, and returns what readers are to see.
@@ -350,15 +340,7 @@ impl Follower {
                 None => {}
             }
         }
-        match entry {
-            Some(entry) if self.orphans(&entry).is_empty() => rows.push(self.observe(&entry)),
-            // The next poll has to find the orphan.
-            Some(entry) => {
-                rows.push(entry.row());
-                self.changed.insert(entry.key);
-            }
-            None => {}
-        }
+        rows.extend(entry.map(|entry| self.observe(&entry)));
         rows
     }
 
@@ -367,11 +349,7 @@ impl Follower {
         let last = last_history(session)?;
         if last < self.tail.last || last - self.tail.last > HISTORY_BACKLOG_MAX {
             // The table was restored or emptied, or comparing the configs is less work.
-            self.tail = Tail {
-                last,
-                settled: self.tail.settled.map(|at| at.min(last)),
-                seen: BTreeSet::new(),
-            };
+            self.tail = Tail { last, seen: BTreeSet::new() };
             self.resync();
         }
         let mut after = self.tail.last.saturating_sub(HISTORY_OVERLAP);

@@ -71,9 +71,10 @@ pub const HISTORY_OVERLAP: u64 = 100;
 /// If history grows by more rows between two polls, the tables are compared instead.
 pub const HISTORY_BACKLOG_MAX: u64 = 10_000;
 
-/// Rows of history searched at a start, to report configs that were deleted under only one of two
-/// names.
-pub const REMOVALS_SEARCHED: u64 = 10_000;
+/// Rows of history searched at startup for configs that were deleted under only one of two names,
+/// in all and by one statement.
+pub const REMOVALS_SEARCHED: u64 = 1_000_000;
+pub const REMOVALS_PER_PAGE: usize = 10_000;
 
 /// Rows of history searched for the latest changes of a namespace.
 pub const HISTORY_SEARCHED_MAX: u64 = 50_000;

@@ -1,5 +1,6 @@
 //! PostgreSQL.
 
+mod setup;
 mod tls;
 
 use super::authorities;
@@ -19,22 +20,15 @@ use tokio_postgres::config::SslMode;
 use tokio_postgres::types::{FromSql, IsNull, ToSql, Type};
 use tokio_postgres::{Client, Config};
 
-/// What a session needs beyond the server's defaults.
-const SESSION_SETUP: &str = concat!(
-    // Other jobs run before a statement that waits for a lock is retried.
-    "SET lock_timeout = '200ms';",
-    // A node that is frozen or partitioned must not keep rows locked.
-    "SET idle_in_transaction_session_timeout = '60s';",
-    // With this server encoding, one row of invalid UTF-8 would otherwise fail a whole page.
-    "SELECT set_config('client_encoding', 'SQL_ASCII', false) \
-     WHERE current_setting('server_encoding') = 'SQL_ASCII'",
-);
-
 /// A connection to one server.
 pub struct Postgres {
     client: Client,
     prepared: HashMap<String, tokio_postgres::Statement>,
     driver: Driver,
+    /// Behind a transaction pooler: the statements that begin a transaction. Neither settings nor
+    /// prepared statements outlast one there.
+    pooled_begin: Option<String>,
+    is_in_transaction: bool,
 }
 
 /// Drives the asynchronous client on the calling thread, with a deadline for each call.
@@ -92,9 +86,6 @@ impl Postgres {
             .connect_timeout(target.connect_timeout)
             .tcp_user_timeout(target.answer_timeout)
             .keepalives_idle(target.answer_timeout);
-        if let Some(schema) = &target.schema {
-            config.options(format!("-c search_path={schema}"));
-        }
         config.ssl_mode(match target.encryption {
             Encryption::None => SslMode::Disable,
             Encryption::Preferred => SslMode::Prefer,
@@ -114,15 +105,48 @@ impl Postgres {
             Ok(client)
         };
         let client = driver.within(target.connect_timeout + target.answer_timeout, connect)??;
-        driver.call(client.batch_execute(SESSION_SETUP))?;
-        if let Some(zone) = zone() {
-            driver.call(client.query("SELECT set_config('TimeZone', $1, false)", &[&zone]))?;
+        let mut zone = setup::zone_name();
+        match driver.call(client.batch_execute(&setup::statements(target, &zone, true))) {
+            Err(Failure::Refused(_)) => zone = setup::zone_offset(),
+            accepted => accepted?,
         }
-        Ok(Self { client, prepared: HashMap::new(), driver })
+        let settings = setup::statements(target, &zone, target.is_pooled);
+        driver.call(client.batch_execute(&settings))?;
+        let pooled_begin = target.is_pooled.then(|| format!("BEGIN; {settings}"));
+        let prepared = HashMap::new();
+        Ok(Self { client, prepared, driver, pooled_begin, is_in_transaction: false })
     }
 
     /// Hands over each row as it arrives. Returns the number of rows that matched.
     fn execute(
+        &mut self,
+        statement: &str,
+        values: &[Value],
+        take: &mut dyn FnMut(Row),
+    ) -> Result<u64, Failure> {
+        if self.pooled_begin.is_none() || self.is_in_transaction {
+            return self.execute_prepared(statement, values, take);
+        }
+        self.begin()?;
+        let result = self.execute_prepared(statement, values, take);
+        match &result {
+            Ok(_) => self.commit()?,
+            Err(Failure::Lost(_)) => {}
+            Err(_) => self.roll_back()?,
+        }
+        result
+    }
+
+    fn end_transaction(&mut self, statement: &str) -> Result<(), Failure> {
+        if self.pooled_begin.is_some() {
+            // Dropping them closes them on the server, before the pooler reassigns the connection.
+            self.prepared.clear();
+        }
+        self.is_in_transaction = false;
+        self.driver.call(self.client.batch_execute(statement))
+    }
+
+    fn execute_prepared(
         &mut self,
         statement: &str,
         values: &[Value],
@@ -159,15 +183,16 @@ impl Session for Postgres {
     }
 
     fn begin(&mut self) -> Result<(), Failure> {
-        self.driver.call(self.client.batch_execute("BEGIN"))
+        self.is_in_transaction = true;
+        self.driver.call(self.client.batch_execute(self.pooled_begin.as_deref().unwrap_or("BEGIN")))
     }
 
     fn commit(&mut self) -> Result<(), Failure> {
-        self.driver.call(self.client.batch_execute("COMMIT"))
+        self.end_transaction("COMMIT")
     }
 
     fn roll_back(&mut self) -> Result<(), Failure> {
-        self.driver.call(self.client.batch_execute("ROLLBACK"))
+        self.end_transaction("ROLLBACK")
     }
 
     fn is_writable(&mut self) -> Result<bool, Failure> {
@@ -175,17 +200,6 @@ impl Session for Postgres {
         let mut rows = self.read("SELECT current_setting('transaction_read_only')", &[])?;
         Ok(rows.first_mut().is_some_and(|row| row.text() == "off"))
     }
-}
-
-/// The time zone of this machine. The columns have times without a zone, and Nacos' client writes
-/// them in that of its own machine, whatever the server's is.
-fn zone() -> Option<String> {
-    let named = std::env::var("TZ").ok().map(|zone| zone.trim_start_matches(':').to_owned());
-    let linked = || {
-        let link = std::fs::read_link("/etc/localtime").ok()?;
-        Some(link.to_str()?.split_once("zoneinfo/")?.1.to_owned())
-    };
-    named.filter(|zone| !zone.is_empty()).or_else(linked)
 }
 
 /// The statement as PostgreSQL takes it: numbered values, other quotes and times.

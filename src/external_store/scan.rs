@@ -139,3 +139,30 @@ impl Scan {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::external_store::session::Value;
+    use crate::external_store::session::fake::FakeSession;
+    use std::time::Duration;
+
+    #[test]
+    #[allow(clippy::disallowed_methods)] // Any instant will do.
+    fn rows_that_vanish_without_history_expire_after_the_grace_period() {
+        let (start, mut scan) = (Instant::now(), Scan::new("config_info", ""));
+        let mut changed_at = |elapsed: Duration, rows: usize| {
+            let row = |id: u64| -> Vec<Value> {
+                vec![id.into(), format!("c{id}").as_str().into(), "g".into(), "dev".into()]
+            };
+            let mut session = FakeSession((1..=rows as u64).map(row).collect());
+            let (tenants, mut changed) = (Tenants { both: true }, HashSet::new());
+            scan.compare(&mut session, tenants, (start + elapsed, false), &mut changed).unwrap();
+            (changed.len(), scan.awaits_restore())
+        };
+        assert_eq!(changed_at(Duration::ZERO, MASS_DELETION_ROWS), (MASS_DELETION_ROWS, false));
+        assert_eq!(changed_at(Duration::ZERO, 0), (0, true));
+        assert_eq!(changed_at(Duration::from_secs(29), 0), (0, true));
+        assert_eq!(changed_at(Duration::from_secs(30), 0), (MASS_DELETION_ROWS, false));
+    }
+}

@@ -176,3 +176,38 @@ pub trait Session: Send {
     /// See [`Failure`].
     fn is_writable(&mut self) -> Result<bool, Failure>;
 }
+
+#[cfg(test)]
+pub mod fake {
+    use super::*;
+
+    /// Returns these rows for every query, and accepts every write.
+    pub struct FakeSession(pub Vec<Vec<Value>>);
+
+    impl Session for FakeSession {
+        fn each(&mut self, _: &str, _: &[Value], take: &mut dyn FnMut(Row)) -> Result<(), Failure> {
+            self.0.iter().cloned().map(Row::new).for_each(take);
+            Ok(())
+        }
+
+        fn write(&mut self, _: &str, _: &[Value]) -> Result<u64, Failure> {
+            Ok(1)
+        }
+
+        fn begin(&mut self) -> Result<(), Failure> {
+            Ok(())
+        }
+
+        fn commit(&mut self) -> Result<(), Failure> {
+            Ok(())
+        }
+
+        fn roll_back(&mut self) -> Result<(), Failure> {
+            Ok(())
+        }
+
+        fn is_writable(&mut self) -> Result<bool, Failure> {
+            Ok(true)
+        }
+    }
+}

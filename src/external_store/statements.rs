@@ -128,13 +128,14 @@ pub const LAST_HISTORY: Statement = "SELECT MAX(nid) FROM his_config_info";
 pub const HISTORY_SINCE: Statement = "SELECT nid, data_id, group_id, tenant_id \
     FROM his_config_info WHERE nid > ? ORDER BY nid LIMIT ?";
 
-/// Which configs Nacos 2 has deleted from the default namespace since a row of history.
-pub const DELETIONS_SINCE: Statement = "SELECT data_id, group_id FROM his_config_info \
-    WHERE nid > ? AND tenant_id = '' AND op_type LIKE 'D%'";
+/// Which configs Nacos 2 has deleted from the default namespace in a range of history.
+pub const DELETIONS: Statement = "SELECT data_id, group_id FROM his_config_info \
+    WHERE nid > ? AND nid <= ? AND tenant_id = '' AND op_type LIKE 'D%'";
 
 /// The last changes of one config. Their numbers rise, whatever the clocks say.
 pub const LAST_CHANGES: Statement = concat!(
-    "SELECT nid, tenant_id, publish_type, gray_name, op_type, src_user FROM his_config_info WHERE ",
+    "SELECT MS(gmt_modified), tenant_id, publish_type, gray_name, op_type, src_user ",
+    "FROM his_config_info WHERE ",
     named!(),
     " ORDER BY nid DESC LIMIT 100"
 );
@@ -217,16 +218,17 @@ pub const TENANT_CAPACITIES: Statement = "SELECT tenant_id, quota, max_size, max
 pub const GROUP_CAPACITIES: Statement = "SELECT group_id, quota, max_size, max_aggr_count, \
     max_aggr_size, MS(gmt_create), MS(gmt_modified) FROM group_capacity";
 
+/// The schemas of the PostgreSQL plugins have no defaults for `usage` and `max_history_count`.
 pub const ADD_TENANT_CAPACITY: Statement = "INSERT INTO tenant_capacity (quota, max_size, \
-    max_aggr_count, max_aggr_size, gmt_create, gmt_modified, tenant_id) \
-    VALUES (?, ?, ?, ?, SOON(), SOON(), ?)";
+    max_aggr_count, max_aggr_size, gmt_create, gmt_modified, tenant_id, `usage`, \
+    max_history_count) VALUES (?, ?, ?, ?, SOON(), SOON(), ?, 0, 0)";
 
 pub const SET_TENANT_CAPACITY: Statement = "UPDATE tenant_capacity SET quota = ?, max_size = ?, \
     max_aggr_count = ?, max_aggr_size = ?, gmt_modified = SOON() WHERE tenant_id == ?";
 
 pub const ADD_GROUP_CAPACITY: Statement = "INSERT INTO group_capacity (quota, max_size, \
-    max_aggr_count, max_aggr_size, gmt_create, gmt_modified, group_id) \
-    VALUES (?, ?, ?, ?, SOON(), SOON(), ?)";
+    max_aggr_count, max_aggr_size, gmt_create, gmt_modified, group_id, `usage`, \
+    max_history_count) VALUES (?, ?, ?, ?, SOON(), SOON(), ?, 0, 0)";
 
 pub const SET_GROUP_CAPACITY: Statement = "UPDATE group_capacity SET quota = ?, max_size = ?, \
     max_aggr_count = ?, max_aggr_size = ?, gmt_modified = SOON() WHERE group_id == ?";

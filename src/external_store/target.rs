@@ -73,6 +73,10 @@ pub struct Target {
     pub answer_timeout: Duration,
     /// MySQL's `serverTimezone`; `None`: the server's own zone.
     pub zone: Option<Zone>,
+    /// PostgreSQL's `prepareThreshold=0`: a pooler may run each transaction on another connection.
+    pub is_pooled: bool,
+    /// Unknown parameters of the URL, which are ignored.
+    pub ignored: Vec<String>,
 }
 
 /// For a URL that names none. Nacos' own example has 1 s and 3 s; a full table may take longer.
@@ -94,13 +98,11 @@ const WITHOUT_EFFECT: &[&str] = &[
     "failOverReadOnly",
     "fallbackToSystemTrustStore",
     "forceConnectionTimeZoneToSession",
-    "gssEncMode",
     "initialTimeout",
     "loginTimeout",
     "maxReconnects",
     "nullCatalogMeansCurrent",
     "preparedStatementCacheQueries",
-    "prepareThreshold",
     "prepStmtCacheSize",
     "prepStmtCacheSqlLimit",
     "reWriteBatchedInserts",
@@ -117,6 +119,25 @@ const WITHOUT_EFFECT: &[&str] = &[
     "useUnicode",
     "zeroDateTimeBehavior",
 ];
+
+/// Parts of the names of parameters that concern encryption, authentication, or which data is
+/// accessed and how. Ignoring one could weaken security.
+const SECURITY_TERMS: &str = "ssl tls cert trust keystore cipher rsa fips secure security \
+    encrypt auth password credential gss kerberos jaas channelbinding socketfactory socks readonly \
+    options";
+
+/// Whether an unsupported parameter must stop startup instead of being ignored.
+fn affects_security(name: &str, value: &str) -> bool {
+    let (name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
+    match (&*name, &*value) {
+        (_, "false") | ("gssencmode" | "channelbinding", "disable" | "allow" | "prefer") => false,
+        // No version before TLS 1.2 is ever negotiated.
+        ("enabledtlsprotocols" | "enabledsslprotocolsuites" | "tlsversions", versions) => {
+            !versions.contains("tlsv1.2")
+        }
+        _ => name == "user" || SECURITY_TERMS.split(' ').any(|term| name.contains(term)),
+    }
+}
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -167,6 +188,8 @@ impl Target {
             connect_timeout: CONNECT_TIMEOUT,
             answer_timeout: ANSWER_TIMEOUT,
             zone: None,
+            is_pooled: false,
+            ignored: Vec::new(),
         };
         let mut wishes = Wishes::default();
         for parameter in parameters.split('&').filter(|parameter| !parameter.is_empty()) {
@@ -212,11 +235,13 @@ impl Target {
                 }
                 self.schema = Some(value.to_owned());
             }
+            Platform::PostgreSql if is("prepareThreshold") => self.is_pooled = value == "0",
             _ if WITHOUT_EFFECT.iter().any(|known| is(known)) => {}
+            _ if !affects_security(name, value) => self.ignored.push(name.to_owned()),
             _ => {
                 return Err(format!(
-                    "its parameter {name:?} is not known; with an effect are connectTimeout, \
-                     socketTimeout{}",
+                    "its parameter {name:?} is not supported, and ignoring it could weaken \
+                     security; supported: connectTimeout, socketTimeout{}",
                     match self.platform {
                         Platform::MySql =>
                             ", serverTimezone, sslMode and trustCertificateKeyStoreUrl",
@@ -333,7 +358,9 @@ mod tests {
             ("jdbc:mysql://h:x/n", "no host with a port"),
             ("jdbc:mysql://h/n?connectTimeout=soon", "connectTimeout is \"soon\""),
             ("jdbc:mysql://h/n?sslMode=VERIFY", "sslMode is \"VERIFY\""),
-            ("jdbc:mysql://h/n?socketTimeuot=1", "\"socketTimeuot\" is not known"),
+            ("jdbc:mysql://h/n?sslMod=REQUIRED", "\"sslMod\" is not supported"),
+            ("jdbc:mysql://h/n?clientCertificateKeyStoreUrl=file:/a", "weaken security"),
+            ("jdbc:mysql://h/n?tlsVersions=TLSv1.3", "weaken security"),
             ("jdbc:mysql://h/n?serverTimezone=Asia/Shangai", "serverTimezone is \"Asia/Shangai\""),
             ("jdbc:mysql://h/%zz", "hexadecimal"),
         ] {

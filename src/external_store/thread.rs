@@ -103,26 +103,8 @@ pub fn start(targets: Vec<Target>, tenants: Tenants) -> io::Result<Ends> {
     let core_waker = Arc::new(CoreWaker::new(crate::engine::event_fd()?));
     let (jobs, inbox) = sync_channel(JOBS_MAX);
     let (sender, reports) = sync_channel(REPORTS_MAX);
-    let keeper = Keeper {
-        lock_timeout: targets.iter().map(|target| target.answer_timeout).max().unwrap_or_default(),
-        targets,
-        tenants,
-        connection: None,
-        is_loaded: false,
-        warned: (None, 0),
-        queue: Queue::default(),
-        problems: Problems::default(),
-        clock_problem: None,
-        locked_since: None,
-        poll_time: Duration::ZERO,
-        check_at: now(),
-        follower: Follower::new(tenants),
-        scratch: Scratch::default(),
-        outlet: Outlet { sender, core_waker: core_waker.clone(), is_closed: false },
-        health: Health::Starting,
-        connect_at: now(),
-        look_at: now(),
-    };
+    let outlet = Outlet { sender, core_waker: core_waker.clone(), is_closed: false };
+    let keeper = Keeper::new(targets, tenants, outlet);
     thread::Builder::new().name("database".to_owned()).spawn(move || keeper.run(&inbox))?;
     Ok(Ends { jobs, reports, core_waker })
 }
@@ -177,6 +159,33 @@ struct Keeper {
 }
 
 impl Keeper {
+    fn new(targets: Vec<Target>, tenants: Tenants, outlet: Outlet) -> Self {
+        Self {
+            lock_timeout: targets
+                .iter()
+                .map(|target| target.answer_timeout)
+                .max()
+                .unwrap_or_default(),
+            targets,
+            tenants,
+            connection: None,
+            is_loaded: false,
+            warned: (None, 0),
+            queue: Queue::default(),
+            problems: Problems::default(),
+            clock_problem: None,
+            locked_since: None,
+            poll_time: Duration::ZERO,
+            check_at: now(),
+            follower: Follower::new(tenants),
+            scratch: Scratch::default(),
+            outlet,
+            health: Health::Starting,
+            connect_at: now(),
+            look_at: now(),
+        }
+    }
+
     fn run(mut self, inbox: &Receiver<Job>) {
         while !self.outlet.is_closed {
             let next = if self.connection.is_some() { self.look_at } else { self.connect_at };
@@ -487,4 +496,26 @@ impl Keeper {
 fn refused(why: String) -> Answer {
     let text = format!("The database refuses this: {why}");
     Answer::Refused(Refused { code: Code::ServerError, text: text.into() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_that_has_waited_too_long_is_rejected_without_running() {
+        let (sender, reports) = sync_channel(1);
+        let core_waker = Arc::new(CoreWaker::new(crate::engine::event_fd().unwrap()));
+        let outlet = Outlet { sender, core_waker, is_closed: false };
+        let mut keeper = Keeper::new(Vec::new(), Tenants { both: true }, outlet);
+        // A write that runs finds no connection.
+        for (waited_s, expected) in [(0, Uncommitted::Database), (16, Uncommitted::Full)] {
+            let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };
+            keeper.queue.push(job, now().checked_sub(Duration::from_secs(waited_s)).unwrap());
+            let pending = keeper.queue.pop(now()).unwrap();
+            keeper.carry_out(pending);
+            let Ok(Report::Changed { outcome, .. }) = reports.try_recv() else { panic!() };
+            assert_eq!(outcome, Err(expected));
+        }
+    }
 }

@@ -47,10 +47,12 @@ pub async fn of(handler: &AdminHandler) -> Value {
     let writes = matches!(group.as_ref().map(|status| &status.state), Some(raft::State::Ok));
     let database = parts.durable.database();
     let writes = writes && database.as_ref().is_none_or(|database| database.takes_writes());
+    let is_sound = database.as_ref().is_none_or(|database| database.problem_count() == 0);
+    let is_up = state == "up" && cores.iter().all(Option::is_some);
     let configured = &parts.configured;
     let alerts = parts.members.alerts();
     json!({
-        "fine": state == "up" && writes && cores.iter().all(Option::is_some) && alerts.is_empty(),
+        "fine": is_up && writes && is_sound && alerts.is_empty(),
         "alerts": *alerts,
         "version": env!("CARGO_PKG_VERSION"),
         "cluster_version": parts.durable.cluster_version(),

@@ -47,6 +47,7 @@ mod failures;
 mod health;
 mod names;
 mod older;
+mod postgres;
 mod relay;
 mod rows;
 mod stalls;
@@ -83,6 +84,8 @@ on_both! {
     servers_whose_clocks_differ_see_each_others_changes
     what_does_not_fit_is_refused_with_the_reason
     starting_and_reading_leave_the_tables_unchanged
+    a_deletion_by_nacos_2_is_served_without_a_write
+    a_panic_in_the_client_only_drops_the_connection
     a_restored_row_survives_a_restart
     sql_edits_are_served_and_do_not_block_publishes
     invalid_rows_are_named_and_affect_no_others

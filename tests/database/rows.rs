@@ -33,8 +33,6 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
     for (name, expected) in [
         ("plain", "ours"),
         ("restored", "from a dump"),
-        ("half", "ours"),
-        ("beta", "b"),
         ("diverged", "theirs"),
         ("of-2", "two"),
         ("of-3", "three"),
@@ -44,7 +42,8 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
         assert_eq!(call(&node, "GET", &history, "").status, 200);
     }
     let report = status(&node);
-    assert!(report.contains("PROBLEMS (1)") && report.contains("\"half\""), "{report}");
+    assert!(report.contains("PROBLEMS (2)") && report.contains("\"half\""), "{report}");
+    assert_eq!([content(&node, "half"), content(&node, "beta")], [None, None]);
     node.terminate();
     assert_eq!(engine.dump(), before);
 
@@ -55,6 +54,34 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
     node.start_again();
     polled(engine, &node);
     assert_eq!(rows(), before);
+}
+
+pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
+    let mut node = node(engine, &[]);
+    let names = ["deleted", "published", "restored"];
+    names.iter().for_each(|name| published(&node, name, "ours"));
+    assert_eq!(status_code(&node), Some(0));
+    names.iter().for_each(|name| nacos::remove(engine, "", name));
+    for name in names {
+        sees(&node, name, None);
+    }
+    until("the rows are reported", || status(&node).contains("PROBLEMS (3)"));
+    assert_eq!(status_code(&node), Some(1));
+    assert_eq!(engine.sql("SELECT tenant_id FROM config_info"), ["public"; 3]);
+    assert_eq!(engine.sql("SELECT COUNT(*) FROM his_config_info"), ["6"]);
+    node.terminate();
+    node.start_again();
+    assert_eq!(names.map(|name| content(&node, name)), [None, None, None]);
+
+    remove(&node, "deleted");
+    published(&node, "published", "again");
+    insert(engine, "''", "restored", "'ours'");
+    sees(&node, "restored", Some("ours"));
+    let rows = engine.sql("SELECT content FROM config_info ORDER BY content");
+    assert_eq!(rows, ["again", "again", "ours", "ours"]);
+    let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
+    assert_eq!(engine.sql(kept), ["ours"; 2]);
+    until("no problem is left", || status_code(&node) == Some(0));
 }
 
 pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
@@ -204,5 +231,6 @@ pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
     // History continues with numbers that were seen before.
     nacos::remove(engine, "", "c2");
     sees(&node, "c2", None);
+    remove(&node, "c2");
     until("no problem is left", || !status(&node).contains("PROBLEMS"));
 }

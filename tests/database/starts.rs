@@ -52,3 +52,9 @@ pub fn a_start_says_what_is_wrong(engine: &mut Engine) {
     node.wait();
     published(&node, "c", "one");
 }
+
+pub fn a_panic_in_the_client_only_drops_the_connection(engine: &mut Engine) {
+    let node = node_with_variable(engine, ("NACRE_FAILPOINT_PANIC", "database"));
+    assert!(node.log_tail().contains("internal error in database"), "{}", node.log_tail());
+    published(&node, "c", "one");
+}

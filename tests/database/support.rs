@@ -2,9 +2,9 @@
 
 use crate::engine::Engine;
 use crate::http_client::{Answer, Http};
-use crate::server::{Server, binary};
+use crate::server::{Directory, Server, binary};
 pub use crate::wait::{WAIT, until};
-use std::process::Command;
+use std::process::{Command, Output};
 use std::time::Duration;
 
 /// Starts a node that uses this database, with further settings.
@@ -13,6 +13,13 @@ pub fn node(engine: &Engine, more: &[&str]) -> Server {
     let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     arguments.extend(more.iter().flat_map(|setting| ["-D", setting]));
     Server::start_with(&arguments)
+}
+
+/// Starts a node that uses this database, with an environment variable.
+pub fn node_with_variable(engine: &Engine, variable: (&str, &str)) -> Server {
+    let settings = engine.settings();
+    let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
+    Server::start_in(Directory::new("node"), &arguments, &[variable])
 }
 
 pub fn call(node: &Server, method: &str, target: &str, form: &str) -> Answer {
@@ -57,11 +64,20 @@ pub fn publish_with(node: &Server, header: &str, form: &str) -> Answer {
     Http::connect(node).ask_with("POST", CONFIGS, &lines, format!("group=g&{form}").as_bytes())
 }
 
+fn run_status(node: &Server) -> Output {
+    let mut command = Command::new(binary());
+    command.args(["status", "--data"]).arg(node.home().join("data"));
+    command.output().expect("run nacre status")
+}
+
 /// The output of `nacre status`.
 pub fn status(node: &Server) -> String {
-    let mut command = Command::new(binary());
-    let output = command.args(["status", "--data"]).arg(node.home().join("data")).output();
-    String::from_utf8_lossy(&output.expect("run nacre status").stdout).into_owned()
+    String::from_utf8_lossy(&run_status(node).stdout).into_owned()
+}
+
+/// The exit code of `nacre status`.
+pub fn status_code(node: &Server) -> Option<i32> {
+    run_status(node).status.code()
 }
 
 /// The value of a metric, given with its labels.

@@ -4,6 +4,7 @@ use super::Reader;
 use crate::boot::settings::keys::{self, Key};
 use crate::boot::source::{NOT_SHOWN, Origin};
 use crate::external_store::target::{Password, Platform, Target};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A database with Nacos' tables, which holds configs, namespaces and users.
@@ -15,17 +16,24 @@ pub struct DatabaseSettings {
     pub both_names: bool,
     /// How long a start waits for a server that does not answer.
     pub patience: Duration,
+    /// Old history is deleted. Only an explicit retention allows that, because other servers on the
+    /// same tables may keep it longer.
+    pub prunes_history: bool,
 }
+
+/// The URL, user and password of each database that `db.num` can count.
+const SERVERS: [[&Key; 3]; 4] = [
+    [&keys::DB_URL, &keys::DB_USER, &keys::DB_PASSWORD],
+    [&keys::DB_URL_1, &keys::DB_USER_1, &keys::DB_PASSWORD_1],
+    [&keys::DB_URL_2, &keys::DB_USER_2, &keys::DB_PASSWORD_2],
+    [&keys::DB_URL_3, &keys::DB_USER_3, &keys::DB_PASSWORD_3],
+];
 
 /// `None`: everything is kept here.
 pub(super) fn read(reader: &mut Reader<'_>) -> Option<DatabaseSettings> {
     let (platform, origin) = platform(reader)?;
-    let mut wanted = vec![[&keys::DB_URL, &keys::DB_USER, &keys::DB_PASSWORD]];
-    if reader.whole(&keys::DB_NUM) > 1 {
-        wanted.push([&keys::DB_URL_1, &keys::DB_USER_1, &keys::DB_PASSWORD_1]);
-    }
     let mut targets = Vec::new();
-    for keys in wanted {
+    for keys in SERVERS.into_iter().take(reader.whole(&keys::DB_NUM) as usize) {
         match target(reader, platform, keys) {
             Some(found) => targets.extend(found),
             None => {
@@ -36,7 +44,36 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<DatabaseSettings> {
     }
     let patience = Duration::from_millis(reader.whole(&keys::DB_PATIENCE));
     let both_names = reader.flag(&keys::DB_BOTH_NAMES);
-    (!targets.is_empty()).then_some(DatabaseSettings { targets, both_names, patience })
+    let prunes_history = reader.given(&keys::RETENTION).is_some();
+    let settings = DatabaseSettings { targets, both_names, patience, prunes_history };
+    (!settings.targets.is_empty()).then_some(settings)
+}
+
+/// Warnings about URLs and their parameters that have no effect.
+pub(super) fn warnings(
+    reader: &mut Reader<'_>,
+    database: Option<&DatabaseSettings>,
+) -> Vec<String> {
+    let (used, reason) = match database {
+        Some(_) => (reader.whole(&keys::DB_NUM) as usize, "db.num does not include it"),
+        None => (
+            0,
+            "spring.sql.init.platform is neither mysql nor postgresql, so configs and users are \
+             stored in the data directory",
+        ),
+    };
+    let mut warnings = Vec::new();
+    for [url, ..] in SERVERS.into_iter().skip(used) {
+        if matches!(reader.layers.value(url), Ok(Some((value, _))) if !value.is_empty()) {
+            warnings.push(format!("{} is ignored: {reason}", url.name));
+        }
+    }
+    let targets = database.iter().flat_map(|database| &database.targets);
+    let ignored: BTreeSet<_> = targets.flat_map(|target| &target.ignored).collect();
+    if !ignored.is_empty() {
+        warnings.push(format!("unknown parameters of the JDBC URL are ignored: {ignored:?}"));
+    }
+    warnings
 }
 
 fn platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {

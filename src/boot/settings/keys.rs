@@ -86,13 +86,15 @@ pub struct Key {
 impl Key {
     /// Whether its value is a secret and never shown.
     pub fn is_secret(&self) -> bool {
-        const SECRETS: [&str; 11] = [
+        const SECRETS: &[&str] = &[
             TOKEN_KEY.name,
             OIDC_SECRET.name,
             LDAP_PASSWORD.name,
             CLUSTER_SECRET.name,
             DB_PASSWORD.name,
             DB_PASSWORD_1.name,
+            DB_PASSWORD_2.name,
+            DB_PASSWORD_3.name,
             TLS_PASSWORD.name,
             HTTPS_PASSWORD.name,
             HTTPS_TRUST_PASSWORD.name,
@@ -401,7 +403,7 @@ keys! {
     GRAYS = "nacos.config.gray.version.max.count", [], count(0, 1_000), "10",
         "Gray variants (beta, tags) of one config.";
     RETENTION = "nacos.config.retention.days", [], count(1, 36_500), "30",
-        "Days after which the history of configs is dropped.";
+        "Days after which config history is deleted; in an external database only if set.";
     HISTORY_ENTRIES = "nacre.config.history.max-entries", [], count(1, 1_000_000), "1000",
         "Entries of history of one config; the oldest are dropped.";
     HISTORY_BYTES = "nacre.config.history.max-bytes", [],
@@ -434,8 +436,8 @@ keys! {
     DATASOURCE_OLD = "spring.datasource.platform", [],
         Shape::Text("empty, derby, embedded, mysql or postgresql"), "",
         "The old name of spring.sql.init.platform.";
-    DB_NUM = "db.num", [], count(1, 2), "1",
-        "Databases: 2 are one and its replica. The one that takes writes is found.";
+    DB_NUM = "db.num", [], count(1, 4), "1",
+        "Number of database URLs: a primary and its replicas. The writable one is used.";
     DB_URL = "db.url.0", ["db.url"], Shape::Text("a JDBC URL"), "",
         "Where the database is, such as jdbc:mysql://127.0.0.1:3306/nacos.";
     DB_URL_1 = "db.url.1", [], Shape::Text("a JDBC URL"), "",
@@ -448,6 +450,18 @@ keys! {
         "The password of that user.";
     DB_PASSWORD_1 = "db.password.1", [], Shape::Text("a password"), "",
         "The password for the second one, if it is another.";
+    DB_URL_2 = "db.url.2", [], Shape::Text("a JDBC URL"), "",
+        "The URL of the third database.";
+    DB_USER_2 = "db.user.2", [], Shape::Text("a name"), "",
+        "Its user, if not that of the first.";
+    DB_PASSWORD_2 = "db.password.2", [], Shape::Text("a password"), "",
+        "Its password, if not that of the first.";
+    DB_URL_3 = "db.url.3", [], Shape::Text("a JDBC URL"), "",
+        "The URL of the fourth database.";
+    DB_USER_3 = "db.user.3", [], Shape::Text("a name"), "",
+        "Its user, if not that of the first.";
+    DB_PASSWORD_3 = "db.password.3", [], Shape::Text("a password"), "",
+        "Its password, if not that of the first.";
     DB_PATIENCE = "nacre.database.patience", [], ms(0, DAY_MS), "60000",
         "How long a start waits for a database that does not answer.";
     DB_BOTH_NAMES = "nacos.config.namespace.compatible.mode", [], Shape::Flag, "true",

@@ -275,9 +275,16 @@ fn an_external_database() {
     assert_eq!(seen, [("a", 3307, "nacos"), ("b", 3306, "other")]);
     assert_eq!(of.targets[1].password.0, "top-secret");
     assert!(of.both_names && !format!("{of:?}").contains("top-secret"));
-    assert!(read("db.url.0=jdbc:mysql://a/n").unwrap().database.is_none(), "no platform");
+    assert!(!of.prunes_history, "other servers may keep history longer");
+    let more = format!("{file}db.url.2=jdbc:mysql://c/n?useCursorFetch=true\n");
+    assert!(read(&more).unwrap().warnings.concat().contains("db.url.2 is ignored"));
+    let three = read(&format!("{more}db.num=3\nnacos.config.retention.days=30")).unwrap();
+    assert!(three.warnings.concat().contains("useCursorFetch"), "{:?}", three.warnings);
+    assert!(three.database.is_some_and(|of| of.targets.len() == 3 && of.prunes_history));
+    let unused = read("db.url.0=jdbc:mysql://a/n").unwrap();
+    assert!(unused.database.is_none() && unused.warnings.concat().contains("db.url.0 is ignored"));
     let text = refused("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://a/n?password=p1x");
-    assert!(text.contains("\"password\" is not known") && !text.contains("p1x"), "{text}");
+    assert!(text.contains("\"password\" is not supported") && !text.contains("p1x"), "{text}");
 }
 
 #[test]

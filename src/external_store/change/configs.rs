@@ -1,9 +1,9 @@
 //! Configs and their gray variants.
 
-use super::{Done, Undone, decide, transaction};
-use crate::external_store::entry::{self, Entry, Slot};
+use super::{Done, decide};
+use crate::external_store::entry::Entry;
 use crate::external_store::rows::{
-    COPIER, Found, Tenants, author, baseline, extras, hex, label, or_null, rule_text,
+    COPIER, Found, Tenants, author, baseline, extras, hex, or_null, rule_text,
 };
 use crate::external_store::session::{Failure, Session, Value};
 use crate::external_store::statements as sql;
@@ -11,6 +11,7 @@ use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Gray, Variant};
 use nacre_shards::config::gray::Rule;
 use nacre_shards::config::md5::Md5;
+use nacre_shards::durable::answer::Answer;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::history::Operation;
 use nacre_shards::durable::question::HistoryRow;
@@ -32,7 +33,7 @@ pub fn change(
         _ => return Err(Failure::Refused("this is no command about a config".to_owned())),
     };
     let key = ConfigKey::new(name);
-    let there = Entry::read(session, tenants, &key, true)?;
+    let mut there = Entry::read(session, tenants, &key, true)?;
     let mut known = vec![there.row()];
     let mut counted = Counted::default();
     if quotas.is_some() {
@@ -40,6 +41,10 @@ pub fn change(
         counted = count(session, tenants, name.namespace)?;
     }
     let verdict = decide(scratch, command, known, counted)?;
+    if !there.leftovers.is_empty() && !matches!(verdict.answer, Answer::Refused(_)) {
+        Writer { session, tenants, name, history: Vec::new() }.drop_leftovers(&there)?;
+        there = Entry::read(session, tenants, &key, true)?;
+    }
     let mut done = Done::new(verdict.answer, Vec::new());
     let Some(StoredRow::Config { formal, grays, .. }) = verdict.rows.first() else {
         // A client whose CAS failed must be able to read the current content immediately.
@@ -66,57 +71,6 @@ pub fn change(
     done.history = writer.history;
     // Readers get the rows as the database has stored them, with its ids and times.
     Ok(Done { entry: Some(Entry::read(session, tenants, &key, false)?), ..done })
-}
-
-/// Deletes the remaining row of a config or gray variant whose other row a server has just deleted.
-/// Nacos 2 knows only one name of the default namespace, so it leaves this row behind.
-///
-/// Does nothing unless the row is still exactly `remaining`, and the last change is a user's
-/// deletion of the other row with a history number above `since`.
-///
-/// # Errors
-/// See [`Failure`].
-pub fn complete_deletion(
-    session: &mut dyn Session,
-    tenants: Tenants,
-    (key, remaining): (&ConfigKey, &Slot),
-    since: u64,
-) -> Result<(), Failure> {
-    let deleted = transaction(session, |session| {
-        let there = Entry::read(session, tenants, key, true)?;
-        let changes = entry::last_changes(session, tenants, key)?;
-        let last = changes.iter().find(|change| change.gray == remaining.gray);
-        let is_requested = last.is_some_and(|last| {
-            last.is_deletion
-                && !last.is_copy
-                && last.number > since
-                && last.tenant != remaining.tenant
-        });
-        if !is_requested || !entry::is_alone(&there.slots(), remaining) {
-            return Ok(false);
-        }
-        let mut writer = Writer { session, tenants, name: key.name(), history: Vec::new() };
-        for (slot, variant, gray) in there.variants().filter(|(slot, ..)| slot == remaining) {
-            writer.archive(&slot.tenant, variant, gray, Operation::Delete)?;
-            match gray {
-                None => writer.drop_config(slot.id)?,
-                Some(_) => writer.session.write_if_unchanged(sql::DROP_GRAY, &[slot.id.into()])?,
-            }
-        }
-        Ok(true)
-    });
-    match deleted {
-        Ok(true) => tracing::info!(
-            config = label(key),
-            gray = remaining.gray.as_deref(),
-            tenant_id = remaining.tenant,
-            "deleted the second row of a config that another server deleted; it is kept in history"
-        ),
-        Ok(false) => {}
-        Err(Undone::Not(failure)) => return Err(failure),
-        Err(Undone::Unknown(reason)) => return Err(Failure::Lost(reason)),
-    }
-    Ok(())
 }
 
 fn count(session: &mut dyn Session, tenants: Tenants, namespace: &str) -> Result<Counted, Failure> {
@@ -205,6 +159,18 @@ impl<'a> Writer<'a> {
     fn drop_config(&mut self, id: u64) -> Result<(), Failure> {
         self.session.write_if_unchanged(sql::DROP_CONFIG, &[id.into()])?;
         self.session.write(sql::DROP_TAGS, &[id.into()]).map(drop)
+    }
+
+    /// Deletes the rows that another server's deletion left behind, and keeps them in history.
+    fn drop_leftovers(&mut self, there: &Entry) -> Result<(), Failure> {
+        for (slot, old, gray) in there.variants().filter(|(it, ..)| there.leftovers.contains(it)) {
+            self.archive(&slot.tenant, old, gray, Operation::Delete)?;
+            match gray {
+                None => self.drop_config(slot.id)?,
+                Some(_) => self.session.write_if_unchanged(sql::DROP_GRAY, &[slot.id.into()])?,
+            }
+        }
+        Ok(())
     }
 
     fn put_gray(&mut self, gray: &Gray, there: &Entry) -> Result<(), Failure> {

@@ -1,0 +1,72 @@
+//! Recognizes the row that a server leaves behind when it deletes a config of the default namespace
+//! under only one of its two names, as Nacos 2 does.
+//!
+//! Such a row is hidden and reported, and the next write of the config deletes it. The decision
+//! depends on the tables alone, so all nodes agree, before and after a restart.
+
+use super::rows::Origin;
+
+/// History is kept for at least a day, and time zones differ from UTC by at most 14 hours.
+const HISTORY_EXPIRED_MS: u64 = 15 * 3_600_000;
+
+/// A row of history.
+pub struct Change {
+    pub time_ms: u64,
+    pub tenant: String,
+    pub gray: Option<Box<str>>,
+    pub is_deletion: bool,
+    pub is_copy: bool,
+}
+
+/// Whether a row without a counterpart needs [`is_leftover`]. Nacos 2 serves its own rows, and an
+/// SQL edit shows that the row is in use.
+pub fn is_candidate(row: &Origin) -> bool {
+    (row.is_copy || !row.tenant.is_empty()) && row.stored_md5 == Some(row.md5)
+}
+
+/// Whether the last change by a user deleted the row's counterpart, and the row existed by then.
+/// `changes` are those of the same variant, newest first.
+pub fn is_leftover<'a>(
+    row: &Origin,
+    mut changes: impl Iterator<Item = &'a Change> + Clone,
+) -> bool {
+    let last = changes.clone().find(|change| !change.is_copy);
+    let Some(deletion) = last.filter(|last| last.is_deletion && last.tenant != row.tenant) else {
+        return false;
+    };
+    match changes.find(|change| change.tenant == row.tenant) {
+        // A row that exists after its own deletion was restored.
+        Some(own) => !own.is_deletion,
+        // Copies have no history. Another row was inserted in SQL, unless its history has expired.
+        None => row.is_copy || row.modified_ms + HISTORY_EXPIRED_MS < deletion.time_ms,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_shards::config::md5::Md5;
+
+    const NOW_MS: u64 = 100 * HISTORY_EXPIRED_MS;
+
+    fn is_hidden(modified_ms: u64, history: &[(&str, bool)]) -> bool {
+        let (tenant, md5) = ("public".to_owned(), Md5::of("a"));
+        let stored_md5 = Some(md5);
+        let row = Origin { tenant, modified_ms, is_copy: false, md5, stored_md5, baseline: None };
+        let change = |&(tenant, is_deletion): &(&str, bool)| {
+            let tenant = tenant.to_owned();
+            Change { time_ms: NOW_MS, tenant, gray: None, is_deletion, is_copy: false }
+        };
+        is_leftover(&row, history.iter().map(change).collect::<Vec<_>>().iter())
+    }
+
+    #[test]
+    fn only_a_row_that_predates_the_deletion_is_hidden() {
+        assert!(is_hidden(NOW_MS, &[("", true), ("", false), ("public", false)]));
+        assert!(is_hidden(0, &[("", true)]), "its own history has expired");
+        assert!(!is_hidden(NOW_MS, &[("", true)]), "inserted in SQL");
+        assert!(!is_hidden(0, &[("", true), ("public", true)]), "restored");
+        assert!(!is_hidden(0, &[("public", false), ("", true)]), "published again");
+        assert!(!is_hidden(0, &[]));
+    }
+}

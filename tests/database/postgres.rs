@@ -1,0 +1,57 @@
+//! Settings and schemas that only PostgreSQL has.
+
+use crate::engine::Kind;
+use crate::support::*;
+use crate::{nacos, with_tables};
+
+#[test]
+fn every_form_of_tz_is_accepted() {
+    with_tables(Kind::PostgreSql, |engine| {
+        for (zone, hours) in [
+            (":/etc/localtime", None),
+            (":Asia/Shanghai", Some(8)),
+            ("CST-8", Some(8)),
+            ("", Some(0)),
+        ] {
+            let node = node_with_variable(engine, ("TZ", zone));
+            published(&node, "c", "one");
+            let offset = engine.sql(
+                "SELECT DISTINCT CAST(EXTRACT(EPOCH FROM gmt_modified - \
+                 (NOW() AT TIME ZONE 'UTC')) / 3600 AS integer) FROM config_info",
+            );
+            assert!(
+                hours.is_none_or(|hours: i32| offset == [hours.to_string()]),
+                "{zone}: {offset:?}"
+            );
+            remove(&node, "c");
+        }
+    });
+}
+
+/// A transaction pooler passes the server's connection to another client after each transaction.
+#[test]
+fn without_prepared_statements_every_query_is_a_transaction() {
+    with_tables(Kind::PostgreSql, |engine| {
+        let node = node(engine, &[&engine.url("prepareThreshold=0&currentSchema=public")]);
+        published(&node, "c", "one");
+        nacos::update(engine, "public", "c", "two");
+        sees(&node, "c", Some("two"));
+        let idle = "SELECT query FROM pg_stat_activity \
+                    WHERE application_name = 'nacre' AND state = 'idle'";
+        until("a poll ends with a commit", || engine.sql(idle) == ["COMMIT"]);
+    });
+}
+
+#[test]
+fn quotas_are_stored_in_tables_without_defaults() {
+    with_tables(Kind::PostgreSql, |engine| {
+        let node = node(engine, &[]);
+        for (table, scope) in [("tenant_capacity", "tenant"), ("group_capacity", "group")] {
+            engine.sql(&format!(
+                "ALTER TABLE {table} ALTER usage DROP DEFAULT, ALTER max_history_count DROP DEFAULT"
+            ));
+            call(&node, "POST", "/nacos/v1/cs/capacity", &format!("{scope}=a&quota=7"));
+            assert_eq!(engine.sql(&format!("SELECT quota FROM {table}")), ["7"]);
+        }
+    });
+}
