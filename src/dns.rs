@@ -165,8 +165,8 @@ impl Dns {
         let query = match message::read(packet) {
             Ok(query) => query,
             Err(Unreadable::Silence) => return Step::Silence,
-            Err(Unreadable::Answer(head, code)) => {
-                return self.end(Answer::bare(head, out).code(code), code);
+            Err(Unreadable::Answer(head, code, edns)) => {
+                return self.end(Answer::bare(head, edns, out).code(code), code);
             }
         };
         let offered = query.edns.map_or(PLAIN_BYTES_MAX, |edns| usize::from(edns.bytes_max));
@@ -174,8 +174,7 @@ impl Dns {
             Over::Udp => offered.clamp(PLAIN_BYTES_MAX, DATAGRAM_BYTES_MAX),
             Over::Tcp => out.len(),
         };
-        let edns = query.edns.map(|_| DATAGRAM_BYTES_MAX as u16);
-        let mut answer = Answer::to(&query, out, bytes_max, edns);
+        let mut answer = Answer::to(&query, out, bytes_max);
         let has_upstreams = !self.settings.upstreams.is_empty();
         answer.offers_recursion(has_upstreams);
         if !is_served {

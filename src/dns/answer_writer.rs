@@ -1,6 +1,7 @@
 //! Writes answers into a given buffer (RFC 1035 4, 2308, 6891, 8914). Nothing is allocated.
 
-use super::message::{Code, Head, Query};
+use super::limits::DATAGRAM_BYTES_MAX;
+use super::message::{Code, Edns, Head, Query};
 
 const RESPONSE: u16 = 0x8000;
 const AUTHORITATIVE: u16 = 0x0400;
@@ -16,6 +17,7 @@ pub const CLASS_IN: u16 = 1;
 /// Types of records.
 pub const KIND_A: u16 = 1;
 pub const KIND_NS: u16 = 2;
+pub const KIND_CNAME: u16 = 5;
 pub const KIND_SOA: u16 = 6;
 pub const KIND_AAAA: u16 = 28;
 pub const KIND_SRV: u16 = 33;
@@ -29,12 +31,12 @@ pub struct Reason {
 }
 
 pub const NOT_READY: Reason = Reason { code: 14, text: "the server has just started" };
-pub const PROHIBITED: Reason = Reason { code: 18, text: "not for your network" };
-pub const NOT_SERVED: Reason = Reason { code: 18, text: "DNS does not serve this namespace" };
+pub const PROHIBITED: Reason = Reason { code: 18, text: "client address is not allowed" };
+pub const NOT_SERVED: Reason = Reason { code: 18, text: "namespace is not served over DNS" };
 pub const SEVERAL: Reason = Reason { code: 0, text: "several services have this name" };
-pub const BUSY: Reason = Reason { code: 0, text: "too much to do, or still starting" };
-pub const NO_UPSTREAM: Reason = Reason { code: 22, text: "no upstream server answers" };
-pub const NOT_OURS: Reason = Reason { code: 20, text: "names outside the zone are not looked up" };
+pub const BUSY: Reason = Reason { code: 0, text: "server is overloaded or starting" };
+pub const NO_UPSTREAM: Reason = Reason { code: 22, text: "no upstream server is reachable" };
+pub const NOT_OURS: Reason = Reason { code: 20, text: "not authoritative for this name" };
 
 /// In which part of an answer a record is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,31 +53,28 @@ pub struct Answer<'a> {
     /// Where records must end, so that there is room for EDNS.
     end: usize,
     flags: u16,
-    edns: Option<u16>,
+    edns: Option<Edns>,
     code: Code,
     reason: Option<Reason>,
 }
 
 impl<'a> Answer<'a> {
-    /// Begins with the question. `bytes_max` is what the client takes, and at most the length of
-    /// `out`; `edns` what we take, if the client knows EDNS.
-    pub fn to(query: &Query<'_>, out: &'a mut [u8], bytes_max: usize, edns: Option<u16>) -> Self {
-        let mut answer = Self::bare(query.head, out);
+    /// Begins with the question. `bytes_max` is the client's limit, at most the length of `out`.
+    pub fn to(query: &Query<'_>, out: &'a mut [u8], bytes_max: usize) -> Self {
+        let mut answer = Self::bare(query.head, query.edns, &mut out[..bytes_max]);
         answer.out[HEAD_BYTES..][..query.question.len()].copy_from_slice(query.question);
         answer.len += query.question.len();
         answer.out[5] = 1;
-        answer.edns = edns;
-        answer.end = bytes_max - if edns.is_some() { OPT_BYTES } else { 0 };
         answer
     }
 
-    /// An answer without a question, to what could not be read.
-    pub fn bare(head: Head, out: &'a mut [u8]) -> Self {
+    /// A response without a question, to a message that could not be parsed.
+    pub fn bare(head: Head, edns: Option<Edns>, out: &'a mut [u8]) -> Self {
         out[..HEAD_BYTES].fill(0);
         out[..2].copy_from_slice(&head.id.to_be_bytes());
         let flags = head.flags | RESPONSE;
-        let end = out.len();
-        Self { out, len: HEAD_BYTES, end, flags, edns: None, code: Code::NoError, reason: None }
+        let end = out.len() - if edns.is_some() { OPT_BYTES } else { 0 };
+        Self { out, len: HEAD_BYTES, end, flags, edns, code: Code::NoError, reason: None }
     }
 
     pub fn authoritative(&mut self) -> &mut Self {
@@ -160,13 +159,14 @@ impl<'a> Answer<'a> {
 
     /// Writes what is left, and returns the length.
     pub fn end(&mut self) -> usize {
-        if let Some(bytes) = self.edns {
+        if let Some(edns) = self.edns {
             self.count(Part::Additional);
             let start = self.len;
             self.out[start..][..OPT_BYTES].fill(0);
             self.out[start + 1..][..2].copy_from_slice(&KIND_OPT.to_be_bytes());
-            self.out[start + 3..][..2].copy_from_slice(&bytes.to_be_bytes());
+            self.out[start + 3..][..2].copy_from_slice(&(DATAGRAM_BYTES_MAX as u16).to_be_bytes());
             self.out[start + 5] = (self.code as u16 >> 4) as u8;
+            self.out[start + 7] = u8::from(edns.dnssec_ok) << 7;
             self.len += OPT_BYTES;
             self.write_reason(start + 9);
         }
@@ -202,13 +202,14 @@ mod tests {
     use super::*;
     use crate::dns::message;
 
-    const QUERY: &[u8] = b"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x01s\x05nacos\0\0\x01\0\x01";
+    const QUERY: &[u8] = b"\x12\x34\x01\0\0\x01\0\0\0\0\0\x01\x01s\x05nacos\0\0\x01\0\x01\
+                           \0\0\x29\x10\0\0\0\0\0\0\0";
 
     #[test]
     fn an_answer_byte_by_byte() {
         let query = message::read(QUERY).unwrap();
         let mut out = [0xff; 512];
-        let mut answer = Answer::to(&query, &mut out, 512, Some(1_232));
+        let mut answer = Answer::to(&query, &mut out, 512);
         assert!(answer.record(Part::Answer, 12, (KIND_A, 7), |push| {
             [10, 0, 0, 1].into_iter().for_each(push);
         }));
@@ -226,7 +227,7 @@ mod tests {
     fn what_does_not_fit_is_not_there() {
         let query = message::read(QUERY).unwrap();
         let mut out = [0; 64];
-        let (mut answer, mut count) = (Answer::to(&query, &mut out, 64, Some(1_232)), 0);
+        let (mut answer, mut count) = (Answer::to(&query, &mut out, 64), 0);
         while answer.record(Part::Answer, 12, (KIND_A, 7), |push| {
             [10, 0, 0, 1].into_iter().for_each(push);
         }) {

@@ -38,8 +38,8 @@ pub async fn answer(
     }
     dns.metrics.inc(Counter::DnsNotForwarded);
     let Ok(query) = message::read(query) else { return 0 };
-    let (edns, length) = (query.edns.map(|_| DATAGRAM_BYTES_MAX as u16), out.len());
-    let mut answer = Answer::to(&query, out, length.min(PLAIN_BYTES_MAX), edns);
+    let length = out.len();
+    let mut answer = Answer::to(&query, out, length.min(PLAIN_BYTES_MAX));
     answer.offers_recursion(true).reason(NO_UPSTREAM).code(message::Code::Failed).end()
 }
 

@@ -271,7 +271,7 @@ impl Known {
         }
         self.logged_ms.set(now_ms.max(1));
         let keys: Vec<_> = keys.iter().map(ServiceKey::text).collect();
-        tracing::warn!("DNS answers for none of these, whose names are the same there: {keys:?}");
+        tracing::warn!(services = ?keys, "DNS name collision; responding with SERVFAIL");
     }
 }
 
@@ -320,5 +320,5 @@ async fn read(view: Arc<View>) -> Option<Records> {
         true => Records::read(&list, revision),
         false => run_blocking(move || Records::read(&list, revision)).await,
     };
-    read.inspect_err(|error| tracing::error!("a list cannot be read: {error}")).ok()
+    read.inspect_err(|error| tracing::error!(%error, "failed to parse an instance list")).ok()
 }

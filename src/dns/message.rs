@@ -11,8 +11,9 @@ const KIND_OPT: u16 = 41;
 const RESPONSE: u16 = 0x8000;
 const OPCODE: u16 = 0x7800;
 pub const WANTS_RECURSION: u16 = 0x0100;
-/// Echoed in answers: the opcode, and that recursion is wanted.
-const ECHOED: u16 = OPCODE | WANTS_RECURSION;
+const CHECKING_DISABLED: u16 = 0x0010;
+/// Header bits that a response copies from the query (RFC 1035 4.1.1, RFC 4035 3).
+const ECHOED: u16 = OPCODE | WANTS_RECURSION | CHECKING_DISABLED;
 
 /// Codes of answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +65,8 @@ pub struct Edns {
     /// Where the query has this number.
     pub bytes_max_at: usize,
     pub version: u8,
+    /// The DO bit, which a response copies (RFC 3225 3).
+    pub dnssec_ok: bool,
 }
 
 /// A well-formed query with one question.
@@ -90,7 +93,8 @@ pub struct Head {
 pub enum Unreadable {
     /// Not worth an answer: no DNS, or itself an answer.
     Silence,
-    Answer(Head, Code),
+    /// The error response has an OPT record if the message has one (RFC 6891 7).
+    Answer(Head, Code, Option<Edns>),
 }
 
 /// Reads fields one after the other.
@@ -144,28 +148,42 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Skips the additional records but for EDNS' own, of which there may be one.
+    /// Reads a record. `Some(None)` unless it is an OPT record.
+    fn record(&mut self) -> Option<Option<Edns>> {
+        self.skip_name()?;
+        let kind = self.u16()?;
+        let bytes_max_at = self.at;
+        let bytes_max = self.u16()?;
+        let ttl = self.take(4)?;
+        let length = self.u16()?;
+        self.take(usize::from(length))?;
+        let edns = Edns { bytes_max, bytes_max_at, version: ttl[1], dnssec_ok: ttl[2] & 0x80 != 0 };
+        Some((kind == KIND_OPT).then_some(edns))
+    }
+
+    /// Reads the additional section. It may have one OPT record, whose name must be the root.
     fn edns(&mut self, records: u16) -> Option<Option<Edns>> {
         let mut found = None;
         for _ in 0..records {
-            let start = self.at;
-            self.skip_name()?;
-            let is_root = self.at == start + 1;
-            let kind = self.u16()?;
-            let bytes_max_at = self.at;
-            let bytes_max = self.u16()?;
-            let rest = self.take(4)?;
-            let length = self.u16()?;
-            self.take(usize::from(length))?;
-            if kind == KIND_OPT {
-                let edns = Edns { bytes_max, bytes_max_at, version: rest[1] };
-                if !is_root || found.replace(edns).is_some() {
-                    return None;
-                }
+            let is_root = self.bytes.get(self.at) == Some(&0);
+            if let Some(edns) = self.record()?
+                && (!is_root || found.replace(edns).is_some())
+            {
+                return None;
             }
         }
         Some(found)
     }
+}
+
+/// The first OPT record of a message that is no valid query.
+fn find_edns(bytes: &[u8], questions: u16) -> Option<Edns> {
+    let mut reader = Reader { bytes, at: HEAD_BYTES };
+    for _ in 0..questions {
+        reader.skip_name()?;
+        reader.take(4)?;
+    }
+    std::iter::from_fn(|| reader.record()).flatten().next()
 }
 
 /// Reads a query.
@@ -178,17 +196,18 @@ pub fn read(bytes: &[u8]) -> Result<Query<'_>, Unreadable> {
         return Err(Unreadable::Silence);
     }
     let head = Head { id, flags: flags & ECHOED };
+    let error = |code| Unreadable::Answer(head, code, find_edns(bytes, questions));
     if flags & OPCODE != 0 {
-        return Err(Unreadable::Answer(head, Code::NotBuilt));
-    }
-    let malformed = Unreadable::Answer(head, Code::Malformed);
-    if (questions, answers, authorities) != (1, 0, 0) {
-        return Err(malformed);
+        return Err(error(Code::NotBuilt));
     }
     let (name, kind, class) = (reader.name(), reader.u16(), reader.u16());
-    let (Some(name), Some(kind), Some(class)) = (name, kind, class) else { return Err(malformed) };
+    let ((1, 0, 0), Some(name), Some(kind), Some(class)) =
+        ((questions, answers, authorities), name, kind, class)
+    else {
+        return Err(error(Code::Malformed));
+    };
     let question = &bytes[HEAD_BYTES..reader.at];
-    let edns = reader.edns(additional).ok_or(malformed)?;
+    let edns = reader.edns(additional).ok_or_else(|| error(Code::Malformed))?;
     Ok(Query { head, question, name, kind, class, edns })
 }
 
@@ -223,13 +242,13 @@ mod tests {
     #[test]
     fn what_is_no_query_gets_its_code_or_silence() {
         let malformed = |bytes: &[u8]| match read(bytes) {
-            Err(Unreadable::Answer(_, code)) => code,
+            Err(Unreadable::Answer(_, code, _)) => code,
             other => panic!("{other:?}"),
         };
         for cut in 0..GOLDEN.len() {
             match read(&GOLDEN[..cut]) {
                 Err(Unreadable::Silence) if cut < HEAD_BYTES => {}
-                Err(Unreadable::Answer(_, Code::Malformed)) if cut >= HEAD_BYTES => {}
+                Err(Unreadable::Answer(_, Code::Malformed, _)) if cut >= HEAD_BYTES => {}
                 other => panic!("{cut} bytes: {other:?}"),
             }
         }

@@ -122,7 +122,7 @@ impl Records {
         let (mut v4, mut v6, mut servers) = (Vec::new(), Vec::new(), Vec::new());
         for host in hosts {
             let weight = (host.weight * steps).round().max(1.0) as u16;
-            let ip = host.ip.parse().ok();
+            let ip = host.ip.trim_start_matches('[').trim_end_matches(']').parse().ok();
             match ip {
                 Some(IpAddr::V4(ip)) => v4.push((u64::from(weight), ip.octets())),
                 Some(IpAddr::V6(ip)) => v6.push((u64::from(weight), ip.octets())),
@@ -135,6 +135,10 @@ impl Records {
         }
         let (v4, v6) = (Weighted::of(v4), Weighted::of(v6));
         Ok(Self { changed_ms, v4, v6, servers: Weighted::of(servers) })
+    }
+
+    pub fn has_only_host_names(&self) -> bool {
+        self.v4.is_empty() && self.v6.is_empty() && !self.servers.is_empty()
     }
 
     /// Whether there is no record of any type.

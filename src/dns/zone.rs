@@ -66,8 +66,9 @@ impl Label {
             if at > 0 {
                 label.push(b'.');
             }
-            // Ids of namespaces are compared as they are, in lower case.
-            let byte = |byte: &u8| if at < 2 { label_byte(*byte) } else { *byte };
+            // Namespace ids are compared as they are, in lower case. The other parts keep their
+            // underscores, because in a short name they may be a namespace.
+            let byte = |byte: &u8| if at < 2 && *byte != b'_' { label_byte(*byte) } else { *byte };
             part.iter().for_each(|of| label.push(byte(of)));
         }
         label
@@ -251,14 +252,14 @@ mod tests {
     fn the_number_of_labels_decides() {
         for (text, expected, srv_only) in [
             ("orders.nacos", "orders default-group public", false),
-            ("Order_Service.NACOS", "order-service default-group public", false),
+            ("Order_Service.NACOS", "order_service default-group public", false),
             ("orders.other.nacos", "orders other public", false),
-            ("orders.DEFAULT_GROUP.dev_1.nacos", "orders default-group dev_1", false),
+            ("orders.DEFAULT_GROUP.dev_1.nacos", "orders default_group dev_1", false),
             ("_http._tcp.orders.nacos", "orders default-group public", true),
             ("_x._udp.orders.g.n.nacos", "orders g n", true),
             ("_tcp.orders.nacos", "orders default-group public", true),
-            ("_tcp._x.nacos", "-x default-group public", true),
-            ("_x.nacos", "-x default-group public", false),
+            ("_tcp._x.nacos", "_x default-group public", true),
+            ("_x.nacos", "_x default-group public", false),
         ] {
             assert_eq!(service(text), Some((expected.to_owned(), srv_only)), "{text}");
         }

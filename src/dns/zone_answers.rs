@@ -1,8 +1,8 @@
 //! Answers about the zone's own names.
 
 use super::answer_writer::{
-    Answer, BUSY, KIND_A, KIND_AAAA, KIND_ANY, KIND_NS, KIND_SOA, KIND_SRV, NOT_READY, NOT_SERVED,
-    Part, Reason, SEVERAL, pointer,
+    Answer, BUSY, KIND_A, KIND_AAAA, KIND_ANY, KIND_CNAME, KIND_NS, KIND_SOA, KIND_SRV, NOT_READY,
+    NOT_SERVED, Part, Reason, SEVERAL, pointer,
 };
 use super::known::State;
 use super::limits::{NEGATIVE_TTL_S, TTL_MAX_S, TTL_MIN_S};
@@ -85,6 +85,10 @@ impl Dns {
             }
             Meaning::Service(service) => {
                 let Some(label) = self.served(&service.label) else {
+                    // Resolvers that minimise queries ask for the parents of a name (RFC 8020).
+                    if service.has_addresses_below || self.ends_with_namespace(&service.label) {
+                        return self.finish(query, answer, over, NEGATIVE_TTL_S);
+                    }
                     return self.refuse(answer, Code::Refused, NOT_SERVED);
                 };
                 self.known.look(&label, |state| match state {
@@ -103,6 +107,12 @@ impl Dns {
         }
         let [.., namespace] = label.parts()?;
         self.settings.namespace(namespace).map(|namespace| label.within(namespace))
+    }
+
+    /// Whether this is `namespace` or `group.namespace`, with a namespace that is served.
+    fn ends_with_namespace(&self, label: &Label) -> bool {
+        let last = label.parts().map(|parts| parts[usize::from(label.given) - 1]);
+        last.is_some_and(|last| self.settings.namespace(last).is_some())
     }
 
     fn of_service(
@@ -130,7 +140,11 @@ impl Dns {
             State::Service(records) => {
                 let ttl_s = self.ttl_s(records);
                 let kind = if service.srv_only && query.kind != KIND_SRV { 0 } else { query.kind };
+                let is_for_address = matches!(kind, KIND_A | KIND_AAAA | KIND_ANY | KIND_CNAME);
                 let all = match kind {
+                    _ if is_for_address && records.has_only_host_names() => {
+                        self.write_alias(&mut answer, &records.servers, ttl_s)
+                    }
                     KIND_A => self.write_ips(&mut answer, &records.v4, ttl_s),
                     KIND_AAAA => self.write_ips(&mut answer, &records.v6, ttl_s),
                     KIND_SRV => self.write_servers(&mut answer, &records.servers, ttl_s),
@@ -165,6 +179,15 @@ impl Dns {
     ) -> bool {
         let mut ips = ips.shuffled(self.random());
         ips.all(|ip| write_ip(answer, Part::Answer, ASKED_AT, ttl_s, ip))
+    }
+
+    /// A CNAME for one instance, chosen by weight.
+    fn write_alias(&self, answer: &mut Answer<'_>, servers: &Weighted<Server>, ttl_s: u32) -> bool {
+        servers.shuffled(self.random()).take(1).all(|server| {
+            answer.record(Part::Answer, ASKED_AT, (KIND_CNAME, ttl_s), |push| {
+                server.target.write(&self.settings.zone, push);
+            })
+        })
     }
 
     /// SRV records, and the addresses they name as far as there is room.

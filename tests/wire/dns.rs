@@ -8,14 +8,17 @@ use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
 const A: u16 = 1;
+const CNAME: u16 = 5;
 const SOA: u16 = 6;
 const AAAA: u16 = 28;
 const SRV: u16 = 33;
+const OPT: u16 = 41;
 
 /// Codes of answers.
 const NO_ERROR: u8 = 0;
 const SERVFAIL: u8 = 2;
 const NXDOMAIN: u8 = 3;
+const NOTIMP: u8 = 4;
 const REFUSED: u8 = 5;
 
 /// Metadata of instances that live without beats as long as a test.
@@ -29,6 +32,7 @@ type Record = (usize, u16, u32, Vec<u8>);
 struct Answer {
     id: [u8; 2],
     is_cut: bool,
+    checking_disabled: bool,
     code: u8,
     records: Vec<Record>,
     bytes: usize,
@@ -60,7 +64,14 @@ impl Answer {
         }
         assert_eq!(at, bytes.len(), "nothing behind");
         let (is_cut, code) = (bytes[2] & 2 != 0, bytes[3] & 15);
-        Self { id: [bytes[0], bytes[1]], is_cut, code, records, bytes: bytes.len() }
+        Self {
+            id: [bytes[0], bytes[1]],
+            is_cut,
+            checking_disabled: bytes[3] & 0x10 != 0,
+            code,
+            records,
+            bytes: bytes.len(),
+        }
     }
 
     fn of(&self, part: usize, kind: u16) -> Vec<&[u8]> {
@@ -224,15 +235,15 @@ fn what_is_not_there_is_said_only_when_it_is_certain() {
     let node = Node::start(&[]);
     let first = node.ask("nobody.nacos", A);
     assert_eq!((first.code, first.of(1, SOA).len()), (SERVFAIL, 0), "it has just started");
-    node.register("somebody", "ip=10.0.0.1&groupName=some_group&namespaceId=space");
+    node.register("somebody", "ip=10.0.0.1&groupName=some_group&namespaceId=space_1");
     let answer = node.settled("nobody.nacos", A);
     assert_eq!((answer.code, answer.of(1, SOA).len()), (NXDOMAIN, 1));
     // Names above others exist, though they have no records.
     for (name, code) in [
-        ("space.nacos", NO_ERROR),
-        ("some-group.space.nacos", NO_ERROR),
+        ("space_1.nacos", NO_ERROR),
+        ("some-group.space_1.nacos", NO_ERROR),
         ("some-group.nacos", NXDOMAIN),
-        ("somebody.some-group.space.nacos", NO_ERROR),
+        ("somebody.some-group.space_1.nacos", NO_ERROR),
         ("1.nacos", NO_ERROR),
         ("a.b.c.d.nacos", NXDOMAIN),
         ("nacos", NO_ERROR),
@@ -243,6 +254,39 @@ fn what_is_not_there_is_said_only_when_it_is_certain() {
     // It is found as soon as it is there.
     node.register("nobody", "ip=10.0.0.1");
     until("it came", || node.ask("nobody.nacos", A).hosts() == [1]);
+}
+
+#[test]
+fn bracketed_addresses_and_host_names_are_resolved() {
+    let node = Node::start(&[]);
+    node.register("six", "ip=%5B::1%5D");
+    node.register("named", "ip=db.example");
+    let loopback = std::net::Ipv6Addr::LOCALHOST.octets();
+    until("the address", || node.ask("six.nacos", AAAA).of(0, AAAA) == [loopback]);
+    until("the alias", || node.ask("named.nacos", A).of(0, CNAME) == [b"\x02db\x07example\0"]);
+    assert_eq!(node.ask("named.nacos", SRV).of(0, SRV).len(), 1);
+}
+
+#[test]
+fn responses_copy_do_and_cd_and_errors_have_an_opt_record() {
+    let node = Node::start(&[]);
+    for (opcode, code) in [(0, NO_ERROR), (5, NOTIMP)] {
+        let mut query = query("nacos", SOA, Some(4_096));
+        let do_at = query.len() - 4;
+        (query[2], query[3], query[do_at]) = (opcode << 3, 0x10, 0x80);
+        let answer = node.send(&query);
+        let opt = answer.records.iter().find(|record| record.1 == OPT).expect("an OPT record");
+        assert_eq!((answer.code, answer.checking_disabled, opt.2), (code, true, 0x8000));
+    }
+}
+
+#[test]
+fn the_parents_of_served_names_exist() {
+    let node = Node::start(&["-D", "nacre.dns.namespaces=dev_1"]);
+    for name in ["dev_1.nacos", "shop.dev_1.nacos", "0.1.nacos"] {
+        assert_eq!(node.ask(name, A).code, NO_ERROR, "{name}");
+    }
+    assert_eq!(node.ask("shop.prod.nacos", A).code, REFUSED);
 }
 
 #[test]
