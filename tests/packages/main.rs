@@ -165,6 +165,22 @@ fn the_manifests_are_valid_and_form_a_cluster() {
 }
 
 #[test]
+fn the_chart_supports_all_namespaces_and_dns() {
+    let Some(tools) = tools() else { return };
+    let values = "kubernetes.import=true,kubernetes.namespaces={shop=prod,*=public},\
+                  dns.enabled=true,dns.networks={10.0.0.0/8},dns.namespaces={public}";
+    let manifests = rendered(&tools, &["--set", values]);
+    for expected in [
+        "nacre.kubernetes.namespaces=shop=prod,*=public",
+        "kind: ClusterRole\n",
+        "nacre.dns.networks=10.0.0.0/8",
+        "port: 53, targetPort: dns, protocol: UDP",
+    ] {
+        assert!(manifests.contains(expected), "{expected}: {manifests}");
+    }
+}
+
+#[test]
 fn shells_complete_and_manual_pages_are_read() {
     let folder = Directory::new("documents");
     let script = run(Command::new(server::binary()).args(["completions", "bash"]));

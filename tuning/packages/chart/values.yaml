@@ -27,17 +27,26 @@ engine: epoll
 settings: {}
 #  nacos.config.retention.days: 90
 
-# Services of this cluster in nacre, and the other way round (docs/kubernetes.md). nacre gets a service
-# account with the rights for it.
+# The Kubernetes sync (docs/kubernetes.md). nacre gets a service account with the permissions it needs.
 kubernetes:
+  # Import Services into nacre.
   import: false
-  # Which namespaces; all if empty. A `shop=prod` has its services in the namespace `prod` of nacre.
+  # The namespaces to import; all if empty. `shop=prod` imports `shop` into the nacre namespace `prod`,
+  # and `*=public` imports all others into `public`.
   namespaces: []
-  # Whose services are published: a `prod=shop` has those of the namespace `prod` in `shop`.
+  # Publish nacre services: `prod=shop` publishes the nacre namespace `prod` into `shop`.
   publish: []
-  # Where ServiceDiscovery and DynamicConfiguration of nacos-controller have an effect, as above. Gives
-  # rights on ConfigMaps and Secrets there.
+  # Where the ServiceDiscovery and DynamicConfiguration resources of nacos-controller apply, such as
+  # `shop=prod`. Grants access to the ConfigMaps and Secrets of these namespaces.
   resources: []
+
+# DNS on port 53 of the Service (docs/dns.md). It has no authentication, so both lists are required.
+dns:
+  enabled: false
+  # The networks that may query, such as the pod network.
+  networks: []
+  # The nacre namespaces that they may read.
+  namespaces: []
 
 storage:
   size: 10Gi

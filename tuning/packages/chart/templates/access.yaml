@@ -12,7 +12,8 @@ automountServiceAccountToken: false
 {{- $write := concat $read (list "create" "update" "delete") }}
 {{- $there := dict "import" list "resources" list "publish" list }}
 {{- if .Values.kubernetes.import }}
-{{- if .Values.kubernetes.namespaces }}
+{{- $named := join "," .Values.kubernetes.namespaces }}
+{{- if and $named (not (contains "*" $named)) }}
 {{- range .Values.kubernetes.namespaces }}
 {{- $_ := set $there "import" (append $there.import (regexReplaceAll "=.*" . "")) }}
 {{- end }}

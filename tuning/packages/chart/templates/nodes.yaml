@@ -68,6 +68,10 @@ spec:
             - {name: http, containerPort: 8848}
             - {name: grpc, containerPort: 9848}
             - {name: nodes, containerPort: 9849}
+            {{- if (.Values.dns).enabled }}
+            - {name: dns, containerPort: 8600, protocol: UDP}
+            - {name: dns-tcp, containerPort: 8600, protocol: TCP}
+            {{- end }}
           readinessProbe:
             httpGet: {path: /v3/console/health/readiness, port: http, scheme: {{ .Values.probeScheme }}}
             periodSeconds: 5

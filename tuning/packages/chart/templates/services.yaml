@@ -16,6 +16,10 @@ spec:
   ports:
     - {name: http, port: 8848, targetPort: http}
     - {name: grpc, port: 9848, targetPort: grpc}
+    {{- if (.Values.dns).enabled }}
+    - {name: dns, port: 53, targetPort: dns, protocol: UDP}
+    - {name: dns-tcp, port: 53, targetPort: dns-tcp, protocol: TCP}
+    {{- end }}
 ---
 # A name for each node. Nodes find each other by it before any of them is ready.
 apiVersion: v1

@@ -28,6 +28,14 @@ data:
     {{- with .Values.kubernetes.resources }}
     nacre.kubernetes.resources={{ join "," . }}
     {{- end }}
+    {{- if (.Values.dns).enabled }}
+    {{- if not (and .Values.dns.networks .Values.dns.namespaces) }}
+    {{- fail "dns.enabled requires dns.networks and dns.namespaces" }}
+    {{- end }}
+    nacre.dns.port=8600
+    nacre.dns.networks={{ join "," .Values.dns.networks }}
+    nacre.dns.namespaces={{ join "," .Values.dns.namespaces }}
+    {{- end }}
     {{- range $key, $value := .Values.settings }}
     {{ $key }}={{ kindIs "string" $value | ternary $value (toJson $value) }}
     {{- end }}
