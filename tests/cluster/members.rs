@@ -54,6 +54,18 @@ fn a_fourth_node_joins_when_it_may_and_one_that_is_removed_knows_it() {
 }
 
 #[test]
+fn two_members_are_removed_in_a_row() {
+    let nodes = Nodes::start(3);
+    let addresses = [0, 1].map(|node| nodes.nodes[node].address());
+    until("the first one leads", || cluster(&nodes, 2, &["transfer-leader", &addresses[0]]).1);
+    for address in &addresses {
+        let (said, is_done) = cluster(&nodes, 2, &["remove", address]);
+        assert!(is_done, "{said}");
+    }
+    until("the last one accepts writes", || nodes.publish(2, "kept", "alone"));
+}
+
+#[test]
 fn a_new_node_takes_the_place_of_another_one() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "kept", "before"));
