@@ -1,38 +1,42 @@
-//! Services of a Kubernetes cluster as services here, and services here as services there. See
-//! `kubernetes/README.md`.
+//! Syncs services and configs with a Kubernetes cluster. See `kubernetes/README.md`.
 
 mod access;
 mod api;
+mod api_error;
 mod baseline;
 mod configs;
 mod configurations;
+mod connection;
 mod counts;
+mod credentials;
 mod data_objects;
+mod deletion_guard;
 mod discoveries;
+mod exec_plugin;
 mod export;
 mod exporter;
 mod importer;
 mod known;
 mod limits;
 mod namespaces;
-mod news;
 mod objects;
 mod plan;
 mod problems;
 mod publication;
 mod reporter;
+mod runtime;
 mod shard_calls;
 mod start;
 mod steps;
 mod sync_pass;
 mod sync_status;
 mod syncer;
-mod transport;
 mod turn;
 mod watch;
+mod watch_event;
 mod world;
 
-pub use access::Access;
+pub use access::{Access, AccessError};
 pub use counts::Counts;
 pub use namespaces::Namespaces;
 pub use publication::{BY_SETTINGS, Rules};
@@ -43,6 +47,7 @@ use crate::clock::redo::Redo;
 use crate::executor;
 use crate::reactor::replica::Durable;
 use crate::reactor::shard_client::ShardClient;
+use crate::telemetry::members::Members;
 use nacre_shards::config::table::Tables;
 use shard_calls::CoreEnd;
 use std::cell::Cell;
@@ -51,7 +56,7 @@ use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use turn::{Position, Turn};
+use turn::Position;
 
 /// How often the active node is determined.
 const TURN_EVERY: Duration = Duration::from_millis(100);
@@ -86,7 +91,7 @@ pub struct Export {
 }
 
 /// What the threads need of the node.
-pub struct Means {
+pub struct SyncContext {
     pub tables: Arc<Tables>,
     pub cores: u16,
     pub epoch: Epoch,
@@ -96,7 +101,7 @@ pub struct Means {
 
 /// What belongs on the Raft core.
 pub struct CoreSide {
-    turn: Arc<Turn>,
+    pub counts: Arc<Counts>,
     core_ends: Vec<CoreEnd>,
 }
 
@@ -105,8 +110,14 @@ impl CoreSide {
     ///
     /// # Errors
     /// The limit of open files.
-    pub fn serve(self, durable: Rc<Durable>, shard_client: ShardClient) -> io::Result<()> {
-        let (turn, session, election) = (self.turn, rand::random(), Cell::new(None));
+    pub fn serve(
+        self,
+        durable: Rc<Durable>,
+        shard_client: ShardClient,
+        members: Members,
+    ) -> io::Result<()> {
+        let (counts, session, election) = (self.counts, rand::random(), Cell::new(None));
+        let turn = counts.problems.turn.clone();
         let refresh_turn: Rc<dyn Fn()> = Rc::new(move || {
             // A leader without a majority does not know whether there is another one.
             let status = durable.group().map(|group| group.status());
@@ -128,6 +139,9 @@ impl CoreSide {
         executor::spawn(async move {
             loop {
                 refresh_turn();
+                for (name, message) in counts.problems.alerts() {
+                    members.set_alert(name, message);
+                }
                 executor::sleep(TURN_EVERY).await;
             }
         })

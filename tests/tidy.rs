@@ -38,6 +38,8 @@ const FENCES: &[(&str, &[&str])] = &[
     ("ldap3::", &["src/auth"]),
     ("kube::", &["src/kubernetes"]),
     ("k8s_openapi::", &["src/kubernetes"]),
+    ("tower::", &["src/kubernetes"]),
+    ("regex_syntax::", &["src/xds"]),
     (
         "tokio::",
         &[
@@ -50,14 +52,13 @@ const FENCES: &[(&str, &[&str])] = &[
     ),
     ("tokio_rustls::", &["src/external_store/postgres"]),
     ("zip::", &["src/http_api"]),
-    ("serde_saphyr::", &["src/http_api", "src/kubernetes", "src/plugins", "src/xds"]),
+    ("serde_saphyr::", &["src/http_api", "src/plugins", "src/xds"]),
     (
         "rustls::",
         &[
             "src/auth",
             "src/cluster",
             "src/external_store",
-            "src/kubernetes",
             "src/moving",
             "src/probe/query.rs",
             "src/tls",
@@ -68,8 +69,8 @@ const FENCES: &[(&str, &[&str])] = &[
     ("rcgen::", &["src/tls"]),
     ("p12_keystore::", &["src/tls"]),
     ("pkcs8::", &["src/tls"]),
-    ("rustls_native_certs::", &["src/auth", "src/external_store", "src/kubernetes", "src/moving"]),
-    ("ureq::", &["src/auth/oidc", "src/kubernetes", "src/moving"]),
+    ("rustls_native_certs::", &["src/auth", "src/external_store", "src/moving"]),
+    ("ureq::", &["src/auth/oidc", "src/moving"]),
     ("jsonwebtoken::", &["src/auth/oidc"]),
     ("aes::", &["src/at_rest", "src/plugins/encryption"]),
     ("xts_mode::", &["src/at_rest"]),

@@ -147,6 +147,11 @@ pub enum AboutNode {
         #[command(subcommand)]
         what: Cluster,
     },
+    /// Manage the Kubernetes sync; run it on the leader
+    Kubernetes {
+        #[command(subcommand)]
+        what: Kubernetes,
+    },
     /// Copy everything stored to a new directory, complete and consistent; the node may be running
     Backup {
         /// Target directory; must be empty or not exist yet
@@ -235,6 +240,13 @@ pub enum User {
         #[arg(long)]
         json: bool,
     },
+}
+
+/// Operations on the Kubernetes sync.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum Kubernetes {
+    /// Resume the paused deletions of imported and published services that `nacre status` reports
+    ConfirmDeletions,
 }
 
 /// Changes of the cluster's members.

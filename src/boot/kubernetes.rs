@@ -3,7 +3,7 @@
 use crate::boot::settings::Settings;
 use crate::clock::Epoch;
 use crate::clock::redo::Redo;
-use crate::kubernetes::{self, CoreSide, Counts, Means};
+use crate::kubernetes::{self, CoreSide, Counts, SyncContext};
 use crate::telemetry::metrics::Shape;
 use nacre_shards::config::table::Tables;
 use std::io;
@@ -29,14 +29,14 @@ impl Kubernetes {
     ) -> io::Result<Self> {
         let Some(of) = &settings.kubernetes else { return Ok(Self::default()) };
         let counts = Arc::<Counts>::default();
-        let means = Means {
+        let context = SyncContext {
             tables: tables.clone(),
             cores: settings.cores.len() as u16,
             epoch,
             redo: redo.clone(),
             counts: counts.clone(),
         };
-        let core_side = kubernetes::start(of, &means)?;
+        let core_side = kubernetes::start(of, &context)?;
         Ok(Self { core_side: Some(core_side), counts: Some(counts) })
     }
 

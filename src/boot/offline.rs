@@ -3,7 +3,9 @@
 
 use crate::at_rest::{Kms, Vault};
 use crate::auth::password::{self, Password};
-use crate::boot::command::{AboutNode, Chosen, Cluster, Command, Inspect, Rows, Tool, Trace, User};
+use crate::boot::command::{
+    AboutNode, Chosen, Cluster, Command, Inspect, Kubernetes, Rows, Tool, Trace, User,
+};
 use crate::boot::data::DataDirectory;
 use crate::boot::{manual, moving, prompt, start};
 use crate::clock;
@@ -174,8 +176,10 @@ fn of_a_node(tool: &AboutNode, path: &Path) -> Said {
                     return Ok((recover::recover(data.path(), clock::wall_ms())?, FINE));
                 }
             };
-            let (_, done) = asked(path, &Request::Member(change))?;
-            Ok((format!("{}\n", done["done"].as_str().unwrap_or_default()), FINE))
+            changed(path, &Request::Member(change))
+        }
+        AboutNode::Kubernetes { what: Kubernetes::ConfirmDeletions } => {
+            changed(path, &Request::ConfirmKubernetesDeletions)
         }
         AboutNode::Backup { directory, json } => backed_up(path, directory, *json),
         AboutNode::Verify => {
@@ -250,6 +254,12 @@ fn listed(path: &Path, what: &Inspect, as_json: bool) -> Said {
         false => lists::text(name, &parts, &done),
     };
     Ok((text, FINE))
+}
+
+/// Sends a request that changes something, and prints its result.
+fn changed(path: &Path, request: &Request) -> Said {
+    let (_, done) = asked(path, request)?;
+    Ok((format!("{}\n", done["done"].as_str().unwrap_or_default()), FINE))
 }
 
 fn listing(rows: &Rows) -> Listing {

@@ -449,7 +449,7 @@ async fn serve(seat: Seat, shared: Shared, started: Started) -> io::Result<()> {
     }
     let (durable, of_peers) = (turn.durable.clone(), shard_client.clone());
     if let (Some(socket), Some(durable)) = (socket, &durable) {
-        serve_operators(socket, &shared, core, shard_client, durable.clone());
+        serve_operators(socket, &shared, core, shard_client, durable.clone(), kubernetes.as_ref());
     }
     let server = Server::with_places(shared.settings.open.connections_max as usize)
         .with_tls(shared.http_tls.clone());
@@ -461,7 +461,7 @@ async fn serve(seat: Seat, shared: Shared, started: Started) -> io::Result<()> {
         durable.tell(Arc::clone(webhook));
     }
     if let (Some(durable), Some(kubernetes)) = (&durable, kubernetes) {
-        kubernetes.serve(durable.clone(), of_peers.clone())?;
+        kubernetes.serve(durable.clone(), of_peers.clone(), shared.facts.members.clone())?;
     }
     turn.started = Some(started.clone());
     let reactor = executor::spawn(turn.run());
@@ -595,6 +595,7 @@ fn serve_operators(
     core: usize,
     shard_client: ShardClient,
     durable: Rc<Durable>,
+    kubernetes: Option<&CoreSide>,
 ) {
     let settings = &shared.settings;
     let configured = handler::Configured {
@@ -617,6 +618,7 @@ fn serve_operators(
         node: Arc::clone(&shared.node),
         shard_client,
         durable,
+        kubernetes: kubernetes.map(|sync| sync.counts.clone()),
     };
     let Ok(handler) = AdminHandler::new(parts) else { return };
     let stop = shared.stop.clone();

@@ -1,329 +1,204 @@
-//! Where the API server is, whom to trust there, and how to log in: as a pod has it, or from a file
-//! for `kubectl`.
-//!
-//! Files are read again for each connection: Kubernetes replaces the token of a pod every hour.
+//! The API server's address and the credentials: a pod's service account, or a kubeconfig.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
-use std::collections::BTreeMap;
-use std::fmt;
-use std::fs;
+use kube::Config;
+use kube::config::{AuthInfo, Cluster, Kubeconfig, KubeconfigError};
+use serde_json::json;
 use std::path::{Path, PathBuf};
 
-/// Where a pod has its token and the authority.
-const POD: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// Where Kubernetes mounts a pod's token and CA certificate.
+const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// The API server, and how to talk to it.
+/// The source of the connection settings. It is read again while the node runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Access {
-    /// `https://host:port`, without a slash at the end.
+    /// `https://host:port`, without a trailing slash.
     pub server: String,
-    /// PEM; `None`: those that this machine trusts.
-    pub authorities: Option<Held>,
-    /// Only sent over TLS.
-    pub token: Option<Held>,
-    /// A certificate and its key, PEM.
-    pub client: Option<(Held, Held)>,
-    /// The name to expect in the server's certificate, if it is not the host of `server`.
-    pub tls_server_name: Option<String>,
-    /// The URL of an HTTP proxy. It may contain a password.
-    pub proxy: Option<Held>,
-    /// `Impersonate-*` headers.
-    pub impersonation: Vec<(String, String)>,
-    /// The kubeconfig that this was read from.
+    /// `None` in a pod.
     kubeconfig: Option<PathBuf>,
 }
 
-/// Something that is read when it is needed, or known already.
-#[derive(Clone, PartialEq, Eq)]
-pub enum Held {
-    File(PathBuf),
-    Here(Vec<u8>),
+/// The connection settings are invalid or unsupported. No message contains a credential.
+#[derive(Debug, thiserror::Error)]
+pub enum AccessError {
+    #[error("not running in a pod: KUBERNETES_SERVICE_HOST is not set")]
+    NotInPod,
+    #[error("{0}")]
+    Kubeconfig(String),
+    #[error("the kubeconfig has no {kind} named '{name}'")]
+    Missing { kind: &'static str, name: String },
+    #[error("invalid server '{0}': expected a URL such as https://host:6443")]
+    InvalidServer(String),
+    #[error("invalid proxy-url: expected an http://, https:// or socks5:// URL")]
+    InvalidProxy,
+    #[error("insecure-skip-tls-verify is not supported: set certificate-authority instead")]
+    Insecure,
+    #[error("auth-provider is not supported: use exec, token, tokenFile or client-certificate")]
+    AuthProvider,
+    #[error("the server in the kubeconfig has changed to {0}: restart nacre to use it")]
+    ServerChanged(String),
 }
 
-impl fmt::Debug for Held {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Held::File(path) => path.fmt(f),
-            Held::Here(_) => f.write_str("(not shown)"),
-        }
+impl From<KubeconfigError> for AccessError {
+    fn from(error: KubeconfigError) -> Self {
+        // Further lines of a syntax error quote the file, which may contain credentials.
+        Self::Kubeconfig(error.to_string().lines().next().unwrap_or_default().to_owned())
     }
 }
 
-impl Held {
-    /// # Errors
-    /// The file cannot be read.
-    pub fn read(&self) -> Result<Vec<u8>, String> {
-        match self {
-            Held::File(path) => {
-                fs::read(path).map_err(|error| format!("{}: {error}", path.display()))
-            }
-            Held::Here(bytes) => Ok(bytes.clone()),
-        }
-    }
-}
-
-/// The parts of a file for `kubectl` that are used here.
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct File {
-    #[serde(default)]
-    clusters: Vec<Named>,
-    #[serde(default)]
-    users: Vec<Named>,
-    #[serde(default)]
-    contexts: Vec<Named>,
-    #[serde(default)]
-    current_context: String,
-}
-
-#[derive(Deserialize)]
-struct Named {
-    name: String,
-    #[serde(default)]
-    cluster: Option<Cluster>,
-    #[serde(default)]
-    user: Option<User>,
-    #[serde(default)]
-    context: Option<Context>,
-}
-
-#[derive(Deserialize)]
+/// The cluster and the user of the current context.
 struct Context {
-    cluster: String,
-    #[serde(default)]
-    user: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct Cluster {
     server: String,
-    #[serde(default)]
-    certificate_authority: Option<PathBuf>,
-    #[serde(default)]
-    certificate_authority_data: Option<String>,
-    #[serde(default)]
-    insecure_skip_tls_verify: bool,
-    #[serde(default)]
-    tls_server_name: Option<String>,
-    #[serde(default)]
-    proxy_url: Option<String>,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "kebab-case")]
-struct User {
-    #[serde(default)]
-    token: Option<String>,
-    #[serde(default, rename = "tokenFile")]
-    token_file: Option<PathBuf>,
-    #[serde(default)]
-    client_certificate: Option<PathBuf>,
-    #[serde(default)]
-    client_certificate_data: Option<String>,
-    #[serde(default)]
-    client_key: Option<PathBuf>,
-    #[serde(default)]
-    client_key_data: Option<String>,
-    #[serde(default)]
-    exec: Option<serde::de::IgnoredAny>,
-    #[serde(default)]
-    auth_provider: Option<serde::de::IgnoredAny>,
-    #[serde(default, rename = "as")]
-    as_user: Option<String>,
-    #[serde(default)]
-    as_uid: Option<String>,
-    #[serde(default)]
-    as_groups: Option<Vec<String>>,
-    #[serde(default)]
-    as_user_extra: Option<BTreeMap<String, Vec<String>>>,
-}
-
-impl User {
-    fn impersonation_headers(&self) -> Vec<(String, String)> {
-        let mut headers = Vec::new();
-        let mut add = |name: &str, values: &[String]| {
-            let values = values.iter().filter(|value| !value.is_empty());
-            headers.extend(values.map(|value| (format!("Impersonate-{name}"), value.clone())));
-        };
-        add("User", self.as_user.as_slice());
-        add("Uid", self.as_uid.as_slice());
-        add("Group", self.as_groups.as_deref().unwrap_or_default());
-        for (key, values) in self.as_user_extra.iter().flatten() {
-            add(&format!("Extra-{}", utf8_percent_encode(key, NON_ALPHANUMERIC)), values);
-        }
-        headers
-    }
+    proxy: Option<http::Uri>,
+    cluster: Cluster,
+    user: AuthInfo,
 }
 
 impl Access {
-    /// As Kubernetes gives it to each pod, by these environment variables and in files.
+    /// Uses the pod's service account.
     ///
     /// # Errors
-    /// This is no pod.
-    pub fn of_pod(environment: &[(String, String)]) -> Result<Self, String> {
-        let of = |name: &str| {
-            let found = environment.iter().find(|(known, _)| known == name);
+    /// The environment is not that of a pod.
+    pub fn from_pod(environment: &[(String, String)]) -> Result<Self, AccessError> {
+        let variable = |name: &str| {
+            let found = environment.iter().find(|(key, _)| key == name);
             found.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
         };
-        let host = of("KUBERNETES_SERVICE_HOST").ok_or("this process is in no pod")?;
-        let port = of("KUBERNETES_SERVICE_PORT").unwrap_or("443");
+        let host = variable("KUBERNETES_SERVICE_HOST").ok_or(AccessError::NotInPod)?;
+        let port = variable("KUBERNETES_SERVICE_PORT").unwrap_or("443");
         let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
-        let file = |name| Some(Held::File(Path::new(POD).join(name)));
-        Ok(Self {
-            server: format!("https://{host}:{port}"),
-            authorities: file("ca.crt"),
-            token: file("token"),
-            client: None,
-            tls_server_name: None,
-            proxy: None,
-            impersonation: Vec::new(),
-            kubeconfig: None,
-        })
+        Ok(Self { server: format!("https://{host}:{port}"), kubeconfig: None })
     }
 
-    /// From a file for `kubectl`, by its current context.
+    /// Uses the current context of a kubeconfig. The files that it names are read later.
     ///
     /// # Errors
-    /// The file cannot be read, or asks for something that is not done.
-    pub fn of_file(path: &Path) -> Result<Self, String> {
-        let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
-        let access = Self::parse(&text, path.parent().unwrap_or(Path::new("")))?;
-        Ok(Self { kubeconfig: Some(path.to_owned()), ..access })
+    /// The file is unreadable, invalid, or uses an unsupported option.
+    pub fn from_kubeconfig(path: &Path) -> Result<Self, AccessError> {
+        let server = Context::current(Kubeconfig::read_from(path)?)?.server;
+        Ok(Self { server, kubeconfig: Some(path.to_owned()) })
     }
 
-    /// Reads the kubeconfig again, for rotated credentials. The server must be the same: what is
-    /// missing in another cluster would look deleted.
-    pub(super) fn reload(&self) -> Result<Self, String> {
-        let Some(path) = &self.kubeconfig else { return Ok(self.clone()) };
-        let current =
-            Self::of_file(path).map_err(|error| format!("{}: {error}", path.display()))?;
-        if current.server != self.server {
-            let (path, server) = (path.display(), &current.server);
-            return Err(format!("{path}: the server has changed to {server}; restart to use it"));
-        }
-        Ok(current)
-    }
-
-    fn parse(text: &str, folder: &Path) -> Result<Self, String> {
-        let file: File = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
-        let (name, mut contexts) = (&file.current_context, file.contexts.into_iter());
-        let context = contexts.find(|of| of.name == *name).and_then(|of| of.context);
-        let context =
-            context.ok_or_else(|| format!("its current-context '{name}' is not there"))?;
-        let mut clusters = file.clusters.into_iter();
-        let cluster = clusters.find(|of| of.name == context.cluster).and_then(|of| of.cluster);
-        let cluster =
-            cluster.ok_or_else(|| format!("its cluster '{}' is not there", context.cluster))?;
-        let user = file.users.into_iter().find(|of| of.name == context.user);
-        let user = user.and_then(|of| of.user).unwrap_or_default();
-        if cluster.insecure_skip_tls_verify {
-            return Err("insecure-skip-tls-verify: name the certificate-authority instead".into());
-        }
-        if user.exec.is_some() || user.auth_provider.is_some() {
-            return Err("users by exec or auth-provider are not supported; allowed: token, \
-                        tokenFile, client-certificate"
-                .to_owned());
-        }
-        let server = cluster.server.trim_end_matches('/').to_owned();
-        if !["http://", "https://"].iter().any(|scheme| server.starts_with(scheme)) {
-            return Err(format!("its server '{server}' is no address such as https://host:6443"));
-        }
-        let tls_server_name = cluster.tls_server_name.filter(|name| !name.is_empty());
-        let proxy = cluster.proxy_url.filter(|url| !url.is_empty());
-        if proxy
-            .as_ref()
-            .is_some_and(|url| !url.starts_with("http://") || tls_server_name.is_some())
-        {
-            return Err("proxy-url: expected an http:// proxy, and no tls-server-name".to_owned());
-        }
-        let impersonation = user.impersonation_headers();
-        let held = |data: Option<String>, file: Option<PathBuf>| match (data, file) {
-            (Some(data), _) => {
-                let bytes = STANDARD.decode(data.trim());
-                bytes.map(|bytes| Some(Held::Here(bytes))).map_err(|error| format!("data: {error}"))
-            }
-            (None, file) => Ok(file.map(|file| Held::File(folder.join(file)))),
+    /// Reads the current settings. The server must not change: objects that another cluster lacks
+    /// would appear deleted.
+    pub(super) fn load(&self) -> Result<Config, AccessError> {
+        let context = match &self.kubeconfig {
+            Some(path) => Context::current(Kubeconfig::read_from(path)?)?,
+            None => self.service_account(),
         };
-        let certificate = held(user.client_certificate_data, user.client_certificate)?;
-        let key = held(user.client_key_data, user.client_key)?;
-        let token = user.token_file.map(|file| Held::File(folder.join(file)));
-        Ok(Self {
-            server,
-            authorities: held(cluster.certificate_authority_data, cluster.certificate_authority)?,
-            token: token.or(user.token.map(|token| Held::Here(token.into_bytes()))),
-            client: certificate.zip(key),
-            tls_server_name,
-            proxy: proxy.map(|url| Held::Here(url.into_bytes())),
-            impersonation,
-            kubeconfig: None,
-        })
+        if context.server != self.server {
+            return Err(AccessError::ServerChanged(context.server));
+        }
+        context.into_config()
     }
+
+    fn service_account(&self) -> Context {
+        let file = |name| Some(format!("{SERVICE_ACCOUNT}/{name}"));
+        let server = Some(self.server.clone());
+        let cluster =
+            Cluster { server, certificate_authority: file("ca.crt"), ..Cluster::default() };
+        let user = AuthInfo { token_file: file("token"), ..AuthInfo::default() };
+        Context { server: self.server.clone(), proxy: None, cluster, user }
+    }
+}
+
+impl Context {
+    fn current(file: Kubeconfig) -> Result<Self, AccessError> {
+        let missing = |kind, name: &str| AccessError::Missing { kind, name: name.to_owned() };
+        let name = file.current_context.unwrap_or_default();
+        let context = file.contexts.into_iter().find(|it| it.name == name);
+        let context = context.and_then(|it| it.context).ok_or_else(|| missing("context", &name))?;
+        let cluster = file.clusters.into_iter().find(|it| it.name == context.cluster);
+        let cluster = cluster
+            .and_then(|it| it.cluster)
+            .ok_or_else(|| missing("cluster", &context.cluster))?;
+        let user = file.auth_infos.into_iter().find(|it| Some(&it.name) == context.user.as_ref());
+        let user = user.and_then(|it| it.auth_info).unwrap_or_default();
+        if cluster.insecure_skip_tls_verify == Some(true) {
+            return Err(AccessError::Insecure);
+        }
+        if user.auth_provider.is_some() {
+            return Err(AccessError::AuthProvider);
+        }
+        let server = cluster.server.as_deref().unwrap_or_default().trim_end_matches('/').to_owned();
+        if parse_url(&server, &["http", "https"]).is_none() {
+            return Err(AccessError::InvalidServer(server));
+        }
+        let proxy = cluster.proxy_url.as_deref().filter(|url| !url.is_empty()).map(|url| {
+            parse_url(url, &["http", "https", "socks5"]).ok_or(AccessError::InvalidProxy)
+        });
+        Ok(Self { server, proxy: proxy.transpose()?, cluster, user })
+    }
+
+    fn into_config(self) -> Result<Config, AccessError> {
+        let file = serde_json::from_value::<Kubeconfig>(json!({
+            "current-context": "",
+            "contexts": [{"name": "", "context": {"cluster": "", "user": ""}}],
+            "clusters": [{"name": "", "cluster": self.cluster}],
+            "users": [{"name": "", "user": self.user}],
+        }));
+        let file = file.map_err(|error| AccessError::Kubeconfig(error.to_string()))?;
+        let mut config = Config::try_from(file)?;
+        // HTTPS_PROXY and NO_PROXY do not apply.
+        config.proxy_url = self.proxy;
+        // kubectl treats empty values as absent, and API servers have no basic authentication.
+        let user = &mut config.auth_info;
+        let optional = [&mut user.impersonate, &mut user.impersonate_uid, &mut user.token_file];
+        for value in optional.into_iter().chain([&mut config.tls_server_name]) {
+            value.take_if(|value| value.is_empty());
+        }
+        (user.username, user.password) = (None, None);
+        Ok(config)
+    }
+}
+
+fn parse_url(text: &str, schemes: &[&str]) -> Option<http::Uri> {
+    let url: http::Uri = text.parse().ok()?;
+    schemes.contains(&url.scheme_str()?).then_some(url)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn file(cluster: &str, user: &str) -> Result<Access, String> {
+    fn load(cluster: &str, user: &str) -> Result<Config, AccessError> {
         let text = format!(
-            "apiVersion: v1\nkind: Config\ncurrent-context: c\ncontexts:\n- name: c\n  \
-             context: {{cluster: k, user: u, namespace: n}}\nclusters:\n- name: k\n  \
-             cluster: {{{cluster}}}\nusers:\n- name: u\n  user: {{{user}}}\n"
+            "current-context: c\ncontexts: [{{name: c, context: {{cluster: k, user: u}}}}]\n\
+             clusters: [{{name: k, cluster: {{{cluster}}}}}]\n\
+             users: [{{name: u, user: {{{user}}}}}]\n"
         );
-        Access::parse(&text, Path::new("/home/a"))
+        Context::current(Kubeconfig::from_yaml(&text)?)?.into_config()
     }
 
     #[test]
-    fn files_of_kubectl() {
-        let access = file(
-            "server: \"https://k:6443/\", certificate-authority: ca.crt",
-            "tokenFile: /run/token, token: old",
-        );
-        let access = access.unwrap();
-        assert_eq!(access.server, "https://k:6443");
-        assert_eq!(access.authorities, Some(Held::File("/home/a/ca.crt".into())));
-        assert_eq!(access.token, Some(Held::File("/run/token".into())));
-        let access = file(
-            "server: \"http://127.0.0.1:8001\", certificate-authority-data: YWI=",
-            "client-certificate-data: YQ==, client-key-data: Yg==",
-        );
-        let access = access.unwrap();
-        assert_eq!(access.authorities, Some(Held::Here(b"ab".to_vec())));
-        let client = (Held::Here(b"a".to_vec()), Held::Here(b"b".to_vec()));
-        assert_eq!((access.client, access.token), (Some(client.clone()), None));
-        assert!(!format!("{client:?}").contains("97"), "keys are never shown");
+    fn empty_options_are_absent() {
+        let config = load(r#"server: "https://k", tls-server-name: """#, r#"as: """#).unwrap();
+        assert_eq!((config.tls_server_name, config.auth_info.impersonate), (None, None));
     }
 
     #[test]
-    fn what_is_not_done_is_refused() {
+    fn unsupported_options_are_rejected_without_quoting_credentials() {
         let server = "server: \"https://k\"";
-        for (cluster, user, why) in [
-            ("server: k", "", "is no address"),
+        for (cluster, user, expected) in [
+            ("server: k", "", "invalid server"),
             (&format!("{server}, insecure-skip-tls-verify: true"), "", "certificate-authority"),
-            (&format!("{server}, proxy-url: \"socks5://p\""), "", "proxy-url"),
-            (server, "exec: {command: aws}", "not supported"),
-            (&format!("{server}, certificate-authority-data: \"%\""), "", "data:"),
+            (&format!("{server}, proxy-url: \"ftp://a:secret@p\""), "", "proxy-url"),
+            (server, "auth-provider: {name: gcp}", "auth-provider"),
+            (server, "token: secret, as: [", "YAML"),
         ] {
-            let refused = file(cluster, user).unwrap_err();
-            assert!(refused.contains(why), "{cluster} {user}: {refused}");
+            let error = load(cluster, user).unwrap_err().to_string();
+            assert!(error.contains(expected) && !error.contains("secret"), "{error}");
         }
-        let refused = Access::parse("current-context: x", Path::new("")).unwrap_err();
-        assert!(refused.contains("'x' is not there"), "{refused}");
     }
 
     #[test]
-    fn pods_know_their_server() {
-        let of = |host: &str, port: &str| {
+    fn a_pod_finds_the_server_in_its_environment() {
+        let server = |host: &str, port: &str| {
             let variables = [("KUBERNETES_SERVICE_HOST", host), ("KUBERNETES_SERVICE_PORT", port)];
             let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-            Access::of_pod(&variables).map(|access| access.server)
+            Access::from_pod(&variables).map(|access| access.server)
         };
-        assert_eq!(of("10.0.0.1", "6443").unwrap(), "https://10.0.0.1:6443");
-        assert_eq!(of("fd00::1", "").unwrap(), "https://[fd00::1]:443");
-        assert!(of("", "443").is_err());
+        assert_eq!(server("10.0.0.1", "6443").unwrap(), "https://10.0.0.1:6443");
+        assert_eq!(server("fd00::1", "").unwrap(), "https://[fd00::1]:443");
+        assert!(server("", "443").is_err());
     }
 }

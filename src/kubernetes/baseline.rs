@@ -3,7 +3,8 @@
 //! It is stored in Kubernetes, so it outlives nacre's data, and in a Secret of its own, because the
 //! resource's schema drops unknown status fields. README.md documents the format.
 
-use super::api::{Api, Fault};
+use super::api::Api;
+use super::api_error::ApiError;
 use super::configs::Place;
 use super::limits::{BASELINE_BYTES_MAX, TOMBSTONES_MAX};
 use super::objects::{Configuration, Kind};
@@ -81,16 +82,18 @@ impl<'a> BaselineStore<'a> {
         api: &'a Api,
         resource: &'a Configuration,
         position: &Position,
-    ) -> Result<(Self, Records), Fault> {
+    ) -> Result<(Self, Records), ApiError> {
         let mut store = Self { api, resource, secret: None, stored: Records::new() };
-        let secret = match api.get_json(&store.path()) {
-            Err(fault) if fault.status == 404 => return Ok((store, from_status(resource))),
-            other => other?,
+        let Some(secret) = api.get(Kind::Secret, &resource.metadata.namespace, &store.name())?
+        else {
+            return Ok((store, from_status(resource)));
         };
         let encoded = secret["data"][SECRET_KEY].as_str().unwrap_or_default();
         let document = Document::decode(encoded).map_err(|error| {
             let name = store.name();
-            Fault::lost(format!("invalid baseline Secret {name}: {error}; delete it to start over"))
+            ApiError::other(format!(
+                "invalid baseline Secret {name}: {error}; delete it to start over"
+            ))
         })?;
         store.stored = document.records.iter().cloned().collect();
         store.secret = Some(secret);
@@ -101,7 +104,7 @@ impl<'a> BaselineStore<'a> {
     ///
     /// # Errors
     /// The request failed; 409 if another node has written the baseline since it was read.
-    pub fn save(&mut self, records: &Records, position: &Position) -> Result<(), Fault> {
+    pub fn save(&mut self, records: &Records, position: &Position) -> Result<(), ApiError> {
         if *records == self.stored {
             return Ok(());
         }
@@ -112,29 +115,21 @@ impl<'a> BaselineStore<'a> {
             applied: position.applied,
             records: without_old_tombstones(records),
         };
-        let encoded = document.encode().map_err(|error| Fault::lost(error.to_string()))?;
+        let encoded = document.encode().map_err(|error| ApiError::other(error.to_string()))?;
         let mut secret = self.secret.clone().unwrap_or_else(|| self.new_secret());
         secret["data"] = json!({ SECRET_KEY: encoded });
-        let path = if self.secret.is_some() { self.path() } else { self.list_path() };
-        let written = self.api.put(&path, self.secret.is_none(), &secret).map_err(|fault| {
-            Fault { text: format!("cannot store the baseline: {}", fault.text), ..fault }
-        })?;
-        let written = serde_json::from_slice(&written);
-        self.secret = Some(written.map_err(|error| Fault::lost(format!("{path}: {error}")))?);
+        let write = if self.secret.is_some() { Api::replace } else { Api::create };
+        let written = write(self.api, Kind::Secret, &self.resource.metadata.namespace, &secret);
+        self.secret = Some(written.map_err(|error| ApiError {
+            text: format!("cannot store the baseline: {}", error.text),
+            ..error
+        })?);
         self.stored = records.clone();
         Ok(())
     }
 
     fn name(&self) -> String {
         format!("{SECRET_PREFIX}{}", self.resource.metadata.uid)
-    }
-
-    fn list_path(&self) -> String {
-        Kind::Secret.path(Some(&self.resource.metadata.namespace))
-    }
-
-    fn path(&self) -> String {
-        format!("{}/{}", self.list_path(), self.name())
     }
 
     fn new_secret(&self) -> Value {

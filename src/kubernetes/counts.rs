@@ -8,7 +8,7 @@ pub struct Counts {
     /// Times that all objects of a kind were read.
     pub lists: Tally,
     pub events: Tally,
-    /// Requests to the API server without a useful answer.
+    /// Failed list and watch requests.
     pub failures: Tally,
     /// Services that were brought in line here, and in Kubernetes.
     pub imported: Tally,
@@ -22,10 +22,10 @@ pub struct Counts {
 impl Default for Counts {
     fn default() -> Self {
         const FROM: &str = "nacre_kubernetes_requests";
-        const HELP: &str = "What came from the API server of Kubernetes";
+        const HELP: &str = "Lists, events and failures of Kubernetes watches";
         const SYNCS: &str = "nacre_kubernetes_syncs";
         const SYNCS_HELP: &str =
-            "Services brought in line here and in Kubernetes; refused ones are tried again";
+            "Service reconciliations in nacre (here) and in Kubernetes; refused ones are retried";
         let from = |what| Tally::new(FROM, HELP, [("what", what)]);
         let syncs =
             |side, outcome| Tally::new(SYNCS, SYNCS_HELP, [("side", side), ("outcome", outcome)]);

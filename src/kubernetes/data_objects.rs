@@ -1,6 +1,7 @@
 //! ConfigMaps and Secrets: which of them are synced, and conditional reads and writes.
 
-use super::api::{Api, Fault};
+use super::api::Api;
+use super::api_error::ApiError;
 use super::baseline;
 use super::objects::{Data, Kind, encoded, text_of};
 use serde::Deserialize;
@@ -73,8 +74,7 @@ impl Data {
 /// An object as read from the API server, or one to be created.
 pub struct DataObject {
     kind: Kind,
-    list_path: String,
-    name: String,
+    namespace: String,
     manifest: Value,
     /// `None` if it does not exist.
     pub data: Option<Data>,
@@ -86,22 +86,20 @@ impl DataObject {
     ///
     /// # Errors
     /// The request failed.
-    pub fn read(api: &Api, kind: Kind, namespace: &str, name: &str) -> Result<Self, Fault> {
-        let list_path = kind.path(Some(namespace));
+    pub fn read(api: &Api, kind: Kind, namespace: &str, name: &str) -> Result<Self, ApiError> {
         let fields = format!("metadata.name={name},{}", field_selector(kind));
-        let query = super::watch::encoded(fields.trim_end_matches(','));
-        let list = api.get_json(&format!("{list_path}?fieldSelector={query}"))?;
+        let list = api.list(kind, namespace, fields.trim_end_matches(','))?;
         let mut items = list["items"].as_array().into_iter().flatten();
         let found = items.find(|item| item["metadata"]["name"] == name);
         let data = found.map(Data::deserialize).transpose();
-        let data = data.map_err(|error| Fault::lost(format!("{list_path}/{name}: {error}")))?;
+        let data = data.map_err(|error| ApiError::other(format!("{namespace}/{name}: {error}")))?;
         let (mut manifest, data) = match found.zip(data.filter(Data::is_synced)) {
             Some((manifest, data)) => (manifest.clone(), Some(data)),
             None => (json!({"metadata": {"namespace": namespace, "name": name}}), None),
         };
         manifest["apiVersion"] = json!("v1");
         manifest["kind"] = json!(kind.name());
-        Ok(Self { kind, list_path, name: name.to_owned(), manifest, data })
+        Ok(Self { kind, namespace: namespace.to_owned(), manifest, data })
     }
 
     /// Sets or removes a key. A key in `binaryData` stays there.
@@ -119,16 +117,15 @@ impl DataObject {
     ///
     /// # Errors
     /// The request failed; 409 if the object has changed.
-    pub fn write(&self, api: &Api) -> Result<(), Fault> {
+    pub fn write(&self, api: &Api) -> Result<(), ApiError> {
         if self.data.is_some() {
-            let path = format!("{}/{}", self.list_path, self.name);
-            return api.put(&path, false, &self.manifest).map(drop);
+            return api.replace(self.kind, &self.namespace, &self.manifest).map(drop);
         }
-        api.put(&self.list_path, true, &self.manifest).map(drop).map_err(|mut fault| {
-            if fault.status == 409 && self.kind == Kind::Secret {
-                fault.text.push_str("; Helm releases and service account tokens are not synced");
+        api.create(self.kind, &self.namespace, &self.manifest).map(drop).map_err(|mut error| {
+            if error.status == 409 && self.kind == Kind::Secret {
+                error.text.push_str("; Helm releases and service account tokens are not synced");
             }
-            fault
+            error
         })
     }
 }

@@ -21,7 +21,9 @@ impl Discovery {
             ));
         }
         let direction = &self.spec.sync_direct;
-        (direction == "nacos2k8s").then(|| format!("{direction}: see nacre.kubernetes.publish"))
+        (direction == "nacos2k8s").then(|| {
+            format!("syncDirect {direction} is not supported: use nacre.kubernetes.publish")
+        })
     }
 
     /// Whether it publishes the service with this name.

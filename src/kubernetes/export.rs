@@ -235,11 +235,11 @@ mod tests {
         assert_eq!(shown, [("a-v4-80-0", 2), ("a-v4-90-0", 1), ("a-v6-80-0", 1)]);
         assert_eq!((export.port, &*export.of), (Some(80), "n/DEFAULT_GROUP/a"));
         // What is written is what is wanted when it is read again.
-        let service = export.service(("shop", "a"), "me").to_string();
+        let service = export.service(("shop", "a"), "me");
         let Object::Service(service) = Kind::Service.read(&service).unwrap() else { panic!() };
         assert!(export.is_like(&service));
         for (name, slice) in &export.slices {
-            let object = slice.object(&service, name, "me").to_string();
+            let object = slice.object(&service, name, "me");
             let Object::Slice(read) = Kind::Slice.read(&object).unwrap() else { panic!() };
             assert!(slice.is_like(&read), "{object}");
         }

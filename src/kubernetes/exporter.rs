@@ -1,22 +1,25 @@
-//! The thread that brings objects of Kubernetes in line with services of nacre.
+//! The reconciler that publishes nacre services as Kubernetes Services and EndpointSlices.
 //!
-//! Only objects with the label of this owner are ever changed or deleted. Versions guard what was
-//! read: if somebody else has written meanwhile, Kubernetes refuses, and it is looked at again.
+//! It changes only objects with this owner's label. Each write is conditional on the UID and the
+//! resource version that were read; after a conflict the service is reconciled again.
 
-use super::access::Access;
-use super::api::{Api, Fault};
+use super::api::Api;
+use super::api_error::ApiError;
+use super::connection::COMPONENT;
 use super::counts::Counts;
+use super::deletion_guard::DeletionGuard;
 use super::export::{self, Export, SERVICE};
-use super::known::{Begun, Known, Scope};
-use super::limits::{IDLE, LOOK_EVERY, LOOK_SHARE, NEWS_MAX, SERVICES_AT_ONCE, pause_ms};
-use super::news::News;
-use super::objects::{Kind, Metadata, Object, Service};
+use super::known::{Known, Scope};
+use super::limits::{EVENTS_MAX, IDLE, LOOK_EVERY, LOOK_SHARE, SERVICES_AT_ONCE, backoff_ms};
+use super::objects::{Kind, Metadata, Service};
 use super::problems::{Job, Problem};
 use super::publication;
 use super::shard_calls::{ShardCalls, Stopped};
 use super::turn::Turn;
+use super::watch_event::WatchEvent;
 use crate::clock::Epoch;
 use crate::clock::redo::Redo;
+use crate::panic::isolate;
 use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
@@ -31,12 +34,12 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-/// One conflict is nothing to tell of; so many in a row are.
-const CONFLICTS_TOLD: u32 = 5;
+/// Version conflicts are reported only after this many in a row.
+const CONFLICTS_MAX: u32 = 5;
 
 /// What the thread is made of.
 pub struct Exporter {
-    pub access: Access,
+    pub api: Api,
     /// Namespaces of nacre, with those of Kubernetes that get their services.
     pub namespaces: BTreeMap<String, String>,
     /// The value of the label that marks its objects.
@@ -62,62 +65,68 @@ pub struct Here {
     by_name: BTreeMap<String, BTreeSet<ServiceKey>>,
     /// Names whose objects had everything once that is here, since this node has started.
     complete: BTreeSet<String>,
+    /// Whether the services were listed once. Until then all would appear deleted.
+    is_listed: bool,
+    /// Names whose errors are reported.
+    failing: BTreeSet<String>,
+    deletions: DeletionGuard,
 }
 
-enum Undone {
+enum ExportError {
     Stopped,
     /// Somebody else has written, or an event about an own write is not here yet.
     Conflict(String),
-    Fault(String),
+    Failed(String),
 }
 
-impl From<Fault> for Undone {
-    fn from(fault: Fault) -> Self {
-        match fault.status {
-            409 => Undone::Conflict(fault.to_string()),
-            _ => Undone::Fault(fault.to_string()),
+impl From<ApiError> for ExportError {
+    fn from(error: ApiError) -> Self {
+        match error.status {
+            409 => ExportError::Conflict(error.to_string()),
+            _ => ExportError::Failed(error.to_string()),
         }
     }
 }
 
-impl From<Stopped> for Undone {
+impl From<Stopped> for ExportError {
     fn from(_: Stopped) -> Self {
-        Undone::Stopped
+        ExportError::Stopped
     }
 }
 
 impl Exporter {
     /// Runs until the node stops.
-    pub fn run(mut self, inbox: &Receiver<News>) {
+    pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
             match inbox.recv_timeout(self.wait()) {
-                Ok(news) => {
-                    self.take(news);
-                    inbox.try_iter().take(NEWS_MAX).for_each(|news| self.take(news));
+                Ok(event) => {
+                    self.take(event);
+                    inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.take(event));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if self.known.is_active(&self.turn, &self.scopes) && self.work().is_err() {
+            if self.known.is_active(&self.turn) && self.work().is_err() {
                 return;
             }
         }
     }
 
-    fn take(&mut self, news: News) {
-        if self.known.take(news, &self.turn, &self.scopes) == Begun::Term {
+    fn take(&mut self, event: WatchEvent) {
+        if self.known.apply(event, &self.turn, &self.scopes) {
             let complete = std::mem::take(&mut self.here.complete);
             self.here = Here { complete, ..Here::default() };
         }
     }
 
     fn wait(&self) -> Duration {
-        if !self.known.is_active(&self.turn, &self.scopes) {
+        if !self.known.is_active(&self.turn) {
             return IDLE;
         }
         let now_ms = self.epoch.elapsed_ms();
         let look_ms = self.here.next_look_ms.unwrap_or(now_ms);
-        let next_ms = self.known.next_due_ms().map_or(look_ms, |due_ms| due_ms.min(look_ms));
+        let due_ms = self.known.next_due_ms().filter(|_| self.here.is_listed);
+        let next_ms = due_ms.map_or(look_ms, |due_ms| due_ms.min(look_ms));
         Duration::from_millis(next_ms.saturating_sub(now_ms))
     }
 
@@ -129,38 +138,71 @@ impl Exporter {
             let pause_ms = LOOK_EVERY.as_millis() as u64;
             self.here.next_look_ms = Some(now_ms + pause_ms.max(took_ms * LOOK_SHARE));
         }
-        let due = self.known.take_due(now_ms, SERVICES_AT_ONCE);
-        if due.is_empty() {
+        if !self.here.is_listed {
             return Ok(());
         }
-        let api = Api::new(&self.access).map_err(|fault| fault.to_string());
-        for object in due {
-            let done = match &api {
-                Ok(api) => self.reconcile(api, &object).and_then(|()| self.check_unique(&object)),
-                Err(why) => Err(Undone::Fault(why.clone())),
-            };
-            match done {
+        let api = self.api.clone();
+        for object in self.next_batch(now_ms) {
+            if !self.known.is_active(&self.turn) {
+                self.known.due.insert(object, 0);
+                continue;
+            }
+            let result = isolate(COMPONENT, || self.reconcile(&api, &object));
+            let result = result.unwrap_or_else(|panicked| Err(ApiError::from(panicked).into()));
+            match result.and_then(|()| self.check_unique(&object)) {
                 Ok(()) => {
                     self.counts.exported.inc();
                     self.known.refused.remove(&object);
+                    self.here.failing.remove(&object);
                 }
-                Err(Undone::Stopped) => return Err(Stopped),
-                Err(Undone::Fault(why)) => self.refuse(object, &why, true),
-                Err(Undone::Conflict(why)) => self.refuse(object, &why, false),
+                Err(ExportError::Stopped) => return Err(Stopped),
+                Err(ExportError::Failed(error)) => self.refuse(object, &error, true),
+                Err(ExportError::Conflict(error)) => self.refuse(object, &error, false),
             }
         }
-        let problems = self.known.refused.keys().map(|key| Problem::error(Kind::Service, key));
+        let failing = self.here.failing.iter().map(|key| Problem::error(Kind::Service, key));
+        let problems = failing.chain(self.here.deletions.problems());
         self.counts.problems.report(Job::Publish, self.known.term(), problems);
         Ok(())
     }
 
-    fn refuse(&mut self, object: String, why: &str, is_certain: bool) {
-        self.counts.not_exported.inc();
-        let (times, is_new) = self.known.refuse(&object, why);
-        if is_certain && is_new || times == CONFLICTS_TOLD {
-            tracing::warn!(service = %object, error = %why, "failed to publish a service to Kubernetes");
+    /// The names that are due, without those whose deletion is paused.
+    fn next_batch(&mut self, now_ms: u64) -> Vec<String> {
+        if self.counts.problems.take_confirmation(Job::Publish) {
+            self.known.due.extend(self.here.deletions.confirm().into_iter().map(|it| (it, 0)));
         }
-        self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + pause_ms(times));
+        let mut batch = self.known.take_due(now_ms, SERVICES_AT_ONCE);
+        let world = &self.known.world;
+        let is_deletion = |object: &&String| {
+            world.service(object).is_some_and(|service| self.is_owned(service))
+                && self.chosen(object).is_none()
+                && self.may_delete(object)
+        };
+        let deletions: BTreeSet<_> = batch.iter().filter(is_deletion).cloned().collect();
+        let published = || world.within(Kind::Service, None).map(|it| it.metadata().key());
+        let is_source_empty = !deletions.is_empty()
+            && published().nth(1).is_some()
+            && published()
+                .all(|it| self.chosen(&it).is_none() && !self.here.complete.contains(&it));
+        let paused = self.here.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
+        if paused > 0 {
+            tracing::warn!(
+                services = paused,
+                "too many published services were deleted; keeping their Kubernetes Services until `nacre kubernetes confirm-deletions`"
+            );
+        }
+        batch
+    }
+
+    fn refuse(&mut self, object: String, error: &str, is_certain: bool) {
+        self.counts.not_exported.inc();
+        let (times, is_new) = self.known.refuse(&object, error);
+        if (is_certain || times >= CONFLICTS_MAX)
+            && (self.here.failing.insert(object.clone()) || is_new)
+        {
+            tracing::warn!(service = %object, %error, "failed to publish a service to Kubernetes");
+        }
+        self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
     }
 
     /// Finds services that have come, changed or gone since the last look.
@@ -179,7 +221,7 @@ impl Exporter {
             }
             self.known.due.insert(name, 0);
         }
-        self.here.revisions = found;
+        (self.here.revisions, self.here.is_listed) = (found, true);
         Ok(())
     }
 
@@ -212,17 +254,19 @@ impl Exporter {
     }
 
     /// The instances of a service that can be asked.
-    fn instances(&self, key: &ServiceKey) -> Result<Vec<Instance>, Undone> {
+    fn instances(&self, key: &ServiceKey) -> Result<Vec<Instance>, ExportError> {
         let [namespace, group, service] =
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
         let name = Name { namespace, group, service };
         let view = match self.shards.ask_one(Call::Follow { name, after: 0 })? {
             Answer::View(view) => view,
-            other => return Err(Undone::Fault(format!("its instances are not known: {other:?}"))),
+            other => {
+                return Err(ExportError::Failed(format!("cannot read its instances: {other:?}")));
+            }
         };
         let filter = Filter { healthy_only: true, ..Filter::all() };
         let info: Result<ServiceInfo, _> = serde_json::from_slice(&view.body(&filter));
-        info.map(|info| info.hosts).map_err(|error| Undone::Fault(error.to_string()))
+        info.map(|info| info.hosts).map_err(|error| ExportError::Failed(error.to_string()))
     }
 
     /// Which of several services with one name has the objects: the one that has them already.
@@ -237,7 +281,7 @@ impl Exporter {
     }
 
     /// Reports the services that are not published because another one has their name.
-    fn check_unique(&self, object: &str) -> Result<(), Undone> {
+    fn check_unique(&self, object: &str) -> Result<(), ExportError> {
         let chosen = self.chosen(object);
         let all = self.here.by_name.get(object).into_iter().flatten();
         let others = all.filter(|key| Some(*key) != chosen.as_ref());
@@ -245,9 +289,10 @@ impl Exporter {
             others.map(|key| format!("{}@@{}", key.group(), key.service())).collect();
         match names.is_empty() {
             true => Ok(()),
-            false => {
-                Err(Undone::Fault(format!("name collision; not published: {}", names.join(", "))))
-            }
+            false => Err(ExportError::Failed(format!(
+                "name collision; not published: {}",
+                names.join(", ")
+            ))),
         }
     }
 
@@ -255,7 +300,7 @@ impl Exporter {
         publication::owner(service) == Some(self.owner.as_str())
     }
 
-    fn reconcile(&mut self, api: &Api, object: &str) -> Result<(), Undone> {
+    fn reconcile(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         let (namespace, name) = object.split_once('/').unwrap_or_default();
         let Some(key) = self.chosen(object) else { return self.delete(api, object) };
         let instances = self.instances(&key)?;
@@ -272,7 +317,7 @@ impl Exporter {
             self.delete_slices(api, object)?;
             let error =
                 format!("a Service with this name exists and is not owned by '{}'", self.owner);
-            return Err(Undone::Fault(error));
+            return Err(ExportError::Failed(error));
         };
         let may_shrink = self.may_shrink(object, &export);
         let there: BTreeMap<_, _> = self
@@ -292,15 +337,16 @@ impl Exporter {
                 continue;
             }
             let mut slice = wanted.object(&service, slice_name, &self.owner);
-            let path = Kind::Slice.path(Some(namespace));
             match known {
-                None => api.put(&path, true, &slice)?,
+                None => api.create(Kind::Slice, namespace, &slice)?,
                 Some(known) => {
                     slice["metadata"]["uid"] = json!(known.metadata.uid);
                     slice["metadata"]["resourceVersion"] = json!(known.metadata.resource_version);
-                    api.put(&format!("{path}/{slice_name}"), false, &slice)?
+                    api.replace(Kind::Slice, namespace, &slice)?
                 }
             };
+            let endpoints = wanted.endpoints.len();
+            tracing::info!(service = %object, slice = %slice_name, endpoints, "wrote an EndpointSlice");
         }
         for (_, slice) in there.iter().filter(|(name, _)| !export.slices.contains_key(*name)) {
             match may_shrink {
@@ -340,59 +386,56 @@ impl Exporter {
         api: &Api,
         place: (&str, &str),
         export: &Export,
-    ) -> Result<Option<Service>, Undone> {
+    ) -> Result<Option<Service>, ExportError> {
         let (namespace, name) = place;
-        let path = Kind::Service.path(Some(namespace));
         let known = self.known.world.service(&format!("{namespace}/{name}"));
         if let Some(service) = known.filter(|it| self.is_owned(it) && export.is_like(it)) {
             return Ok(Some(service.clone()));
         }
-        let one = format!("{path}/{name}");
-        let written = match api.get_json(&one) {
-            Err(fault) if fault.status == 404 => {
-                api.put(&path, true, &export.service(place, &self.owner))?
-            }
-            Err(fault) => return Err(fault.into()),
-            Ok(there) => {
+        let written = match api.get(Kind::Service, namespace, name)? {
+            None => api.create(Kind::Service, namespace, &export.service(place, &self.owner))?,
+            Some(there) => {
                 if !Service::deserialize(&there).is_ok_and(|service| self.is_owned(&service)) {
                     return Ok(None);
                 }
-                api.put(&one, false, &export.renewed(there))?
+                api.replace(Kind::Service, namespace, &export.renewed(there))?
             }
         };
-        let written = std::str::from_utf8(&written).unwrap_or_default();
-        match Kind::Service.read(written) {
-            Ok(Object::Service(service)) => Ok(Some(service)),
-            _ => Err(Undone::Fault("what was written is no service".to_owned())),
-        }
+        tracing::info!(namespace, name, source = %export.of, port = export.port, "wrote a Service");
+        let service = Service::deserialize(&written);
+        service.map(Some).map_err(|error| ExportError::Failed(format!("invalid response: {error}")))
     }
 
-    fn delete_slices(&self, api: &Api, object: &str) -> Result<(), Fault> {
+    fn delete_slices(&self, api: &Api, object: &str) -> Result<(), ApiError> {
         let mut slices = self.known.world.slices(object);
         slices.try_for_each(|slice| delete(api, Kind::Slice, &slice.metadata))
     }
 
+    /// After a start, the providers of a service need time to register again.
+    fn may_delete(&self, object: &str) -> bool {
+        self.redo.is_over() || self.here.complete.contains(object)
+    }
+
     /// No service wants these objects any more.
-    fn delete(&mut self, api: &Api, object: &str) -> Result<(), Undone> {
-        if !self.redo.is_over() && !self.here.complete.contains(object) {
+    fn delete(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
+        if !self.may_delete(object) {
             if self.known.world.service(object).is_some() {
                 self.look_after_redo(object);
             }
             return Ok(());
         }
         self.delete_slices(api, object)?;
-        if let Some(service) = self.known.world.service(object).filter(|it| self.is_owned(it)) {
-            delete(api, Kind::Service, &service.metadata)?;
+        match self.known.world.service(object).filter(|it| self.is_owned(it)) {
+            Some(service) => delete(api, Kind::Service, &service.metadata)?,
+            None => _ = self.here.complete.remove(object),
         }
         self.here.by_name.remove(object);
-        self.here.complete.remove(object);
         Ok(())
     }
 }
 
-/// Deletes this very object, as it was seen last.
-fn delete(api: &Api, kind: Kind, metadata: &Metadata) -> Result<(), Fault> {
-    let Metadata { name, namespace, uid, resource_version, .. } = metadata;
-    let path = format!("{}/{name}", kind.path(Some(namespace)));
-    api.delete(&path, &json!({"uid": uid, "resourceVersion": resource_version}))
+fn delete(api: &Api, kind: Kind, metadata: &Metadata) -> Result<(), ApiError> {
+    api.delete(kind, metadata)?;
+    tracing::info!(kind = kind.name(), object = %metadata.key(), "deleted a published object");
+    Ok(())
 }

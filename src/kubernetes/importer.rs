@@ -1,16 +1,18 @@
-//! The thread that brings services here in line with Kubernetes.
+//! The reconciler that imports Kubernetes Services as nacre services.
 
-use super::access::Access;
+use super::api::Api;
+use super::api_error::ApiError;
 use super::counts::Counts;
-use super::known::{Begun, Known, Scope};
-use super::limits::{DRIFT_CHECK_MS, IDLE, NEWS_MAX, SERVICES_AT_ONCE, STEPS_MAX, pause_ms};
-use super::news::News;
-use super::objects::{Discovery, Kind, Metadata};
+use super::deletion_guard::DeletionGuard;
+use super::known::{Known, Scope};
+use super::limits::{DRIFT_CHECK_MS, EVENTS_MAX, IDLE, SERVICES_AT_ONCE, STEPS_MAX, backoff_ms};
+use super::objects::{Discovery, Kind, Metadata, Service};
 use super::problems::{Job, Problem};
 use super::publication::{self, Mark, Publication, Rules};
 use super::shard_calls::{ShardCalls, Stopped};
 use super::steps::{self, BY_CLIENTS, Step};
 use super::turn::Turn;
+use super::watch_event::WatchEvent;
 use crate::clock::Epoch;
 use nacre_proto::code::Code;
 use nacre_shards::config::table::Tables;
@@ -42,24 +44,30 @@ pub struct Importer {
     pub namespaces: BTreeSet<String>,
     /// Only services that `ServiceDiscovery` resources name.
     pub discovered: Option<Discovered>,
+    pub deletions: DeletionGuard,
+    /// Whether any service was reconciled in this term.
+    pub has_synced: bool,
 }
 
-/// What publishing by resources needs.
+/// The state of the status updates of `ServiceDiscovery` resources.
 pub struct Discovered {
-    /// To write their status.
-    pub access: Access,
-    /// When that is to be done, ms.
+    pub api: Api,
+    /// When the next update is due.
     pub report_ms: Option<u64>,
+    /// The errors of the last round by resource, and the number of consecutive rounds with errors.
+    pub errors: BTreeMap<String, ApiError>,
+    pub failures: u32,
+    pub problems: Vec<Problem>,
 }
 
 impl Importer {
     /// Runs until the node stops.
-    pub fn run(mut self, inbox: &Receiver<News>) {
+    pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
             match inbox.recv_timeout(self.wait()) {
-                Ok(news) => {
-                    self.take(news);
-                    inbox.try_iter().take(NEWS_MAX).for_each(|news| self.take(news));
+                Ok(event) => {
+                    self.take(event);
+                    inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.take(event));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -76,7 +84,7 @@ impl Importer {
     }
 
     fn is_active(&self) -> bool {
-        self.known.is_active(&self.turn, &self.scopes)
+        self.known.is_active(&self.turn)
     }
 
     /// The time until something is due.
@@ -88,11 +96,12 @@ impl Importer {
         next.map_or(IDLE, |at_ms| Duration::from_millis(at_ms.saturating_sub(now_ms)))
     }
 
-    fn take(&mut self, news: News) {
+    fn take(&mut self, event: WatchEvent) {
         if let Some(discovered) = &mut self.discovered {
             discovered.report_ms = Some(0);
         }
-        if self.known.take(news, &self.turn, &self.scopes) == Begun::Work {
+        if self.known.apply(event, &self.turn, &self.scopes) {
+            (self.deletions, self.has_synced) = (DeletionGuard::default(), false);
             self.find_placed();
             let placed = self.placed.keys().map(|object| (object.clone(), 0));
             self.known.due.extend(placed);
@@ -114,11 +123,47 @@ impl Importer {
         }
     }
 
+    fn job(&self) -> Job {
+        if self.discovered.is_some() { Job::Discovery } else { Job::Import }
+    }
+
     fn report_problems(&self) {
-        let job = if self.discovered.is_some() { Job::Discovery } else { Job::Import };
-        let services = self.known.refused.keys().filter(|key| *key != super::reporter::STATUS);
-        let problems = services.map(|object| Problem::error(Kind::Service, object));
-        self.counts.problems.report(job, self.known.term(), problems);
+        let failed = self.known.refused.keys().map(|object| Problem::error(Kind::Service, object));
+        let resources = self.discovered.iter().flat_map(|it| it.problems.iter().cloned());
+        let problems = failed.chain(resources).chain(self.deletions.problems());
+        self.counts.problems.report(self.job(), self.known.term(), problems);
+    }
+
+    /// The services that are due, without those whose deletion is paused.
+    fn next_batch(&mut self) -> Vec<String> {
+        if self.counts.problems.take_confirmation(self.job()) {
+            self.known.due.extend(self.deletions.confirm().into_iter().map(|object| (object, 0)));
+        }
+        let now_ms = self.epoch.elapsed_ms();
+        let mut batch = self.known.take_due(now_ms, SERVICES_AT_ONCE);
+        let is_deletion =
+            |object: &str| self.selected(object).is_none() && self.has_instances(object);
+        let is_source_empty = || {
+            let mut imported = self.placed.keys();
+            !self.has_synced && imported.len() > 1 && imported.all(|it| self.selected(it).is_none())
+        };
+        let deletions: BTreeSet<_> = batch.iter().filter(|it| is_deletion(it)).cloned().collect();
+        let is_source_empty = !deletions.is_empty() && is_source_empty();
+        let paused = self.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
+        if paused > 0 {
+            tracing::warn!(
+                services = paused,
+                "too many Kubernetes Services were deleted; keeping their instances until `nacre kubernetes confirm-deletions`"
+            );
+        }
+        batch
+    }
+
+    fn has_instances(&self, object: &str) -> bool {
+        let mark = Mark { key: self.rules.mark, of: object };
+        self.placed.get(object).into_iter().flatten().any(|key| {
+            steps::withdraw(key, mark, self.tables.services().get(key).as_deref()) != Step::Done
+        })
     }
 
     /// Creates the namespaces of new services, so that the console lists them.
@@ -161,7 +206,7 @@ impl Importer {
 
     /// Brings in line what is due, many services at a time, step by step.
     fn work(&mut self) -> Result<(), Stopped> {
-        let mut open = self.known.take_due(self.epoch.elapsed_ms(), SERVICES_AT_ONCE);
+        let mut open = self.next_batch();
         for _ in 0..STEPS_MAX {
             if open.is_empty() {
                 return Ok(());
@@ -169,7 +214,8 @@ impl Importer {
             open = self.step(open)?;
         }
         // Somebody else changes them all the time.
-        open.into_iter().for_each(|object| self.refuse(object, "it changes again and again"));
+        open.into_iter()
+            .for_each(|object| self.refuse(object, "it is being modified concurrently"));
         Ok(())
     }
 
@@ -181,9 +227,12 @@ impl Importer {
                 Step::Done => {
                     self.counts.imported.inc();
                     self.known.refused.remove(&object);
+                    self.deletions.forget(&object);
+                    self.has_synced = true;
                 }
                 Step::Impossible(why) => self.refuse(object, why),
                 Step::Calls(next) => {
+                    log_changes(&object, &next);
                     under_way.push((object, next.len()));
                     calls.extend(next);
                 }
@@ -237,17 +286,18 @@ impl Importer {
         if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
     }
 
-    fn publication(&self, object: &str) -> Option<Publication> {
+    /// The Service, if it exists and the settings or a `ServiceDiscovery` select it.
+    fn selected(&self, object: &str) -> Option<&Service> {
         let world = &self.known.world;
         let service = world.service(object)?;
         let Metadata { namespace, name, .. } = &service.metadata;
         let own = self.rules.namespaces.of(namespace);
-        let mut discoveries = world.discoveries();
         let has_it = |of: &Discovery| of.metadata.namespace == *namespace && of.has(name, own);
-        if self.discovered.is_some() && !discoveries.any(has_it) {
-            return None;
-        }
-        publication::of(service, world.slices(object), &self.rules)
+        (self.discovered.is_none() || world.discoveries().any(has_it)).then_some(service)
+    }
+
+    fn publication(&self, object: &str) -> Option<Publication> {
+        publication::of(self.selected(object)?, self.known.world.slices(object), &self.rules)
     }
 
     fn refuse(&mut self, object: String, why: &str) {
@@ -256,11 +306,27 @@ impl Importer {
         if is_new {
             tracing::warn!(service = %object, error = %why, "failed to import a Kubernetes service");
         }
-        self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + pause_ms(times));
+        self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
     }
 }
 
-/// Why a call was not carried out.
+fn log_changes(object: &str, calls: &[Call]) {
+    let (mut registered, mut deregistered) = (0, Vec::new());
+    for call in calls {
+        match call {
+            Call::Register { .. } => registered += 1,
+            Call::Deregister { address, .. } => {
+                deregistered.push(format!("{}:{}", address.ip, address.port));
+            }
+            _ => {}
+        }
+    }
+    if registered > 0 || !deregistered.is_empty() {
+        tracing::info!(service = %object, registered, ?deregistered, "updating imported instances");
+    }
+}
+
+/// The error of a call that failed.
 pub fn refusal(answer: &Answer, is_create: bool) -> Option<String> {
     let (code, text) = match answer {
         Answer::Done | Answer::Proposed(Ok(Decision::Done { .. })) => return None,
@@ -269,7 +335,7 @@ pub fn refusal(answer: &Answer, is_create: bool) -> Option<String> {
         }
         Answer::Proposed(Err(why)) => return Some(why.sentence().to_owned()),
         Answer::Refused(refused) => (refused.code, refused.text.to_string()),
-        other => return Some(format!("a strange answer: {other:?}")),
+        other => return Some(format!("unexpected response: {other:?}")),
     };
     // It is there, and not in the log.
     let is_theirs = is_create && code == Code::ServiceAlreadyExist;

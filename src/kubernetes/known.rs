@@ -1,37 +1,27 @@
-//! What a thread knows of Kubernetes in one term as the active node, and what it has to do.
+//! A reconciler's cache of Kubernetes objects in one leader term, and its work queue.
 
-use super::news::News;
 use super::objects::Kind;
 use super::turn::Turn;
+use super::watch_event::{Change, WatchEvent};
 use super::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a watch follows: a kind, in one namespace or in all.
+/// What a watch covers: a kind, in one namespace or in all.
 pub type Scope = (Kind, Option<String>);
 
 #[derive(Debug, Default)]
 pub struct Known {
     term: u64,
     pub world: World,
-    /// Numbers of the watches that have listed everything once. What was not listed yet is not
-    /// gone, so nothing is done before all have.
-    listed: BTreeSet<usize>,
-    /// Why watches have no answer.
-    silent: BTreeMap<usize, String>,
-    /// Services that are to be compared, by their keys in Kubernetes, and when, ms.
+    /// The namespaces of the scopes that have no complete list yet, by index. Their objects are not
+    /// reconciled, because they would appear deleted. Other namespaces are not affected.
+    unlisted: BTreeMap<usize, Option<String>>,
+    /// Objects to reconcile, by `namespace/name`, and when, in milliseconds.
     pub due: BTreeMap<String, u64>,
-    /// Those that could not be brought in line: how often, and why.
+    /// Objects that became due before their namespace was listed.
+    deferred: BTreeSet<String>,
+    /// Objects that failed to reconcile: the number of consecutive failures, and the last error.
     pub refused: BTreeMap<String, (u32, String)>,
-}
-
-/// What a piece of news has begun.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Begun {
-    Nothing,
-    /// A new term: what was known before does not count.
-    Term,
-    /// Everything was listed once.
-    Work,
 }
 
 impl Known {
@@ -39,83 +29,65 @@ impl Known {
         self.term
     }
 
-    pub fn is_active(&self, turn: &Turn, scopes: &[Scope]) -> bool {
-        self.term > 0 && turn.now() == self.term && self.has_all(scopes)
+    pub fn is_active(&self, turn: &Turn) -> bool {
+        self.term > 0 && turn.now() == self.term
     }
 
-    fn has_all(&self, scopes: &[Scope]) -> bool {
-        self.listed.len() == scopes.len()
+    /// Whether the cache has all objects of this namespace.
+    pub fn is_listed(&self, namespace: &str) -> bool {
+        self.unlisted.values().all(|scope| scope.as_ref().is_some_and(|name| name != namespace))
     }
 
-    /// Takes a piece of news. What it concerns is due at once.
-    pub fn take(&mut self, news: News, turn: &Turn, scopes: &[Scope]) -> Begun {
-        let (term, mut begun) = (news.term(), Begun::Nothing);
+    /// Applies a watch event and queues the affected objects. Returns whether it starts a term.
+    pub fn apply(&mut self, event: WatchEvent, turn: &Turn, scopes: &[Scope]) -> bool {
         // A leader can lose its quorum and regain it in the same term, unnoticed by its watches.
         // Their events are not sent again, so they count while it is inactive.
-        if term < turn.now().max(self.term) {
-            return begun;
+        if event.term < turn.now().max(self.term) {
+            return false;
         }
-        if term != self.term {
-            *self = Self { term, ..Self::default() };
-            begun = Begun::Term;
+        let is_new_term = event.term != self.term;
+        if is_new_term {
+            let unlisted = scopes.iter().map(|(_, namespace)| namespace.clone()).enumerate();
+            *self = Self { term: event.term, unlisted: unlisted.collect(), ..Self::default() };
         }
         let mut touched = BTreeSet::new();
-        match news {
-            News::Listed { number, objects, .. } => {
-                let (kind, scope) = &scopes[number];
-                self.world.replace((*kind, scope.as_deref()), objects, &mut touched);
-                if self.listed.insert(number) && self.has_all(scopes) {
-                    begun = Begun::Work;
-                }
+        match event.change {
+            Change::Listed { scope, objects } => {
+                let (kind, namespace) = &scopes[scope];
+                self.world.replace((*kind, namespace.as_deref()), objects, &mut touched);
+                self.unlisted.remove(&scope);
+                touched.append(&mut self.deferred);
             }
-            News::Changed { object, .. } => self.world.put(object, &mut touched),
-            News::Gone { object, .. } => {
+            Change::Applied(object) => self.world.put(object, &mut touched),
+            Change::Deleted(object) => {
                 self.world.remove(object.kind(), &object.metadata().key(), &mut touched);
             }
-            News::Silent { number, why, .. } => self.note_silence(number, why),
-            News::Answers { number, .. } => self.note_answer(number),
         }
         self.due.extend(touched.into_iter().map(|object| (object, 0)));
-        begun
+        is_new_term
     }
 
-    fn note_silence(&mut self, number: usize, why: String) {
-        if !self.silent.values().any(|known| *known == why) {
-            tracing::warn!(error = %why, "Kubernetes watch failed; keeping the last state and retrying");
-        }
-        self.silent.insert(number, why);
-    }
-
-    fn note_answer(&mut self, number: usize) {
-        if self.silent.remove(&number).is_some() && self.silent.is_empty() {
-            tracing::warn!("Kubernetes watches have recovered");
-        }
-    }
-
-    /// When the next service is due.
     pub fn next_due_ms(&self) -> Option<u64> {
         self.due.values().min().copied()
     }
 
-    /// Takes up to so many services that are due.
+    /// Dequeues up to `count` objects that are due.
     pub fn take_due(&mut self, now_ms: u64, count: usize) -> Vec<String> {
-        let is_due = |(_, at_ms): &(&String, &u64)| **at_ms <= now_ms;
-        let due = self.due.iter().filter(is_due).take(count);
-        let due: Vec<String> = due.map(|(object, _)| object.clone()).collect();
-        for object in &due {
-            self.due.remove(object);
-        }
-        due
+        let due = self.due.extract_if(.., |_, at_ms| *at_ms <= now_ms).take(count);
+        let due: Vec<String> = due.map(|(object, _)| object).collect();
+        let is_listed = |key: &String| self.is_listed(key.split('/').next().unwrap_or_default());
+        let (ready, deferred): (Vec<_>, Vec<_>) = due.into_iter().partition(is_listed);
+        self.deferred.extend(deferred);
+        ready
     }
 
-    /// Notes that a service could not be brought in line. Returns how often in a row, and whether
-    /// the reason is a new one.
-    pub fn refuse(&mut self, object: &str, why: &str) -> (u32, bool) {
+    /// Records a failure. Returns the number of consecutive ones, and whether the error is new.
+    pub fn refuse(&mut self, object: &str, error: &str) -> (u32, bool) {
         let (times, before) = self.refused.entry(object.to_owned()).or_default();
         *times += 1;
-        let is_new = before != why;
+        let is_new = before != error;
         if is_new {
-            *before = why.to_owned();
+            *before = error.to_owned();
         }
         (*times, is_new)
     }
@@ -125,27 +97,25 @@ impl Known {
 mod tests {
     use super::*;
 
-    fn listed(term: u64, number: usize) -> News {
-        News::Listed { term, number, objects: Vec::new() }
+    fn listed(term: u64, scope: usize) -> WatchEvent {
+        WatchEvent { term, change: Change::Listed { scope, objects: Vec::new() } }
     }
 
     #[test]
-    fn nothing_is_done_before_everything_was_listed_in_this_term() {
+    fn a_namespace_is_reconciled_once_it_was_listed_in_this_term() {
         let (mut known, turn) = (Known::default(), Turn::default());
-        let scopes = [(Kind::Service, None), (Kind::Slice, None)];
-        assert_eq!(known.take(listed(1, 0), &turn, &scopes), Begun::Term);
-        assert!(!known.is_active(&turn, &scopes));
+        let scopes = ["a", "b"].map(|name| (Kind::Service, Some(name.to_owned())));
         turn.set(Some(2));
-        assert_eq!(known.take(listed(1, 0), &turn, &scopes), Begun::Nothing, "an old term");
-        assert_eq!(known.take(listed(2, 0), &turn, &scopes), Begun::Term);
-        assert!(!known.is_active(&turn, &scopes));
-        assert_eq!(known.take(listed(2, 1), &turn, &scopes), Begun::Work);
-        assert_eq!(known.take(listed(2, 1), &turn, &scopes), Begun::Nothing, "only once");
-        assert!(known.is_active(&turn, &scopes));
+        assert!(!known.apply(listed(1, 1), &turn, &scopes), "an old term");
+        assert!(known.apply(listed(2, 0), &turn, &scopes) && known.is_active(&turn));
+        known.due.extend([("a/x".to_owned(), 0), ("b/x".to_owned(), 0)]);
+        assert_eq!(known.take_due(0, 9), ["a/x"]);
+        assert_eq!(known.next_due_ms(), None);
+        assert!(!known.apply(listed(2, 1), &turn, &scopes));
+        assert_eq!(known.take_due(0, 9), ["b/x"]);
         turn.set(Some(3));
-        assert!(!known.is_active(&turn, &scopes));
-        assert_eq!(known.take(listed(3, 1), &turn, &scopes), Begun::Term);
-        assert!(!known.is_active(&turn, &scopes));
+        assert!(!known.is_active(&turn));
+        assert!(known.apply(listed(3, 1), &turn, &scopes) && !known.is_listed("a"));
     }
 
     #[test]

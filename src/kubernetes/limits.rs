@@ -1,32 +1,30 @@
-//! All limits of the connection to Kubernetes.
+//! All limits of the Kubernetes sync.
 
 use std::time::Duration;
 
-/// Namespaces that are followed one by one. Each has a thread and a connection for each kind of
-/// object; more are followed together, as `*`.
+/// Namespaces that are watched individually, each with one connection per kind of object. More
+/// require a cluster-wide watch, `*`.
 pub const NAMESPACES_MAX: usize = 16;
 
-/// Objects in one part of a list.
+/// Objects in one page of a list.
 pub const PAGE_OBJECTS: u32 = 500;
 
-/// Bytes of one answer: a part of a list is 500 objects of at most 1.5 MiB each, and a few KiB in
-/// practice.
-pub const ANSWER_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// Bytes of one response, or of all events of one watch request. A page has 500 objects of at most
+/// 1.5 MiB each, and of a few KiB in practice.
+pub const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Bytes of one event of a watch, which has one object.
-pub const EVENT_BYTES_MAX: u64 = 4 * 1024 * 1024;
-
-/// Objects of one kind that are known at once, some 500 bytes of memory each. With more, nothing of
-/// this kind is followed, since a part of a list would look like the end of the others.
+/// Objects in one list, some 500 bytes of memory each. A longer list fails, because the objects
+/// missing from a partial one would appear deleted.
 pub const OBJECTS_MAX: usize = 262_144;
 
-/// News that wait for the thread that handles them. When they are too many, watches wait.
-pub const NEWS_MAX: usize = 1_024;
+/// Events queued for a reconciler. A watch that finds the queue full retries at this interval.
+pub const EVENTS_MAX: usize = 1_024;
+pub const QUEUE_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Calls of a shard that are under way at once. They share writes to the disk.
 pub const CALLS_MAX: usize = 128;
 
-/// Services that are compared before news are taken again.
+/// Services that are compared before events are read again.
 pub const SERVICES_AT_ONCE: usize = 1_024;
 
 /// Steps in a row for one service: made, set up, given its instances, looked at once more.
@@ -43,7 +41,8 @@ pub const LOOK_SHARE: u64 = 20;
 /// Interval of looking for changes of configs that belong to objects of Kubernetes.
 pub const CONFIGS_EVERY: Duration = Duration::from_millis(500);
 
-/// Deletions of one `DynamicConfiguration` within the window that need no confirmation.
+/// Deletions within the window that need no confirmation: of the keys of one
+/// `DynamicConfiguration`, of imported services, or of published Services.
 pub const DELETIONS_MAX: usize = 10;
 pub const DELETIONS_WINDOW_MS: u64 = 60_000;
 
@@ -62,38 +61,65 @@ pub const PROBLEM_SERIES_MAX: usize = 100;
 /// Interval of checking whether imported services were changed in nacre, in milliseconds.
 pub const DRIFT_CHECK_MS: u64 = 1_000;
 
-/// A watch that ends sooner is reopened with backoff, in milliseconds.
-pub const WATCH_MS_MIN: u64 = 1_000;
+/// Objects that an alert names. It counts all.
+pub const ALERT_OBJECTS_MAX: usize = 5;
 
-/// How long one watch lasts. The next one goes on where it has ended. An idle watch notices a new
-/// term only when it ends, so this also bounds the pause after the leader is elected again.
+/// Characters of an error message from the API server or from an `exec` plugin.
+pub const MESSAGE_CHARACTERS_MAX: usize = 300;
+
+/// A watch that ends sooner is reopened with backoff.
+pub const WATCH_DURATION_MIN: Duration = Duration::from_secs(1);
+
+/// The duration of one watch request. A connection that is idle for 5 s longer is replaced.
 pub const WATCH_SECONDS: u32 = 15;
 
-/// A connection on which nothing has come for so long is lost: a watch would have ended by itself.
-pub const SILENCE: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 15);
+/// Timeouts: to connect, for the response headers of a watch, and for any other whole response.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub const WATCH_START_TIMEOUT: Duration = Duration::from_secs(15);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Time to connect, and for an answer that is no watch.
-pub const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-pub const ANSWER_WITHIN: Duration = Duration::from_secs(60);
+/// The longest `Retry-After` that is honoured.
+pub const RETRY_AFTER_SECONDS_MAX: u64 = 60;
 
-/// Pauses before something that failed is tried again, milliseconds; each is twice the one before.
-pub const AGAIN_MS: u64 = 250;
-pub const AGAIN_MS_MAX: u64 = 30_000;
+/// How long the kubeconfig and the files that it names are cached.
+pub const RELOAD_INTERVAL_MS: u64 = 1_000;
 
-/// The pause after so many failures in a row.
-pub fn pause_ms(failures: u32) -> u64 {
-    (AGAIN_MS << failures.saturating_sub(1).min(16)).min(AGAIN_MS_MAX)
+/// An `exec` plugin is killed if it runs longer or prints more.
+pub const EXEC_TIMEOUT: Duration = Duration::from_secs(15);
+pub const EXEC_OUTPUT_BYTES_MAX: usize = 1024 * 1024;
+
+/// The plugin runs again this long before its credential expires.
+pub const EXEC_RENEWAL_MS: u64 = 10_000;
+
+/// How often the watches check whether this node is the leader.
+pub const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The delay before the first retry. It doubles with each failure, up to the maximum.
+const BACKOFF_MS_MIN: u64 = 250;
+const BACKOFF_MS_MAX: u64 = 30_000;
+
+/// A watch that ran this long without an error starts again with the shortest delay. It exceeds
+/// the time in which an attempt fails.
+pub const BACKOFF_RESET: Duration = Duration::from_secs(120);
+
+/// The delay after this many consecutive failures, plus up to 25 % of jitter.
+pub fn backoff_ms(failures: u32) -> u64 {
+    let delay_ms = (BACKOFF_MS_MIN << failures.saturating_sub(1).min(16)).min(BACKOFF_MS_MAX);
+    delay_ms + rand::random_range(0..=delay_ms / 4)
 }
 
-const _: () = assert!(EVENT_BYTES_MAX < ANSWER_BYTES_MAX);
+pub fn backoff(failures: u32) -> Duration {
+    Duration::from_millis(backoff_ms(failures))
+}
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_up_to_a_limit() {
-        let pauses = [1, 2, 3, 7, 8, 100].map(pause_ms);
-        assert_eq!(pauses, [250, 500, 1_000, 16_000, 30_000, 30_000]);
+    fn the_backoff_grows_up_to_a_limit() {
+        for (failures, least_ms) in [(1, 250), (2, 500), (7, 16_000), (8, 30_000), (100, 30_000)] {
+            assert!((least_ms..=least_ms * 5 / 4).contains(&backoff_ms(failures)), "{failures}");
+        }
     }
 }

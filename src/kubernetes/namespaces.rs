@@ -41,13 +41,13 @@ impl Namespaces {
             };
             let is_label = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
             if to.is_empty() || (to != OTHERS && !to.bytes().all(is_label)) {
-                return Err(format!("'{to}' is no name of a namespace"));
+                return Err(format!("invalid namespace '{to}'"));
             }
             if from != OTHERS && (from.is_empty() || !from.bytes().all(is_label) || to == OTHERS) {
-                return Err(format!("'{part}' names no namespace of Kubernetes"));
+                return Err(format!("invalid mapping '{part}'"));
             }
             if is_twice {
-                return Err(format!("'{from}' is there twice"));
+                return Err(format!("'{from}' is listed twice"));
             }
         }
         if all.named.is_empty() && all.others == Others::None {
@@ -114,12 +114,12 @@ mod tests {
     fn what_is_no_map_is_refused() {
         let many: Vec<_> = (0..=NAMESPACES_MAX).map(|number| number.to_string()).collect();
         for (text, why) in [
-            ("a=", "'' is no name"),
-            ("a=b c", "'b c' is no name"),
-            ("=a", "names no namespace"),
-            ("a=*", "names no namespace"),
-            ("a,a=b", "'a' is there twice"),
-            ("*,*=b", "'*' is there twice"),
+            ("a=", "invalid namespace ''"),
+            ("a=b c", "invalid namespace 'b c'"),
+            ("=a", "invalid mapping"),
+            ("a=*", "invalid mapping"),
+            ("a,a=b", "'a' is listed twice"),
+            ("*,*=b", "'*' is listed twice"),
             (&many.join(","), "17 namespaces; allowed: 16"),
         ] {
             let refused = Namespaces::parse(text).unwrap_err();

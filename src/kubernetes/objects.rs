@@ -1,10 +1,15 @@
-//! The parts of Kubernetes' objects that are used here.
+//! The fields of Kubernetes objects that are cached. The types of `k8s_openapi` would keep all
+//! fields in memory, each as an `Option`.
 
 use super::configurations::SyncStatus;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use k8s_openapi::api::{core, discovery};
+use kube::Resource;
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// What is followed.
@@ -253,16 +258,13 @@ pub fn is_encoded(text: &str) -> bool {
 
 /// The metadata and status of a custom resource whose spec is invalid, which a definition without a
 /// schema permits. It must not fail the whole list.
-fn salvage<S: DeserializeOwned + Default>(json: &str) -> serde_json::Result<(Metadata, S)> {
-    let resource: serde_json::Value = serde_json::from_str(json)?;
+fn salvage<S: DeserializeOwned + Default>(resource: &Value) -> serde_json::Result<(Metadata, S)> {
     let status = S::deserialize(&resource["status"]).unwrap_or_default();
     Ok((Metadata::deserialize(&resource["metadata"])?, status))
 }
 
-/// The message omits the position in the JSON text, which changes with every status update.
 fn parse_error(error: &serde_json::Error) -> Option<String> {
-    let text = error.to_string();
-    Some(format!("invalid resource: {}", text.rsplit_once(" at line ").map_or(&*text, |it| it.0)))
+    Some(format!("invalid resource: {error}"))
 }
 
 impl Kind {
@@ -278,41 +280,47 @@ impl Kind {
         }
     }
 
-    /// The path of a list, in one namespace or in all.
-    pub fn path(self, namespace: Option<&str>) -> String {
-        let (api, plural) = match self {
-            Kind::Service => ("/api/v1", "services"),
-            Kind::Slice => ("/apis/discovery.k8s.io/v1", "endpointslices"),
-            Kind::Discovery => ("/apis/nacos.io/v1", "servicediscoveries"),
-            Kind::Configuration => ("/apis/nacos.io/v1", "dynamicconfigurations"),
-            Kind::ConfigMap => ("/api/v1", "configmaps"),
-            Kind::Secret => ("/api/v1", "secrets"),
+    pub fn resource(self) -> ApiResource {
+        let custom = |plural| {
+            let kind = GroupVersionKind::gvk("nacos.io", "v1", self.name());
+            ApiResource::from_gvk_with_plural(&kind, plural)
         };
-        match namespace {
-            Some(name) => format!("{api}/namespaces/{name}/{plural}"),
-            None => format!("{api}/{plural}"),
+        match self {
+            Kind::Service => ApiResource::erase::<core::v1::Service>(&()),
+            Kind::Slice => ApiResource::erase::<discovery::v1::EndpointSlice>(&()),
+            Kind::Discovery => custom("servicediscoveries"),
+            Kind::Configuration => custom("dynamicconfigurations"),
+            Kind::ConfigMap => ApiResource::erase::<core::v1::ConfigMap>(&()),
+            Kind::Secret => ApiResource::erase::<core::v1::Secret>(&()),
         }
+    }
+
+    /// The path of a collection, in one namespace or in all.
+    pub fn path(self, namespace: Option<&str>) -> String {
+        DynamicObject::url_path(&self.resource(), namespace)
     }
 
     /// Reads one object.
     ///
     /// # Errors
     /// It is none of this kind.
-    pub fn read(self, json: &str) -> Result<Object, serde_json::Error> {
+    pub fn read(self, json: &Value) -> Result<Object, serde_json::Error> {
         Ok(match self {
-            Kind::Service => Object::Service(serde_json::from_str(json)?),
-            Kind::Slice => Object::Slice(serde_json::from_str(json)?),
-            Kind::Discovery => Object::Discovery(serde_json::from_str(json).or_else(|error| {
-                let (spec, parse_error) = (DiscoverySpec::default(), parse_error(&error));
-                salvage(json).map(|(metadata, status)| Discovery {
-                    metadata,
-                    spec,
-                    status,
-                    parse_error,
-                })
-            })?),
-            Kind::Configuration => {
-                Object::Configuration(Box::new(serde_json::from_str(json).or_else(|error| {
+            Kind::Service => Object::Service(Deserialize::deserialize(json)?),
+            Kind::Slice => Object::Slice(Deserialize::deserialize(json)?),
+            Kind::Discovery => {
+                Object::Discovery(Deserialize::deserialize(json).or_else(|error| {
+                    let (spec, parse_error) = (DiscoverySpec::default(), parse_error(&error));
+                    salvage(json).map(|(metadata, status)| Discovery {
+                        metadata,
+                        spec,
+                        status,
+                        parse_error,
+                    })
+                })?)
+            }
+            Kind::Configuration => Object::Configuration(Box::new(
+                Deserialize::deserialize(json).or_else(|error| {
                     let (spec, parse_error) = (ConfigurationSpec::default(), parse_error(&error));
                     salvage(json).map(|(metadata, status)| Configuration {
                         metadata,
@@ -320,10 +328,10 @@ impl Kind {
                         status,
                         parse_error,
                     })
-                })?))
-            }
-            Kind::ConfigMap => Object::ConfigMap(serde_json::from_str(json)?),
-            Kind::Secret => Object::Secret(serde_json::from_str(json)?),
+                })?,
+            )),
+            Kind::ConfigMap => Object::ConfigMap(Deserialize::deserialize(json)?),
+            Kind::Secret => Object::Secret(Deserialize::deserialize(json)?),
         })
     }
 }
@@ -388,12 +396,13 @@ mod tests {
             "addressType":"IPv4","endpoints":[{"addresses":["10.0.0.1"],"conditions":{}},
             {"addresses":["10.0.0.2"],"conditions":{"ready":false,"serving":null}}],
             "ports":[{"name":"","port":null,"protocol":"TCP"}]}"#;
-        let Object::Slice(slice) = Kind::Slice.read(slice).unwrap() else { panic!("a slice") };
+        let read = |kind: Kind, text| kind.read(&serde_json::from_str(text).unwrap());
+        let Object::Slice(slice) = read(Kind::Slice, slice).unwrap() else { panic!("a slice") };
         assert_eq!(slice.service().as_deref(), Some("n/a"));
         let ready: Vec<_> = slice.endpoints.iter().map(Endpoint::is_ready).collect();
         assert_eq!(ready, [true, false]);
         let empty = r#"{"metadata":{"name":"a"},"endpoints":null,"ports":null}"#;
-        assert!(Kind::Slice.read(empty).is_ok());
-        assert!(Kind::Service.read("7").is_err());
+        assert!(read(Kind::Slice, empty).is_ok());
+        assert!(read(Kind::Service, "7").is_err());
     }
 }

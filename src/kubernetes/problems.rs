@@ -1,12 +1,13 @@
-//! The gauge that names the objects which are not in sync.
+//! What is out of sync, for the metrics and for the alerts of `nacre status`.
 
-use super::limits::PROBLEM_SERIES_MAX;
+use super::limits::{ALERT_OBJECTS_MAX, PROBLEM_SERIES_MAX};
 use super::objects::Kind;
 use super::turn::Turn;
 use crate::telemetry::tally::GaugeFamily;
 use arc_swap::ArcSwap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The threads that report problems.
 #[derive(Debug, Clone, Copy)]
@@ -19,6 +20,8 @@ pub enum Job {
 
 /// The label value of each [`Job`].
 const JOBS: [&str; 4] = ["import", "discovery", "publish", "config"];
+
+pub const DELETION_PAUSED: &str = "deletion_paused";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
@@ -40,12 +43,91 @@ pub struct Problems {
     /// Reports count only in the term in which they were made.
     pub turn: Arc<Turn>,
     reports: [ArcSwap<(u64, BTreeSet<Problem>)>; JOBS.len()],
+    /// The errors of the watches that are failing, by their ids. Only their thread writes them.
+    watch_errors: ArcSwap<BTreeMap<usize, String>>,
+    /// An operator has confirmed the job's paused deletions.
+    confirmations: [AtomicBool; JOBS.len()],
 }
 
 impl Problems {
     /// Replaces the problems of a job.
     pub fn report(&self, job: Job, term: u64, problems: impl Iterator<Item = Problem>) {
         self.reports[job as usize].store(Arc::new((term, problems.collect())));
+    }
+
+    /// Sets or clears the error of a watch. Returns whether it has changed.
+    pub fn set_watch_error(&self, id: usize, error: Option<String>) -> bool {
+        if self.watch_errors.load().get(&id) == error.as_ref() {
+            return false;
+        }
+        let mut errors = BTreeMap::clone(&self.watch_errors.load());
+        match error {
+            Some(error) => errors.insert(id, error),
+            None => errors.remove(&id),
+        };
+        self.watch_errors.store(Arc::new(errors));
+        true
+    }
+
+    pub fn clear_watch_errors(&self) {
+        self.watch_errors.store(Arc::default());
+    }
+
+    /// Confirms the paused deletions of services, and returns their number.
+    pub fn confirm_deletions(&self) -> usize {
+        let mut total = 0;
+        for job in [Job::Import, Job::Discovery, Job::Publish] {
+            let report = self.reports[job as usize].load();
+            let paused = report.1.iter().filter(|it| it.reason == DELETION_PAUSED).count();
+            if paused > 0 && report.0 == self.turn.now() {
+                self.confirmations[job as usize].store(true, Relaxed);
+                total += paused;
+            }
+        }
+        total
+    }
+
+    /// Whether there was a confirmation since the last call.
+    pub fn take_confirmation(&self, job: Job) -> bool {
+        self.confirmations[job as usize].swap(false, Relaxed)
+    }
+
+    /// All alerts by name; `None` clears one.
+    pub fn alerts(&self) -> [(&'static str, Option<String>); 5] {
+        let errors = self.watch_errors.load();
+        let watches = errors
+            .values()
+            .next()
+            .map(|first| format!("{} Kubernetes watches are failing; {first}", errors.len()));
+        [
+            ("kubernetes-api", watches),
+            ("kubernetes-import", self.alert(Job::Import)),
+            ("kubernetes-discovery", self.alert(Job::Discovery)),
+            ("kubernetes-publish", self.alert(Job::Publish)),
+            ("kubernetes-config", self.alert(Job::Config)),
+        ]
+    }
+
+    fn alert(&self, job: Job) -> Option<String> {
+        let report = self.reports[job as usize].load();
+        let (term, problems) = &**report;
+        if *term != self.turn.now() || problems.is_empty() {
+            return None;
+        }
+        let describe = |it: &Problem| format!("{} {} ({})", it.kind.name(), it.object, it.reason);
+        let mut names: Vec<_> = problems.iter().take(ALERT_OBJECTS_MAX).map(describe).collect();
+        if problems.len() > names.len() {
+            names.push(format!("and {} more", problems.len() - names.len()));
+        }
+        let remedy = match job {
+            Job::Config => "see the status of the DynamicConfiguration",
+            _ if problems.iter().any(|it| it.reason == DELETION_PAUSED) => {
+                "if the deletions are intended, run `nacre kubernetes confirm-deletions`"
+            }
+            _ => "see the log",
+        };
+        let (job, names) = (JOBS[job as usize], names.join(", "));
+        Some(format!("Kubernetes {job} is out of sync: {names}; {remedy}"))
     }
 
     pub fn gauges(&self) -> Vec<GaugeFamily> {
@@ -70,6 +152,11 @@ impl Problems {
                 name: "nacre_kubernetes_object_problem",
                 help: "1 for each Kubernetes object that is out of sync, with the reason",
                 series: named,
+            },
+            GaugeFamily {
+                name: "nacre_kubernetes_failing_watches",
+                help: "Kubernetes watches whose last request failed",
+                series: vec![(Vec::new(), self.watch_errors.load().len() as u64)],
             },
         ]
     }

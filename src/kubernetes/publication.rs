@@ -167,7 +167,7 @@ impl Own {
 fn common(metadata: &Metadata, protocol: &str) -> Pairs {
     let meta = metadata.annotations.get(META).map(String::as_str).unwrap_or("{}");
     let meta: BTreeMap<String, String> = serde_json::from_str(meta).unwrap_or_else(|error| {
-        tracing::warn!("{}: {META} is no JSON object of texts: {error}", metadata.key());
+        tracing::warn!(service = %metadata.key(), annotation = META, %error, "ignoring an annotation: expected a JSON object of strings");
         BTreeMap::new()
     });
     let protocol = match protocol.rsplit('/').next() {
@@ -213,14 +213,21 @@ mod tests {
         let json = format!(
             r#"{{"metadata":{{"name":"orders","namespace":"shop"{metadata}}},"spec":{{{spec}}}}}"#
         );
-        let Object::Service(service) = Kind::Service.read(&json).unwrap() else { panic!("{json}") };
+        let Object::Service(service) =
+            Kind::Service.read(&serde_json::from_str(&json).unwrap()).unwrap()
+        else {
+            panic!("{json}")
+        };
         service
     }
 
     fn slice(kind: &str, ports: &str, endpoints: &str) -> Slice {
         let json =
             format!(r#"{{"addressType":"{kind}","ports":[{ports}],"endpoints":[{endpoints}]}}"#);
-        let Object::Slice(slice) = Kind::Slice.read(&json).unwrap() else { panic!("{json}") };
+        let Object::Slice(slice) = Kind::Slice.read(&serde_json::from_str(&json).unwrap()).unwrap()
+        else {
+            panic!("{json}")
+        };
         slice
     }
 

@@ -1,67 +1,68 @@
-//! Writes the status of `ServiceDiscovery` resources, after their services were brought in line.
+//! Writes the status of `ServiceDiscovery` resources, after their services were reconciled.
 
-use super::access::Access;
-use super::api::{Api, Fault};
+use super::api::Api;
+use super::api_error::ApiError;
 use super::discoveries::FINALIZER;
-use super::importer::Importer;
-use super::limits::pause_ms;
+use super::importer::{Discovered, Importer};
+use super::limits::backoff_ms;
 use super::objects::{Discovery, DiscoveryStatus, Kind, Metadata, Object, ServiceStatus};
+use super::problems::Problem;
 use super::publication;
 use crate::http1::date::iso_date;
 use serde_json::{Value, json};
-
-/// The key of failed status updates in `Known::refused`.
-pub const STATUS: &str = "the status of a ServiceDiscovery";
+use std::collections::BTreeMap;
 
 impl Importer {
-    /// Writes what is new, unless there is nothing or it is too early.
+    /// Writes the statuses that have changed, if that is due.
     pub fn report_if_due(&mut self) {
         let now_ms = self.epoch.elapsed_ms();
-        let Some(discovered) = &mut self.discovered else { return };
-        if discovered.report_ms.take_if(|at_ms| *at_ms <= now_ms).is_none() {
+        let is_due = |it: &mut Discovered| it.report_ms.take_if(|at_ms| *at_ms <= now_ms).is_some();
+        if !self.discovered.as_mut().is_some_and(is_due) {
             return;
         }
-        let access = discovered.access.clone();
-        match self.report(&access) {
-            Ok(()) => _ = self.known.refused.remove(STATUS),
-            Err(fault) => {
-                let (times, is_new) = self.known.refuse(STATUS, &fault.to_string());
-                if is_new && fault.status != 409 {
-                    tracing::warn!("{STATUS} is not written: {fault}");
-                }
-                let at_ms = now_ms + pause_ms(times);
-                self.discovered.as_mut().expect("it is there").report_ms = Some(at_ms);
-            }
-        }
-    }
-
-    /// Writes what is new.
-    ///
-    /// # Errors
-    /// Kubernetes does not take it: try again.
-    fn report(&self, access: &Access) -> Result<(), Fault> {
-        let now = iso_date(self.epoch.unix_ms());
-        let (mut api, mut result) = (None, Ok(()));
+        let Some(mut discovered) = self.discovered.take() else { return };
+        let (now, mut errors) = (iso_date(self.epoch.unix_ms()), BTreeMap::new());
+        discovered.problems.clear();
         for discovery in self.known.world.discoveries() {
-            let status = self.status(discovery, &now);
-            let waits = discovery.metadata.finalizers.iter().any(|name| name == FINALIZER);
-            let is_done = discovery.metadata.is_going() && waits;
-            if status == discovery.status && !is_done {
+            let (key, namespace) = (discovery.metadata.key(), &discovery.metadata.namespace);
+            if !self.known.is_listed(namespace) {
                 continue;
             }
-            let api = match &mut api {
-                Some(api) => api,
-                None => api.insert(Api::new(access)?),
-            };
-            let metadata = &discovery.metadata;
-            let written = match is_done {
-                true => finish(api, Kind::Discovery, metadata, FINALIZER),
-                false => put_status(api, Kind::Discovery, metadata, json!(status)),
-            };
-            // One rejected resource must not block the others.
-            result = result.and(written);
+            let written = self.report(&discovered.api, discovery, &now);
+            // A version conflict is resolved by the retry.
+            let has_failed = written.as_ref().is_err_and(|error| error.status != 409);
+            if has_failed || discovery.refusal(self.rules.namespaces.of(namespace)).is_some() {
+                discovered.problems.push(Problem::error(Kind::Discovery, &key));
+            }
+            if let Err(error) = written {
+                if has_failed && discovered.errors.get(&key) != Some(&error) {
+                    tracing::warn!(resource = %key, %error, "failed to update the status of a ServiceDiscovery");
+                }
+                errors.insert(key, error);
+            }
         }
-        result
+        discovered.failures = if errors.is_empty() { 0 } else { discovered.failures + 1 };
+        if !errors.is_empty() {
+            discovered.report_ms = Some(self.epoch.elapsed_ms() + backoff_ms(discovered.failures));
+        }
+        discovered.errors = errors;
+        self.discovered = Some(discovered);
+    }
+
+    fn report(&self, api: &Api, discovery: &Discovery, now: &str) -> Result<(), ApiError> {
+        let metadata = &discovery.metadata;
+        if metadata.is_going() {
+            return finish(api, Kind::Discovery, metadata, FINALIZER);
+        }
+        let status = self.status(discovery, now);
+        if status == discovery.status {
+            return Ok(());
+        }
+        put_status(api, Kind::Discovery, metadata, json!(status))?;
+        if !status.message.is_empty() {
+            tracing::warn!(resource = %metadata.key(), error = %status.message, "invalid ServiceDiscovery");
+        }
+        Ok(())
     }
 
     fn status(&self, discovery: &Discovery, now: &str) -> DiscoveryStatus {
@@ -93,7 +94,12 @@ impl Importer {
 ///
 /// # Errors
 /// The request failed; 409 if the resource has changed.
-pub fn put_status(api: &Api, kind: Kind, metadata: &Metadata, status: Value) -> Result<(), Fault> {
+pub fn put_status(
+    api: &Api,
+    kind: Kind,
+    metadata: &Metadata,
+    status: Value,
+) -> Result<(), ApiError> {
     let Metadata { name, namespace, uid, resource_version, .. } = metadata;
     let resource = json!({
         "apiVersion": "nacos.io/v1",
@@ -101,27 +107,30 @@ pub fn put_status(api: &Api, kind: Kind, metadata: &Metadata, status: Value) -> 
         "metadata": {"name": name, "uid": uid, "resourceVersion": resource_version},
         "status": status,
     });
-    api.put(&format!("{}/{name}/status", kind.path(Some(namespace))), false, &resource).map(drop)
+    api.replace_status(kind, namespace, &resource).map(drop)
 }
 
 /// Removes a finalizer if this object is terminating and has it.
 ///
 /// # Errors
 /// As [`put_status`].
-pub fn finish(api: &Api, kind: Kind, metadata: &Metadata, finalizer: &str) -> Result<(), Fault> {
+pub fn finish(api: &Api, kind: Kind, metadata: &Metadata, finalizer: &str) -> Result<(), ApiError> {
     if !metadata.is_going() || !metadata.finalizers.iter().any(|name| name == finalizer) {
         return Ok(());
     }
-    let path = format!("{}/{}", kind.path(Some(&metadata.namespace)), metadata.name);
-    let removed = api.get_json(&path).and_then(|mut object| {
-        object["metadata"]["uid"] = json!(metadata.uid);
-        if let Some(all) = object["metadata"]["finalizers"].as_array_mut() {
-            all.retain(|name| name != finalizer);
-        }
-        api.put(&path, false, &object)
-    });
-    match removed {
-        Err(fault) if fault.status != 404 => Err(fault),
-        _ => Ok(()),
+    let Some(mut object) = api.get(kind, &metadata.namespace, &metadata.name)? else {
+        return Ok(());
+    };
+    object["metadata"]["uid"] = json!(metadata.uid);
+    if let Some(all) = object["metadata"]["finalizers"].as_array_mut() {
+        all.retain(|name| name != finalizer);
     }
+    match api.replace(kind, &metadata.namespace, &object) {
+        Ok(_) => {
+            tracing::info!(kind = kind.name(), object = %metadata.key(), finalizer, "removed a finalizer")
+        }
+        Err(error) if error.status == 404 => {}
+        Err(error) => return Err(error),
+    }
+    Ok(())
 }

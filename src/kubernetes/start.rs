@@ -1,21 +1,22 @@
-//! Starts the threads: one for each kind of object that is followed, and one for each job.
+//! Starts the threads: one for all I/O with the API server, and one for each reconciler.
 
-use super::access::Access;
+use super::api::Api;
 use super::configs::Configs;
-use super::data_objects::field_selector;
+use super::connection::Connection;
+use super::deletion_guard::DeletionGuard;
 use super::exporter::{Exporter, Here};
 use super::importer::{Discovered, Importer};
 use super::known::{Known, Scope};
-use super::limits::NEWS_MAX;
+use super::limits::EVENTS_MAX;
 use super::namespaces::Namespaces;
-use super::news::News;
 use super::objects::{Kind, SERVICE_NAME};
 use super::publication::{BY_DISCOVERY, OWNER, Rules};
 use super::shard_calls::{CoreEnd, ShardCalls, shard_calls};
 use super::syncer::Syncer;
 use super::turn::Turn;
-use super::watch::{self, Watch};
-use super::{CoreSide, Export, Means, Settings};
+use super::watch::Watch;
+use super::watch_event::WatchEvent;
+use super::{CoreSide, Export, Settings, SyncContext, runtime};
 use nacre_shards::key::DEFAULT_GROUP;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,9 +29,12 @@ use std::thread::Builder;
 ///
 /// # Errors
 /// A thread or a descriptor cannot be created.
-pub fn start(settings: &Settings, means: &Means) -> io::Result<CoreSide> {
-    let turn = means.counts.problems.turn.clone();
-    let mut starter = Starter { access: &settings.access, means, turn, core_ends: Vec::new() };
+pub fn start(settings: &Settings, context: &SyncContext) -> io::Result<CoreSide> {
+    let turn = context.counts.problems.turn.clone();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let connection = Arc::new(Connection::new(settings.access.clone(), context.epoch));
+    let api = Api { runtime: runtime.handle().clone(), connection };
+    let mut starter = Starter { api, context, turn, core_ends: Vec::new(), watches: Vec::new() };
     if let Some(of) = &settings.import {
         let scopes = scopes(&[Kind::Service, Kind::Slice], &of.rules.namespaces.scopes());
         starter.import(of.rules.clone(), scopes, &of.selector, None)?;
@@ -46,11 +50,20 @@ pub fn start(settings: &Settings, means: &Means) -> io::Result<CoreSide> {
             group: DEFAULT_GROUP.to_owned(),
             metadata_units_max: settings.metadata_units_max,
         };
-        let discovered = Discovered { access: settings.access.clone(), report_ms: None };
+        let discovered = Discovered {
+            api: starter.api.clone(),
+            report_ms: None,
+            errors: BTreeMap::new(),
+            failures: 0,
+            problems: Vec::new(),
+        };
         starter.import(rules, scopes(&kinds, &namespaces.scopes()), "", Some(discovered))?;
         starter.sync(namespaces)?;
     }
-    Ok(CoreSide { turn: starter.turn, core_ends: starter.core_ends })
+    let (watches, counts) = (starter.watches, context.counts.clone());
+    let run = move || runtime::run(&runtime, &watches, &counts);
+    Builder::new().name("kubernetes".to_owned()).spawn(run)?;
+    Ok(CoreSide { counts: context.counts.clone(), core_ends: starter.core_ends })
 }
 
 /// These kinds in each of these namespaces.
@@ -63,10 +76,11 @@ fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<Scope> {
 }
 
 struct Starter<'a> {
-    access: &'a Access,
-    means: &'a Means,
+    api: Api,
+    context: &'a SyncContext,
     turn: Arc<Turn>,
     core_ends: Vec<CoreEnd>,
+    watches: Vec<Arc<Watch>>,
 }
 
 impl Starter<'_> {
@@ -76,32 +90,26 @@ impl Starter<'_> {
         Ok(calls)
     }
 
-    /// Starts a thread for each scope, and returns where its news arrive.
-    fn follow<'s>(
-        &self,
+    /// Adds a watch for each scope, and returns the queue of their events.
+    fn watch<'s>(
+        &mut self,
         scopes: &[Scope],
-        select: impl Fn(Kind) -> &'s str,
-    ) -> io::Result<Receiver<News>> {
-        let (news, inbox) = sync_channel(NEWS_MAX);
-        for (number, (kind, namespace)) in scopes.iter().enumerate() {
-            let watch = Watch {
-                number,
+        label_selector: impl Fn(Kind) -> &'s str,
+    ) -> Receiver<WatchEvent> {
+        let (events, inbox) = sync_channel(EVENTS_MAX);
+        for (scope, (kind, namespace)) in scopes.iter().enumerate() {
+            self.watches.push(Arc::new(Watch {
+                id: self.watches.len(),
+                scope,
                 kind: *kind,
-                access: self.access.clone(),
-                path: watch::path(
-                    *kind,
-                    namespace.as_deref(),
-                    select(*kind),
-                    &field_selector(*kind),
-                ),
-                epoch: self.means.epoch,
-                turn: self.turn.clone(),
-                news: news.clone(),
-                counts: self.means.counts.clone(),
-            };
-            Builder::new().name("kubernetes".to_owned()).spawn(move || watch.run())?;
+                namespace: namespace.clone(),
+                label_selector: label_selector(*kind).to_owned(),
+                connection: self.api.connection.clone(),
+                events: events.clone(),
+                counts: self.context.counts.clone(),
+            }));
         }
-        Ok(inbox)
+        inbox
     }
 
     fn import(
@@ -111,24 +119,26 @@ impl Starter<'_> {
         selector: &str,
         discovered: Option<Discovered>,
     ) -> io::Result<()> {
-        let inbox = self.follow(&scopes, |kind| match kind {
+        let inbox = self.watch(&scopes, |kind| match kind {
             Kind::Service => selector,
             Kind::Slice => SERVICE_NAME,
             _ => "",
-        })?;
+        });
         let importer = Importer {
             rules,
-            tables: self.means.tables.clone(),
+            tables: self.context.tables.clone(),
             shards: self.shard_calls()?,
-            epoch: self.means.epoch,
+            epoch: self.context.epoch,
             turn: self.turn.clone(),
-            counts: self.means.counts.clone(),
+            counts: self.context.counts.clone(),
             scopes,
             known: Known::default(),
             placed: BTreeMap::new(),
             services_version: 0,
             namespaces: BTreeSet::new(),
             discovered,
+            deletions: DeletionGuard::default(),
+            has_synced: false,
         };
         let run = move || importer.run(&inbox);
         Builder::new().name("from-kubernetes".to_owned()).spawn(run)?;
@@ -141,17 +151,17 @@ impl Starter<'_> {
         namespaces.dedup();
         let scopes = scopes(&[Kind::Service, Kind::Slice], &namespaces);
         let own = format!("{OWNER}={}", of.owner);
-        let inbox = self.follow(&scopes, |_| &own)?;
+        let inbox = self.watch(&scopes, |_| &own);
         let exporter = Exporter {
-            access: self.access.clone(),
+            api: self.api.clone(),
             namespaces: of.namespaces.clone(),
             owner: of.owner.clone(),
-            cores: self.means.cores,
+            cores: self.context.cores,
             shards: self.shard_calls()?,
-            epoch: self.means.epoch,
-            redo: self.means.redo.clone(),
+            epoch: self.context.epoch,
+            redo: self.context.redo.clone(),
             turn: self.turn.clone(),
-            counts: self.means.counts.clone(),
+            counts: self.context.counts.clone(),
             scopes,
             known: Known::default(),
             here: Here::default(),
@@ -165,19 +175,19 @@ impl Starter<'_> {
     fn sync(&mut self, namespaces: &Namespaces) -> io::Result<()> {
         let kinds = [Kind::Configuration, Kind::ConfigMap, Kind::Secret];
         let scopes = scopes(&kinds, &namespaces.scopes());
-        let inbox = self.follow(&scopes, |_| "")?;
+        let inbox = self.watch(&scopes, |_| "");
         let own = namespaces.named().values().cloned().collect();
         let syncer = Syncer {
-            access: self.access.clone(),
+            api: self.api.clone(),
             namespaces: namespaces.clone(),
             shards: self.shard_calls()?,
-            epoch: self.means.epoch,
+            epoch: self.context.epoch,
             turn: self.turn.clone(),
             scopes,
             known: Known::default(),
-            configs: Configs::new(self.means.tables.clone(), own),
+            configs: Configs::new(self.context.tables.clone(), own),
             next_look_ms: 0,
-            counts: self.means.counts.clone(),
+            counts: self.context.counts.clone(),
             states: BTreeMap::new(),
         };
         let run = move || syncer.run(&inbox);

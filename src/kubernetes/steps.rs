@@ -24,8 +24,8 @@ pub enum Step {
 }
 
 /// What a service with clients' own instances is told. Nacos keeps the two kinds apart.
-pub const BY_CLIENTS: &str = "clients register instances of this service themselves; give it another \
-                              name or group, or leave it out";
+pub const BY_CLIENTS: &str = "clients register instances of this service themselves; change its \
+                              name or group, or exclude it with nacos.io/service-sync";
 
 pub fn key(of: &Publication) -> ServiceKey {
     ServiceKey::new(&of.namespace, &of.group, &of.service)

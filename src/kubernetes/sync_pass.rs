@@ -2,7 +2,8 @@
 //! the baseline, write conditionally, record the results. An error of one object fails only its
 //! own keys.
 
-use super::api::{Api, Fault};
+use super::api::Api;
+use super::api_error::ApiError;
 use super::baseline::{BaselineStore, Record, Records, SECRET_PREFIX};
 use super::configs::{self, Config, Configs, Place};
 use super::configurations::{group, md5, object_of};
@@ -21,12 +22,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub enum PassError {
     Stopped,
-    Request(Fault),
+    Request(ApiError),
 }
 
-impl From<Fault> for PassError {
-    fn from(fault: Fault) -> Self {
-        PassError::Request(fault)
+impl From<ApiError> for PassError {
+    fn from(error: ApiError) -> Self {
+        PassError::Request(error)
     }
 }
 
@@ -105,7 +106,7 @@ impl Pass<'_> {
         self.shards.refresh_turn()?;
         match self.turn.now() == self.term {
             true => Ok(self.turn.position()),
-            false => Err(Fault::lost("this node is no longer the leader").into()),
+            false => Err(ApiError::other("this node is no longer the leader").into()),
         }
     }
 
@@ -156,7 +157,7 @@ impl Pass<'_> {
         keys: &BTreeSet<String>,
         (records, position): (&Records, &Position),
         snapshot: &mut Snapshot,
-    ) -> Result<Vec<Item>, Fault> {
+    ) -> Result<Vec<Item>, ApiError> {
         let Some((kind, name)) = object_of(group) else { return Ok(Vec::new()) };
         let namespace = &self.resource.metadata.namespace;
         let mut plan_all = |data: Result<Option<&Data>, &str>| -> Vec<Item> {
@@ -192,8 +193,8 @@ impl Pass<'_> {
                 snapshot.objects.insert(group.to_owned(), object);
                 Ok(items)
             }
-            Err(fault) if fault.status == 0 => Err(fault),
-            Err(fault) => Ok(plan_all(Err(&fault.to_string()))),
+            Err(error) if error.status == 0 => Err(error),
+            Err(error) => Ok(plan_all(Err(&error.to_string()))),
         }
     }
 
@@ -309,10 +310,10 @@ impl Pass<'_> {
             for place in &places {
                 object.set(&place.1, snapshot.configs.get(*place).map(|it| it.content.as_str()));
             }
-            let result = object.write(self.api).map_err(|fault| match fault.status {
+            let result = object.write(self.api).map_err(|error| match error.status {
                 404 | 409 if object.data.is_some() => WriteError::Superseded,
-                400..500 => WriteError::Rejected(fault.to_string()),
-                _ => WriteError::Unknown(fault.to_string()),
+                400..500 => WriteError::Rejected(error.to_string()),
+                _ => WriteError::Unknown(error.to_string()),
             });
             results.extend(places.into_iter().map(|place| (place.clone(), result.clone())));
         }

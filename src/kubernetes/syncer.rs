@@ -1,26 +1,28 @@
 //! The thread that keeps configs here and the data of ConfigMaps and Secrets equal, as
 //! `DynamicConfiguration` resources want it.
 
-use super::access::Access;
-use super::api::{Api, Fault};
+use super::api::Api;
+use super::api_error::ApiError;
 use super::configs::Configs;
 use super::configurations::{SUCCEED, object_of};
+use super::connection::COMPONENT;
 use super::counts::Counts;
 use super::known::{Known, Scope};
 use super::limits::{
-    CONFIGS_EVERY, DELETIONS_WINDOW_MS, IDLE, NEWS_MAX, SERVICES_AT_ONCE, pause_ms,
+    CONFIGS_EVERY, DELETIONS_WINDOW_MS, EVENTS_MAX, IDLE, SERVICES_AT_ONCE, backoff_ms,
 };
 use super::namespaces::Namespaces;
-use super::news::News;
 use super::objects::{Configuration, Kind, Object};
 use super::plan::{Action, Item};
-use super::problems::{Job, Problem};
+use super::problems::{DELETION_PAUSED, Job, Problem};
 use super::reporter::{finish, put_status};
 use super::shard_calls::{ShardCalls, Stopped};
 use super::sync_pass::{Pass, PassError};
 use super::sync_status;
 use super::turn::Turn;
+use super::watch_event::WatchEvent;
 use crate::clock::Epoch;
+use crate::panic::isolate;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,7 +34,7 @@ const FINALIZER: &str = "nacos.io/dc-finalizer";
 
 /// What the thread is made of.
 pub struct Syncer {
-    pub access: Access,
+    pub api: Api,
     pub namespaces: Namespaces,
     pub shards: ShardCalls,
     pub epoch: Epoch,
@@ -56,26 +58,26 @@ pub struct ResourceState {
 
 impl Syncer {
     /// Runs until the node stops.
-    pub fn run(mut self, inbox: &Receiver<News>) {
+    pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
             match inbox.recv_timeout(self.wait()) {
-                Ok(news) => {
-                    self.known.take(news, &self.turn, &self.scopes);
-                    for news in inbox.try_iter().take(NEWS_MAX) {
-                        self.known.take(news, &self.turn, &self.scopes);
+                Ok(event) => {
+                    self.known.apply(event, &self.turn, &self.scopes);
+                    for event in inbox.try_iter().take(EVENTS_MAX) {
+                        self.known.apply(event, &self.turn, &self.scopes);
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if self.known.is_active(&self.turn, &self.scopes) && self.work().is_err() {
+            if self.known.is_active(&self.turn) && self.work().is_err() {
                 return;
             }
         }
     }
 
     fn wait(&self) -> Duration {
-        if !self.known.is_active(&self.turn, &self.scopes) {
+        if !self.known.is_active(&self.turn) {
             return IDLE;
         }
         let next_ms = self.known.next_due_ms().unwrap_or(u64::MAX).min(self.next_look_ms);
@@ -101,19 +103,20 @@ impl Syncer {
                 self.known.refused.remove(&key);
                 continue;
             };
-            match self.reconcile(resource, &mut state) {
+            let result = isolate(COMPONENT, || self.reconcile(resource, &mut state));
+            match result.unwrap_or_else(|panicked| Err(ApiError::from(panicked).into())) {
                 Ok(()) => _ = self.known.refused.remove(&key),
                 Err(PassError::Stopped) => return Err(Stopped),
-                Err(PassError::Request(fault)) => {
-                    let (times, is_new) = self.known.refuse(&key, &fault.to_string());
+                Err(PassError::Request(error)) => {
+                    let (times, is_new) = self.known.refuse(&key, &error.to_string());
                     // A version conflict is resolved by the retry.
-                    if is_new && fault.status != 409 {
-                        tracing::warn!(resource = %key, error = %fault, "DynamicConfiguration is not in sync");
+                    if is_new && error.status != 409 {
+                        tracing::warn!(resource = %key, error = %error, "DynamicConfiguration is not in sync");
                     }
-                    if fault.status != 409 && state.problems.is_empty() {
+                    if error.status != 409 && state.problems.is_empty() {
                         state.problems.insert(Problem::error(Kind::Configuration, &key));
                     }
-                    let at_ms = self.epoch.elapsed_ms() + pause_ms(times).max(fault.retry_after_ms);
+                    let at_ms = self.epoch.elapsed_ms() + backoff_ms(times);
                     self.known.due.entry(key.clone()).or_insert(at_ms);
                 }
             }
@@ -132,36 +135,36 @@ impl Syncer {
         state: &mut ResourceState,
     ) -> Result<(), PassError> {
         state.problems.clear();
-        let (api, metadata) = (Api::new(&self.access)?, &resource.metadata);
+        let (api, metadata) = (&self.api, &resource.metadata);
         if metadata.is_going() {
             // Configs and data stay as they are.
-            return Ok(finish(&api, Kind::Configuration, metadata, FINALIZER)?);
+            return Ok(finish(api, Kind::Configuration, metadata, FINALIZER)?);
         }
         let own = self.namespaces.of(&metadata.namespace).unwrap_or_default();
         let mut is_superseded = false;
-        let status = match resource.check(own).map(|()| self.sync(&api, resource, state)) {
+        let status = match resource.check(own).map(|()| self.sync(api, resource, state)) {
             Ok(Ok(items)) => {
                 is_superseded = items.iter().any(|it| matches!(it.action, Action::Write { .. }));
                 sync_status::from_items(resource, &items)
             }
-            Ok(Err(PassError::Request(fault)))
-                if fault.status != 409 && self.turn.now() == self.known.term() =>
+            Ok(Err(PassError::Request(error)))
+                if error.status != 409 && self.turn.now() == self.known.term() =>
             {
-                sync_status::failed(resource, fault.to_string())
+                sync_status::failed(resource, error.to_string())
             }
             Ok(Err(error)) => return Err(error),
             Err(invalid) => sync_status::failed(resource, invalid),
         };
         if status != resource.status {
-            put_status(&api, Kind::Configuration, metadata, json!(status))?;
+            put_status(api, Kind::Configuration, metadata, json!(status))?;
         }
-        self.release(&api, &metadata.namespace, state)?;
+        self.release(api, &metadata.namespace, state)?;
         match status.phase == SUCCEED {
             true if is_superseded => {
-                Err(Fault { status: 409, ..Fault::lost("a concurrent change") }.into())
+                Err(ApiError { status: 409, ..ApiError::other("modified concurrently") }.into())
             }
             true => Ok(()),
-            false => Err(Fault::lost(status.message).into()),
+            false => Err(ApiError::other(status.message).into()),
         }
     }
 
@@ -191,7 +194,7 @@ impl Syncer {
             let reason = match item.action {
                 Action::Failed(_) => "error",
                 Action::Conflict(_) => "conflict",
-                Action::Paused => "deletion_paused",
+                Action::Paused => DELETION_PAUSED,
                 _ => continue,
             };
             let Some((kind, name)) = object_of(&item.place.0) else { continue };
@@ -202,13 +205,18 @@ impl Syncer {
     }
 
     /// Removes the controller's finalizer from terminating objects. Returns the last error.
-    fn release(&self, api: &Api, namespace: &str, state: &mut ResourceState) -> Result<(), Fault> {
+    fn release(
+        &self,
+        api: &Api,
+        namespace: &str,
+        state: &mut ResourceState,
+    ) -> Result<(), ApiError> {
         let mut result = Ok(());
         for kind in [Kind::ConfigMap, Kind::Secret] {
             for metadata in self.known.world.within(kind, Some(namespace)).map(Object::metadata) {
-                if let Err(fault) = finish(api, kind, metadata, FINALIZER) {
+                if let Err(error) = finish(api, kind, metadata, FINALIZER) {
                     state.problems.insert(Problem::error(kind, &metadata.key()));
-                    result = Err(fault);
+                    result = Err(error);
                 }
             }
         }

@@ -5,11 +5,6 @@ use crate::reconcile::ClusterId;
 use arc_swap::ArcSwap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread::park_timeout;
-use std::time::Duration;
-
-/// How often an idle thread looks.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The state of the replicated log on the active node.
 #[derive(Debug, Clone, Copy, Default)]
@@ -50,25 +45,5 @@ impl Turn {
 
     pub fn now(&self) -> u64 {
         self.term.load(Ordering::Acquire)
-    }
-
-    /// Waits until this node is the active one.
-    pub fn wait(&self) -> u64 {
-        loop {
-            match self.now() {
-                0 => park_timeout(LOOK_EVERY),
-                term => return term,
-            }
-        }
-    }
-
-    /// Waits so long, or until the term is over.
-    pub fn rest(&self, term: u64, pause: Duration) {
-        let mut left = pause;
-        while self.now() == term && !left.is_zero() {
-            let step = left.min(LOOK_EVERY);
-            std::thread::sleep(step);
-            left -= step;
-        }
     }
 }

@@ -1,274 +1,235 @@
-//! Follows the objects of one kind: a list, then a watch that goes on where the last one ended.
+//! Watches the objects of one kind with `kube`'s watcher, and forwards the events to a reconciler.
 //!
-//! What is known stays while the API server does not answer. When the state that a watch would go
-//! on from is too old (410), everything is listed again, and the new list replaces the old one at
-//! once.
+//! The reconciler keeps its cache while a watch fails. A list replaces the cache only when it is
+//! complete.
 
-use super::access::Access;
-use super::api::{Api, Fault, Lines, refused};
+use super::api_error::ApiError;
+use super::connection::{COMPONENT, Connection};
 use super::counts::Counts;
+use super::data_objects::field_selector;
 use super::limits::{
-    EVENT_BYTES_MAX, OBJECTS_MAX, PAGE_OBJECTS, WATCH_MS_MIN, WATCH_SECONDS, pause_ms,
+    BACKOFF_RESET, OBJECTS_MAX, PAGE_OBJECTS, QUEUE_RETRY_INTERVAL, RESPONSE_BYTES_MAX,
+    WATCH_DURATION_MIN, WATCH_SECONDS, backoff,
 };
-use super::news::News;
-use super::objects::Kind;
-use super::turn::Turn;
-use crate::clock::Epoch;
-use serde::Deserialize;
-use serde_json::value::RawValue;
-use std::io::{BufRead, Read};
+use super::objects::{Kind, Object};
+use super::watch_event::{Change, WatchEvent};
+use crate::panic::isolate_future;
+use futures_util::StreamExt;
+use futures_util::stream::BoxStream;
+use http::{Request, Response};
+use http_body_util::Limited;
+use kube::api::DynamicObject;
+use kube::client::Body;
+use kube::runtime::watcher::{self, Event};
 use std::sync::Arc;
-use std::sync::mpsc::SyncSender;
+use std::sync::mpsc::{SyncSender, TrySendError};
 use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
-/// What one thread follows.
 pub struct Watch {
-    /// Its number among all.
-    pub number: usize,
+    /// Unique among all watches.
+    pub id: usize,
+    /// The index of this kind and namespace among the reconciler's scopes.
+    pub scope: usize,
     pub kind: Kind,
-    pub access: Access,
-    /// The path of the list, with a question mark and what selects.
-    pub path: String,
-    pub epoch: Epoch,
-    pub turn: Arc<Turn>,
-    pub news: SyncSender<News>,
+    /// `None`: all namespaces.
+    pub namespace: Option<String>,
+    pub label_selector: String,
+    pub connection: Arc<Connection>,
+    pub events: SyncSender<WatchEvent>,
     pub counts: Arc<Counts>,
 }
 
-#[derive(Deserialize)]
-struct Page<'a> {
-    #[serde(default)]
-    metadata: ListMetadata,
-    #[serde(borrow, default)]
-    items: Option<Vec<&'a RawValue>>,
+type Stream = BoxStream<'static, watcher::Result<Event<DynamicObject>>>;
+
+struct WatchError {
+    error: ApiError,
+    /// Whether the watcher can continue from its last resource version.
+    can_resume: bool,
 }
 
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct ListMetadata {
-    resource_version: String,
-    #[serde(rename = "continue")]
-    rest: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Event<'a> {
-    #[serde(rename = "type")]
-    what: &'a str,
-    #[serde(borrow)]
-    object: &'a RawValue,
-}
-
-/// Only the version of an object, such as a bookmark.
-#[derive(Deserialize)]
-struct Versioned {
-    metadata: ListMetadata,
-}
-
-/// Nobody takes news any more: the node stops.
-struct Over;
-
-enum End {
-    Over,
-    Fault(Fault),
-}
-
-impl From<Fault> for End {
-    fn from(fault: Fault) -> Self {
-        End::Fault(fault)
+impl From<ApiError> for WatchError {
+    fn from(error: ApiError) -> Self {
+        Self { error, can_resume: false }
     }
 }
 
-impl From<Over> for End {
-    fn from(_: Over) -> Self {
-        End::Over
+impl From<watcher::Error> for WatchError {
+    fn from(error: watcher::Error) -> Self {
+        let error = match error {
+            // An event was lost.
+            watcher::Error::WatchFailed(error @ kube::Error::SerdeError(_)) => {
+                return ApiError::from(error).into();
+            }
+            watcher::Error::InitialListFailed(error) => return ApiError::from(error).into(),
+            watcher::Error::WatchStartFailed(error) | watcher::Error::WatchFailed(error) => {
+                ApiError::from(error)
+            }
+            watcher::Error::WatchError(status) => kube::Error::Api(status).into(),
+            watcher::Error::NoResourceVersion => return ApiError::other(error.to_string()).into(),
+        };
+        // The version has expired, or it is in the future after a restore of etcd.
+        Self { can_resume: !matches!(error.status, 400 | 410 | 504), error }
     }
 }
 
 impl Watch {
-    /// Runs until the node stops.
-    pub fn run(self) {
+    /// Runs until its task is aborted.
+    pub async fn run(self: Arc<Self>, term: u64) {
+        let (mut stream, mut failures, mut last_status) = (self.stream(), 0, 0);
         loop {
-            let term = self.turn.wait();
-            if self.follow(term).is_err() {
-                return;
+            let started = Instant::now();
+            let failure = isolate_future(COMPONENT, self.forward(&mut stream, term)).await;
+            let failure = match failure {
+                Ok(Ok(())) => ApiError::other("the watcher has stopped").into(),
+                Ok(Err(failure)) => failure,
+                Err(panicked) => WatchError::from(ApiError::from(panicked)),
+            };
+            // An expired resource version is routine, as after an outage, unless it recurs.
+            let is_recent = started.elapsed() < BACKOFF_RESET;
+            let is_routine = failure.error.status == 410 && !(is_recent && last_status == 410);
+            failures = if is_recent && !is_routine { failures + 1 } else { 1 };
+            last_status = failure.error.status;
+            if !is_routine {
+                self.report(&failure.error);
             }
+            if !failure.can_resume {
+                stream = self.stream();
+            }
+            sleep(backoff(failures)).await;
         }
     }
 
-    /// Follows until another node is the active one.
-    fn follow(&self, term: u64) -> Result<(), Over> {
-        let (mut version, mut failures, mut lists) = (None::<String>, 0, 0);
-        let mut short_watches = 0;
-        while self.turn.now() == term {
-            let (started_ms, is_watch) = (self.epoch.elapsed_ms(), version.is_some());
-            let ended = match &mut version {
-                None => self.list(term).map(|at| version = Some(at)),
-                Some(at) => self.watch(term, at).map(|()| lists = 0),
-            };
-            let fault = match ended {
-                Ok(()) => {
-                    if std::mem::take(&mut failures) > 0 {
-                        self.tell(News::Answers { term, number: self.number })?;
-                    }
-                    let is_short = is_watch && self.epoch.elapsed_ms() < started_ms + WATCH_MS_MIN;
-                    short_watches = if is_short { short_watches + 1 } else { 0 };
-                    if is_short {
-                        self.back_off(term, pause_ms(short_watches));
-                    }
+    fn report(&self, error: &ApiError) {
+        self.counts.failures.inc();
+        let (kind, namespace) = (self.kind.name(), self.namespace.as_deref().unwrap_or("*"));
+        let hint = match error.status {
+            401 => "; check the credentials",
+            403 => "; check the RBAC permissions",
+            404 => "; check that the resource definition is installed",
+            _ => "",
+        };
+        let error = format!("{error}{hint}");
+        let message = format!("{kind} in namespace {namespace}: {error}");
+        if self.counts.problems.set_watch_error(self.id, Some(message)) {
+            tracing::warn!(kind, namespace, %error, "Kubernetes watch failed; keeping the last state and retrying");
+        }
+    }
+
+    fn report_established(&self) {
+        if self.counts.problems.set_watch_error(self.id, None) {
+            let (kind, namespace) = (self.kind.name(), self.namespace.as_deref().unwrap_or("*"));
+            tracing::info!(kind, namespace, "Kubernetes watch has recovered");
+        }
+    }
+
+    /// Forwards events until the first error.
+    async fn forward(&self, stream: &mut Stream, term: u64) -> Result<(), WatchError> {
+        let mut listed = Vec::new();
+        while let Some(event) = stream.next().await {
+            let change = match event? {
+                Event::Init => {
+                    listed.clear();
                     continue;
                 }
-                Err(End::Over) => return Err(Over),
-                Err(End::Fault(fault)) => fault,
+                Event::InitApply(_) if listed.len() == OBJECTS_MAX => {
+                    return Err(ApiError::other(format!("more than {OBJECTS_MAX} objects")).into());
+                }
+                Event::InitApply(object) => {
+                    listed.push(self.parse(object)?);
+                    continue;
+                }
+                Event::InitDone => {
+                    Change::Listed { scope: self.scope, objects: std::mem::take(&mut listed) }
+                }
+                Event::Apply(object) => Change::Applied(self.parse(object)?),
+                Event::Delete(object) => Change::Deleted(self.parse(object)?),
             };
-            if fault.needs_list() && version.take().is_some() {
-                tracing::debug!("{} is listed again: {fault}", self.path);
-                // A list is no proof that a watch can go on from it.
-                lists += 1;
-                let pause_ms = if lists > 1 { pause_ms(lists) } else { 0 };
-                self.back_off(term, pause_ms);
-                continue;
-            }
-            // What is known stays known: a connection that is lost costs no new list.
-            failures += 1;
-            self.counts.failures.inc();
-            self.tell(News::Silent { term, number: self.number, why: fault.to_string() })?;
-            self.back_off(term, pause_ms(failures).max(fault.retry_after_ms));
-        }
-        Ok(())
-    }
-
-    /// Waits with up to 25 % of jitter, so that watches do not reconnect in step.
-    fn back_off(&self, term: u64, delay_ms: u64) {
-        let jitter_ms = rand::random_range(0..=delay_ms / 4);
-        self.turn.rest(term, Duration::from_millis(delay_ms + jitter_ms));
-    }
-
-    fn tell(&self, news: News) -> Result<(), Over> {
-        self.news.send(news).map_err(|_| Over)
-    }
-
-    /// Reads everything, and returns the version to go on from.
-    fn list(&self, term: u64) -> Result<String, End> {
-        let api = Api::new(&self.access)?;
-        let (mut objects, mut rest) = (Vec::new(), String::new());
-        loop {
-            let from = if rest.is_empty() { rest } else { format!("&continue={}", encoded(&rest)) };
-            let body = api.get(&format!("{}limit={PAGE_OBJECTS}{from}", self.path))?;
-            let text = std::str::from_utf8(&body).map_err(|error| self.strange(&error))?;
-            let page: Page<'_> =
-                serde_json::from_str(text).map_err(|error| self.strange(&error))?;
-            for item in page.items.into_iter().flatten() {
-                objects.push(self.kind.read(item.get()).map_err(|error| self.strange(&error))?);
-            }
-            if objects.len() > OBJECTS_MAX {
-                let text = format!("{} has more than {OBJECTS_MAX} objects", self.path);
-                return Err(Fault::lost(text).into());
-            }
-            rest = page.metadata.rest.unwrap_or_default();
-            if rest.is_empty() {
+            if matches!(change, Change::Listed { .. }) {
                 self.counts.lists.inc();
-                self.tell(News::Listed { term, number: self.number, objects })?;
-                return Ok(page.metadata.resource_version);
-            }
-        }
-    }
-
-    /// Takes events until the server ends the watch. `version` is that of the last one.
-    fn watch(&self, term: u64, version: &mut String) -> Result<(), End> {
-        let path = format!(
-            "{}watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_SECONDS}&resourceVersion={}",
-            self.path,
-            encoded(version)
-        );
-        let mut lines = Api::new(&self.access)?.watch(&path)?;
-        let mut line = Vec::new();
-        while self.turn.now() == term && self.read_line(&mut lines, &mut line)? {
-            let event: Event<'_> =
-                serde_json::from_slice(&line).map_err(|error| self.strange(&error))?;
-            let json = event.object.get();
-            if event.what == "ERROR" {
-                return Err(self.error(json).into());
-            }
-            let of: Versioned = serde_json::from_str(json).map_err(|error| self.strange(&error))?;
-            if event.what != "BOOKMARK" {
-                let object = self.kind.read(json).map_err(|error| self.strange(&error))?;
+            } else {
                 self.counts.events.inc();
-                self.tell(match event.what {
-                    "DELETED" => News::Gone { term, object },
-                    _ => News::Changed { term, object },
-                })?;
             }
-            *version = of.metadata.resource_version;
+            // A blocking send would deadlock with a reconciler that waits for a request.
+            let mut event = WatchEvent { term, change };
+            while let Err(TrySendError::Full(rejected)) = self.events.try_send(event) {
+                event = rejected;
+                sleep(QUEUE_RETRY_INTERVAL).await;
+            }
         }
         Ok(())
     }
 
-    /// Reads the next line. False at the end.
-    fn read_line(&self, lines: &mut Lines, line: &mut Vec<u8>) -> Result<bool, Fault> {
-        line.clear();
-        let read = lines.take(EVENT_BYTES_MAX).read_until(b'\n', line);
-        read.map_err(|error| Fault::lost(format!("{}: {error}", self.access.server)))?;
-        match line.last() {
-            None => Ok(false),
-            Some(b'\n') => Ok(true),
-            // Cut off: the next watch brings it again.
-            Some(_) if (line.len() as u64) < EVENT_BYTES_MAX => Ok(false),
-            Some(_) => Err(Fault::lost(format!("an event over {EVENT_BYTES_MAX} bytes"))),
-        }
+    fn parse(&self, mut object: DynamicObject) -> Result<Object, ApiError> {
+        object.metadata.managed_fields = None;
+        serde_json::to_value(&object).and_then(|json| self.kind.read(&json)).map_err(|error| {
+            let name = object.metadata.name.unwrap_or_default();
+            ApiError::other(format!("cannot parse the object '{name}': {error}"))
+        })
     }
 
-    fn error(&self, status: &str) -> Fault {
-        #[derive(Deserialize)]
-        struct Status {
-            #[serde(default)]
-            code: u16,
-        }
-        let code = serde_json::from_str(status).map_or(0, |of: Status| of.code);
-        refused(code, status.as_bytes())
+    fn stream(self: &Arc<Self>) -> Stream {
+        let (client, resource) = (self.client(), self.kind.resource());
+        let api = match &self.namespace {
+            Some(namespace) => kube::Api::namespaced_with(client, namespace, &resource),
+            None => kube::Api::all_with(client, &resource),
+        };
+        let non_empty = |selector: String| Some(selector).filter(|it| !it.is_empty());
+        let config = watcher::Config {
+            label_selector: non_empty(self.label_selector.clone()),
+            field_selector: non_empty(field_selector(self.kind)),
+            timeout: Some(WATCH_SECONDS),
+            page_size: Some(PAGE_OBJECTS),
+            ..watcher::Config::default()
+        };
+        watcher::watcher(api, config).boxed()
     }
 
-    fn strange(&self, error: &dyn std::fmt::Display) -> Fault {
-        Fault::lost(format!("{}{} is not understood: {error}", self.access.server, self.path))
+    /// A client on top of [`Connection`], so that new credentials need no new list. It also paces
+    /// the watcher, which reopens a watch that has ended without any delay or event.
+    fn client(self: &Arc<Self>) -> kube::Client {
+        let (watch, mut pacer) = (self.clone(), Pacer::default());
+        let service = tower::service_fn(move |request: Request<Body>| {
+            let query = request.uri().query().unwrap_or_default();
+            let is_watch = query.split('&').any(|parameter| parameter == "watch=true");
+            let delay = is_watch.then(|| pacer.next_delay(Instant::now()));
+            watch.clone().send(request, delay)
+        });
+        kube::Client::new(service, "")
     }
-}
 
-/// The address of all objects of a kind, ready for further parameters.
-pub fn path(kind: Kind, namespace: Option<&str>, labels: &str, fields: &str) -> String {
-    let mut path = format!("{}?", kind.path(namespace));
-    for (name, selector) in [("labelSelector", labels), ("fieldSelector", fields)] {
-        if !selector.is_empty() {
-            path += &format!("{name}={}&", encoded(selector));
-        }
-    }
-    path
-}
-
-/// A value of a query.
-pub fn encoded(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
-                out.push(char::from(byte));
+    /// `watch_delay` is `None` for a list request.
+    async fn send(
+        self: Arc<Self>,
+        request: Request<Body>,
+        watch_delay: Option<Duration>,
+    ) -> Result<Response<Limited<Body>>, ApiError> {
+        let body = match watch_delay {
+            None => Body::from(self.connection.fetch(request).await?),
+            Some(delay) => {
+                sleep(delay).await;
+                let body = self.connection.open(request).await?;
+                self.report_established();
+                body
             }
-            _ => out.push_str(&format!("%{byte:02X}")),
-        }
+        };
+        Ok(Response::new(Limited::new(body, RESPONSE_BYTES_MAX)))
     }
-    out
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Delays a watch if the previous ones ended immediately.
+#[derive(Default)]
+struct Pacer {
+    started: Option<Instant>,
+    short_watches: u32,
+}
 
-    #[test]
-    fn selectors_are_parts_of_the_address() {
-        let of = |namespace, selector| path(Kind::Slice, namespace, selector, "");
-        assert_eq!(of(None, ""), "/apis/discovery.k8s.io/v1/endpointslices?");
-        assert_eq!(
-            of(Some("a"), "x in (b,c)"),
-            "/apis/discovery.k8s.io/v1/namespaces/a/endpointslices?labelSelector=x%20in%20%28b%2Cc%29&"
-        );
+impl Pacer {
+    fn next_delay(&mut self, now: Instant) -> Duration {
+        let was_short = self.started.is_some_and(|started| now < started + WATCH_DURATION_MIN);
+        self.short_watches = if was_short { self.short_watches + 1 } else { 0 };
+        let delay = if was_short { backoff(self.short_watches) } else { Duration::ZERO };
+        self.started = Some(now + delay);
+        delay
     }
 }

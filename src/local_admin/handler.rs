@@ -5,6 +5,7 @@
 use super::wire::{Answered, MemberChange, Out, Refusal, Request};
 use super::{backup, events, lists, status, trace, users};
 use crate::cluster::links::peer_address;
+use crate::kubernetes;
 use crate::raft::Group;
 use crate::raft::group::AdminError;
 use crate::raft::limits::ADDRESS_BYTES_MAX;
@@ -51,6 +52,8 @@ pub struct Parts {
     pub node: Arc<Node>,
     pub shard_client: ShardClient,
     pub durable: Rc<Durable>,
+    /// `None` if the Kubernetes sync is disabled.
+    pub kubernetes: Option<Arc<kubernetes::Counts>>,
 }
 
 /// Answers requests on the Raft core; cheap to clone.
@@ -98,6 +101,7 @@ impl AdminHandler {
                 users::change(&durable.tables, put, &change).await
             }
             Request::Member(change) => change_members(&self.group()?, &change).await,
+            Request::ConfirmKubernetesDeletions => confirm_deletions(&self.parts),
             Request::Backup => backup::write(&self.group()?, out).await,
             Request::Trace(about) => trace::trace(self, &about, out).await,
             Request::Events(wanted) => events::follow(self, &wanted, out).await,
@@ -130,6 +134,14 @@ impl AdminHandler {
     /// left out.
     pub async fn sum(&self, len: usize, look: impl Fn() -> Inspection) -> Vec<u64> {
         self.core_query.sum(len, look).await
+    }
+}
+
+fn confirm_deletions(parts: &Parts) -> Answered {
+    let sync = parts.kubernetes.as_ref().ok_or(Refusal::no("the Kubernetes sync is disabled"))?;
+    match sync.problems.confirm_deletions() {
+        0 => Err(Refusal::no("no service deletion is paused on this node; run this on the leader")),
+        count => Ok(json!({ "done": format!("confirmed the deletion of {count} services") })),
     }
 }
 

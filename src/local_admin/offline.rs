@@ -38,6 +38,7 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
         Request::Services(_) => only_running("only a running node has services"),
         Request::Clients(_) => only_running("only a running node has clients"),
         Request::Member(_) => only_running("only a running node changes its cluster"),
+        Request::ConfirmKubernetesDeletions => only_running("only a running node syncs"),
         Request::Trace(_) => only_running("only a running node sends notifications"),
         Request::Events(_) => only_running("only a running node has events"),
         Request::Configs(listing) => read_only(data, async |group| {

@@ -44,6 +44,7 @@ pub enum Request {
     Users,
     User(UserChange),
     Member(MemberChange),
+    ConfirmKubernetesDeletions,
     Backup,
     Trace(Traced),
     Events(Watched),

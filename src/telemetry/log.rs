@@ -13,12 +13,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tracing_subscriber::filter::Directive;
 use tracing_subscriber::{EnvFilter, reload};
 
-/// The default filter: all warnings, and the lines at the start. Of openraft errors only: while a
-/// member does not answer it warns ten times a second, and this node says so once.
-const QUIET: &str = "warn,openraft=error,nacre::start=info";
+/// The default filter: all warnings, the lines at the start, and the writes of the Kubernetes sync.
+/// Of openraft errors only: while a member does not answer it warns ten times a second, and this
+/// node says so once.
+const QUIET: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
 
 /// Who lists a client to be watched wants its lines, unless the filter says otherwise.
 const WATCHED: &str = "nacre::watched=info";
+
+/// The Kubernetes client logs each failed attempt, and responses that may contain Secrets.
+const KUBE: &str = "kube_client=off,kube_runtime=off";
 
 /// Milliseconds between two log lines of the same class of refusal.
 pub const REFUSAL_SILENCE_MS: u64 = 60_000;
@@ -28,7 +32,7 @@ pub const REFUSAL_SILENCE_MS: u64 = 60_000;
 /// # Errors
 /// The filter is malformed, or a log is set up already.
 pub fn init(filter: Option<&str>, json: bool) -> Result<(), String> {
-    let filter = format!("{WATCHED},{}", filter.unwrap_or(QUIET));
+    let filter = format!("{WATCHED},{KUBE},{}", filter.unwrap_or(QUIET));
     let filter = EnvFilter::builder().parse(filter).map_err(|error| error.to_string())?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)

@@ -1,7 +1,9 @@
 //! `DynamicConfiguration` resources sync configs with ConfigMaps and Secrets, and lose no data.
 
 use crate::server::{Server, binary, http_get};
-use crate::support::{CONFIGURATIONS, MAPS, Namespace, SECRETS, must, until};
+use crate::support::{
+    CONFIGURATIONS, MAPS, Namespace, SECRETS, must, until, wait_for_alert, wait_for_log,
+};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
@@ -118,8 +120,13 @@ fn changes_are_synced_both_ways() {
     assert_eq!(sync.status()["listenConfigs"][APP], json!(["a", "b"]));
     sync.kube.add(SECRETS, "keys", json!({"data": {"key": "c2VjcmV0"}}));
     until("the Secret", || sync.config("secret.keys", "key").as_deref() == Some("c2VjcmV0"));
+    let metadata = json!({"labels": {"team": "shop"}, "finalizers": ["example.test/keep"]});
+    sync.kube.patch(MAPS, "app", &json!({ "metadata": metadata }));
     sync.publish(APP, "a", "2&type=yaml&desc=kept");
     sync.wait_for("a", Some("2"));
+    let written = sync.kube.get(MAPS, "app")["metadata"].take();
+    assert!(["labels", "finalizers"].iter().all(|field| written[field] == metadata[field]));
+    wait_for_log(&sync.node, "synced a config key");
     sync.publish("configmap.new", "c", "1");
     until("a new ConfigMap", || sync.kube.get(MAPS, "new")["data"]["c"] == "1");
     sync.edit(&json!({"a": "3", "b": null}));
@@ -244,6 +251,7 @@ fn a_rejected_object_affects_only_itself() {
     for name in ["My_App", "a-frozen", "broken"] {
         until(name, || sync.kube.has_problem(&sync.node, name, "error"));
     }
+    wait_for_alert(&sync.node, &format!("ConfigMap {}/a-frozen (error)", sync.kube.name));
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Watches, outages and kubeconfig options.
 
 use crate::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
-use crate::certificates::Certificates;
 use crate::incoming::{IMPORT, LISTS, wait_for};
 use crate::relay::Relay;
-use crate::server::Server;
-use crate::support::{Namespace, SERVICES, addresses, counter, listed, until};
+use crate::support::{
+    Namespace, SERVICES, addresses, counter, listed, status, until, wait_for_alert, wait_for_log,
+};
 use serde_json::json;
 
 const FAILURES: &str = "nacre_kubernetes_requests_total{what=\"failure\"}";
@@ -15,11 +15,6 @@ fn relayed(kube: &Namespace) -> Relay {
     let cluster = json!({"server": format!("https://{}", relay.address)});
     kube.write_kubeconfig(cluster, &json!({"token": NACRE_TOKEN}));
     relay
-}
-
-#[track_caller]
-fn wait_for_log(node: &Server, text: &str) {
-    until(text, || node.log_tail().contains(text));
 }
 
 #[test]
@@ -70,6 +65,7 @@ fn nothing_changes_during_an_outage() {
     wait_for(port, "orders", &["192.0.2.1", "192.0.2.2"]);
     relay.interrupt();
     until("the outage is noticed", || counter(port, FAILURES) > 0);
+    wait_for_alert(&node, "Kubernetes watches are failing");
     assert_eq!(addresses(port, "prod", "orders").len(), 2);
     node.kill();
     node.start_again();
@@ -84,36 +80,38 @@ fn nothing_changes_during_an_outage() {
 }
 
 #[test]
-fn invalid_credentials_are_reported_and_reloaded() {
+fn a_panic_fails_only_its_operation() {
     let Some(kube) = Namespace::create() else { return };
     kube.run("orders", &["192.0.2.1"]);
-    let certificates = Certificates::make();
-    let (certificate, other_key) = (certificates.path("client"), certificates.path("server-key"));
-    let mismatched = json!({"client-certificate": certificate, "client-key": other_key});
-    kube.write_kubeconfig(json!({}), &mismatched);
-    let node = kube.start(&IMPORT);
-    wait_for_log(&node, "invalid client certificate or key");
-    let token_file = kube.directory.path().join("token");
-    std::fs::write(&token_file, "expired\n").expect("write the token");
-    let key = certificates.path("client-key");
-    let user =
-        json!({"client-certificate": certificate, "client-key": key, "tokenFile": token_file});
-    kube.write_kubeconfig(json!({}), &user);
-    wait_for_log(&node, "HTTP 401: Unauthorized");
-    std::fs::write(&token_file, format!("{NACRE_TOKEN}\n")).expect("write the token");
+    let node = kube.start_with(&IMPORT, &[("NACRE_FAILPOINT_PANIC", "kubernetes")]);
+    wait_for_log(&node, "internal error in kubernetes");
     wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+    until("the alert is cleared", || status(&node).is_ok());
 }
 
 #[test]
-fn impersonation_limits_the_permissions() {
-    let Some(kube) = Namespace::create() else { return };
+fn a_forbidden_namespace_affects_only_itself() {
+    let (Some(kube), Some(other)) = (Namespace::create(), Namespace::create()) else { return };
     kube.run("orders", &["192.0.2.1"]);
-    kube.write_kubeconfig(json!({}), &json!({"token": ADMIN_TOKEN, "as": "nobody"}));
-    let node = kube.start(&IMPORT);
-    wait_for_log(&node, "HTTP 403");
-    assert!(addresses(node.http_port(), "prod", "orders").is_empty());
-    kube.write_kubeconfig(json!({}), &json!({"token": ADMIN_TOKEN, "as": "nacre"}));
-    wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+    other.run("users", &["192.0.2.2"]);
+    let namespaces = format!("namespaces=NS=prod,{}=prod", other.name);
+    let mut node = kube.start(&["enabled=true", &namespaces]);
+    wait_for(node.http_port(), "users", &["192.0.2.2"]);
+    node.kill();
+    let binding = json!({
+        "metadata": {"name": "limited"},
+        "roleRef": {"kind": "ClusterRole", "name": "nacre"},
+        "subjects": [{"kind": "User", "name": "limited"}],
+    });
+    let bindings =
+        format!("/apis/rbac.authorization.k8s.io/v1/namespaces/{}/rolebindings", kube.name);
+    kube.api.create(&bindings, &binding);
+    kube.write_kubeconfig(json!({}), &json!({"token": ADMIN_TOKEN, "as": "limited"}));
+    kube.set_endpoints("orders", &["192.0.2.3"]);
+    node.start_again();
+    wait_for(node.http_port(), "orders", &["192.0.2.3"]);
+    wait_for_alert(&node, &format!("in namespace {}: HTTP 403", other.name));
+    assert_eq!(addresses(node.http_port(), "prod", "users"), ["192.0.2.2:8080"]);
 }
 
 #[test]
@@ -126,6 +124,7 @@ fn tls_server_name_and_proxy_url_are_used() {
     let proxy = Relay::start("127.0.0.1", kube.api.port, true);
     for cluster in [
         json!({"server": server, "tls-server-name": "kubernetes.default"}),
+        json!({"server": server, "tls-server-name": "kubernetes.default", "proxy-url": format!("http://{}", proxy.address)}),
         // Only the proxy knows the real port.
         json!({
             "server": format!("https://127.0.0.1:{}", proxy.address.port()),

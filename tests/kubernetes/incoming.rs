@@ -2,7 +2,10 @@
 
 use crate::nodes::Nodes;
 use crate::server::http_get;
-use crate::support::{Namespace, SERVICES, SLICES, addresses, counter, listed, must, slice, until};
+use crate::support::{
+    Namespace, SERVICES, SLICES, addresses, command, counter, listed, must, slice, status, until,
+    wait_for_alert,
+};
 use serde_json::json;
 
 pub const IMPORT: [&str; 2] = ["enabled=true", "namespaces=NS=prod"];
@@ -114,4 +117,27 @@ fn instances_that_were_not_imported_stay() {
     assert_eq!(addresses(port, "prod", "theirs"), ["127.0.0.9:8080"]);
     kube.delete(SERVICES, "mixed");
     wait_for(port, "mixed", &["127.0.0.9"]);
+}
+
+#[test]
+fn mass_deletions_of_services_wait_for_confirmation() {
+    let Some(kube) = Namespace::create() else { return };
+    let names: Vec<_> = (0..12).map(|number| format!("s{number}")).collect();
+    names.iter().for_each(|name| kube.run(name, &["192.0.2.1"]));
+    let mut node = kube.start(&IMPORT);
+    let port = node.http_port();
+    names.iter().for_each(|name| wait_for(port, name, &["192.0.2.1"]));
+    node.kill();
+    names[1..].iter().for_each(|name| kube.delete(SERVICES, name));
+    node.start_again();
+    wait_for_alert(&node, "nacre kubernetes confirm-deletions");
+    assert!(kube.has_problem(&node, "s1", "deletion_paused"));
+    kube.set_endpoints("s0", &["192.0.2.2"]);
+    wait_for(port, "s0", &["192.0.2.2"]);
+    assert!(names.iter().all(|name| addresses(port, "prod", name).len() == 1));
+    let confirm = || command(&node, &["kubernetes", "confirm-deletions"]);
+    assert_eq!(confirm().as_deref(), Ok("confirmed the deletion of 11 services\n"));
+    names[1..].iter().for_each(|name| wait_for(port, name, &[]));
+    until("the alert is cleared", || status(&node).is_ok());
+    assert!(confirm().is_err());
 }

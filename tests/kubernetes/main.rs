@@ -8,6 +8,7 @@ mod api_server;
 mod certificates;
 mod configs;
 mod connection;
+mod credentials;
 mod discoveries;
 mod incoming;
 #[path = "../cluster/nodes.rs"]
@@ -17,5 +18,6 @@ mod relay;
 #[path = "../process/server.rs"]
 mod server;
 mod support;
+mod throttling;
 #[path = "../process/wait.rs"]
 mod wait;

@@ -1,7 +1,9 @@
 //! nacre services are published as Kubernetes Services.
 
 use crate::server::Server;
-use crate::support::{Namespace, SERVICES, SLICES, addresses, must, service, until};
+use crate::support::{
+    Namespace, SERVICES, SLICES, addresses, command, must, service, status, until, wait_for_alert,
+};
 use serde_json::{Value, json};
 
 const PUBLISH: &str = "publish=prod=NS";
@@ -115,4 +117,25 @@ fn name_collisions_are_reported_and_host_names_are_not_published() {
     until("the metrics name it", || kube.has_problem(&node, "order-api", "error"));
     assert_eq!(published(&kube, "order-api"), ["192.0.2.1"]);
     assert!(kube.get(SERVICES, "a-host").is_null());
+}
+
+#[test]
+fn an_empty_node_deletes_no_service_without_confirmation() {
+    let Some(kube) = Namespace::create() else { return };
+    let mut node = kube.start(&[PUBLISH]);
+    for name in ["orders", "users"] {
+        register(&node, name, "192.0.2.1");
+        until(name, || published(&kube, name).len() == 1);
+    }
+    node.kill();
+    let before = (kube.list(SERVICES), kube.list(SLICES));
+    std::fs::remove_dir_all(node.home().join("data")).expect("remove the data directory");
+    node.start_again();
+    for name in ["orders", "users"] {
+        wait_for_alert(&node, &format!("Service {}/{name} (deletion_paused)", kube.name));
+    }
+    assert_eq!((kube.list(SERVICES), kube.list(SLICES)), before);
+    command(&node, &["kubernetes", "confirm-deletions"]).expect("a confirmation");
+    until("they are deleted", || kube.list(SERVICES).is_empty() && kube.list(SLICES).is_empty());
+    until("the alert is cleared", || status(&node).is_ok());
 }

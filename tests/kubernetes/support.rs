@@ -2,8 +2,9 @@
 
 use crate::api_server::{ApiServer, NACRE_TOKEN};
 use crate::nodes::ask;
-use crate::server::{Directory, Server, http_get};
+use crate::server::{Directory, Server, binary, http_get};
 use serde_json::{Value, json};
+use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -71,9 +72,13 @@ impl Namespace {
     }
 
     pub fn start(&self, settings: &[&str]) -> Server {
+        self.start_with(settings, &[])
+    }
+
+    pub fn start_with(&self, settings: &[&str], environment: &[(&str, &str)]) -> Server {
         let settings = self.settings(settings);
         let arguments: Vec<&str> = settings.iter().flat_map(|setting| ["-D", setting]).collect();
-        Server::start_with(&arguments)
+        Server::start_in(Directory::new("server"), &arguments, environment)
     }
 
     fn path(&self, [version, _, plural]: Kind) -> String {
@@ -132,6 +137,30 @@ impl Namespace {
         let is_it = |line: &str| line.starts_with("nacre_kubernetes_object_problem{");
         metrics.lines().any(|line| is_it(line) && line.ends_with(&labels))
     }
+}
+
+/// Runs a `nacre` command on the node. Returns its output, as an error unless it exits with 0.
+pub fn command(node: &Server, arguments: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(binary());
+    command.args(arguments).arg("--data").arg(node.home().join("data"));
+    let output = command.output().expect("run nacre");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+pub fn status(node: &Server) -> Result<String, String> {
+    command(node, &["status"])
+}
+
+/// Waits until `nacre status` fails with this text.
+#[track_caller]
+pub fn wait_for_alert(node: &Server, text: &str) {
+    until(text, || status(node).is_err_and(|output| output.contains(text)));
+}
+
+#[track_caller]
+pub fn wait_for_log(node: &Server, text: &str) {
+    until(text, || node.log_tail().contains(text));
 }
 
 /// Sends a request to the v1 API that must succeed.

@@ -64,7 +64,7 @@ fn export(reader: &mut Reader<'_>) -> Option<Export> {
 fn named(reader: &mut Reader<'_>, key: &Key) -> Option<Namespaces> {
     reader.given(key).filter(|(value, _)| !value.is_empty())?;
     let only = |all: Namespaces| match all.has_others() {
-        true => Err("each has to be named".to_owned()),
+        true => Err("* is not supported here: list each namespace".to_owned()),
         false => Ok(all),
     };
     namespaces(reader, key, only)
@@ -88,15 +88,17 @@ fn namespaces<T>(
 fn access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<Access> {
     let file = reader.given(&keys::KUBERNETES_FILE).filter(|(path, _)| !path.is_empty());
     if let Some((path, origin)) = file {
-        let access = Access::of_file(Path::new(&path));
+        let access = Access::from_kubeconfig(Path::new(&path));
         return access
-            .map_err(|why| reader.refuse(&keys::KUBERNETES_FILE, &path, origin, why))
+            .map_err(|error| {
+                reader.refuse(&keys::KUBERNETES_FILE, &path, origin, error.to_string())
+            })
             .ok();
     }
     let (value, origin) = reader.text(switch);
-    let refused = |why| {
-        let why = format!("{why}; allowed: with {}", keys::KUBERNETES_FILE.name);
+    let refused = |error| {
+        let why = format!("{error}; outside a pod, set {}", keys::KUBERNETES_FILE.name);
         reader.refuse(switch, &value, origin, why);
     };
-    Access::of_pod(&sources.environment).map_err(refused).ok()
+    Access::from_pod(&sources.environment).map_err(refused).ok()
 }

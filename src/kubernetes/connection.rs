@@ -1,0 +1,106 @@
+//! The path of every request to the API server: current credentials, a deadline, a size limit,
+//! `Retry-After`, and panic isolation.
+
+use super::access::Access;
+use super::api_error::{ApiError, with_causes};
+use super::credentials::ClientCache;
+use super::limits::{
+    REQUEST_TIMEOUT, RESPONSE_BYTES_MAX, RETRY_AFTER_SECONDS_MAX, WATCH_START_TIMEOUT,
+};
+use crate::clock::Epoch;
+use crate::panic::isolate_future;
+use bytes::Bytes;
+use http::header::RETRY_AFTER;
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt, Limited};
+use kube::client::Body;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::{sleep, timeout};
+
+/// The name of all isolated operations of this module.
+pub const COMPONENT: &str = "kubernetes";
+
+pub struct Connection {
+    server: String,
+    epoch: Epoch,
+    clients: Mutex<ClientCache>,
+    /// No request is sent before this time, because of `Retry-After`.
+    not_before_ms: AtomicU64,
+}
+
+impl Connection {
+    pub fn new(access: Access, epoch: Epoch) -> Self {
+        let server = access.server.clone();
+        let clients = Mutex::new(ClientCache::new(access, epoch));
+        Self { server, epoch, clients, not_before_ms: AtomicU64::new(0) }
+    }
+
+    /// The body of a successful response.
+    pub async fn fetch(&self, request: Request<Body>) -> Result<Bytes, ApiError> {
+        let fetch = |client| async move { self.read(self.send(client, request).await?).await };
+        self.guarded(REQUEST_TIMEOUT, fetch).await
+    }
+
+    /// Starts a watch. `kube`'s watcher has the timeout for its events.
+    pub async fn open(&self, request: Request<Body>) -> Result<Body, ApiError> {
+        self.guarded(WATCH_START_TIMEOUT, |client| self.send(client, request)).await
+    }
+
+    async fn guarded<T, F: Future<Output = Result<T, ApiError>>>(
+        &self,
+        deadline: Duration,
+        operation: impl FnOnce(kube::Client) -> F,
+    ) -> Result<T, ApiError> {
+        let delay_ms = self.not_before_ms.load(Relaxed).saturating_sub(self.epoch.elapsed_ms());
+        if delay_ms > 0 {
+            sleep(Duration::from_millis(delay_ms)).await;
+        }
+        let result = isolate_future(COMPONENT, async {
+            let client = self.clients.lock().await.get().await?;
+            let result = timeout(deadline, operation(client)).await;
+            result.map_err(|_| self.error(&format!("no response within {deadline:?}")))?
+        });
+        let result = result.await.unwrap_or_else(|panicked| Err(panicked.into()));
+        // A holder of the lock is reloading already.
+        if let (Err(error), Ok(mut clients)) = (&result, self.clients.try_lock()) {
+            match error.status {
+                0 => clients.discard_connections(),
+                401 => clients.discard_credential(),
+                _ => {}
+            }
+        }
+        result
+    }
+
+    async fn send(&self, client: kube::Client, request: Request<Body>) -> Result<Body, ApiError> {
+        let response = client.send(request).await;
+        let response = response.map_err(|error| self.error(&ApiError::from(error).text))?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response.into_body());
+        }
+        if let Some(seconds) = retry_after_seconds(&response) {
+            self.not_before_ms.fetch_max(self.epoch.elapsed_ms() + seconds * 1_000, Relaxed);
+        }
+        Err(ApiError::from_response(status.as_u16(), &self.read(response.into_body()).await?))
+    }
+
+    async fn read(&self, body: Body) -> Result<Bytes, ApiError> {
+        let collected = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+        collected.map(|body| body.to_bytes()).map_err(|error| self.error(&with_causes(&*error)))
+    }
+
+    fn error(&self, text: &str) -> ApiError {
+        ApiError::other(format!("{}: {text}", self.server))
+    }
+}
+
+/// The delay that an overloaded or unavailable server demands.
+fn retry_after_seconds(response: &Response<Body>) -> Option<u64> {
+    let statuses = [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE];
+    let header =
+        response.headers().get(RETRY_AFTER).filter(|_| statuses.contains(&response.status()));
+    Some(header?.to_str().ok()?.parse::<u64>().ok()?.min(RETRY_AFTER_SECONDS_MAX))
+}

@@ -1,0 +1,139 @@
+//! Runs the `exec` credential plugin of a kubeconfig. `kube` would run it on the runtime's thread,
+//! without a timeout.
+
+use super::limits::{EXEC_OUTPUT_BYTES_MAX, EXEC_TIMEOUT, MESSAGE_CHARACTERS_MAX};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::config::{ExecConfig, ExecInteractiveMode};
+use rustix::process::{Pid, Signal, kill_process_group};
+use serde::Deserialize;
+use serde_json::json;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
+use tokio::net::unix::pipe;
+use tokio::time::{sleep, timeout};
+
+/// How often a plugin that has closed its output is checked for its exit.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The `status` of an `ExecCredential`.
+#[derive(Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Credential {
+    pub token: Option<String>,
+    /// PEM.
+    pub client_certificate_data: Option<String>,
+    pub client_key_data: Option<String>,
+    expiration_timestamp: Option<Time>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum ExecError {
+    #[error("{0}")]
+    Io(#[from] io::Error),
+    #[error("interactiveMode Always is not supported: a server has no terminal")]
+    Interactive,
+    #[error("timed out after {EXEC_TIMEOUT:?} and was killed")]
+    Timeout,
+    #[error("{status}: {stderr}")]
+    Failed { status: ExitStatus, stderr: String },
+    #[error("its output exceeds {EXEC_OUTPUT_BYTES_MAX} bytes")]
+    OutputTooLarge,
+    #[error("its output is not an ExecCredential with a token or a client certificate")]
+    InvalidOutput,
+}
+
+impl Credential {
+    pub fn is_expired_at(&self, unix_ms: u64) -> bool {
+        let expiry = self.expiration_timestamp.as_ref();
+        expiry.is_some_and(|time| time.0.as_millisecond() <= unix_ms as i64)
+    }
+}
+
+/// Kills the plugin and its children if it is still running when dropped.
+struct Plugin(Child);
+
+impl Drop for Plugin {
+    fn drop(&mut self) {
+        if matches!(self.0.try_wait(), Ok(None)) {
+            let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
+            let _ = self.0.wait();
+        }
+    }
+}
+
+pub async fn run(config: &ExecConfig) -> Result<Credential, ExecError> {
+    #[derive(Deserialize)]
+    struct Output {
+        status: Credential,
+    }
+    if config.interactive_mode == Some(ExecInteractiveMode::Always) {
+        return Err(ExecError::Interactive);
+    }
+    let mut plugin = Plugin(command(config).spawn()?);
+    let stdout = timeout(EXEC_TIMEOUT, output(&mut plugin.0)).await;
+    let stdout = stdout.map_err(|_| ExecError::Timeout)??;
+    // The parser's message could quote the token.
+    let credential = serde_json::from_slice::<Output>(&stdout).ok().map(|output| output.status);
+    let is_complete = |it: &Credential| it.token.is_some() || it.client_certificate_data.is_some();
+    credential.filter(is_complete).ok_or(ExecError::InvalidOutput)
+}
+
+fn command(config: &ExecConfig) -> Command {
+    let mut info = json!({
+        "apiVersion": config.api_version,
+        "kind": "ExecCredential",
+        "spec": {"interactive": false},
+    });
+    if let Some(cluster) = &config.cluster {
+        info["spec"]["cluster"] = json!(cluster);
+    }
+    let variables = config.env.iter().flatten();
+    let mut command = Command::new(config.command.as_deref().unwrap_or_default());
+    command
+        .args(config.args.iter().flatten())
+        .envs(variables.filter_map(|variable| variable.get("name").zip(variable.get("value"))))
+        .env("KUBERNETES_EXEC_INFO", info.to_string())
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .process_group(0);
+    command
+}
+
+/// The standard output of a plugin that exits successfully.
+async fn output(child: &mut Child) -> Result<Vec<u8>, ExecError> {
+    let receiver =
+        |fd: Option<OwnedFd>| pipe::Receiver::from_owned_fd(fd.ok_or(io::ErrorKind::BrokenPipe)?);
+    let stdout = receiver(child.stdout.take().map(OwnedFd::from))?;
+    let stderr = receiver(child.stderr.take().map(OwnedFd::from))?;
+    let output = read_to_end(&stdout).await?;
+    let status = loop {
+        match child.try_wait()? {
+            Some(status) => break status,
+            None => sleep(EXIT_POLL_INTERVAL).await,
+        }
+    };
+    if status.success() {
+        return Ok(output);
+    }
+    let stderr = read_to_end(&stderr).await?;
+    let stderr = String::from_utf8_lossy(&stderr).trim().replace('\n', " ");
+    Err(ExecError::Failed { status, stderr: stderr.chars().take(MESSAGE_CHARACTERS_MAX).collect() })
+}
+
+async fn read_to_end(pipe: &pipe::Receiver) -> Result<Vec<u8>, ExecError> {
+    let (mut bytes, mut chunk) = (Vec::new(), [0; 4_096]);
+    while bytes.len() <= EXEC_OUTPUT_BYTES_MAX {
+        pipe.readable().await?;
+        match pipe.try_read(&mut chunk) {
+            Ok(0) => return Ok(bytes),
+            Ok(length) => bytes.extend_from_slice(&chunk[..length]),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Err(ExecError::OutputTooLarge)
+}

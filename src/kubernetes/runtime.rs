@@ -1,0 +1,39 @@
+//! The thread that does all I/O with the API server. It runs the watches while this node is the
+//! leader, and the requests of the reconciler threads.
+
+use super::counts::Counts;
+use super::limits::{LEADER_POLL_INTERVAL, backoff};
+use super::watch::Watch;
+use crate::panic::isolate;
+use std::sync::Arc;
+use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// Runs until the process exits.
+pub fn run(runtime: &Runtime, watches: &[Arc<Watch>], counts: &Counts) {
+    // Operations isolate their own panics. This covers the tasks that the libraries spawn.
+    for failures in 1.. {
+        let _ = isolate("kubernetes runtime", || {
+            runtime.block_on(supervise(watches, counts));
+        });
+        std::thread::sleep(backoff(failures));
+    }
+}
+
+async fn supervise(watches: &[Arc<Watch>], counts: &Counts) {
+    let problems = &counts.problems;
+    let (mut term, mut tasks) = (0, JoinSet::new());
+    loop {
+        let current = problems.turn.now();
+        if current != term {
+            term = current;
+            tasks.shutdown().await;
+            problems.clear_watch_errors();
+            for watch in watches.iter().filter(|_| term > 0) {
+                tasks.spawn(watch.clone().run(term));
+            }
+        }
+        sleep(LEADER_POLL_INTERVAL).await;
+    }
+}

@@ -1,0 +1,21 @@
+//! What the watches send to the reconciler threads.
+
+use super::objects::Object;
+
+#[derive(Debug)]
+pub struct WatchEvent {
+    /// The leader term in which the watch was started. Events of earlier terms are ignored.
+    pub term: u64,
+    pub change: Change,
+}
+
+#[derive(Debug)]
+pub enum Change {
+    /// All objects of the scope with this index.
+    Listed {
+        scope: usize,
+        objects: Vec<Object>,
+    },
+    Applied(Object),
+    Deleted(Object),
+}

@@ -1,0 +1,109 @@
+//! Responses that an API server gives only under stress. A plain HTTP front sends them, and
+//! forwards everything else to the real one.
+
+use crate::incoming::{IMPORT, wait_for};
+use crate::support::{Namespace, until, wait_for_alert, wait_for_log};
+use serde_json::json;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The arrival times of the lists and watches of Services.
+type Arrivals = Arc<Mutex<Vec<Instant>>>;
+
+enum Reply {
+    Forward,
+    /// A status line and headers, without a body.
+    Head(&'static str),
+    Never,
+}
+
+/// `reply` gets the number of the request for Services, and whether it is a watch. Other watches
+/// end immediately.
+fn start_front(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> Arrivals {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let server = format!("http://{}", listener.local_addr().expect("its address"));
+    kube.write_kubeconfig(json!({ "server": server }), &json!({}));
+    let (api, arrivals) = (kube.api, Arrivals::default());
+    let shared = arrivals.clone();
+    thread::spawn(move || {
+        let mut held = Vec::new();
+        for mut client in listener.incoming().flatten() {
+            let lines = BufReader::new(&client).lines().map_while(Result::ok);
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) else { continue };
+            let is_watch = path.contains("watch=true");
+            let reply = match path.contains("/services") {
+                true => {
+                    let mut arrivals = shared.lock().unwrap();
+                    arrivals.push(Instant::now());
+                    reply(arrivals.len() - 1, is_watch)
+                }
+                false => Reply::Forward,
+            };
+            let (head, body) = match reply {
+                Reply::Never => {
+                    held.push(client);
+                    continue;
+                }
+                Reply::Head(head) => (head, String::new()),
+                Reply::Forward if is_watch => ("200 OK", String::new()),
+                Reply::Forward => ("200 OK", api.request("GET", path, None).1.to_string()),
+            };
+            let headers = format!("Connection: close\r\nContent-Length: {}", body.len());
+            let _ = write!(client, "HTTP/1.1 {head}\r\n{headers}\r\n\r\n{body}");
+        }
+    });
+    arrivals
+}
+
+/// The time between the first request and a later one.
+fn time_until(arrivals: &Arrivals, number: usize) -> Duration {
+    until("the request arrives", || arrivals.lock().unwrap().len() > number);
+    let arrivals = arrivals.lock().unwrap();
+    arrivals[number] - arrivals[0]
+}
+
+#[test]
+fn retry_after_is_honoured() {
+    let Some(kube) = Namespace::create() else { return };
+    kube.run("orders", &["192.0.2.1"]);
+    let arrivals = start_front(&kube, |number, _| match number {
+        0 => Reply::Head("429 Too Many Requests\r\nRetry-After: 3"),
+        _ => Reply::Forward,
+    });
+    let node = kube.start(&IMPORT);
+    wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+    assert!(time_until(&arrivals, 1) > Duration::from_millis(2_900));
+    wait_for_log(&node, "HTTP 429");
+}
+
+#[test]
+fn watches_that_end_immediately_are_reopened_with_backoff() {
+    let Some(kube) = Namespace::create() else { return };
+    let arrivals = start_front(&kube, |_, _| Reply::Forward);
+    let _node = kube.start(&IMPORT);
+    // A list, a watch, and four more after 0.25, 0.5, 1 and 2 s; or a slow watch of 1 s.
+    assert!(time_until(&arrivals, 5) > Duration::from_millis(1_500));
+}
+
+#[test]
+fn watches_that_always_expire_are_listed_with_backoff() {
+    let Some(kube) = Namespace::create() else { return };
+    let arrivals = start_front(&kube, |_, is_watch| match is_watch {
+        true => Reply::Head("410 Gone"),
+        false => Reply::Forward,
+    });
+    let node = kube.start(&IMPORT);
+    assert!(time_until(&arrivals, 6) > Duration::from_millis(1_500));
+    wait_for_alert(&node, "HTTP 410");
+}
+
+#[test]
+fn a_request_without_a_response_times_out() {
+    let Some(kube) = Namespace::create() else { return };
+    start_front(&kube, |_, is_watch| if is_watch { Reply::Never } else { Reply::Forward });
+    wait_for_alert(&kube.start(&IMPORT), "no response within 15s");
+}
