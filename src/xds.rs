@@ -7,11 +7,13 @@
 //! [`task_calls`]: crate::reactor::task_calls
 
 mod bodies;
+mod cluster_names;
 mod endpoints;
 mod fields;
 pub mod limits;
 mod list_changes;
 mod names;
+mod regex;
 mod resource;
 mod routes;
 mod rule_book;
@@ -238,7 +240,7 @@ impl Session {
                 Event::Asked(None) => inbox = None,
                 Event::Changed(changes) => self.changed(&changes)?,
                 Event::Due => {
-                    let has_waited = self.is_withholding.get() && !self.xds.is_early();
+                    let has_waited = self.is_withholding.get() && self.withholding_left().is_zero();
                     if self.reader.look_again()? || has_waited {
                         self.is_withholding.set(false);
                         self.watches.iter_mut().for_each(watch::Watch::look_at_all);
@@ -257,7 +259,7 @@ impl Session {
             }
         };
         let changed = async { Event::Changed(poll_fn(|cx| self.signal.poll(cx)).await) };
-        let withheld = self.is_withholding.get().then(|| self.xds.redo.left());
+        let withheld = self.is_withholding.get().then(|| self.withholding_left());
         let rights = self.reader.is_user().then_some(RIGHTS_EVERY);
         let due = async {
             match withheld.into_iter().chain(rights).min() {

@@ -29,5 +29,9 @@ pub const AGAIN: Duration = Duration::from_millis(100);
 /// How often streams of users look whether their rights have changed.
 pub const RIGHTS_EVERY: Duration = Duration::from_secs(1);
 
+/// How long the clusters for a reconnecting state-of-the-world proxy wait for its request for
+/// endpoints, which has the names of the clusters that it uses.
+pub const RECONNECT_GRACE: Duration = Duration::from_secs(1);
+
 /// How often configs with route rules are looked for.
 pub const RULES_EVERY: Duration = Duration::from_secs(1);

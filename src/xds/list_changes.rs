@@ -66,7 +66,7 @@ async fn ask(shard_client: ShardClient, core: Core, after: Option<u64>) -> Optio
     match shard_client.ask_held(call, look(Inspection::ListUnread)).await {
         Answer::InspectionReply(reply) => match *reply {
             InspectionReply::ListChange(latest) => Some(latest),
-            other => unreachable!("{other:?} is no answer to a question for changes of a list"),
+            other => unreachable!("unexpected response to ListChange: {other:?}"),
         },
         _ => None,
     }

@@ -15,8 +15,14 @@ const DEFAULT_GROUP_SHOWN: &str = "DEFAULT-GROUP";
 /// Ends the names of routes.
 const ROUTES: &str = "_route_config";
 
-/// A dot in the name of a group: dots separate the parts.
+/// A group that is really named `DEFAULT-GROUP`.
+const HYPHENATED_GROUP: &str = "DEFAULT%2DGROUP";
+
+/// A dot in a group or namespace: dots separate the parts.
 const DOT: &str = "%2E";
+
+/// Text that would read as an escape, with its own escape. The first must be escaped first.
+const ESCAPED: [(&str, &str); 3] = [("%25", "%2525"), (DOT, "%252E"), ("%2D", "%252D")];
 
 /// Makes and reads names.
 #[derive(Debug, Clone)]
@@ -44,9 +50,10 @@ impl Names {
     pub fn host(&self, key: &ServiceKey) -> String {
         let group = match key.group() {
             DEFAULT_GROUP => DEFAULT_GROUP_SHOWN.to_owned(),
-            group => group.replace('.', DOT),
+            DEFAULT_GROUP_SHOWN => HYPHENATED_GROUP.to_owned(),
+            group => escape(group),
         };
-        format!("{}.{group}.{}{}", key.service(), key.namespace(), self.domain)
+        format!("{}.{group}.{}{}", key.service(), escape(key.namespace()), self.domain)
     }
 
     /// The cluster of a service, as proxies that ask for all get it.
@@ -62,7 +69,7 @@ impl Names {
                 port.parse::<u16>().ok()?;
                 host
             }
-            None => name.strip_suffix(ROUTES).unwrap_or(name),
+            None => name.strip_suffix(ROUTES).unwrap_or_else(|| without_port(name)),
         };
         let name = name.strip_suffix(&*self.domain).unwrap_or(name);
         let mut parts = name.rsplitn(3, '.');
@@ -74,17 +81,44 @@ impl Names {
         };
         let group = match group {
             DEFAULT_GROUP_SHOWN => DEFAULT_GROUP.to_owned(),
-            group => group.replace(DOT, "."),
+            HYPHENATED_GROUP => DEFAULT_GROUP_SHOWN.to_owned(),
+            group => unescape(group),
         };
+        let namespace = &*unescape(namespace);
         let is_short = [namespace, &group, service].iter().all(|part| part.len() <= 2_048);
         let is_whole = [namespace, &group, service].iter().all(|part| !part.trim().is_empty());
         (is_short && is_whole).then(|| ServiceKey::new(namespace, &group, service))
+    }
+
+    /// The inverse of [`Names::cluster`].
+    pub fn service_of_cluster(&self, name: &str) -> Option<ServiceKey> {
+        let (port, _) = name.strip_prefix("outbound|")?.split_once("||")?;
+        let port = port.parse().ok().filter(|port| *port > 0)?;
+        self.service(name).filter(|key| self.cluster(key, port) == name)
     }
 
     /// Which cluster routes of this name lead to.
     pub fn target(&self, routes: &str) -> Target {
         if routes.ends_with(ROUTES) { Target::OfProxy } else { Target::Plain }
     }
+}
+
+fn escape(part: &str) -> String {
+    let escape = |part: String, (text, escaped): &(&str, &str)| part.replace(text, escaped);
+    ESCAPED.iter().fold(part.to_owned(), escape).replace('.', DOT)
+}
+
+fn unescape(part: &str) -> String {
+    let unescape = |part: String, (text, escaped): &(&str, &str)| part.replace(escaped, text);
+    ESCAPED.iter().rev().fold(part.replace(DOT, "."), unescape)
+}
+
+/// gRPC targets may have a port, as in `xds:///orders:8080`. Dubbo's names have more colons.
+fn without_port(name: &str) -> &str {
+    let Some((host, port)) = name.rsplit_once(':') else { return name };
+    let is_qualified = host.matches('.').count() >= 2;
+    let last_part = host.rsplit('.').next().filter(|_| is_qualified).unwrap_or(host);
+    if port.parse::<u16>().is_ok() && !last_part.contains(':') { host } else { name }
 }
 
 #[cfg(test)]
@@ -98,6 +132,9 @@ mod tests {
             (PUBLIC, DEFAULT_GROUP, "orders"),
             ("test-1", "shop.eu_1", "com.example.Orders"),
             (PUBLIC, "g", "providers:com.example.Orders:1.0:"),
+            (PUBLIC, "DEFAULT-GROUP", "orders"),
+            ("a.b", "DEFAULT%2DGROUP", "orders:80"),
+            (PUBLIC, "a%2E.%252E%25%", "orders"),
         ] {
             let key = ServiceKey::new(namespace, group, service);
             assert_eq!(names.service(&names.host(&key)), Some(key.clone()));
@@ -112,7 +149,10 @@ mod tests {
         let (names, key) = (Names::new("nacos"), ServiceKey::new(PUBLIC, DEFAULT_GROUP, "orders"));
         let cluster = "outbound|8080||orders.DEFAULT-GROUP.public.nacos";
         assert_eq!(names.cluster(&key, 8080), cluster);
-        assert_eq!(names.service("orders"), Some(key));
+        for name in ["orders", "orders:8080", "orders.DEFAULT-GROUP.public.nacos:8080"] {
+            assert_eq!(names.service(name), Some(key.clone()), "{name}");
+        }
+        assert_eq!(names.service("providers:Orders:1").unwrap().service(), "providers:Orders:1");
     }
 
     #[test]

@@ -9,16 +9,22 @@ use super::names::Names;
 use super::rules::{self, Rules};
 use super::signal::Signal;
 use crate::executor::{Task, sleep, spawn};
+use arc_swap::ArcSwap;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::table::{Slot, Tables};
 use nacre_shards::key::{ConfigKey, PUBLIC, SLOTS, ServiceKey};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// The tag of such configs; case and hyphens do not count.
 const TAG: &str = "virtualservice";
+
+/// The last valid rules of each config on any core. A core reads configs only while it serves
+/// routes, so it may never have seen the version before an invalid one.
+static LAST_VALID: LazyLock<ArcSwap<HashMap<ConfigKey, Arc<Rules>>>> =
+    LazyLock::new(ArcSwap::default);
 
 /// The rules known to one core.
 pub struct RuleBook {
@@ -35,7 +41,7 @@ struct Inner {
     /// The tables at the last look. Only those that were replaced are read again.
     seen: Vec<Arc<Slot>>,
     configs: Configs,
-    by_service: HashMap<ServiceKey, Rc<Rules>, ahash::RandomState>,
+    by_service: HashMap<ServiceKey, Arc<Rules>, ahash::RandomState>,
 }
 
 type Configs = HashMap<ConfigKey, Known, ahash::RandomState>;
@@ -45,7 +51,7 @@ struct Known {
     slot: u32,
     md5: Md5,
     /// The latest ones that were valid.
-    rules: Option<Rc<Rules>>,
+    rules: Option<Arc<Rules>>,
 }
 
 impl RuleBook {
@@ -65,7 +71,7 @@ impl RuleBook {
     }
 
     /// The rules for requests to a service.
-    pub fn of(&self, key: &ServiceKey) -> Option<Rc<Rules>> {
+    pub fn of(&self, key: &ServiceKey) -> Option<Arc<Rules>> {
         self.inner.borrow().by_service.get(key).cloned()
     }
 
@@ -103,7 +109,7 @@ impl RuleBook {
                     let service = service.filter(|service| service.namespace() == namespace);
                     if let (Some(service), Some(rules)) = (service, &known.rules) {
                         // Of several configs the first one in order counts.
-                        inner.by_service.entry(service).or_insert_with(|| Rc::clone(rules));
+                        inner.by_service.entry(service).or_insert_with(|| Arc::clone(rules));
                     }
                 }
             }
@@ -128,21 +134,28 @@ fn read_slot(configs: &mut Configs, number: u32, slot: &Slot) -> bool {
         has_tag.then_some((&entry.key, variant))
     });
     let found: Vec<_> = found.collect();
-    let before = configs.len();
-    configs.retain(|key, known| known.slot != number || found.iter().any(|(of, _)| *of == key));
-    let mut has_changed = configs.len() != before;
+    let is_gone = |key: &ConfigKey, known: &mut Known| {
+        known.slot == number && found.iter().all(|(of, _)| *of != key)
+    };
+    let mut has_changed = false;
+    for (key, _) in configs.extract_if(is_gone) {
+        share(&key, None);
+        has_changed = true;
+    }
     for (key, variant) in found {
         let known = configs.get(key);
         if known.is_some_and(|known| known.md5 == variant.md5) {
             continue;
         }
-        let earlier = known.and_then(|known| known.rules.clone());
-        let rules = match rules::read(&variant.content()) {
-            Ok(rules) => Some(Rc::new(rules)),
-            Err(why) => {
-                let kept =
-                    if earlier.is_some() { "the last valid ones stay" } else { "none count" };
-                tracing::warn!("route rules in config {key:?} are invalid, {kept}: {why}");
+        let rules = match rules::read(&variant.content()).map(Arc::new) {
+            Ok(rules) => {
+                share(key, Some(&rules));
+                Some(rules)
+            }
+            Err(error) => {
+                let earlier = LAST_VALID.load().get(key).cloned();
+                let keeps_last_valid = earlier.is_some();
+                tracing::warn!(config = ?key, %error, keeps_last_valid, "ignoring invalid route rules");
                 earlier
             }
         };
@@ -150,6 +163,20 @@ fn read_slot(configs: &mut Configs, number: u32, slot: &Slot) -> bool {
         has_changed = true;
     }
     has_changed
+}
+
+fn share(key: &ConfigKey, rules: Option<&Arc<Rules>>) {
+    if LAST_VALID.load().get(key) == rules {
+        return;
+    }
+    LAST_VALID.rcu(|all| {
+        let mut all = HashMap::clone(all);
+        match rules {
+            Some(rules) => all.insert(key.clone(), Arc::clone(rules)),
+            None => all.remove(key),
+        };
+        all
+    });
 }
 
 async fn look_again(book: Weak<RuleBook>) {

@@ -2,6 +2,7 @@
 //! here. What is not understood makes the whole config invalid: a rule that lost one of its
 //! conditions would send requests where they must not go.
 
+use super::regex;
 use nacre_proto::xds::envoy::{
     ClusterWeight, Empty, HeaderMatcher, Number, Redirect, Regex, Route, RouteAction,
     RouteConfiguration, RouteMatch, StringMatcher, VirtualHost, WeightedClusters,
@@ -79,7 +80,7 @@ enum Text {
 struct Share {
     destination: Destination,
     #[serde(default)]
-    weight: Option<u32>,
+    weight: u32,
 }
 
 #[derive(Debug, PartialEq, Deserialize)]
@@ -118,31 +119,53 @@ pub struct Rules(Spec);
 /// What is wrong, and where.
 pub fn read(text: &str) -> Result<Rules, String> {
     if text.len() > RULES_BYTES_MAX {
-        return Err(format!("it has {} bytes, at most {RULES_BYTES_MAX}", text.len()));
+        return Err(format!("size is {} bytes, the limit is {RULES_BYTES_MAX}", text.len()));
     }
     let document: Document =
         serde_saphyr::from_str_with_options(text, options()).map_err(|error| error.to_string())?;
     if document.kind != "VirtualService" {
-        return Err(format!("kind is {}, not VirtualService", document.kind));
+        return Err(format!("kind is {}, expected VirtualService", document.kind));
     }
     if !document.api_version.starts_with("networking.istio.io/") {
         let version = document.api_version;
-        return Err(format!("apiVersion is {version}, not networking.istio.io/v1alpha3"));
+        return Err(format!("apiVersion is {version}, expected networking.istio.io/v1alpha3"));
     }
     let spec = document.spec;
     if spec.hosts.is_empty() || spec.http.is_empty() {
         return Err("spec.hosts and spec.http must not be empty".to_owned());
     }
     for (at, rule) in spec.http.iter().enumerate() {
-        let weights = rule.route.iter().map(|share| u64::from(share.weight.unwrap_or(1)));
-        if rule.route.is_empty() == rule.redirect.is_none() {
-            return Err(format!("spec.http[{at}] needs either route or redirect"));
-        }
-        if rule.redirect.is_none() && !(1..=u64::from(u32::MAX)).contains(&weights.sum()) {
-            return Err(format!("spec.http[{at}]: the weights must not all be 0"));
-        }
+        rule.validate().map_err(|error| format!("spec.http[{at}]: {error}"))?;
     }
     Ok(Rules(spec))
+}
+
+impl Rule {
+    fn validate(&self) -> Result<(), String> {
+        if self.route.is_empty() == self.redirect.is_none() {
+            return Err("expected either route or redirect".to_owned());
+        }
+        // As in Istio, a single destination receives all traffic whatever its weight.
+        let total: u64 = self.route.iter().map(|share| u64::from(share.weight)).sum();
+        if self.route.len() > 1 && !(1..=u64::from(u32::MAX)).contains(&total) {
+            return Err(format!("the weights add up to {total}, expected 1 to {}", u32::MAX));
+        }
+        for condition in &self.conditions {
+            for text in condition.uri.iter().chain(condition.headers.values()) {
+                if let Text::Regex(pattern) = text {
+                    let invalid = |error| format!("invalid regex {pattern:?}: {error}");
+                    regex::validate(pattern).map_err(invalid)?;
+                }
+            }
+            // Envoy rejects these.
+            for (name, text) in &condition.headers {
+                if name.is_empty() || matches!(text, Text::Prefix(prefix) if prefix.is_empty()) {
+                    return Err(format!("header {name:?}: the name or the prefix is empty"));
+                }
+            }
+        }
+        Ok(())
+    }
 }
 
 fn options() -> Options {
@@ -196,9 +219,10 @@ fn route(rule: &Rule, condition: &Condition, cluster: &impl Fn(&str) -> String) 
         let redirect = Redirect { host_redirect: to.authority.clone(), path_redirect: path };
         return Route { r#match: found, redirect: Some(redirect), ..Route::default() };
     }
-    let shares = rule.route.iter().map(|share| ClusterWeight {
+    let shares = rule.route.iter().filter(|share| share.weight > 0 || rule.route.len() == 1);
+    let shares = shares.map(|share| ClusterWeight {
         name: cluster(&share.destination.host),
-        weight: Some(Number { value: share.weight.unwrap_or(1) }),
+        weight: Some(Number { value: share.weight }),
     });
     let mut shares: Vec<_> = shares.collect();
     let alone = if shares.len() == 1 { shares.pop().map(|of| of.name) } else { None };
@@ -287,13 +311,28 @@ mod tests {
     }
 
     #[test]
+    fn an_absent_weight_is_zero() {
+        let made =
+            routes("  - route: [{destination: {host: a}}, {destination: {host: b}, weight: 1}]");
+        assert_eq!(made[0].route.as_ref().and_then(|it| it.cluster.as_deref()), Some("to-b"));
+    }
+
+    #[test]
     fn what_is_not_understood_is_named() {
         let route = "route: [{destination: {host: a}}]";
         for (http, reason) in [
             (format!("  - {route}\n    mirror: {{host: b}}\n"), "mirror"),
             (format!("  - {route}\n    match: [{{method: {{exact: GET}}}}]\n"), "method"),
             ("  - match: []\n".to_owned(), "either route or redirect"),
-            ("  - route: [{destination: {host: a}, weight: 0}]\n".to_owned(), "weights"),
+            (
+                "  - route: [{destination: {host: a}}, {destination: {host: b}}]\n".to_owned(),
+                "weights",
+            ),
+            (format!("  - {route}\n    match: [{{uri: {{regex: '*.js'}}}}]\n"), "invalid regex"),
+            (
+                format!("  - {route}\n    match: [{{headers: {{a: {{regex: '('}}}}}}]\n"),
+                "invalid regex",
+            ),
             ("  - route: [{destination: {host: a, subset: v1}}]\n".to_owned(), "subset"),
         ] {
             let refused = read(&format!("{HEAD}{http}")).expect_err(reason);

@@ -1,6 +1,7 @@
 //! A service as istiod knows it: a `ServiceEntry`, also wrapped with metadata.
 
 use super::endpoints;
+use super::names::Names;
 use super::resource::Resource;
 use super::service_state::Protocol;
 use nacre_proto::client::Instance;
@@ -10,8 +11,9 @@ use nacre_proto::xds::istio::{
     self, MESH_INTERNAL, Metadata, SERVICE_ENTRY, STATIC, ServiceEntry, ServicePort, Timestamp,
     WorkloadEntry,
 };
-use nacre_shards::key::ServiceKey;
-use std::collections::BTreeMap;
+use nacre_shards::config::md5::Md5;
+use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 
 /// The longest label of a host's name, and the longest name.
@@ -26,7 +28,7 @@ pub struct Entry {
 }
 
 /// What an entry is made of besides instances.
-pub struct Of {
+pub struct EntryParams {
     pub host: String,
     pub port: u16,
     pub protocol: Protocol,
@@ -37,7 +39,7 @@ pub struct Of {
 /// Istio refuses entries whose host is no name of DNS. So other characters become `-`; `None` if
 /// the name is too long.
 pub fn host(name: &str) -> Option<String> {
-    let name = name.replace("%2E", ".");
+    let name = name.replace("%2E", ".").replace("%2D", "-");
     let fits = |byte: char| byte.is_ascii_alphanumeric() || byte == '.';
     let host: String = name.chars().map(|byte| if fits(byte) { byte } else { '-' }).collect();
     let labels: Vec<&str> = host.split('.').map(|label| label.trim_matches('-')).collect();
@@ -46,7 +48,34 @@ pub fn host(name: &str) -> Option<String> {
     is_host.then(|| labels.join("."))
 }
 
-pub fn make(key: &ServiceKey, of: &Of, instances: &[Instance]) -> Entry {
+/// The services whose host is also that of another one, ignoring case. Istio would merge their
+/// endpoints. The service whose name is closest to the host keeps it, on every node.
+pub fn displaced(names: &Names, services: &BTreeSet<ServiceKey>) -> BTreeSet<ServiceKey> {
+    let (mut holders, mut displaced) = (HashMap::new(), BTreeSet::new());
+    for key in services {
+        let name = names.host(key);
+        let Some(host) = host(&name) else { continue };
+        let capitals = key.service().bytes().filter(u8::is_ascii_uppercase).count();
+        let rank = ((host != name, capitals, key.group() != DEFAULT_GROUP), key);
+        let holder = holders.entry(host.to_ascii_lowercase()).or_insert(rank);
+        if *holder != rank {
+            displaced.insert(rank.max(*holder).1.clone());
+            *holder = rank.min(*holder);
+        }
+    }
+    displaced
+}
+
+/// The host of a displaced service: its first label ends with a hash of the service's name.
+pub fn unique_host(host: &str, key: &ServiceKey) -> String {
+    const HASH_DIGITS: usize = 8;
+    let (first, rest) = host.split_once('.').unwrap_or((host, ""));
+    let first = &first[..first.len().min(LABEL_BYTES_MAX - HASH_DIGITS - 1)];
+    let hash = Md5::of(&format!("{}/{}/{}", key.namespace(), key.group(), key.service())).hex();
+    format!("{first}-{}.{rest}", String::from_utf8_lossy(&hash[..HASH_DIGITS]))
+}
+
+pub fn make(key: &ServiceKey, of: &EntryParams, instances: &[Instance]) -> Entry {
     let port_name = of.protocol.name();
     let endpoints = endpoints::usable(instances).into_iter().map(|usable| WorkloadEntry {
         address: usable.ip.to_string(),

@@ -3,6 +3,8 @@
 
 use super::limits::{AGAIN, CHANGES_KEPT, LOOK_SHARE};
 use super::list_changes::ListChanges;
+use super::names::Names;
+use super::service_entry;
 use super::signal::Signal;
 use crate::executor::{Task, now, sleep, spawn};
 use crate::reactor::shard_client::ShardClient;
@@ -11,7 +13,7 @@ use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply, Wanted};
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::{Rc, Weak};
 
@@ -35,6 +37,9 @@ pub struct List {
     changes: VecDeque<(ServiceKey, bool)>,
     /// Number of the latest change.
     latest: u64,
+    /// See [`service_entry::displaced`]. Computed on demand; the earlier result is for the log.
+    displaced: OnceCell<BTreeSet<ServiceKey>>,
+    displaced_before: BTreeSet<ServiceKey>,
 }
 
 impl List {
@@ -50,12 +55,29 @@ impl List {
         Some(self.changes.iter().skip(skip))
     }
 
+    /// Whether another service has this one's host in Istio.
+    pub fn is_displaced(&self, names: &Names, key: &ServiceKey) -> bool {
+        let find = || {
+            let displaced = service_entry::displaced(names, &self.names);
+            for key in displaced.difference(&self.displaced_before) {
+                let host = service_entry::host(&names.host(key)).unwrap_or_default();
+                let host = service_entry::unique_host(&host, key);
+                tracing::warn!(service = key.text(), %host, "ServiceEntry host collision; adding a hash to the host");
+            }
+            displaced
+        };
+        self.displaced.get_or_init(find).contains(key)
+    }
+
     /// Takes the names that a look has found. Returns whether something is new.
     fn take(&mut self, found: BTreeSet<ServiceKey>) -> bool {
         let come = found.difference(&self.names).map(|key| (key.clone(), true));
         let gone = self.names.difference(&found).map(|key| (key.clone(), false));
         let changes: Vec<_> = come.chain(gone).collect();
         let is_new = !changes.is_empty() || !self.is_known;
+        if is_new && let Some(displaced) = self.displaced.take() {
+            self.displaced_before = displaced;
+        }
         self.latest += changes.len() as u64;
         self.changes.extend(changes);
         let over = self.changes.len().saturating_sub(CHANGES_KEPT);

@@ -61,7 +61,8 @@ pub struct ServiceState {
     endpoints: Content,
     /// `None` inside: the same.
     endpoints_by_weight: OnceCell<Option<Content>>,
-    entry: OnceCell<Option<service_entry::Entry>>,
+    /// With the plain host, and with the unique one.
+    entries: [OnceCell<Option<service_entry::Entry>>; 2],
 }
 
 impl ServiceState {
@@ -94,7 +95,7 @@ impl ServiceState {
             cluster: Content::new(cluster(protocol).encode_to_vec()),
             endpoints: Content::new(assignment.encode_to_vec()),
             endpoints_by_weight: OnceCell::new(),
-            entry: OnceCell::new(),
+            entries: Default::default(),
         }
     }
 
@@ -122,14 +123,27 @@ impl ServiceState {
 
     /// `None` if the service has no port yet, or a name that no host can have. `since` is when it
     /// was seen first, Unix ms.
-    pub fn entry(&self, names: &Names, since: u64) -> Option<&service_entry::Entry> {
+    pub fn entry(
+        &self,
+        names: &Names,
+        since: u64,
+        is_displaced: bool,
+    ) -> Option<&service_entry::Entry> {
         let make = || {
             let host = service_entry::host(&names.host(&self.key)).filter(|_| self.port > 0)?;
+            let host =
+                if is_displaced { service_entry::unique_host(&host, &self.key) } else { host };
+            let host = service_entry::host(&host)?;
             let instances = instances(&self.view);
-            let of = service_entry::Of { host, port: self.port, protocol: self.protocol, since };
+            let of = service_entry::EntryParams {
+                host,
+                port: self.port,
+                protocol: self.protocol,
+                since,
+            };
             Some(service_entry::make(&self.key, &of, &instances))
         };
-        self.entry.get_or_init(make).as_ref()
+        self.entries[usize::from(is_displaced)].get_or_init(make).as_ref()
     }
 }
 

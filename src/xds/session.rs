@@ -1,13 +1,15 @@
 //! What one stream follows, and its next response.
 
 use super::Xds;
-use super::limits::{RESOURCES_PER_STREAM_MAX, RESPONSE_BYTES};
+use super::cluster_names::ClusterNames;
+use super::limits::{RECONNECT_GRACE, RESOURCES_PER_STREAM_MAX, RESPONSE_BYTES};
 use super::names::Target;
 use super::resource::{Content, Resource};
 use super::routes;
 use super::services::Service;
 use super::signal::{Changes, Signal};
 use super::watch::{Entry, Kind, Protocol, Watch};
+use crate::executor::now;
 use crate::grpc::Status;
 use crate::telemetry::counter::Counter;
 use crate::typed_api::{Reader, Refusal};
@@ -17,6 +19,7 @@ use nacre_shards::key::ServiceKey;
 use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 /// See the head of this file.
 pub struct Session {
@@ -39,6 +42,9 @@ pub struct Session {
     has_routes: bool,
     /// Something is not told yet, because this node has just started.
     pub is_withholding: Cell<bool>,
+    pub cluster_names: ClusterNames,
+    /// Until when a reconnecting proxy may still name its clusters. See [`RECONNECT_GRACE`].
+    pub grace_end: Option<Instant>,
     responses: u64,
 }
 
@@ -101,6 +107,8 @@ impl Session {
             seen: None,
             has_routes: false,
             is_withholding: Cell::new(false),
+            cluster_names: ClusterNames::default(),
+            grace_end: Some(now() + RECONNECT_GRACE),
             responses: 0,
         }
     }
@@ -159,7 +167,7 @@ impl Session {
     fn service(&self, key: &ServiceKey) -> Outcome<Rc<Service>> {
         self.xds.services.follow(key).map_err(|_| {
             self.xds.metrics.inc(Counter::LimitXdsServices);
-            let text = "the streams of this core follow too many services already";
+            let text = "the limit of watched services on this core is reached";
             Refusal::new(Status::ResourceExhausted, text)
         })
     }
@@ -221,6 +229,21 @@ impl Session {
         Ok(())
     }
 
+    /// Ends the wildcard subscription of a type.
+    pub fn remove_all(&mut self, at: usize) {
+        self.watches[at].is_wildcard = false;
+        let entries = self.watches[at].entries.iter().filter(|(_, entry)| entry.is_of_all);
+        for key in entries.map(|(key, _)| Rc::clone(key)).collect::<Vec<_>>() {
+            self.remove(at, &key);
+        }
+    }
+
+    /// How long a response that would take something from a reconnecting client is still withheld.
+    pub fn withholding_left(&self) -> Duration {
+        let grace = self.grace_end.map(|end| end.saturating_duration_since(now()));
+        self.xds.redo.left().max(grace.unwrap_or_default())
+    }
+
     /// Notes what has changed.
     pub fn changed(&mut self, changes: &Changes) -> Outcome<()> {
         for id in &changes.services {
@@ -254,6 +277,10 @@ impl Session {
         for at in 0..self.watches.len() {
             if !of_all(&self.watches[at]) {
                 continue;
+            }
+            if self.watches[at].kind == Kind::ServiceEntry {
+                // The host of a service depends on the names of the others.
+                self.watches[at].look_at_all();
             }
             let changes = match &changes {
                 Some(changes) => changes.clone(),
@@ -297,13 +324,17 @@ impl Session {
         }
         let resource = match watch.kind {
             Kind::Cluster if entry.is_of_all && state.port == 0 => None,
-            Kind::Cluster if entry.is_of_all => Some(state.cluster(&state.cluster_name)),
+            Kind::Cluster if entry.is_of_all => {
+                Some(state.cluster(&self.cluster_names.get(&service.key, &state)))
+            }
             Kind::Cluster => Some(state.cluster(key)),
             Kind::Endpoints if self.is_grpc => Some(state.endpoints_by_weight(key)),
             Kind::Endpoints => Some(state.endpoints(key)),
             Kind::Routes => return self.routes(key, &service.key),
             Kind::ServiceEntry => {
-                let entry = state.entry(&self.xds.names, service.since());
+                let is_displaced =
+                    self.xds.directory.list().is_displaced(&self.xds.names, &service.key);
+                let entry = state.entry(&self.xds.names, service.since(), is_displaced);
                 entry.map(|entry| match self.protocol {
                     Protocol::Delta => Rc::clone(&entry.bare),
                     _ => Rc::clone(&entry.wrapped),
@@ -323,7 +354,7 @@ impl Session {
             }
             let state = self.xds.services.known(to).and_then(|service| service.state());
             is_open.set(is_open.get() || state.is_none());
-            state.map(|state| (*state.cluster_name).to_owned()).unwrap_or_default()
+            state.map(|state| (*self.cluster_names.get(to, &state)).to_owned()).unwrap_or_default()
         };
         let routes = match self.xds.rules.of(service) {
             Some(rules) => rules.routes(|host| {
@@ -397,8 +428,11 @@ impl Session {
         if !is_news {
             return None;
         }
-        if watch.known_sum.is_some_and(|known| known != watch.sum) && self.xds.is_early() {
-            // It has something that is not here yet.
+        let may_name_clusters = watch.kind == Kind::Cluster && watch.is_wildcard;
+        let must_wait =
+            self.xds.is_early() || (may_name_clusters && !self.withholding_left().is_zero());
+        if watch.known_sum.is_some_and(|known| known != watch.sum) && must_wait {
+            // The client has something that is not here yet, or has it under another name.
             self.is_withholding.set(true);
             return None;
         }

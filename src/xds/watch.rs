@@ -103,6 +103,8 @@ pub struct Watch {
     pub url: String,
     pub kind: Kind,
     pub is_wildcard: bool,
+    /// A request has had names, or `*`. From then on, an empty list no longer means all.
+    pub has_named: bool,
     /// By the name that the client asked for, or by the key of a service if it asked for all. In
     /// order, so that streams with the same resources send the same.
     pub entries: BTreeMap<Rc<str>, Entry>,

@@ -4,7 +4,7 @@ use super::fields::{digest_names, is_of_grpc, split_names};
 use super::limits::TYPES_PER_STREAM_MAX;
 use super::resource::Version;
 use super::session::Session;
-use super::watch::{Protocol, Watch};
+use super::watch::{Kind, Protocol, Watch};
 use crate::grpc::Status;
 use crate::telemetry::counter::Counter;
 use crate::typed_api::Refusal;
@@ -26,7 +26,7 @@ const ALL: &str = "*";
 type Outcome<T> = Result<T, Refusal>;
 
 fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
-    M::decode(message).map_err(|error| Refusal::invalid("", format!("malformed: {error}")))
+    M::decode(message).map_err(|error| Refusal::invalid("", format!("malformed request: {error}")))
 }
 
 impl Session {
@@ -71,7 +71,7 @@ impl Session {
         }
         if self.watches.len() >= TYPES_PER_STREAM_MAX {
             self.xds.metrics.inc(Counter::LimitXdsResources);
-            let text = format!("a stream may ask for {TYPES_PER_STREAM_MAX} types");
+            let text = format!("a stream may subscribe to at most {TYPES_PER_STREAM_MAX} types");
             return Err(Refusal::new(Status::ResourceExhausted, text));
         }
         self.watches.push(Watch::new(url));
@@ -82,8 +82,8 @@ impl Session {
     fn refused(&self, at: usize, error: Option<xds::Status>) {
         if let Some(error) = error {
             self.xds.metrics.inc(Counter::XdsRefused);
-            let (of, why) = (&self.watches[at].url, error.message);
-            tracing::warn!("a client has refused resources of {of}: {why}");
+            let (type_url, error) = (&self.watches[at].url, error.message);
+            tracing::warn!(%type_url, ?error, "xDS client rejected a response");
         }
     }
 
@@ -112,9 +112,20 @@ impl Session {
         split_names(message, |name| names.push(name));
         let names: Result<HashSet<&str>, _> = names.into_iter().map(str::from_utf8).collect();
         let names = names.map_err(|_| Refusal::invalid("resource_names", "a name is not UTF-8"))?;
-        let is_of_all = names.contains(ALL) || (names.is_empty() && (is_new || watch.is_wildcard));
-        if is_of_all && !watch.is_wildcard && watch.kind.has_wildcard() {
-            self.add_all(at)?;
+        watch.has_named |= !names.is_empty();
+        let is_of_all = names.contains(ALL) || !watch.has_named;
+        let is_first_for_endpoints = is_new && watch.kind == Kind::Endpoints;
+        match (is_of_all, watch.is_wildcard) {
+            (true, false) if watch.kind.has_wildcard() => self.add_all(at)?,
+            (false, true) => {
+                // The next response waits for the named resources, so that none is dropped.
+                watch.is_owed = true;
+                self.remove_all(at);
+            }
+            _ => {}
+        }
+        if is_first_for_endpoints {
+            self.adopt_cluster_names(&names);
         }
         let entries = self.watches[at].entries.iter().filter(|(_, entry)| !entry.is_of_all);
         let gone = entries.filter(|(key, _)| !names.contains(&***key));
@@ -129,6 +140,19 @@ impl Session {
         Ok(())
     }
 
+    /// A reconnecting state-of-the-world proxy names its clusters only in its request for
+    /// endpoints. That counts as long as its request for clusters has no response.
+    fn adopt_cluster_names(&mut self, names: &HashSet<&str>) {
+        self.grace_end = None;
+        let has_returned = |watch: &Watch| {
+            watch.kind == Kind::Cluster && watch.is_wildcard && watch.has_returned()
+        };
+        if self.watches.iter().any(has_returned) {
+            names.iter().for_each(|name| self.cluster_names.adopt(&self.xds.names, name));
+            self.watches.iter_mut().for_each(Watch::look_at_all);
+        }
+    }
+
     fn asked_delta(&mut self, request: DeltaDiscoveryRequest) -> Outcome<()> {
         let (at, is_new) = self.watch(request.type_url)?;
         self.refused(at, request.error_detail);
@@ -141,17 +165,19 @@ impl Session {
             if subscribe.is_empty() {
                 subscribe.push(ALL.to_owned());
             }
+            if self.watches[at].kind == Kind::Cluster {
+                let named: HashSet<&str> = subscribe.iter().map(String::as_str).collect();
+                let known = self.watches[at].known.keys();
+                let of_wildcard = known.filter(|name| !named.contains(&***name));
+                of_wildcard.for_each(|name| self.cluster_names.adopt(&self.xds.names, name));
+            }
         }
         for name in request.resource_names_unsubscribe {
             if name != ALL {
                 self.remove(at, &name);
                 continue;
             }
-            self.watches[at].is_wildcard = false;
-            let entries = self.watches[at].entries.iter().filter(|(_, entry)| entry.is_of_all);
-            for key in entries.map(|(key, _)| Rc::clone(key)).collect::<Vec<_>>() {
-                self.remove(at, &key);
-            }
+            self.remove_all(at);
             self.watches[at].lost.clear();
         }
         for name in subscribe {

@@ -257,6 +257,73 @@ fn a_restart_changes_nothing_for_a_proxy() {
 }
 
 #[test]
+fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
+    let mut server = server();
+    register(&server, "orders", 8081, "");
+    let name = cluster_of("orders", 8081);
+    let mut whole = Stream::open(&server, WHOLE);
+    whole.ask(CLUSTERS, &[]);
+    let first = whole.next();
+    assert_eq!(clusters(&first), [name.as_str()]);
+    register(&server, "orders", 8080, "");
+    server.kill();
+    server.start_again();
+    let mut whole: Stream<DiscoveryResponse> = Stream::open(&server, WHOLE);
+    whole.send(&DiscoveryRequest { version_info: first.version_info, ..request(CLUSTERS, &[]) });
+    whole.ask(ENDPOINTS, &[&name]);
+    let response = std::iter::repeat_with(|| whole.next()).find(|it| it.type_url == CLUSTERS);
+    assert_eq!(clusters(&response.expect("clusters")), [name.as_str()]);
+    whole.ask(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
+    let response = std::iter::repeat_with(|| whole.next()).find(|it| it.type_url == ROUTES);
+    assert_eq!(targets(&response.expect("routes")), [name.as_str()]);
+    let mut delta: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
+    delta.send(&DeltaDiscoveryRequest {
+        type_url: CLUSTERS.to_owned(),
+        initial_resource_versions: [(name.clone(), "1".to_owned())].into(),
+        ..DeltaDiscoveryRequest::default()
+    });
+    let response = delta.next();
+    assert_eq!((&response.resources[0].name, response.removed_resources.len()), (&name, 0));
+}
+
+#[test]
+fn a_wildcard_ends_when_a_request_has_only_names() {
+    let server = server();
+    register(&server, "orders", 80, "");
+    register(&server, "users", 80, "");
+    let mut stream = Stream::open(&server, WHOLE);
+    stream.ask(CLUSTERS, &[]);
+    let all = stream.next();
+    assert_eq!(clusters(&all).len(), 2);
+    stream.accept(&all, &["orders"]);
+    assert_eq!(clusters(&stream.next()), ["orders"]);
+}
+
+#[test]
+fn similar_services_have_distinct_names() {
+    let server = server();
+    for (service, port) in [("orders", 1), ("Orders", 2), ("order-api", 3), ("order_api", 4)] {
+        register(&server, service, port, "");
+    }
+    register(&server, "orders", 5, "&groupName=DEFAULT-GROUP");
+    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, WHOLE);
+    stream.ask(ENTRIES, &[]);
+    let mut ports = BTreeMap::new();
+    for any in stream.next().resources {
+        let body = istio::Resource::decode(&any.value[..]).expect("a resource").body;
+        let entry = ServiceEntry::decode(&body.expect("a body").value[..]).expect("an entry");
+        ports.insert(entry.hosts[0].to_ascii_lowercase(), entry.ports[0].number);
+    }
+    let port = |service| ports[&format!("{service}.default-group.public.nacos")];
+    assert_eq!((ports.len(), port("orders"), port("order-api")), (5, 1, 3));
+    let name = "outbound|5||orders.DEFAULT%2DGROUP.public.nacos";
+    stream.ask(CLUSTERS, &[]);
+    assert!(clusters(&stream.next()).iter().any(|it| it == name));
+    stream.ask(ENDPOINTS, &[name]);
+    assert_eq!(endpoints(&stream.next())[name], [(5, 1)]);
+}
+
+#[test]
 fn istiod_gets_service_entries_and_empty_lists_of_all_else() {
     let server = server();
     register(&server, "user_api", 8080, "&metadata=protocol%3Dgrpc%2Cversion%3Dv1");
@@ -373,6 +440,14 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     publish(&rules("{mirror: {host: next}}"));
     until("the reason is logged", || server.log_tail().contains("unknown field `mirror`"));
     assert_eq!(stream.next_within(QUIET), None, "the last valid rules stay");
+    publish(&rules(&format!("{{match: [{{uri: {{regex: '*.js'}}}}], {}}}", to("orders"))));
+    until("the regex is logged", || server.log_tail().contains("invalid regex"));
+    // Some of these streams are on another core.
+    for _ in 0..8 {
+        let mut later = Stream::open(&server, WHOLE);
+        later.ask(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
+        assert_eq!(targets(&later.next()), [cluster_of("next", 81), cluster_of("orders", 80)]);
+    }
     must(&server, "DELETE", "/nacos/v1/cs/configs?dataId=orders-rules&group=g");
     assert_eq!(targets(&stream.next()), [cluster_of("orders", 80)]);
 }
