@@ -12,17 +12,21 @@
 
 mod blocking;
 mod connect;
+mod deadline;
 mod descriptors;
 #[cfg(test)]
 pub mod simulated;
+mod task_local;
 mod tasks;
 mod threads;
 mod timers;
 
 pub use async_task::Task;
-pub use blocking::run_blocking;
+pub use blocking::{run_blocking, run_tenant_job};
 pub use connect::{connect, within};
+pub use deadline::{resolve, resolve_blocking, with_socket_deadline};
 pub use descriptors::{EventFlags, Listener, Pollable, Watched, watch};
+pub use task_local::with_task_local;
 pub use threads::{Thread, spawn_thread};
 pub use timers::{Sleep, sleep};
 
@@ -51,6 +55,7 @@ struct Local {
     timers: Timers,
     descriptors: Descriptors,
     blocking: blocking::Worker,
+    tenant_jobs: blocking::Worker,
     /// The CPUs that the process may use; this thread may be pinned to one of them.
     cpus: Option<CpuSet>,
     rounds: Cell<u32>,
@@ -102,7 +107,8 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
         tasks: Tasks::new(Arc::clone(&remote)),
         root: Arc::new(Root::new(remote)),
         timers: Timers::default(),
-        blocking: blocking::Worker::default(),
+        blocking: blocking::Worker::new("beside"),
+        tenant_jobs: blocking::Worker::new("jobs"),
         cpus,
         rounds: Cell::new(0),
     });

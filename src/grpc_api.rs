@@ -3,6 +3,7 @@
 //! It makes no decisions: which types are served, in which order a call is refused
 //! (`grpc-protocol.md` 4) and the answers are defined in `proto` and `shards`.
 
+pub mod audit;
 pub mod route;
 pub mod standard;
 pub mod stream;

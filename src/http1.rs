@@ -38,16 +38,6 @@ pub struct Ends {
     pub patience: DeadlineExtension,
 }
 
-/// Runs long work on a helper thread of the core, one job at a time. The thread runs at low
-/// priority, so that it does not take CPU time from the cores where there are no spare CPUs.
-pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    let work = move || {
-        stand_back();
-        work()
-    };
-    executor::run_blocking(work).await
-}
-
 /// Lowers the priority of the calling thread: it gets a tenth of the CPU time of a core's thread
 /// that competes with it. Failing to do so is harmless.
 pub fn stand_back() {

@@ -5,6 +5,7 @@
 //! services and instances are in `nacre_shards`, not here.
 
 mod address;
+mod audit;
 mod catalog;
 mod client;
 mod cluster;
@@ -43,7 +44,7 @@ use crate::http1::body::{self, BodyRefusal, Room};
 use crate::http1::form::{self, Form};
 use crate::http1::reply::{self, Reply};
 use crate::http1::{Ends, Incoming, Method, Request, StatusCode, header, limits, pause};
-use crate::plugins::audit;
+use crate::plugins::audit::{Request as AuditRequest, scope};
 use crate::reactor::core_query::CoreQuery;
 use crate::reactor::read_barrier::ReadBarrier;
 use crate::reactor::shard_client::ShardClient;
@@ -70,6 +71,7 @@ use nacre_shards::naming::view::{Filter, View};
 use route::{Found, Label, Route, Routes};
 use service_detail::ServiceForm;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -220,6 +222,7 @@ pub struct Api {
     room: Room,
     searches: config::Permits,
     exports: config::Permits,
+    imports: config::Permits,
     /// Whether it serves the console's own port.
     is_console: bool,
     /// What every path on its port starts with.
@@ -252,6 +255,7 @@ impl Api {
             room: Room::new(limits::BODY_BYTES_CORE_MAX),
             searches: config::Permits::of_searches(counted.0.clone()),
             exports: config::Permits::of_exports(counted.0.clone()),
+            imports: config::Permits::of_imports(counted.0.clone()),
             is_console: false,
             context_path,
             core_query,
@@ -286,7 +290,8 @@ impl Api {
         let (head, body) = request.into_parts();
         let path = head.uri.path();
         if let Err(reason) = sites::check(&head, self.facts.hosts.as_deref()) {
-            return response::error(StatusCode::FORBIDDEN, reason, path);
+            audit::deny_site(&self, &head, ends.peer.ip(), reason);
+            return response::secured(response::error(StatusCode::FORBIDDEN, reason, path), false);
         }
         if let Some(page) = self.page(&head) {
             return page;
@@ -300,11 +305,7 @@ impl Api {
             Found::OtherMethods(rows, at) => self.other_method(&head.method, path, rows, &at),
             Found::Nothing => self.nothing_there(&head.method, path),
         };
-        let mut reply = reply::and(reply, header::CACHE_CONTROL, "no-cache, no-store");
-        if self.is_console {
-            const POLICY: &str = "script-src 'self'";
-            reply = reply::and(reply, header::CONTENT_SECURITY_POLICY, POLICY);
-        }
+        let reply = response::secured(reply, self.is_console);
         let reply = reply::compressed(reply, text_of(&head, header::ACCEPT_ENCODING));
         let took_us = epoch.elapsed_us().saturating_sub(begun_us);
         counted.path(number, head.method.as_str(), reply.status().as_u16(), took_us);
@@ -396,7 +397,9 @@ impl Api {
             let reach = Box::pin(rights::reach(self, route, &input)).await;
             allowed = reach.map(|reach| input.reach = reach);
         }
+        let audited = audit::request(self, (route, &input), ends.peer.ip(), allowed.err());
         if let Err(denial) = allowed {
+            audited.inspect(|audited| audited.finish(denial.status()));
             let is_poll = matches!(route.endpoint, Endpoint::Config(config::Op::Poll));
             if is_poll || denial.status() == 503 {
                 // Some clients poll again at once (`http-api.md` 15.2).
@@ -406,12 +409,17 @@ impl Api {
             self.watch(&input, &denied);
             return denied;
         }
-        self.carry_out(route, &input).await
+        self.carry_out(route, &input, audited).await
     }
 
     /// Handles a request that is allowed.
-    async fn carry_out(&self, route: &Route, input: &Input<'_>) -> Reply {
-        let reply = match self.call(route.endpoint, input).await {
+    async fn carry_out(
+        &self,
+        route: &Route,
+        input: &Input<'_>,
+        audited: Option<Rc<AuditRequest>>,
+    ) -> Reply {
+        let reply = match scope(audited.clone(), pin!(self.call(route.endpoint, input))).await {
             Ok(reply) => reply,
             Err(refused) => {
                 if refused.reason == Reason::Busy {
@@ -422,11 +430,7 @@ impl Api {
             }
         };
         self.watch(input, &reply);
-        if audit::is_on() && rights::is_lasting_write(route, &input.method) {
-            let user = input.who.as_ref().map_or("", |who| &who.user.name);
-            let what = format_args!("{} {}", input.method, route.path);
-            audit::note(user, input.source, what, input.form.iter(), reply.status().as_u16());
-        }
+        audited.inspect(|audited| audited.finish(reply.status().as_u16()));
         reply
     }
 
@@ -449,7 +453,7 @@ impl Api {
             Endpoint::HostList => instance::hosts(self, input).await,
             Endpoint::InstanceBeat => instance::beat(self, input).await,
             Endpoint::Config(op) => config::answer(self, op, input).await,
-            rarer => Box::pin(self.call_rarer(rarer, input)).await,
+            rarer => input.tenant().scope(Box::pin(self.call_rarer(rarer, input)).as_mut()).await,
         }
     }
 

@@ -2,6 +2,7 @@
 //! its data directory, and a stopped one through its files. Both give the same answer, as far as
 //! the files contain it.
 
+mod audit;
 pub mod backup;
 pub mod client;
 pub mod display;

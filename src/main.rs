@@ -20,7 +20,7 @@ fn main() -> ExitCode {
     match serve() {
         Ok(code) => code,
         Err(failure) => {
-            eprintln!("nacre: {}", failure.text);
+            eprintln!("nacre: {}", nacre::escape::output(&failure.text));
             ExitCode::from(failure.exit)
         }
     }

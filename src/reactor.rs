@@ -2,6 +2,7 @@
 //! lanes to other cores.
 
 mod answers;
+mod audit;
 pub mod core_query;
 pub mod core_state;
 pub mod datagram;

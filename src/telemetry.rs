@@ -4,6 +4,7 @@ pub mod counter;
 pub mod exposition;
 pub mod health;
 pub mod log;
+mod log_escape;
 pub mod members;
 pub mod metrics;
 pub mod process;

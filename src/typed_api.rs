@@ -7,6 +7,7 @@
 //! [`task_calls`]: crate::reactor::task_calls
 
 mod access;
+mod audit;
 mod config;
 mod events;
 mod feeds;
@@ -21,6 +22,7 @@ use crate::clock::redo::Redo;
 use crate::executor::sleep;
 use crate::grpc::{Kind, Method, Status};
 use crate::plugins::Plugins;
+use crate::plugins::audit::{is_on as is_audited, scope};
 use crate::plugins::limits::{Limits, Point};
 use crate::reactor::read_barrier::ReadBarrier;
 use crate::reactor::shard_client::ShardClient;
@@ -39,7 +41,7 @@ use nacre_shards::message::answer;
 pub use reader::Reader;
 pub use refusal::Refusal;
 use std::future::Future;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,6 +141,12 @@ impl Handler for Rc<TypedApi> {
             _ => naming::registration_asked(message),
         };
         match asked {
+            // A task attributes the write to its caller.
+            Ok((message::call::Call::Register { instance, .. }, _))
+                if !instance.ephemeral && is_audited() =>
+            {
+                return Some(reply);
+            }
             Ok((call, answered)) => {
                 let api = Rc::clone(self);
                 let then = move |answer| reply.end(said(answered.message(&api, answer)));
@@ -185,7 +193,10 @@ fn serve(
             return call.client.end(Said::Fail { status, text, details: Vec::new() });
         }
         let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer };
-        let answered = work(&caller, &call.message, &call.client).await;
+        let audited = audit::request(op, call.peer);
+        let answered =
+            scope(audited.clone(), pin!(work(&caller, &call.message, &call.client))).await;
+        audited.inspect(|audited| audit::finish(audited, &answered));
         call.client.end(said(answered));
     }
 }

@@ -23,7 +23,7 @@ pub enum Module {
 
 /// Makes [`Kind`] and [`Request`] from a table with a row for each request that has a handler: its
 /// variant and type, the type names on the wire, its module, the point at which its rate is limited
-/// (`plugins.md` 7.4; `""`: Nacos has none), and the members that failures have as well. The
+/// (`wire/plugins.md` 7.4; `""`: Nacos has none), and the members that failures have as well. The
 /// frequent ones come first, since names are compared in this order.
 macro_rules! requests {
     ($(

@@ -146,8 +146,8 @@ impl HomeState {
             Message::Setup { conn, client_ip, setup } => {
                 self.set_up(conn, client_ip, &setup, turn);
             }
-            Message::Call { conn, stream, app: _, tag, request } => {
-                self.call(Waiter { conn, stream }, tag, request, turn);
+            Message::Call { conn, stream, app: _, tag, author, request } => {
+                self.call(Waiter { conn, stream }, tag, author.as_deref(), request, turn);
             }
             Message::Denied { conn, stream, kind, denial } => {
                 self.denied(Waiter { conn, stream }, kind, denial, turn);

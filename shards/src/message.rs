@@ -66,6 +66,8 @@ pub enum Message<'a> {
         stream: u32,
         app: Option<&'a str>,
         tag: Option<&'a str>,
+        /// The authenticated user of a durable write.
+        author: Option<Box<str>>,
         request: Result<Option<Request<'a>>, String>,
     },
     /// A unary call whose body was parsed and whose user has no permission. It is answered after

@@ -39,7 +39,9 @@ impl DataKey {
     /// The operating system gives no random bytes.
     pub fn random() -> io::Result<Self> {
         let mut bytes = [0; KEY_BYTES];
-        SystemRandom::new().fill(&mut bytes).map_err(|_| io::Error::other("no random bytes"))?;
+        SystemRandom::new()
+            .fill(&mut bytes)
+            .map_err(|_| io::Error::other("failed to get random bytes"))?;
         Ok(Self::of(bytes))
     }
 
@@ -83,7 +85,9 @@ impl DataKey {
     /// The operating system gives no random bytes.
     pub fn seal(&self, about: &[u8], text: &[u8]) -> io::Result<Vec<u8>> {
         let mut nonce = [0; NONCE_LEN];
-        SystemRandom::new().fill(&mut nonce).map_err(|_| io::Error::other("no random bytes"))?;
+        SystemRandom::new()
+            .fill(&mut nonce)
+            .map_err(|_| io::Error::other("failed to get random bytes"))?;
         let mut sealed = text.to_vec();
         self.texts
             .seal_in_place_append_tag(

@@ -76,7 +76,7 @@ impl Envelope {
         let envelope: Self = serde_json::from_str(&text).map_err(|why| wrong(why.to_string()))?;
         if envelope.format != FORMAT {
             let format = envelope.format;
-            return Err(wrong(format!("it is of format {format}; this nacre knows {FORMAT}")));
+            return Err(wrong(format!("unsupported format {format}: expected {FORMAT}")));
         }
         Ok(Some(envelope))
     }
@@ -121,7 +121,7 @@ mod tests {
         assert_eq!(Envelope::read(&folder).unwrap(), Some(known));
         fs::write(folder.join(FILE), text.replace("\"format\": 1", "\"format\": 2")).unwrap();
         let why = Envelope::read(&folder).unwrap_err().to_string();
-        assert!(why.contains("of format 2"), "{why}");
+        assert!(why.contains("unsupported format 2"), "{why}");
         fs::write(folder.join(FILE), "{}").unwrap();
         assert!(Envelope::read(&folder).is_err());
         fs::remove_dir_all(&folder).unwrap();

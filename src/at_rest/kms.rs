@@ -4,20 +4,24 @@
 
 use super::data_key::DataKey;
 use super::envelope::{Encoded, Envelope};
+use crate::executor::with_socket_deadline;
 use crate::grpc::client::{Answer, Client, Manner};
+use crate::panic;
 use nacre_proto::services::Message;
 use nacre_proto::services::key_management::{
     DECRYPT, DecryptRequest, DecryptResponse, ENCRYPT, EncryptRequest, EncryptResponse, STATUS,
     StatusRequest, StatusResponse,
 };
 use percent_encoding::percent_decode;
+use rustix::net::sockopt::{Timeout, set_socket_timeout};
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How long each step of a call may take. Plugins ask a service in the network themselves.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Time for connecting, and for the call after that. Plugins call a remote service themselves.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Bytes of an answer. The protocol allows 1 KiB for the encrypted key, and 32 KiB beside it.
 const ANSWER_BYTES_MAX: usize = 64 * 1024 - 1;
@@ -47,9 +51,9 @@ impl Kms {
     pub fn key_id(&self) -> io::Result<String> {
         let status: StatusResponse = self.call(STATUS, &StatusRequest {})?;
         match (&*status.healthz, &*status.key_id) {
-            (_, "") => Err(self.wrong("it names no key")),
+            (_, "") => Err(self.wrong("the status has no key id")),
             ("ok", _) => Ok(status.key_id),
-            (what, _) => Err(self.wrong(&format!("it is not well: {what}"))),
+            (what, _) => Err(self.wrong(&format!("unhealthy: {what}"))),
         }
     }
 
@@ -59,7 +63,7 @@ impl Kms {
         let made: EncryptResponse = self.call(ENCRYPT, &request)?;
         let EncryptResponse { ciphertext, key_id, annotations } = made;
         if ciphertext.is_empty() || key_id.is_empty() {
-            return Err(self.wrong("it has encrypted nothing, or names no key"));
+            return Err(self.wrong("the response has no ciphertext or no key id"));
         }
         Ok(Envelope::new(self.socket.clone(), key_id, ciphertext, annotations))
     }
@@ -74,7 +78,8 @@ impl Kms {
             annotations: annotations.collect(),
         };
         let made: DecryptResponse = self.call(DECRYPT, &request)?;
-        DataKey::parse(&made.plaintext).ok_or_else(|| self.wrong("what it decrypts is no key"))
+        DataKey::parse(&made.plaintext)
+            .ok_or_else(|| self.wrong("the decrypted data key has the wrong length"))
     }
 
     fn wrong(&self, why: &str) -> io::Error {
@@ -82,25 +87,31 @@ impl Kms {
     }
 
     fn call<T: Message + Default>(&self, path: &str, request: &impl Message) -> io::Result<T> {
-        let answer = self.ask(path, &request.encode_to_vec());
+        let answer = panic::isolate("kms", || self.ask(path, &request.encode_to_vec()));
+        let answer = answer.unwrap_or_else(|panicked| Err(io::Error::other(panicked)));
         let answer = answer.map_err(|error| match error.kind() {
-            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
-                self.wrong("it does not answer in time")
-            }
+            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => self.wrong("timed out"),
             _ => self.wrong(&error.to_string()),
         })?;
         let Some(message) = answer.message() else {
             let text = percent_decode(&answer.text).decode_utf8_lossy();
             let status = answer.status.map_or("none".to_owned(), |status| status.to_string());
-            return Err(self.wrong(&format!("it refuses {path}: gRPC status {status}, {text}")));
+            return Err(self.wrong(&format!("{path} failed: gRPC status {status}, {text}")));
         };
         T::decode(message).map_err(|error| self.wrong(&error.to_string()))
     }
 
     fn ask(&self, path: &str, message: &[u8]) -> io::Result<Answer> {
-        let mut socket = UnixStream::connect(&self.socket)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
-        socket.set_write_timeout(Some(PATIENCE))?;
+        let socket =
+            socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+        // Also bounds `connect`, which blocks while the service's backlog is full.
+        set_socket_timeout(&socket, Timeout::Send, Some(TIMEOUT))?;
+        connect(&socket, &SocketAddrUnix::new(&self.socket)?)?;
+        let watched = socket.try_clone()?;
+        with_socket_deadline(watched, TIMEOUT, || Self::exchange(socket.into(), path, message))
+    }
+
+    fn exchange(mut socket: UnixStream, path: &str, message: &[u8]) -> io::Result<Answer> {
         let manner = Manner {
             scheme: "http",
             authority: "localhost".into(),
@@ -123,9 +134,9 @@ impl Kms {
             if let Some((_, answer)) = done.pop() {
                 return Ok(answer);
             }
-            received.map_err(|_| io::Error::other("it does not speak gRPC"))?;
+            received.map_err(|_| io::Error::other("the response is not gRPC"))?;
         }
-        Err(io::Error::other("it sends no end of its answer"))
+        Err(io::Error::other("the response is too long"))
     }
 }
 
@@ -133,6 +144,8 @@ impl Kms {
 fn uid() -> io::Result<String> {
     use ring::rand::{SecureRandom, SystemRandom};
     let mut bytes = [0; 16];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| io::Error::other("no random bytes"))?;
+    SystemRandom::new()
+        .fill(&mut bytes)
+        .map_err(|_| io::Error::other("failed to get random bytes"))?;
     Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
 }

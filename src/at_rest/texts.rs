@@ -34,7 +34,7 @@ impl Texts {
     pub fn opened(&self, about: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         let Some(sealed) = bytes.strip_prefix(SEALED) else { return Ok(bytes) };
         let opened = self.0.as_ref().and_then(|key| key.open(about.as_bytes(), sealed));
-        opened.ok_or_else(|| io::Error::other("it is encrypted, and not with this node's key"))
+        opened.ok_or_else(|| io::Error::other("cannot decrypt with this node's data key"))
     }
 
     /// Whether these bytes should be written again because they are in plain text.

@@ -2,6 +2,8 @@
 //!
 //! The core's reactor and its HTTP tasks use it on the same thread, so it needs no lock.
 
+mod denied_user;
+
 use super::credentials::Credentials;
 use super::ext_authz::{Asker, ExtAuthz, Question, Reach, Via};
 use super::ldap::PREFIX;

@@ -2,6 +2,7 @@
 
 use crate::boot::settings::{AddressServer, resolve};
 use crate::boot::text;
+use crate::executor::with_socket_deadline;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -9,7 +10,7 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-/// Time limit for connecting, and for each part of the answer.
+/// Time limit for connecting, and for the whole exchange after that.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
 /// Between two tries.
@@ -70,14 +71,14 @@ fn ask(server: &AddressServer) -> Result<String, String> {
 /// HTTP/1.0, so that the body ends with the connection.
 fn get(address: SocketAddr, server: &AddressServer) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect_timeout(&address, ANSWER_WITHIN)?;
-    stream.set_read_timeout(Some(ANSWER_WITHIN))?;
-    stream.set_write_timeout(Some(ANSWER_WITHIN))?;
     let AddressServer { host, port, path, .. } = server;
     let request =
         format!("GET {path} HTTP/1.0\r\nHost: {host}:{port}\r\nAccept: text/plain\r\n\r\n");
-    stream.write_all(request.as_bytes())?;
     let mut answer = Vec::new();
-    stream.take(ANSWER_BYTES_MAX + 1).read_to_end(&mut answer)?;
+    with_socket_deadline(stream.try_clone()?.into(), ANSWER_WITHIN, || {
+        stream.write_all(request.as_bytes())?;
+        stream.take(ANSWER_BYTES_MAX + 1).read_to_end(&mut answer)
+    })?;
     if answer.len() as u64 > ANSWER_BYTES_MAX {
         return Err(io::Error::other(format!("an answer longer than {ANSWER_BYTES_MAX} bytes")));
     }

@@ -211,7 +211,7 @@ fn import(
     let (source, target, choices, state) = (&source, &target, &choices, state.as_ref());
     let import = Import { source, target, choices, node, state, is_stopped: &|| false, clock };
     let plan = import.plan()?;
-    print!("{}", import.shown(&plan));
+    print!("{}", crate::escape::output(&import.shown(&plan)));
     if plan.conflicts() && choices.policy == Policy::Abort {
         let text = "nothing was written: --conflict skip keeps what the new server has, --conflict \
                     overwrite replaces it\n";

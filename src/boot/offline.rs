@@ -70,7 +70,7 @@ pub fn run(
         }
     };
     let (text, exit) = said.map_err(|refusal| Failure::new(refusal.exit, refusal.text))?;
-    print!("{text}");
+    print!("{}", crate::escape::output(&text));
     Ok(ExitCode::from(exit))
 }
 

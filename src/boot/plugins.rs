@@ -4,6 +4,8 @@ use crate::at_rest::Texts;
 use crate::boot::settings::Settings;
 use crate::clock::Epoch;
 use crate::executor::{run_blocking, sleep, spawn};
+use crate::jobs;
+use crate::plugins::audit;
 use crate::plugins::limits::{Files, Limits};
 use crate::plugins::webhook::{self, Queue};
 use crate::telemetry::metrics::Shape;
@@ -40,8 +42,9 @@ impl Webhook {
         self.0.as_ref().map(|(queue, _)| Arc::clone(queue))
     }
 
-    /// Adds its counters to the metrics.
+    /// Adds the counters of the webhook, the audit log and jobs to the metrics.
     pub fn counted(&self, shape: Shape) -> Shape {
+        let shape = shape.with(audit::metrics()).with(jobs::metrics());
         match self.queue() {
             Some(queue) => shape.with(queue),
             None => shape,

@@ -461,7 +461,7 @@ async fn serve(seat: Seat, shared: Shared, started: Started) -> io::Result<()> {
         durable.tell(Arc::clone(webhook));
     }
     if let (Some(durable), Some(kubernetes)) = (&durable, kubernetes) {
-        kubernetes.serve(durable.clone(), of_peers.clone())?;
+        kubernetes.serve(durable.clone(), of_peers.for_component("kubernetes"))?;
     }
     turn.started = Some(started.clone());
     let reactor = executor::spawn(turn.run());

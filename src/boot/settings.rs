@@ -7,7 +7,7 @@ use crate::engine::Kind;
 use crate::plugins::Plugins;
 use keys::{Key, Shape};
 use nacre_shards::health::policy::Network;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 mod auth;
@@ -594,7 +594,8 @@ pub(super) fn resolve(name: &str) -> Vec<IpAddr> {
     if let Ok(ip) = bare.parse() {
         return vec![ip];
     }
-    (name, 0).to_socket_addrs().map(|found| found.map(|at| at.ip()).collect()).unwrap_or_default()
+    let found = crate::executor::resolve_blocking(name, 0).unwrap_or_default();
+    found.iter().map(SocketAddr::ip).collect()
 }
 
 /// Parses `0,1`, `0-3` or `0,2-3`: ascending, without duplicates, at most [`CORES_MAX`].

@@ -2,14 +2,14 @@
 
 use super::limits::{HANDSHAKE, READ_BYTES, SILENCE};
 use super::secret::Secret;
-use crate::executor::{Pollable, connect, run_blocking, within};
+use crate::executor::{Pollable, connect, resolve, within};
 use bytes::BytesMut;
 use rustix::net::sockopt;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, Connection, ServerConnection};
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 pub struct Stream {
@@ -23,10 +23,10 @@ impl Stream {
     /// # Errors
     /// The host is unknown, the connection fails, or the other node has another secret.
     pub async fn connect(host: &str, secret: &Secret) -> io::Result<Self> {
-        let host = host.to_owned();
+        let unknown = || io::Error::new(ErrorKind::NotFound, format!("{host} has no address"));
         let address = match host.parse() {
             Ok(address) => address,
-            Err(_) => run_blocking(move || resolve(&host)).await?,
+            Err(_) => *resolve(host.to_owned()).await?.first().ok_or_else(unknown)?,
         };
         let late = || io::Error::from(ErrorKind::TimedOut);
         let socket = within(HANDSHAKE, connect(address)).await.ok_or_else(late)??;
@@ -141,11 +141,6 @@ impl Stream {
         }
         Ok(())
     }
-}
-
-fn resolve(host: &str) -> io::Result<SocketAddr> {
-    let unknown = || io::Error::new(ErrorKind::NotFound, format!("{host} has no address"));
-    host.to_socket_addrs()?.next().ok_or_else(unknown)
 }
 
 #[cfg(test)]

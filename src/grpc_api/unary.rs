@@ -1,16 +1,15 @@
 //! Translates unary payloads into messages for the shard, or answers them at once: the rows of
 //! `grpc-protocol.md` 4 that do not depend on the connection.
 
+use super::audit::is_durable_write;
 use crate::auth::authenticator::Undecided;
 use crate::auth::credentials::Kept;
 use crate::auth::ext_authz::Question;
 use crate::auth::token::Claims;
 use crate::auth::{Authenticator, Credentials};
-use crate::plugins::audit;
 use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, Request};
-use nacre_proto::text::Text;
 use nacre_shards::auth::Denial;
 use nacre_shards::home::requests;
 use nacre_shards::key::ConnKey;
@@ -107,12 +106,12 @@ fn request<'a>(
     view: &PayloadView<'a>,
 ) -> Unary<'a> {
     let mut request = Request::parse(kind, view.body).map_err(|error| error.to_string());
-    let mut who = None;
+    let (mut who, mut author) = (None, None);
     if let Ok(Some(request)) = &mut request {
         match gate.judge(view, request) {
             Ok(claims) => {
-                if audit::is_on() {
-                    note(kind, request, claims.as_deref(), view.client_ip);
+                if let Some(claims) = claims.as_ref().filter(|_| is_durable_write(request)) {
+                    author = Some(claims.user.name.clone());
                 }
                 who = claims.filter(|_| requests::creates_subscription(request));
             }
@@ -124,28 +123,11 @@ fn request<'a>(
         }
     }
     let (app, tag) = (view.header("app"), view.header("Vipserver-Tag"));
-    let call = Message::Call { conn, stream, app, tag, request };
+    let call = Message::Call { conn, stream, app, tag, author, request };
     match who {
         Some(who) => Unary::Subscription(who, call),
         None => Unary::Message(call),
     }
-}
-
-/// Notes a write that outlives its client. Its outcome is not known yet.
-fn note(kind: Kind, request: &Request<'_>, who: Option<&Claims>, from: &str) {
-    let text = |text: &'_ Option<Text<'_>>| text.as_deref().unwrap_or_default().to_owned();
-    let (place, name) = match request {
-        Request::ConfigPublish(it) => ([&it.tenant, &it.group], ("dataId", text(&it.data_id))),
-        Request::ConfigRemove(it) => ([&it.tenant, &it.group], ("dataId", text(&it.data_id))),
-        Request::PersistentInstance(it) => {
-            ([&it.namespace, &it.group_name], ("serviceName", text(&it.service_name)))
-        }
-        _ => return,
-    };
-    let [namespace, group] = place.map(text);
-    let named = [("namespaceId", &*namespace), ("groupName", &*group), (name.0, &*name.1)];
-    let user = who.map_or("", |who| &who.user.name);
-    audit::note(user, from, kind.response_kind().replace("Response", "Request"), named, "asked");
 }
 
 fn must_prove<'a>(view: &PayloadView<'_>) -> Unary<'a> {

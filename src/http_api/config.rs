@@ -28,6 +28,7 @@ use super::route::{Label, Version};
 use super::{Api, Outcome, Refused};
 use crate::http1::StatusCode;
 use crate::http1::reply::{self, Reply};
+use crate::jobs::JobError;
 use crate::telemetry::health::State;
 use archive::Form;
 pub(super) use listeners::{Listening, own as own_listeners};
@@ -121,6 +122,12 @@ impl From<Refused> for Fail {
     }
 }
 
+impl From<JobError> for Fail {
+    fn from(error: JobError) -> Self {
+        Fail::Refused(error.into())
+    }
+}
+
 type Answered = Result<Reply, Fail>;
 
 /// Handles one request.
@@ -195,7 +202,7 @@ async fn answered(api: &Api, op: Op, input: &Input<'_>) -> Answered {
         Op::Get if !is_variant(input) => read::content(api, input),
         Op::ClientQuery => read::client_query(api, input),
         Op::Poll => poll::poll(api, input).await,
-        rarer => Box::pin(answered_rarer(api, rarer, input)).await,
+        rarer => input.tenant().scope(Box::pin(answered_rarer(api, rarer, input)).as_mut()).await,
     }
 }
 

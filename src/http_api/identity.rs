@@ -100,6 +100,7 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
 /// HTTP status 200 with the error code in the body, as in Nacos; 409 in v1.
 fn have_one(version: Version) -> Reply {
     const TEXT: &str = "have admin user cannot use it.";
+    crate::plugins::audit::mark_failed();
     let body = json!({ "code": 409, "message": TEXT, "data": null });
     let status = if version == Version::V1 { StatusCode::CONFLICT } else { StatusCode::OK };
     reply::json(status, body.to_string())

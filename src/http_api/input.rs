@@ -9,6 +9,7 @@ use crate::auth::token::Claims;
 use crate::http1::form::{Form, Part};
 use crate::http1::header::HeaderMap;
 use crate::http1::{DeadlineExtension, Method};
+use crate::jobs::Tenant;
 use nacre_proto::code::Code;
 use nacre_proto::open_api;
 use nacre_proto::text::Pairs;
@@ -75,6 +76,13 @@ impl Input<'_> {
             return Err(wrong(&"it does not begin with {"));
         }
         serde_json::from_slice(self.body).map_err(|error| wrong(&error))
+    }
+
+    /// The tenant that the request's jobs are charged to.
+    pub fn tenant(&self) -> Tenant {
+        let user = self.who.as_ref().map_or("", |who| &who.user.name);
+        let namespace = self.either("namespaceId", "tenant").or_else(|| self.get("namespace"));
+        Tenant::new(user, namespace.unwrap_or_default())
     }
 
     /// A file of a multipart body.

@@ -8,6 +8,7 @@ use super::route::Version;
 use super::{Api, Outcome, Refused, Reply, response};
 use crate::executor::sleep;
 use crate::http1::{StatusCode, reply};
+use crate::plugins::audit;
 use crate::telemetry::counter::Counter;
 use crate::telemetry::log;
 use crate::telemetry::members::Standing;
@@ -97,6 +98,8 @@ fn set_level(input: &Input<'_>) -> Outcome {
         given.ok_or_else(|| super::input::missing(name, input.version))
     };
     let (name, level) = (given("logName", body.log_name)?, given("logLevel", body.log_level)?);
+    audit::describe("log.set_level", format!("log/{name}"), format!("level={level}"));
+    audit::record_in_advance();
     log::set_level(name.trim(), level.trim()).map_err(Refused::invalid)?;
     let who = input.who.as_ref().map_or("anonymous", |claims| &claims.user.name);
     tracing::info!(target: "nacre::switches", name, level, who, from = %input.source, "log level");
@@ -151,6 +154,7 @@ async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V3 => response::result(b"null"),
         Version::V1 | Version::V2 => response::rest_result(b"null"),
     };
+    audit::describe("raft.command", format!("member/{value}"), format!("command={command}"));
     let is_clustered = api.facts.members.health().is_some();
     match command {
         "transferLeader" if is_clustered => Ok(transfer_leader(api, input, value)

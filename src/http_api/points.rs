@@ -1,4 +1,5 @@
-//! The point whose rule limits a request (`plugins.md` 7.4). The decision is in `plugins::limits`.
+//! The point whose rule limits a request (`wire/plugins.md` 7.4). The decision is in
+//! `plugins::limits`.
 
 use super::{Api, Endpoint, REFUSED_DELAY, Reply, config::Op};
 use crate::http1::header::{self, HeaderValue};

@@ -1,14 +1,27 @@
 //! The formats of responses (`http-api.md` 1.3, 1.4).
 
 use super::route::Version;
-use crate::http1::StatusCode;
 use crate::http1::reply::{self, Reply};
+use crate::http1::{StatusCode, header};
+use crate::plugins::audit;
 use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_shards::message::answer::{Reason, Refused};
 
 /// Bytes of a path that are repeated in a response.
 const ECHO_BYTES_MAX: usize = 256;
+
+/// Adds the headers of every API response. A browser that opens one, such as a config of type
+/// `html`, runs no scripts, loads nothing and gives the document an origin of its own.
+pub fn secured(reply: Reply, is_console: bool) -> Reply {
+    const POLICY: &str = "default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
+    // Begins with the policy of Nacos' console. The sandbox still blocks all scripts.
+    const CONSOLE_POLICY: &str =
+        "script-src 'self'; default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
+    let policy = if is_console { CONSOLE_POLICY } else { POLICY };
+    let reply = reply::and(reply, header::CONTENT_SECURITY_POLICY, policy);
+    reply::and(reply, header::CACHE_CONTROL, "no-cache, no-store")
+}
 
 /// `ok`: plain text in v1, in an envelope later.
 pub fn done(version: Version) -> Reply {
@@ -61,12 +74,14 @@ pub fn rest_result(data: &[u8]) -> Reply {
 
 /// A `RestResult` with an error; the HTTP status is 200.
 pub fn rest_failure(code: u16, text: &str) -> Reply {
+    audit::mark_failed();
     let failure = serde_json::json!({ "code": code, "message": text, "data": null });
     reply::json(StatusCode::OK, failure.to_string())
 }
 
 /// An error with HTTP status 200 and the reason in its message: `RestResult` in v1, `Result` later.
 pub fn said(version: Version, text: &str) -> Reply {
+    audit::mark_failed();
     match version {
         Version::V1 => rest_failure(500, text),
         Version::V2 | Version::V3 => {
@@ -79,6 +94,7 @@ pub fn said(version: Version, text: &str) -> Reply {
 
 /// A `Result` with an error.
 pub fn failure(status: StatusCode, code: Code, text: Option<&str>) -> Reply {
+    audit::mark_failed();
     // In Nacos, a NacosException has no code of its own in an envelope.
     let code = if code.number() < 1_000 { Code::ResultServerError } else { code };
     let mut out = b"{\"code\":".to_vec();

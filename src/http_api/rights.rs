@@ -106,22 +106,6 @@ fn is_guarded(api: &Api, need: Need) -> bool {
     }
 }
 
-/// Whether a request changes something that outlives its client. Operations that are selected by a
-/// parameter count as their path says.
-pub(super) fn is_lasting_write(route: &Route, method: &Method) -> bool {
-    let is_of_client = matches!(
-        route.endpoint,
-        Endpoint::InstanceBeat
-            | Endpoint::InstanceRegister
-            | Endpoint::InstanceDeregister
-            | Endpoint::InstanceClient
-            | Endpoint::Login
-            | Endpoint::SignOn(_)
-            | Endpoint::Config(Op::Poll | Op::Review)
-    );
-    !is_of_client && action_of(method) == Action::Write
-}
-
 /// Whether a route never requires a login.
 pub(super) fn is_free(route: &Route, method: &Method) -> bool {
     need(route, method) == Need::Nothing
@@ -204,7 +188,7 @@ fn action_of(method: &Method) -> Action {
 }
 
 /// The resource of a request, taken from the parameters that the handler uses (`auth.md` 3.1).
-fn resource<'a>(route: &'a Route, input: &'a Input<'_>) -> Resource<'a> {
+pub(super) fn resource<'a>(route: &'a Route, input: &'a Input<'_>) -> Resource<'a> {
     if let Some(name) = named(route) {
         return Resource::Named(name);
     }

@@ -8,20 +8,7 @@ pub use crate::http1::date::plain_date as time;
 
 /// Escapes the control characters in a client's text.
 pub fn safe(text: &str) -> String {
-    let plain = |character: char| !character.is_control();
-    if text.chars().all(plain) {
-        return text.to_owned();
-    }
-    text.chars()
-        .flat_map(|character| {
-            let escaped = if plain(character) {
-                character.to_string()
-            } else {
-                character.escape_default().to_string()
-            };
-            escaped.chars().collect::<Vec<_>>()
-        })
-        .collect()
+    crate::escape::line(text).into_owned()
 }
 
 /// A value as a table cell; `-` for none.

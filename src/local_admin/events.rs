@@ -131,7 +131,10 @@ impl<W: Write> Printer<W> {
 impl<W: Write> Sink for Printer<W> {
     fn part(&mut self, part: Value) -> io::Result<()> {
         let text = self.lines(&part);
-        let written = self.out.write_all(text.as_bytes()).and_then(|()| self.out.flush());
+        let written = self
+            .out
+            .write_all(crate::escape::output(&text).as_bytes())
+            .and_then(|()| self.out.flush());
         let is_closed = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
         self.is_closed = written.as_ref().is_err_and(is_closed);
         written

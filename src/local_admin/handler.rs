@@ -3,7 +3,7 @@
 //! answer.
 
 use super::wire::{Answered, MemberChange, Out, Refusal, Request};
-use super::{backup, events, lists, status, trace, users};
+use super::{audit, backup, events, lists, status, trace, users};
 use crate::cluster::links::peer_address;
 use crate::raft::Group;
 use crate::raft::group::AdminError;
@@ -97,7 +97,10 @@ impl AdminHandler {
                 let put = async |command| durable.put(command).await;
                 users::change(&durable.tables, put, &change).await
             }
-            Request::Member(change) => change_members(&self.group()?, &change).await,
+            Request::Member(change) => {
+                audit::describe(&change);
+                change_members(&self.group()?, &change).await
+            }
             Request::Backup => backup::write(&self.group()?, out).await,
             Request::Trace(about) => trace::trace(self, &about, out).await,
             Request::Events(wanted) => events::follow(self, &wanted, out).await,

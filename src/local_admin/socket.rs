@@ -1,10 +1,12 @@
 //! The socket in the data directory, served by one core. The number of clients is limited; each
 //! sends one request and has a limited time to send it and to read the answer.
 
+use super::audit;
 use super::handler::AdminHandler;
-use super::wire::{Line, Out, REQUEST_BYTES_MAX, Refusal, Request};
+use super::wire::{Answered, Line, Out, REQUEST_BYTES_MAX, Refusal, Request};
 use crate::executor;
 use crate::executor::Pollable;
+use crate::plugins::audit::scope;
 use crate::telemetry::counter::Counter;
 use bytes::Bytes;
 use futures_lite::future;
@@ -132,7 +134,7 @@ fn take(stream: UnixStream, handler: &AdminHandler, admin_clients: &Rc<Cell<usiz
             Err(Refusal::unseen(format!("{ADMIN_CLIENTS_MAX} are asking already; try again")))
         } else {
             match line.question().await {
-                Ok(request) => handler.answer(request, &mut line).await,
+                Ok(request) => answer_audited(&handler, request, &mut line).await,
                 Err(refusal) => Err(refusal),
             }
         };
@@ -144,6 +146,18 @@ fn take(stream: UnixStream, handler: &AdminHandler, admin_clients: &Rc<Cell<usiz
         let _ = line.line(&last).await;
     })
     .detach();
+}
+
+async fn answer_audited(
+    handler: &AdminHandler,
+    request: Request,
+    line: &mut Answering,
+) -> Answered {
+    let peer = rustix::net::sockopt::socket_peercred(line.0.get_ref()).map_err(io::Error::from)?;
+    let audited = audit::request(&request, peer);
+    let answered = scope(audited.clone(), pin!(handler.answer(request, line))).await;
+    audited.inspect(|audited| audited.finish(if answered.is_ok() { 200 } else { 400 }));
+    answered
 }
 
 /// The server's end of one connection.

@@ -35,18 +35,20 @@ impl Item {
 
 impl fmt::Display for Item {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Namespace(id) => write!(f, "namespace {id}"),
-            Self::Config(name) => write!(f, "config {name}"),
-            Self::Beta(name) => write!(f, "beta of {name}"),
+        let text = match self {
+            Self::Namespace(id) => format!("namespace {id}"),
+            Self::Config(name) => format!("config {name}"),
+            Self::Beta(name) => format!("beta of {name}"),
             Self::Instance(name, (ip, port, cluster)) => {
-                write!(f, "instance {name} {ip}:{port} {cluster}")
+                format!("instance {name} {ip}:{port} {cluster}")
             }
             Self::Permission(role, resource, action) => {
-                write!(f, "permission {action} of {role} for {resource}")
+                format!("permission {action} of {role} for {resource}")
             }
-            Self::Role(role, user) => write!(f, "role {role} of {user}"),
-            Self::User(name) => write!(f, "user {name}"),
-        }
+            Self::Role(role, user) => format!("role {role} of {user}"),
+            Self::User(name) => format!("user {name}"),
+        };
+        // The names come from another server and are printed on terminals.
+        f.write_str(&crate::escape::line(&text))
     }
 }

@@ -1,4 +1,4 @@
-//! Encrypted configs (`plugins.md` 3): dataIds `cipher-aes-…`.
+//! Encrypted configs (`wire/plugins.md` 3): dataIds `cipher-aes-…`.
 //!
 //! Clients of gRPC encrypt and decrypt themselves, so the store has what they sent. For readers and
 //! writers over HTTP, which cannot, the server does it. A config that was stored in plain text has

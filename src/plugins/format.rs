@@ -1,4 +1,4 @@
-//! Whether a content has the format of its type (`plugins.md` 8.3).
+//! Whether a content has the format of its type (`wire/plugins.md` 8.3).
 //!
 //! Only what cannot be read at all is refused. Nacos' plugin also refuses YAML whose top is a list,
 //! several YAML documents in one file, and every content of type `toml` or `unset`.
@@ -6,21 +6,12 @@
 mod json;
 mod toml;
 mod xml;
+mod yaml;
 
+use crate::jobs::Deadline;
 use crate::properties;
-use serde::Deserialize;
-use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::collections::HashMap;
 use std::fmt;
-
-/// Nesting of a YAML content.
-const DEPTH_MAX: usize = 128;
-
-/// YAML nodes of a content: one for each two characters of the longest.
-const NODES_MAX: usize = 5 * 1024 * 1024;
-
-/// Bytes of a YAML content's texts, aliases included.
-const TEXTS_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Problems listed of one content.
 const PROBLEMS_MAX: usize = 100;
@@ -57,11 +48,11 @@ impl fmt::Display for Problem {
 /// Checks a content against its type. Types that are free text, and unknown ones, always pass.
 ///
 /// # Errors
-/// What is wrong, and where.
-pub fn check(of_type: &str, content: &str) -> Result<(), String> {
+/// What is wrong, and where. A content that was not checked by the deadline does not pass.
+pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), String> {
     let checked = match of_type.trim() {
         "json" => json::check(content),
-        "yaml" => yaml(content),
+        "yaml" => yaml::check(content, deadline, yaml::REPLAYED_MAX),
         "xml" => xml::check(content),
         "html" => html(content),
         "properties" => parsed(content).map(drop),
@@ -72,16 +63,22 @@ pub fn check(of_type: &str, content: &str) -> Result<(), String> {
     checked.map_err(named)
 }
 
+/// Whether the time of [`check`] is proportional to the length of the content. YAML aliases
+/// multiply it.
+pub fn is_linear(of_type: &str, content: &str) -> bool {
+    of_type.trim() != "yaml" || !yaml::may_have_aliases(content)
+}
+
 /// What a person who writes a content should know. This is more than [`check`] refuses: keys that
 /// are there twice, and TOML, which Nacos takes as free text.
-pub fn problems(of_type: &str, content: &str) -> Vec<Problem> {
+pub fn problems(of_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
     let first = |checked: Result<(), Problem>| checked.err().into_iter().collect();
     match of_type.trim() {
         "json" => first(json::check(content).and_then(|()| json::check_keys(content))),
-        "yaml" => first(yaml(content)),
+        "yaml" => first(yaml::check(content, deadline, yaml::REVIEW_REPLAYED_MAX)),
         "xml" => first(xml::check(content)),
         "html" => first(html(content)),
-        "toml" => toml::problems(content).into_iter().take(PROBLEMS_MAX).collect(),
+        "toml" => toml::problems(content),
         "properties" => match parsed(content) {
             Ok(lines) => repeated(content, &lines),
             Err(problem) => vec![problem],
@@ -111,84 +108,51 @@ fn line_of(content: &str, number: usize) -> &str {
 /// Keys of which only the last value counts.
 fn repeated(content: &str, lines: &[properties::Line]) -> Vec<Problem> {
     let mut seen = HashMap::new();
+    let (mut texts, mut consumed) = (content.lines(), 0);
     let again = lines.iter().filter_map(|line| {
         let first = seen.insert(&line.key, line.number)?;
-        let text = line_of(content, line.number);
+        let text = texts.nth(line.number.saturating_sub(consumed + 1)).unwrap_or_default();
+        consumed = line.number;
         let column = 1 + text.chars().take_while(|char| char.is_whitespace()).count();
-        let why = format!("\"{}\" is there twice, before in line {first}", line.key);
+        let why = format!("duplicate key \"{}\", first defined in line {first}", line.key);
         Some(Problem { line: line.number, column, why })
     });
     again.take(PROBLEMS_MAX).collect()
 }
 
-/// The top of a YAML document: anything but a text, which nearly every file would be.
-struct Top;
-
-impl<'de> Deserialize<'de> for Top {
-    fn deserialize<D: Deserializer<'de>>(document: D) -> Result<Self, D::Error> {
-        document.deserialize_any(TopVisitor)
-    }
-}
-
-struct TopVisitor;
-
-impl<'de> Visitor<'de> for TopVisitor {
-    type Value = Top;
-
-    fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("a mapping or a list")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Top, A::Error> {
-        while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
-        Ok(Top)
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Top, A::Error> {
-        while list.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(Top)
-    }
-
-    fn visit_unit<E>(self) -> Result<Top, E> {
-        Ok(Top)
-    }
-}
-
-fn yaml(content: &str) -> Result<(), Problem> {
-    let options = serde_saphyr::options! {
-        budget: serde_saphyr::budget! {
-            max_total_scalar_bytes: TEXTS_BYTES_MAX,
-            max_nodes: NODES_MAX,
-            max_events: 2 * NODES_MAX,
-            max_depth: DEPTH_MAX,
-            flow_nesting_limit: DEPTH_MAX,
-        },
-        with_snippet: false,
-    };
-    let read = serde_saphyr::from_multiple_with_options::<Top>(content, options);
-    read.map(drop).map_err(|error| {
-        let place = error.location();
-        let (line, column) = place.map_or((1, 1), |place| (place.line(), place.column()));
-        let why = match &error {
-            serde_saphyr::Error::DuplicateMappingKey { key: Some(key), .. } => {
-                format!("\"{key}\" is there twice")
-            }
-            _ => error.to_string(),
-        };
-        let why = why.split(" at line ").next().unwrap_or_default().to_owned();
-        Problem { line: line as usize, column: column as usize, why }
-    })
-}
-
 /// Browsers read any text as HTML, so it only has to have one tag.
 fn html(content: &str) -> Result<(), Problem> {
     let has_tag = content.split_once('<').is_some_and(|(_, rest)| rest.contains('>'));
-    if has_tag { Ok(()) } else { Err(Problem::at(content, 0, "there is no tag")) }
+    if has_tag { Ok(()) } else { Err(Problem::at(content, 0, "no tag found")) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
+
+    fn check(of_type: &str, content: &str) -> Result<(), String> {
+        super::check(of_type, content, Deadline::after(Duration::from_secs(60)))
+    }
+
+    fn problems(of_type: &str, content: &str) -> Vec<Problem> {
+        super::problems(of_type, content, Deadline::after(Duration::from_secs(60)))
+    }
+
+    #[test]
+    fn a_review_bounds_what_cannot_be_interrupted() {
+        let tables: String = (0..5_000).map(|n| format!("k{n}.a.a.a.a.a.a = 1\n")).collect();
+        assert!(problems("toml", &tables)[0].why.contains("too large"));
+        let aliases = format!("a: &a [{}]\nb: [{}]", "1,".repeat(2_000), "*a,".repeat(90));
+        assert_eq!((check("yaml", &aliases), problems("yaml", &aliases).len()), (Ok(()), 1));
+    }
+
+    #[test]
+    fn a_check_that_times_out_does_not_pass() {
+        let expired = Deadline::after(Duration::ZERO);
+        let error = super::check("yaml", &"- item\n".repeat(100_000), expired).unwrap_err();
+        assert!(error.contains("timed out"), "{error}");
+    }
 
     #[test]
     fn contents_by_type() {
@@ -223,17 +187,17 @@ mod tests {
                 "{\n  \"a\": 1, \"é\\\"\": {},\n  \"é\\\"\" : 2}",
                 3,
                 3,
-                "\"é\"\" is there twice",
+                "duplicate key \"é\"\"",
             ),
             ("yaml", "a: 1\n b: 2\n", 2, 3, "mapping values are not allowed"),
             ("yaml", "a: 1\nb: [1\nc: 2\n", 3, 2, "illegal placement"),
-            ("yaml", "é: 1\nx:\n  url: a\n  url: b\n", 4, 3, "\"url\" is there twice"),
+            ("yaml", "é: 1\nx:\n  url: a\n  url: b\n", 4, 3, "duplicate key \"url\""),
             ("xml", "<a>\n <é></a></é>", 2, 5, "expected `</é>`"),
             ("xml", "<a>\n  <b>\n", 2, 3, "not closed"),
-            ("xml", "<a>\n<b c='1' c='2'/></a>", 2, 10, "attribute is there twice"),
+            ("xml", "<a>\n<b c='1' c='2'/></a>", 2, 10, "duplicate attribute"),
             ("xml", "<a/>\n x", 2, 2, "outside"),
             ("properties", "a=1\nb=é\\u00e9\\u12\n", 2, 10, "hexadecimal"),
-            ("properties", "a=1\n\n a=2\n", 3, 2, "before in line 1"),
+            ("properties", "a=1\n\n a=2\n", 3, 2, "first defined in line 1"),
             ("toml", "a = 1\n[\"é\"]\nb = x\n", 3, 5, "quoted"),
             ("html", "no tag", 1, 1, "no tag"),
         ] {

@@ -1,4 +1,4 @@
-//! Limits on requests, by point, and on connections (`plugins.md` 7): Nacos' control plugin.
+//! Limits on requests, by point, and on connections (`wire/plugins.md` 7): Nacos' control plugin.
 //!
 //! A point is a kind of request. Its rule says how many the node takes in a period. All cores count
 //! in one atomic number for each rule; a point without a rule costs one read of memory that nobody

@@ -1,7 +1,8 @@
 //! What happens to a config on its way from a writer without a Nacos SDK to the store.
 
 use super::{Plugins, encryption, format};
-use crate::executor::run_blocking;
+use crate::jobs::{self, Deadline, JobError};
+use crate::panic;
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::Text;
 use nacre_shards::config::entry::{Entry, Variant};
@@ -10,9 +11,10 @@ use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigName, PUBLIC};
 use nacre_shards::message::answer::Refused;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Bytes of a content that a core checks itself, in a fraction of a millisecond; longer ones are
-/// checked on the thread beside it.
+/// checked in a job.
 const CHECKED_AT_ONCE_BYTES: usize = 16 * 1024;
 
 const KEY: &str = "encryptedDataKey";
@@ -42,11 +44,18 @@ impl Plugins {
     async fn check(&self, request: &Request) -> Result<(), Refused> {
         let content = request.content.as_deref().unwrap_or_default();
         let of_type = request.addition.get("type").unwrap_or_default();
-        let checked = if content.len() <= CHECKED_AT_ONCE_BYTES {
-            format::check(of_type, content)
+        let checked = if content.len() <= CHECKED_AT_ONCE_BYTES
+            && format::is_linear(of_type, content)
+        {
+            let check = || format::check(of_type, content, Deadline::after(Duration::from_secs(1)));
+            panic::isolate("format", check).map_err(JobError::from)?
         } else {
             let (of_type, content) = (of_type.to_owned(), content.to_owned());
-            run_blocking(move || format::check(&of_type, &content)).await
+            let check = move |deadline: Deadline| {
+                let checked = format::check(&of_type, &content, deadline);
+                (checked.is_ok() || !deadline.has_passed()).then_some(checked)
+            };
+            jobs::run_until("format", check).await?
         };
         checked.map_err(Refused::invalid)
     }

@@ -1,4 +1,5 @@
-//! Tells an address of the operator's choice about every change of a config (`plugins.md` 8.1).
+//! Tells an address of the operator's choice about every change of a config (`wire/plugins.md`
+//! 8.1).
 //!
 //! The node that took the write sends the event, after the write is on disk and shown. Events are
 //! sent one after the other, so those of a config arrive in order. While the address does not

@@ -16,6 +16,7 @@ use crate::auth::Authenticator;
 use crate::clock::Clock;
 use crate::engine::{CloseWhy, Closing, Handler, Sends, Socket};
 use crate::grpc;
+use crate::grpc_api::audit;
 use crate::grpc_api::unary::{self, Gate, Unary};
 use crate::probe::Prober;
 use crate::telemetry::counter::{Counter, Gauge};
@@ -145,6 +146,7 @@ impl CoreState {
 
     /// Passes one message to the shard and carries out the resulting effects.
     pub fn tell_shard(&mut self, sends: &mut Sends, message: Message<'_>) {
+        self.shard_client.audit().on_message(self.home.0, &message);
         self.shard.handle(self.now, message, &mut self.effects);
         self.carry_out(sends);
     }
@@ -190,6 +192,7 @@ impl CoreState {
                 }
                 (kind, Unary::MustConsult(questions)) => {
                     let from = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
+                    let held = Held { conn, stream, bytes: held.bytes.clone() };
                     if self.held.consult(&self.authenticator, questions, from, held) {
                         continue;
                     }
@@ -199,6 +202,11 @@ impl CoreState {
                 // clients retry.
                 (kind, _) => Message::Denied { conn, stream, kind, denial: Denial::Busy },
             };
+            let peer = || self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
+            if let Some(request) = audit::request(&self.authenticator, &held.bytes, &message, peer)
+            {
+                self.shard_client.audit().begin_sdk_call(conn, stream, request, self.now.tick_ms);
+            }
             self.shard.handle(self.now, message, &mut self.effects);
             self.carry_out(sends);
         }
@@ -281,6 +289,7 @@ impl CoreState {
             reflection: self.node.reflection,
             limits: &self.node.limits,
             task_calls: &self.task_calls,
+            audit: self.shard_client.audit(),
         };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
         let mut verdict = None;

@@ -35,6 +35,7 @@ impl CoreState {
     }
 
     fn carry_out_one(&mut self, sends: &mut Sends, effect: Effect) {
+        self.shard_client.audit().on_effect(self.home.0, &effect);
         match effect {
             Effect::Reply { conn, stream, body, delay_ms: 0 } => {
                 self.reply(sends, conn, stream, &body);

@@ -1,12 +1,13 @@
 //! Handles the messages that the gRPC layer reads from one connection, and passes them to the
 //! shard.
 
+use super::audit::AuditTrail;
 use super::held::{Held, HeldCalls};
 use super::task_calls::TaskCalls;
 use crate::auth::Authenticator;
 use crate::grpc::{Method, Service, Status};
 use crate::grpc_api::unary::Gate;
-use crate::grpc_api::{route, standard, stream, unary};
+use crate::grpc_api::{audit, route, standard, stream, unary};
 use crate::plugins::limits::watched::Way;
 use crate::plugins::limits::{Limits, Point};
 use nacre_proto::code::Code;
@@ -65,6 +66,7 @@ pub struct Incoming<'a> {
     /// The operator's rules for requests.
     pub limits: &'a Limits,
     pub task_calls: &'a TaskCalls,
+    pub audit: &'a AuditTrail,
 }
 
 /// Methods from this id on are answered by tasks.
@@ -147,6 +149,12 @@ impl Incoming<'_> {
             (self.shard.started(), Gate::Authenticator(self.authenticator, self.now));
         let (kind, unary) = unary::translate(self.conn, stream, started, gate, bytes);
         self.arrivals.push(Arrival { stream, kind, at_us: self.now_us });
+        if let unary::Unary::Message(message) = &unary {
+            let peer = || self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
+            if let Some(request) = audit::request(self.authenticator, bytes, message, peer) {
+                self.audit.begin_sdk_call(self.conn, stream, request, self.now.tick_ms);
+            }
+        }
         let limited = Point::of(kind).map(|point| self.limits.check(point, || self.now.unix_ms));
         if let Some(Err(over)) = limited {
             let text = format!("Tps Flow restricted:{over}");

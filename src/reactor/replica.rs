@@ -10,6 +10,7 @@ use super::read_barrier::ReadError;
 use crate::executor;
 use crate::external_store::{Database, Ends};
 use crate::mesh::CoreWaker;
+use crate::plugins::audit::{self, Submission};
 use crate::plugins::webhook::Queue;
 use crate::plugins::webhook::event::Write;
 use crate::raft::{self, Group, Machine, ProposeError};
@@ -235,6 +236,17 @@ impl Durable {
     /// # Errors
     /// Why it was not carried out, or may not have been.
     pub async fn put(&self, command: Bytes) -> Result<Decision, String> {
+        let submission = Submission::new(audit::current(), &command);
+        let outcome = self.execute(command).await;
+        match (submission, &outcome) {
+            (Some(submission), Ok(decision)) => submission.finish(Ok(decision)),
+            (Some(submission), Err(reason)) => submission.finish_unknown(reason),
+            (None, _) => {}
+        }
+        outcome
+    }
+
+    async fn execute(&self, command: Bytes) -> Result<Decision, String> {
         let Some(database) = self.database_for(&command) else {
             let (done, outcome) = raft::runtime::once();
             self.propose_to_group(command, move |result| {
@@ -272,8 +284,13 @@ impl Durable {
         let (outbox, proposals) = (self.outbox.clone(), self.proposals.clone());
         proposals.set(proposals.get() + 1);
         let told = self.webhook.get().map(|webhook| (webhook.clone(), command.clone()));
+        // Other commands are recorded by their home core, which knows the request.
+        let submission = (purpose == Purpose::Care).then(|| Submission::new(None, &command));
         let answer = move |outcome: Result<Decision, Uncommitted>| {
             proposals.set(proposals.get() - 1);
+            if let Some(submission) = submission.flatten() {
+                submission.finish(outcome.as_ref().map_err(|error| *error));
+            }
             if let Some((webhook, command)) = told {
                 note(&webhook, &command, purpose, &outcome);
             }

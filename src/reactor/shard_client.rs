@@ -3,8 +3,10 @@
 //! The tasks and the reactor run on the same thread, so there are no locks and nothing is shared
 //! with other cores. The reactor takes a call in its next turn; if it sleeps, it is woken.
 
+use super::audit::AuditTrail;
 use super::limits::{CALLS_UNDER_WAY_MAX, DATAGRAMS_RECEIVED_MAX};
 use crate::mesh::CoreWaker;
+use crate::plugins::audit::{self, Request};
 use nacre_shards::containers::slab::Slab;
 use nacre_shards::message::answer::{Answer, Refused};
 use nacre_shards::message::call::Call;
@@ -26,12 +28,13 @@ const _: () = assert!(CALLS_UNDER_WAY_MAX <= 1 << PLACE_BITS);
 
 /// Access to one core's shard; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct ShardClient(Rc<Shared>);
+pub struct ShardClient(Rc<Shared>, Option<Rc<Request>>);
 
 #[derive(Debug)]
 struct Shared {
     core_waker: Arc<CoreWaker>,
     inner: RefCell<Inner>,
+    audit: AuditTrail,
 }
 
 #[derive(Debug, Default)]
@@ -61,7 +64,17 @@ impl fmt::Debug for Waiting {
 impl ShardClient {
     /// For the core that this [`CoreWaker`] wakes.
     pub fn new(core_waker: Arc<CoreWaker>) -> Self {
-        Self(Rc::new(Shared { core_waker, inner: RefCell::default() }))
+        let (inner, audit) = (RefCell::default(), AuditTrail::default());
+        Self(Rc::new(Shared { core_waker, inner, audit }), None)
+    }
+
+    /// A client whose writes the audit log attributes to this part of the server.
+    pub fn for_component(&self, api: &'static str) -> Self {
+        Self(self.0.clone(), Some(Request::from_component(api)))
+    }
+
+    pub(super) fn audit(&self) -> &AuditTrail {
+        &self.0.audit
     }
 
     /// Queues a call at once, not when the result is first polled, and returns a future for the
@@ -108,6 +121,9 @@ impl ShardClient {
         let place =
             inner.waiting.insert(Waiting { ticket: 0, answer: None, waker: None, then: None });
         inner.waiting[place].ticket = turn | place;
+        if let Some(request) = audit::current().or_else(|| self.1.clone()) {
+            self.0.audit.begin_task_call(turn | place, request);
+        }
         Some(turn | place)
     }
 
@@ -214,6 +230,7 @@ impl Drop for Asked<'_> {
         inner.answered -= usize::from(unseen.is_some());
         drop(inner);
         if let Some(leave) = self.leave.take().filter(|_| unseen.is_none()) {
+            self.shard_client.audit().end_task_call(ticket);
             self.shard_client.submit(ticket, *leave);
         }
     }

@@ -85,6 +85,7 @@ entries! {
         LimitListed ["limit" = "rows_of_a_list"],
         LimitSearches ["limit" = "searches"],
         LimitExports ["limit" = "exports"],
+        LimitImports ["limit" = "imports"],
         LimitXdsServices ["limit" = "xds_services"],
         LimitSubscribedServices ["limit" = "subscribed_services"],
         LimitXdsResources ["limit" = "xds_resources"],

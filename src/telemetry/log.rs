@@ -6,6 +6,7 @@
 //! (`plugins::audit`) or what some clients do (`plugins::limits::watched`).
 
 use crate::telemetry::counter::Counter;
+use crate::telemetry::log_escape::{JsonStderr, TextFields};
 use std::fmt;
 use std::io::{self, IsTerminal};
 use std::sync::OnceLock;
@@ -33,13 +34,15 @@ pub fn init(filter: Option<&str>, json: bool) -> Result<(), String> {
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr)
+        // The subscriber would report a failed write with `eprintln!`, which panics.
+        .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal());
     let done = if json {
-        let lines = lines.json().with_filter_reloading();
+        let lines = lines.json().with_writer(|| JsonStderr).with_filter_reloading();
         keep(lines.reload_handle());
         lines.try_init()
     } else {
-        let lines = lines.with_filter_reloading();
+        let lines = lines.fmt_fields(TextFields).with_filter_reloading();
         keep(lines.reload_handle());
         lines.try_init()
     };

@@ -4,11 +4,10 @@ use super::{Outcome, TypedApi};
 use crate::auth::Scope;
 use crate::auth::credentials::Credentials;
 use crate::auth::ext_authz::Via;
-use crate::plugins::audit;
 use crate::reactor::task_calls::Metadata;
 use nacre_shards::accept::call::key_of;
 use nacre_shards::auth::resource::of_service;
-use nacre_shards::auth::{Action, Kind, Resource};
+use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_shards::message::call::Name;
 use std::net::IpAddr;
 
@@ -32,14 +31,16 @@ impl Caller<'_> {
     /// The user, if he has this right; empty while clients need no login.
     pub async fn may(&self, action: Action, resource: &Resource<'_>) -> Outcome<String> {
         if !self.api.is_guarded() {
-            self.note("", action, resource);
+            self.audit(action, resource, Ok(""));
             return Ok(String::new());
         }
         // Apart: streams, which are held for long, need not have room for it.
-        Box::pin(self.prove(action, resource)).await
+        let user = Box::pin(self.prove(action, resource)).await;
+        self.audit(action, resource, user.as_deref().map_err(|denial| *denial));
+        Ok(user?)
     }
 
-    async fn prove(&self, action: Action, resource: &Resource<'_>) -> Outcome<String> {
+    async fn prove(&self, action: Action, resource: &Resource<'_>) -> Result<String, Denial> {
         let authenticator = &self.api.authenticator;
         let mut credentials = Credentials::default();
         self.metadata.iter().for_each(|(name, value)| credentials.add(name, value));
@@ -52,19 +53,6 @@ impl Caller<'_> {
         }
         let from = (self.peer, Via::Grpc);
         authenticator.consult(claims.as_deref(), (action, resource), from).await?;
-        let user = claims.map_or_else(String::new, |claims| claims.user.name.to_string());
-        self.note(&user, action, resource);
-        Ok(user)
-    }
-
-    /// Notes a change of a config. Its outcome is not known yet.
-    fn note(&self, user: &str, action: Action, resource: &Resource<'_>) {
-        let Resource::Item { namespace, group, kind: Kind::Config, name } = resource else {
-            return;
-        };
-        if action == Action::Write && audit::is_on() {
-            let named = [("namespaceId", *namespace), ("groupName", *group), ("dataId", *name)];
-            audit::note(user, self.peer, "nacre.config.v1.ConfigService", named, "asked");
-        }
+        Ok(claims.map_or_else(String::new, |claims| claims.user.name.to_string()))
     }
 }

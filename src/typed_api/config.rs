@@ -4,6 +4,7 @@ use super::access::Caller;
 use super::refusal::Refusal;
 use super::{Outcome, given, read};
 use crate::grpc::Status;
+use crate::jobs::Tenant;
 use crate::plugins::encryption;
 use crate::reactor::task_calls::Client;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
@@ -26,6 +27,7 @@ use nacre_shards::message::answer::{Answer, Refused};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{By, Poll, PollItem};
 use nacre_shards::message::waiter::Purpose;
+use std::pin::pin;
 
 /// The name of a configuration, with Nacos' defaults.
 fn named(key: Option<Key>) -> Outcome<ConfigKey> {
@@ -100,7 +102,8 @@ pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         cas_md5: Some(request.if_md5).filter(|md5| !md5.is_empty()).map(Into::into),
         addition: Pairs(of_type.map(|text| ("type".into(), text.into())).into_iter().collect()),
     };
-    caller.api.plugins.prepare(&caller.api.tables, &mut publish).await?;
+    let (api, tenant) = (caller.api, Tenant::new(&by.user, namespace));
+    tenant.scope(pin!(api.plugins.prepare(&api.tables, &mut publish))).await?;
     let md5 = hex(Md5::of(publish.content.as_deref().unwrap_or_default()));
     let call = message::config::Call::Publish { request: Box::new(publish), by };
     decided(caller.api.ask(Call::Config(call)).await?)?;

@@ -206,9 +206,14 @@ impl Server {
         Err(format!("the server did not serve within {START_TIMEOUT:?}"))
     }
 
+    /// Everything that the server has written.
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
+    }
+
     /// The last 40 lines of the server's output, for the report of a failed test.
     pub fn log_tail(&self) -> String {
-        let log = fs::read_to_string(self.home.path().join("log")).unwrap_or_default();
+        let log = self.log();
         let skip = log.lines().count().saturating_sub(40);
         let tail: Vec<&str> = log.lines().skip(skip).collect();
         format!("--- server log ---\n{}", tail.join("\n"))

@@ -37,6 +37,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "src",
         &[
             "panic",
+            "escape",
             "properties",
             "reconcile",
             "executor",
@@ -51,6 +52,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "http1",
             "raft",
             "telemetry",
+            "jobs",
             "auth",
             "plugins",
             "external_store",

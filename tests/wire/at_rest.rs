@@ -196,3 +196,12 @@ fn a_directory_in_plain_text_is_encrypted_at_a_start() {
     server.start_again();
     assert_eq!(crate::auth::send(&server, "GET", CONFIG, "", &token).text(), SECRET);
 }
+
+#[test]
+fn a_panic_in_the_key_service_client_fails_only_that_call() {
+    let scratch = scratch("at-rest-panic");
+    let service = Service::start(scratch.path());
+    let server = crate::jobs::with_failpoint("kms", &["-D", &service.setting()]);
+    assert!(server.log().contains("internal error in kms"), "{}", server.log());
+    publish(&server);
+}

@@ -1,36 +1,301 @@
-//! The log of who changed what.
+//! The audit log (`audit.md`).
 
-use crate::http_client::{ask, must};
+use crate::auth::{FORBIDDEN, Town, grpc};
+use crate::config_files::{ADMIN, import, published, space};
+use crate::http_client::{Http, ask, must};
 use crate::server::Server;
 use crate::support::*;
+use crate::tool::{data, tool, tool_with};
+use nacre::http_api::route::{Action, Label, Route};
+use nacre::http_api::rows;
 use nacre_client::Profile;
-use serde_json::json;
+use nacre_client::raw::{RawPeer, header_block_with};
+use nacre_proto::standard::Message;
+use nacre_proto::typed::config::{Key, PublishConfigRequest};
+use nacre_proto::typed::naming::{Instance, InstanceRequest, Service};
+use serde_json::{Value, json};
 
 const CONFIGS: &str = "/nacos/v1/cs/configs?dataId=audited&group=G";
+const TEXT_LOG: [&str; 2] = ["-D", "nacre.log=warn,nacre::audit=info"];
+const JSON_LOG: [&str; 4] = [TEXT_LOG[0], TEXT_LOG[1], "-D", "nacre.log.format=json"];
+
+/// Reads the records of a JSON log. Each is written before its response is sent.
+struct Records<'a> {
+    server: &'a Server,
+    offset: usize,
+}
+
+impl<'a> Records<'a> {
+    fn from_now(server: &'a Server) -> Self {
+        Self { server, offset: server.log().len() }
+    }
+
+    /// The records of requests since the last call.
+    fn take(&mut self) -> Vec<Value> {
+        let log = self.server.log();
+        let end = log.rfind('\n').map_or(0, |last| last + 1).max(self.offset);
+        let new = &log[std::mem::replace(&mut self.offset, end)..end];
+        assert!(!new.contains("hidden") && !new.contains("$2a$") && !new.contains("eyJ"), "{new}");
+        let events = new.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let events = events.filter(|event| event["target"] == "nacre::audit");
+        let records = events.map(|mut event| event["fields"].take());
+        records.filter(|record| record["api"].is_string() && record["api"] != "internal").collect()
+    }
+
+    /// Asserts that there is exactly one new record, with these fields.
+    #[track_caller]
+    fn expect(&mut self, fields: &Value) {
+        let records = self.take();
+        let [record] = &records[..] else { panic!("expected {fields}, got {records:#?}") };
+        for (name, value) in fields.as_object().expect("an object") {
+            assert_eq!(&record[name], value, "{name} of {record}");
+        }
+    }
+}
 
 #[test]
-fn lasting_writes_are_logged_and_contents_are_not() {
-    let server = Server::start_with(&["-D", "nacre.log=warn,nacre::audit=info"]);
+fn the_text_format_has_the_released_fields_and_the_peer_address() {
+    let server = Server::start_with(&TEXT_LOG);
     must(&server, "POST", &format!("{CONFIGS}&content=hidden"));
     must(&server, "GET", CONFIGS);
-    ask(&server, "POST", "/nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1");
-    let client = client_as(&server, Profile::module("config"));
+    must(&server, "POST", "/nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1");
+    let client_ip = "127.0.0.77\nSECOND line".to_owned();
+    let client = client_as(&server, Profile { client_ip, ..Profile::module("config") });
     let name = json!({"dataId": "over-grpc", "group": "G", "tenant": "", "content": "hidden"});
     call(&client, "ConfigPublishRequest", &name);
     must(&server, "DELETE", CONFIGS);
-    let lines = || {
-        let log = server.log_tail();
-        log.lines().filter(|line| line.contains("nacre::audit")).map(str::to_owned).collect()
-    };
-    until("three lines", || Vec::<String>::len(&lines()) >= 3);
-    let lines: Vec<String> = lines();
+    let log = server.log();
+    assert!(!log.contains("\nSECOND") && !log.contains("hidden"), "{log}");
+    let lines: Vec<&str> = log.lines().filter(|line| line.contains("nacre::audit")).collect();
     assert_eq!(lines.len(), 3, "{lines:#?}");
-    for (line, parts) in lines.iter().zip([
-        ["POST /v1/cs/configs", "dataId", "audited", "outcome=200"],
-        ["ConfigPublishRequest", "dataId", "over-grpc", "outcome=asked"],
-        ["DELETE /v1/cs/configs", "dataId", "audited", "from=127.0.0.1"],
+    for (line, expected) in lines.iter().zip([
+        r#"what=POST /v1/cs/configs named=dataId="audited" group="G" outcome=200"#,
+        r#"what=ConfigPublishRequest named=groupName="G" dataId="over-grpc" outcome=200"#,
+        r#"what=DELETE /v1/cs/configs named=dataId="audited" group="G" outcome=200"#,
     ]) {
-        assert!(parts.iter().all(|part| line.contains(part)), "{line}");
-        assert!(!line.contains("hidden"), "{line}");
+        assert!(line.contains(&format!(r#"user="" from=127.0.0.1 {expected}"#)), "{line}");
     }
+    assert!(lines[1].contains(r#"client_ip="127.0.0.77\nSECOND line""#), "{}", lines[1]);
+}
+
+/// Whether a route writes, according to the permission that it declares.
+fn writes(row: &Route, method: &str) -> bool {
+    const OPEN: [&str; 4] = ["/login", "/admin", "/health/server", "/{cluster}"];
+    let is_read = matches!(row.access, Some((Action::Read, _)));
+    let is_open = OPEN.iter().any(|end| row.path.ends_with(end));
+    let is_reload = row.path.to_lowercase().contains("reload");
+    (method != "GET" || is_reload) && !is_read && !is_open && row.label != Label::Inner
+}
+
+const QUERY: &str = "namespaceId=dev&tenant=dev&group=G&groupName=G&dataId=d&content=hidden\
+    &serviceName=s&ip=127.0.0.1&port=1&ephemeral=false&role=r&resource=x&action=r\
+    &newPassword=hidden-2";
+
+#[test]
+fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
+    let proxy = ["-D", "nacre.http.trusted-proxies=127.0.0.1"];
+    let town = Town::guarded_with(&[&JSON_LOG[..], &proxy].concat());
+    let reader = town.user("reader", "dev:*:*", "r");
+    let mut records = Records::from_now(&town.server);
+    let (mut http, mut walked) = (Http::connect(&town.server), 0);
+    for (index, row) in rows().iter().enumerate() {
+        // One address alone would reach the rate limit.
+        let from = format!("192.0.2.{}", index % 200);
+        for method in methods(row.verb) {
+            let target = format!("{}?{QUERY}&username=other", row.path_with("/nacos"));
+            for (user, token) in [("reader", &reader), ("nacos", &town.admin)] {
+                let headers = format!("accessToken: {token}\r\nX-Forwarded-For: {from}\r\n");
+                let status = http.ask_with(method, &target, &headers, b"").status;
+                let found = records.take();
+                let context = format!("{method} {} by {user}: {status} {found:?}", row.path);
+                let is_heartbeat = row.path.ends_with("/beat") && user == "nacos";
+                let is_first_admin = row.path.ends_with("/admin");
+                if !(writes(row, method) || is_first_admin) || is_heartbeat {
+                    assert!(found.is_empty(), "{context}");
+                    continue;
+                }
+                let [record] = &found[..] else { panic!("{context}") };
+                assert_eq!(record["what"], format!("{method} {}", row.path), "{context}");
+                assert_eq!(record["user"], if is_first_admin { "" } else { user }, "{context}");
+                assert_eq!(record["from"], from, "{context}");
+                assert_eq!(record["peer"], "127.0.0.1", "{context}");
+                assert_eq!(record["result"] == "denied", status == 403, "{context}");
+                walked += 1;
+            }
+        }
+    }
+    assert!(walked > 200, "{walked}");
+}
+
+#[test]
+fn each_command_is_recorded_with_its_operation_and_object() {
+    let server = Server::start_with(&JSON_LOG);
+    let mut records = Records::from_now(&server);
+    let (config, service) = ("public:G:config/d", "public:DEFAULT_GROUP:naming/s");
+    let instance = "v1/ns/instance?serviceName=s&ip=127.0.0.1&port=1&ephemeral=false";
+    let permission = "v3/auth/permission?role=r&resource=x&action=r";
+    let namespace = "v1/console/namespaces?customNamespaceId=n&namespaceName=n";
+    let gray = "v1/cs/configs?dataId=d&group=G&tag=t&content=hidden";
+    let switch = "v1/ns/operator/switches?entry=pushEnabled&value=false";
+    for (method, path, operation, object) in [
+        ("POST", namespace, "namespace.create", "namespace/n"),
+        ("POST", gray, "config.gray.publish", config),
+        ("DELETE", gray, "config.gray.delete", config),
+        ("POST", "v1/cs/capacity?tenant=n&quota=5", "capacity.set", "namespace/n"),
+        ("POST", instance, "instance.register", service),
+        ("PUT", &format!("{instance}&enabled=false"), "instance.update", service),
+        ("PUT", "v1/ns/service?serviceName=s&protectThreshold=0.5", "service.update", service),
+        ("DELETE", instance, "instance.deregister", service),
+        ("PUT", switch, "switch.set", "switch/pushEnabled"),
+        ("POST", "v3/auth/user?username=u&password=hidden-1", "user.create", "user/u"),
+        ("POST", "v3/auth/role?username=u&role=r", "role.grant", "role/r"),
+        ("POST", permission, "permission.grant", "role/r"),
+        ("DELETE", "v3/auth/user?username=u", "user.delete", "user/u"),
+    ] {
+        must(&server, method, &format!("/nacos/{path}"));
+        records.expect(&json!({"operation": operation, "object": object, "result": "ok"}));
+    }
+    let stale = "casMd5: 0\r\nX-Forwarded-For: 192.0.2.9\r\n";
+    published(&server, "", "audited", "hidden", "");
+    records.take();
+    Http::connect(&server).ask_with("POST", &format!("{CONFIGS}&content=hidden"), stale, b"");
+    records.expect(&json!({"result": "rejected", "from": "127.0.0.1", "client_ip": "192.0.2.9"}));
+}
+
+#[test]
+fn a_cross_site_write_is_recorded_as_denied() {
+    let server = Server::start_with(&JSON_LOG);
+    let mut records = Records::from_now(&server);
+    let headers = "Origin: http://other.example\r\nSec-Fetch-Site: cross-site\r\n";
+    assert_eq!(Http::connect(&server).ask_with("DELETE", CONFIGS, headers, b"").status, 403);
+    records.expect(&json!({"what": "DELETE /v1/cs/configs", "result": "denied"}));
+}
+
+#[test]
+fn an_import_has_a_record_for_each_config() {
+    let server = Server::start_with(&JSON_LOG);
+    space(&server, "to");
+    ["a", "b"].into_iter().for_each(|name| published(&server, "", name, "hidden", ""));
+    let file = must(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
+    let mut records = Records::from_now(&server);
+    let path = format!("{ADMIN}/import?namespaceId=to");
+    import(&server, &path, &file.body);
+    let objects: Vec<_> = records.take().iter_mut().map(|record| record["object"].take()).collect();
+    assert_eq!(objects, ["to:G:config/a", "to:G:config/b"]);
+    assert_eq!(import(&server, &path, b"not a zip file").status, 200);
+    records.expect(&json!({"outcome": "200", "result": "rejected"}));
+}
+
+#[test]
+fn sdk_writes_are_recorded_and_have_an_author() {
+    let town = Town::guarded_with(&JSON_LOG);
+    let (writer, reader) =
+        (town.user("writer", "dev:*:*", "rw"), town.user("reader", "dev:*:*", "r"));
+    let mut records = Records::from_now(&town.server);
+    let config = json!({"tenant": "dev", "group": "G", "dataId": "d", "content": "hidden"});
+    let instance = json!({
+        "namespace": "dev", "groupName": "G", "serviceName": "s", "type": "registerInstance",
+        "instance": {"ip": "127.0.0.1", "port": 1, "ephemeral": false},
+    });
+    for (kind, body, operation, object) in [
+        ("ConfigPublishRequest", &config, "config.publish", "dev:G:config/d"),
+        ("ConfigRemoveRequest", &config, "config.delete", "dev:G:config/d"),
+        ("PersistentInstanceRequest", &instance, "instance.register", "dev:G:naming/s"),
+    ] {
+        let client = client(&town.server);
+        grpc(&client, kind, body, &[("accessToken", &writer)]);
+        records.expect(&json!({"user": "writer", "operation": operation, "object": object}));
+        grpc(&client, kind, body, &[("accessToken", &reader)]);
+        records.expect(&json!({"user": "reader", "what": kind, "reason": FORBIDDEN}));
+        grpc(&client, kind, body, &[("username", "reader"), ("password", "hidden")]);
+        records.expect(&json!({"user": "", "object": object, "result": "denied"}));
+    }
+    grpc(&client(&town.server), "InstanceRequest", &instance, &[("accessToken", &reader)]);
+    records.expect(&json!({"what": "InstanceRequest", "result": "denied"}));
+    let path = "/nacos/v3/admin/cs/history/list?namespaceId=dev&groupName=G&dataId=d";
+    let history = town.send("GET", path, "", &town.admin).json();
+    let rows = history["data"]["pageItems"].as_array().expect("rows");
+    assert_eq!(rows.iter().map(|row| &row["srcUser"]).collect::<Vec<_>>(), ["writer", "writer"]);
+}
+
+fn call_typed(server: &Server, path: &str, message: &[u8], token: &str) {
+    const DATA: u8 = 0;
+    const HEADERS: u8 = 1;
+    const END_STREAM: u8 = 1;
+    const END_HEADERS: u8 = 4;
+    let mut peer = RawPeer::greeted(server.grpc_address(), WAIT).expect("connect");
+    let headers = header_block_with(path, &[("accesstoken", token)]);
+    let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
+    peer.send_frame(HEADERS, END_HEADERS, 1, &headers).expect("send the headers");
+    peer.send_frame(DATA, END_STREAM, 1, &framed).expect("send the message");
+    peer.answer(1, WAIT).expect("a response");
+}
+
+#[test]
+fn typed_writes_are_recorded() {
+    let key = Key { namespace: "dev".into(), group: "G".into(), data_id: "d".into() };
+    let publish =
+        PublishConfigRequest { key: Some(key), content: "hidden".into(), ..Default::default() };
+    let service = Service { namespace: "dev".into(), group: "G".into(), name: "s".into() };
+    let instance =
+        Instance { ip: "127.0.0.1".into(), port: 1, persistent: true, ..Default::default() };
+    let register =
+        InstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
+    let (town, open) = (Town::guarded_with(&JSON_LOG), Server::start_with(&JSON_LOG));
+    let reader = town.user("reader", "dev:*:*", "r");
+    let (mut records, mut anonymous) = (Records::from_now(&town.server), Records::from_now(&open));
+    for (path, message, object) in [
+        ("/nacre.config.v1.ConfigService/PublishConfig", publish.encode_to_vec(), "dev:G:config/d"),
+        (
+            "/nacre.naming.v1.NamingService/RegisterInstance",
+            register.encode_to_vec(),
+            "dev:G:naming/s",
+        ),
+    ] {
+        call_typed(&town.server, path, &message, &town.admin);
+        records.expect(&json!({"api": "typed", "user": "nacos", "object": object, "result": "ok"}));
+        call_typed(&town.server, path, &message, &reader);
+        records.expect(&json!({"user": "reader", "object": object, "result": "denied"}));
+        call_typed(&open, path, &message, "");
+        anonymous.expect(&json!({"api": "typed", "peer": "127.0.0.1", "object": object}));
+    }
+}
+
+#[test]
+fn the_administration_socket_is_recorded() {
+    let server = Server::start_with(&JSON_LOG);
+    let mut records = Records::from_now(&server);
+    let user = format!("uid:{}", rustix::process::geteuid().as_raw());
+    tool_with(&data(&server), &["user", "add", "u"], "hidden-1\n").fine();
+    records.expect(&json!({"api": "admin", "user": user, "operation": "user.create"}));
+    tool(&data(&server), &["cluster", "remove", "127.0.0.1:1"]);
+    let object = "member/127.0.0.1:1";
+    records.expect(&json!({"operation": "member.remove", "object": object, "result": "rejected"}));
+}
+
+#[test]
+fn disabling_the_audit_log_is_recorded() {
+    let server = Server::start_with(&JSON_LOG);
+    let mut records = Records::from_now(&server);
+    must(&server, "PUT", "/nacos/v3/admin/core/ops/log?logName=nacre::audit&logLevel=OFF");
+    records.expect(&json!({"object": "log/nacre::audit", "detail": "level=OFF"}));
+}
+
+#[test]
+fn a_flood_of_denied_writes_is_bounded_and_hides_no_command() {
+    let town = Town::guarded_with(&JSON_LOG);
+    let mut records = Records::from_now(&town.server);
+    let suppressed = r#"nacre_audit_records_total{outcome="suppressed"}"#;
+    let (mut http, mut sent) = (Http::connect(&town.server), 0);
+    until("records are suppressed", || {
+        (0..100).for_each(|_| assert_eq!(http.ask("DELETE", CONFIGS).status, 403));
+        sent += 100;
+        metric(&town.server, suppressed) > 0.0
+    });
+    assert_eq!(records.take().len() + metric(&town.server, suppressed) as usize, sent);
+    assert_eq!(
+        ask(&town.server, "DELETE", &format!("{CONFIGS}&accessToken={}", town.admin)).status,
+        200
+    );
+    records.expect(&json!({"operation": "config.delete", "user": "nacos"}));
 }

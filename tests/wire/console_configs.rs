@@ -216,6 +216,6 @@ fn a_review_takes_a_mebibyte() {
         let answer = crate::auth::send(&server, "POST", &target, &body, "");
         assert_eq!(answer.status, 400, "{}", answer.text());
         let said = answer.text();
-        assert!(said.contains("has 1048577 bytes; a review takes 1048576"), "{said}");
+        assert!(said.contains("has 1048577 bytes; the limit for a review is 1048576"), "{said}");
     }
 }

@@ -1,5 +1,5 @@
-//! Encrypted configs, dataIds `cipher-aes-…` (`plugins.md` 3 and 15): the store and gRPC have the
-//! encrypted text, HTTP the readable one. With a Java client: `tests/sdk/encryption.rs`.
+//! Encrypted configs, dataIds `cipher-aes-…` (`wire/plugins.md` 3 and 15): the store and gRPC have
+//! the encrypted text, HTTP the readable one. With a Java client: `tests/sdk/encryption.rs`.
 
 use crate::config_files::{ADMIN, CONFIGS, import, published, report, space};
 use crate::http_client::{Answer, ask, must};

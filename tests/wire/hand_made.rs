@@ -136,7 +136,7 @@ fn a_refused_file_is_refused_with_what_and_where() {
     let metadata = |text: &'static str| file(&[(".metadata.yml", text.as_bytes()), ("G/a", b"x")]);
     for path in ways_in("hand-bad") {
         for (file, code, why) in [
-            (b"nonsense".to_vec(), 100_004, "it is no zip file"),
+            (b"nonsense".to_vec(), 100_004, "not a zip file"),
             (
                 metadata("metadata:\n- {dataId: a, group: G}\n"),
                 100_002,

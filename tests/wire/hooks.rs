@@ -1,5 +1,5 @@
-//! Hooks on changes of configs (`plugins.md` 8, 15): the webhook, the types that may be imported,
-//! and the check of formats.
+//! Hooks on changes of configs (`wire/plugins.md` 8, 15): the webhook, the types that may be
+//! imported, and the check of formats.
 
 use crate::certificates::{Certificates, borrowed};
 use crate::config_files::{ADMIN, CONFIGS, import, published, report, space};
@@ -187,6 +187,30 @@ fn an_event_that_is_refused_does_not_hold_up_the_next() {
         event.answer(status);
     }
     until_metric(&server, "nacre_webhook_events_total{outcome=\"refused\"}", 2.0);
+}
+
+#[test]
+fn an_event_is_sent_again_after_a_panic() {
+    let receiver = Receiver(Port::open());
+    let url = format!("http://127.0.0.1:{}/", receiver.0.number());
+    let url = format!("nacos.core.config.plugin.webhook.url={url}");
+    let on = ["-D", "nacos.core.config.plugin.webhook.enabled=true", "-D", &url];
+    let server = crate::jobs::with_failpoint("webhook", &on);
+    must(&server, "POST", &target("a", "&content=x"));
+    assert_eq!(told(&receiver.take()).2, "a");
+    assert!(server.log().contains("NACRE_FAILPOINT_PANIC=webhook"));
+}
+
+#[test]
+fn a_receiver_that_responds_endlessly_does_not_hold_up_the_next_event() {
+    let (receiver, server) = Receiver::with_node(&[]);
+    for data_id in ["a", "b"] {
+        must(&server, "POST", &target(data_id, "&content=x"));
+    }
+    let first = receiver.next();
+    first.answer(200);
+    until("the server closes the connection", || (&first.stream).write_all(b"x").is_err());
+    assert_eq!(told(&receiver.take()).2, "b");
 }
 
 #[test]

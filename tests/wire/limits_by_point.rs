@@ -1,5 +1,5 @@
-//! Nacos' control plugin (`plugins.md` 7 and 15): rules for requests by point and for connections,
-//! from files that may change while the node runs.
+//! Nacos' control plugin (`wire/plugins.md` 7 and 15): rules for requests by point and for
+//! connections, from files that may change while the node runs.
 
 use crate::http_client::{Http, ask};
 use crate::server::{Directory, Server};
@@ -59,7 +59,7 @@ fn a_point_is_limited_on_both_wires_until_its_rule_goes() {
 
     // A rule that cannot be read changes nothing, one that monitors refuses nothing.
     put(&rules, "tps/ConfigQuery", "{");
-    until("it is reported", || server.log_tail().contains("the rule before it stays"));
+    until("it is reported", || server.log_tail().contains("keeping the previous one"));
     assert_eq!(query(&client).2, 503);
     point(&rules, "ConfigQuery", 0, "monitor");
     until("monitoring", || query(&client).2 == 300);
@@ -147,9 +147,9 @@ fn rules_are_seen_and_changed_over_http() {
         ("?pointName=ConfigQuery", "maxCount"),
         ("?pointName=ConfigQuery&maxCount=-1", "maxCount"),
         ("?pointName=Other&maxCount=1", "ConfigQuery"),
-        ("?pointName=ConfigQuery&maxCount=1&period=DAYS", "SECONDS, MINUTES and HOURS"),
-        ("?pointName=ConfigQuery&maxCount=1&monitorType=deny", "monitor and intercept"),
-        ("/connections?monitorIpList=me", "'me' is no IP address"),
+        ("?pointName=ConfigQuery&maxCount=1&period=DAYS", "SECONDS, MINUTES or HOURS"),
+        ("?pointName=ConfigQuery&maxCount=1&monitorType=deny", "monitor or intercept"),
+        ("/connections?monitorIpList=me", "'me' is not an IP address"),
         ("/connections?countLimit=many", "countLimit"),
     ] {
         let refused = ask(&server, "PUT", &format!("{LIMITS}{rest}"));

@@ -51,6 +51,7 @@ mod http_abuse;
 mod http_admin;
 mod http_client;
 mod http_naming;
+mod jobs;
 mod limits;
 mod limits_by_point;
 mod liveness;
@@ -74,6 +75,7 @@ mod support;
 mod switches;
 mod tls;
 mod tool;
+mod untrusted_text;
 #[path = "../process/wait.rs"]
 mod wait;
 mod walk;

@@ -132,7 +132,7 @@ fn queries(tables: &Arc<Tables>) {
         effects.list.clear();
         let body = bodies[at * 7_919 % CONFIGS].as_bytes();
         let request = Request::parse(Kind::ConfigQuery, body).map_err(|error| error.to_string());
-        let call = Message::Call { conn, stream: 1, app: None, tag: None, request };
+        let call = Message::Call { conn, stream: 1, app: None, author: None, tag: None, request };
         shard.handle(NOW, call, &mut effects);
         let found =
             matches!(&effects.list[..], [Effect::Reply { body, .. }] if body.error_code == 0);

@@ -39,6 +39,7 @@ impl HomeState {
         &mut self,
         waiter: Waiter,
         tag: Option<&str>,
+        author: Option<&str>,
         request: Result<Option<Request<'_>>, String>,
         turn: &mut Turn<'_>,
     ) {
@@ -62,7 +63,8 @@ impl HomeState {
             self.counters.refusals.starting += 1;
             return self.answer(waiter, starting(), turn);
         }
-        match requests::of(&request).handle(self, &UnaryCall { waiter, kind, tag }, turn) {
+        let call = UnaryCall { waiter, kind, tag, author: author.unwrap_or_default() };
+        match requests::of(&request).handle(self, &call, turn) {
             Ok(Some(body)) => self.answer(waiter, body, turn),
             Ok(None) => {}
             Err(refusal) => self.refuse(waiter, kind, &refusal, turn),

@@ -93,7 +93,7 @@ impl Fixture {
 
     pub fn call(&mut self, conn: ConnKey, stream: u32, request: Request<'_>) -> Vec<Effect> {
         let request = Ok(Some(request));
-        self.handle(Message::Call { conn, stream, app: None, tag: None, request })
+        self.handle(Message::Call { conn, stream, app: None, author: None, tag: None, request })
     }
 
     pub fn subscribe(&mut self, conn: ConnKey, service: &ServiceKey, on: bool) -> Vec<Effect> {

@@ -37,6 +37,8 @@ pub(crate) struct UnaryCall<'a> {
     pub kind: Kind,
     /// The header `Vipserver-Tag`.
     pub tag: Option<&'a str>,
+    /// The authenticated user of a durable write; empty while authentication is off.
+    pub author: &'a str,
 }
 
 /// A type of request. No method has a default: who adds a type must decide on each.

@@ -112,6 +112,7 @@ impl Input {
                 conn: *conn,
                 stream: *stream,
                 app: None,
+                author: None,
                 tag: None,
                 request: Ok(Some(op.request())),
             },

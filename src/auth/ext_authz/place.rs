@@ -1,11 +1,11 @@
 //! Where the policy service is.
 
 use crate::auth::ldap::Trust;
-use crate::executor::{self, Pollable, run_blocking};
+use crate::executor::{self, Pollable};
 use http::Uri;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
 use std::io;
-use std::net::{IpAddr, TcpStream, ToSocketAddrs};
+use std::net::{IpAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
@@ -84,7 +84,7 @@ pub(super) async fn tcp(host: &str, port: u16) -> io::Result<Pollable<TcpStream>
     let name = (host.to_owned(), port);
     let addresses = match host.parse::<IpAddr>() {
         Ok(address) => vec![(address, port).into()],
-        Err(_) => run_blocking(move || name.to_socket_addrs().map(Vec::from_iter)).await?,
+        Err(_) => executor::resolve(name).await?,
     };
     let mut last = io::Error::other("its name has no address");
     for address in addresses {

@@ -1,4 +1,4 @@
-//! Reads what Nacos' plugins are set with (`plugins.md` 3, 7, 8).
+//! Reads what Nacos' plugins are set with (`wire/plugins.md` 3, 7, 8).
 
 use super::Reader;
 use crate::boot::settings::keys;

@@ -4,11 +4,13 @@
 //! Uploaded files are untrusted: the number and the total size of entries are limited, and names
 //! are never used as paths. People also unpack, edit and repack these files, and their systems and
 //! editors add files. Entries that are not configs are reported and do not prevent the import of
-//! the others. Unpacking is slow, so it runs on the core's helper thread.
+//! the others. Unpacking is slow, so it runs as a job.
 
 mod metadata;
+mod path;
 
 use crate::http_api::encoding;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Cursor, Read, Write};
 use std::sync::mpsc;
@@ -18,6 +20,9 @@ use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
 /// Maximum entries of an imported file.
 const ENTRIES_MAX: usize = 10_000;
+
+/// End-of-directory records in an imported file. Each archive stored inside it adds one.
+const END_RECORDS_MAX: usize = 16;
 
 /// Size of the pieces in which a file is written.
 const PIECE_BYTES: usize = 256 * 1024;
@@ -146,7 +151,7 @@ impl<I: Iterator<Item = Item> + Clone> Packing<I> {
         let Some(zip) = &mut self.zip else { return Ok(()) };
         let options = SimpleFileOptions::default().compression_method(CompressionMethod::Deflated);
         if let Some(item) = self.contents.next() {
-            zip.start_file(format!("{}/{}", item.group, item.data_id), options)?;
+            zip.start_file(path::encode(&item.group, &item.data_id), options)?;
             zip.write_all(item.content.as_bytes())?;
             return Ok(());
         }
@@ -215,12 +220,13 @@ pub fn unpack(bytes: &[u8], may_be_old: bool) -> Result<Unpacked, Bad> {
         match text.and_then(|content| Ok((content, named()?))) {
             Err(why) => unpacked.unrecognized.push(Unrecognized { name, why, gap: None }),
             Ok((content, (group, data_id))) => {
-                let app_name = applications.get(&*metadata::key(group, data_id)).copied();
+                let (group, data_id) = (path::decode(group), path::decode(data_id));
+                let app_name = applications.get(&*metadata::key(&group, &data_id)).copied();
                 unpacked.items.push(Item {
-                    data_id: data_id.to_owned(),
-                    group: group.to_owned(),
+                    config_type: metadata::by_ending(&data_id).to_owned(),
+                    data_id,
+                    group,
                     content,
-                    config_type: metadata::by_ending(data_id).to_owned(),
                     app_name: app_name.unwrap_or_default().to_owned(),
                     ..Item::default()
                 });
@@ -235,6 +241,8 @@ fn matched(mut entries: Entries, listed: Vec<Item>) -> Unpacked {
     let mut unpacked = Unpacked::default();
     for mut item in listed {
         let path = format!("{}/{}", item.group, item.data_id);
+        let encoded = path::encode(&item.group, &item.data_id);
+        let path = if entries.contains_key(&encoded) { encoded } else { path };
         let (name, why, gap) = match entries.remove(&path) {
             Some(entry) if parts(&path).is_none() => (entry.name, NO_CONFIG.to_owned(), None),
             Some(Entry { name, text: Err(why) }) => (name, why, None),
@@ -287,16 +295,49 @@ fn without_folder(entries: Entries) -> Entries {
     entries.into_iter().map(|(path, entry)| (lifted(path), entry)).collect()
 }
 
+fn not_zip(error: ZipError) -> Bad {
+    Bad::DecodeError(format!("not a zip file: {error}"))
+}
+
+/// Opens an archive, if the sizes that it declares are within the limits.
+fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, Bad> {
+    let reject = |reason| Err(Bad::DecodeError(reason));
+    // The library loads the whole central directory, and retries for each end record.
+    let count = |signature: &[u8; 4]| bytes.windows(4).filter(|part| *part == signature).count();
+    let too_many = || format!("the archive has more than {ENTRIES_MAX} entries");
+    if count(b"PK\x01\x02") > 2 * ENTRIES_MAX {
+        return reject(too_many());
+    }
+    if count(b"PK\x05\x06") > END_RECORDS_MAX {
+        return reject(format!("the archive has more than {END_RECORDS_MAX} end records"));
+    }
+    let archive = ZipArchive::new(Cursor::new(bytes)).map_err(not_zip)?;
+    if archive.len() > ENTRIES_MAX {
+        return reject(too_many());
+    }
+    let (mut compressed, mut unpacked) = (0_u64, 0_u64);
+    for at in 0..archive.len() {
+        let header = archive.by_index_data(at).map_err(not_zip)?;
+        compressed = compressed.saturating_add(header.compressed_size());
+        unpacked = unpacked.saturating_add(header.size());
+    }
+    if unpacked > bytes_max {
+        return reject(format!("the archive unpacks to more than {bytes_max} bytes"));
+    }
+    // Overlapping entries would inflate the same bytes many times.
+    if compressed > bytes.len() as u64 {
+        return reject("the archive is truncated or its entries overlap".to_owned());
+    }
+    Ok(archive)
+}
+
 /// Reads all files of the zip, up to a total size.
 fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
-    let no_zip = |error| Bad::DecodeError(format!("it is no zip file: {error}"));
-    let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(no_zip)?;
-    if archive.len() > ENTRIES_MAX {
-        return Err(Bad::DecodeError(format!("it has more than {ENTRIES_MAX} entries")));
-    }
-    let (mut entries, mut left) = (Entries::new(), bytes_max);
+    let mut archive = open(bytes, bytes_max)?;
+    let mut entries = Entries::new();
     for at in 0..archive.len() {
-        let name = archive.by_index_data(at).map_err(no_zip)?.name_raw().to_vec();
+        let header = archive.by_index_data(at).map_err(not_zip)?;
+        let (name, size) = (header.name_raw().to_vec(), header.size());
         let (name, is_text) = match String::from_utf8(name) {
             Ok(name) => (name, true),
             Err(error) => (error.as_bytes().escape_ascii().to_string(), false),
@@ -309,20 +350,30 @@ fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
         // The declared size is not trusted: the unpacked bytes are counted.
         let mut content = Vec::new();
         let read = archive.by_index(at).and_then(|entry| {
-            entry.take(left + 1).read_to_end(&mut content).map_err(ZipError::from)
+            content.reserve_exact(size as usize + 1);
+            entry.take(size + 1).read_to_end(&mut content).map_err(ZipError::from)
         });
-        left = left.checked_sub(content.len() as u64).ok_or_else(|| {
-            Bad::DecodeError(format!("its entries have more than {bytes_max} bytes together"))
-        })?;
+        if content.len() as u64 > size {
+            return Err(Bad::DecodeError(format!("{name} is larger than its declared size")));
+        }
         let text = match read {
             Err(error) => Err(format!("it cannot be unpacked: {error}")),
             Ok(_) if !is_text => Err("its name is not UTF-8".to_owned()),
-            Ok(_) => encoding::text(&content).map(|text| text.into_owned()),
+            Ok(_) => into_text(content),
         };
         let path = path.trim_start_matches("./").to_owned();
         entries.insert(path, Entry { name, text });
     }
     Ok(entries)
+}
+
+/// Decodes an entry, without copying plain UTF-8.
+fn into_text(bytes: Vec<u8>) -> Result<String, String> {
+    match encoding::text(&bytes)? {
+        Cow::Borrowed(text) if text.len() == bytes.len() => {}
+        text => return Ok(text.into_owned()),
+    }
+    String::from_utf8(bytes).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use super::search::{namespace, paging};
 use super::{Answered, Fail};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, Refused, identity, response};
-use crate::http1::run_blocking;
+use crate::jobs;
 use crate::plugins::encryption;
 use nacre_shards::accept::read::serving;
 use nacre_shards::auth::{Denial, Kind};
@@ -51,7 +51,7 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> Answered {
     let group = input.get("groupName").map(|group| group.trim().to_owned());
     let _searching = api.searches.enter()?;
     let comparison = Comparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };
-    let found = run_blocking(move || comparison.run(from)).await;
+    let found = jobs::run("search", move || comparison.run(from)).await?;
     Ok(response::result(found.to_string().as_bytes()))
 }
 

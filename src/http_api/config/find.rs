@@ -10,7 +10,7 @@ use super::search::paging;
 use super::{Answered, Fail};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, Refused, response, unexpected};
-use crate::http1::run_blocking;
+use crate::jobs;
 use crate::plugins::encryption;
 use nacre_shards::accept::read::serving;
 use nacre_shards::auth::Kind;
@@ -63,7 +63,7 @@ pub async fn find(api: &Api, input: &Input<'_>) -> Answered {
     let _searching = api.searches.enter()?;
     let tables = api.tables.clone();
     let search = Search { tables, reader, within, text, in_contents, rows_max };
-    let mut found = run_blocking(move || search.run(from)).await;
+    let mut found = jobs::run("search", move || search.run(from)).await?;
     found["services"] = services.into();
     Ok(response::result(found.to_string().as_bytes()))
 }

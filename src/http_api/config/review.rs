@@ -10,7 +10,7 @@ use super::history::ask;
 use super::{Answered, Parts, required};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, Refused, response};
-use crate::http1::run_blocking;
+use crate::jobs::{self, Deadline};
 use crate::plugins::{encryption, format};
 use nacre_shards::accept;
 use nacre_shards::config::entry::Entry;
@@ -19,13 +19,15 @@ use nacre_shards::durable::history::Operation;
 use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
 use nacre_shards::key::ConfigKey;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Bytes of a text that is reviewed.
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
 
-/// Time for the differences of one review. The rest depends on the length only.
+/// Time for one review, and the parts of it that the format check and the merge may use.
 const TIME_MAX: Duration = Duration::from_millis(200);
+const FORMAT_TIME_MAX: Duration = Duration::from_millis(100);
+const MERGE_TIME_MAX: Duration = Duration::from_millis(25);
 
 /// Versions among which the text is searched that somebody began with.
 const VERSIONS_MAX: usize = 500;
@@ -71,8 +73,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
         base,
     };
     let _searching = api.searches.enter()?;
-    let deadline = api.counted.1.after_this(TIME_MAX);
-    let mut found = run_blocking(move || compared(&texts, deadline)).await;
+    let mut found = jobs::run("review", move || compared(&texts)).await?;
     found["now"] = entry.as_deref().map_or(Value::Null, now);
     found["deleted"] = deleted;
     Ok(response::result(found.to_string().as_bytes()))
@@ -82,21 +83,26 @@ fn within<'a>(text: &'a str, name: &str) -> Result<&'a str, Refused> {
     if text.len() <= TEXT_BYTES_MAX {
         return Ok(text);
     }
-    let why = format!("'{name}' has {} bytes; a review takes {TEXT_BYTES_MAX}", text.len());
+    let why =
+        format!("'{name}' has {} bytes; the limit for a review is {TEXT_BYTES_MAX}", text.len());
     Err(Refused::invalid(why))
 }
 
 /// `changes` and `merge` are null if the published text is too long for them.
-fn compared(texts: &Texts, deadline: Instant) -> Value {
+fn compared(texts: &Texts) -> Value {
+    let deadline = Deadline::after(TIME_MAX);
     let Texts { of_type, mine, before, base } = texts;
     let problem = |problem: format::Problem| json!({ "line": problem.line, "column": problem.column, "why": problem.why });
-    let problems: Vec<Value> = format::problems(of_type, mine).into_iter().map(problem).collect();
+    let problems = format::problems(of_type, mine, Deadline::after(FORMAT_TIME_MAX));
+    let problems: Vec<Value> = problems.into_iter().map(problem).collect();
     let fits = before.len() <= TEXT_BYTES_MAX;
     let base = base.as_ref().filter(|base| fits && base.len() <= TEXT_BYTES_MAX);
+    let merge =
+        base.map(|base| merged::pieces(base, mine, before, Deadline::after(MERGE_TIME_MAX)));
     json!({
         "problems": problems,
         "changes": fits.then(|| changes::between(before, mine, deadline)),
-        "merge": base.map(|base| merged::pieces(base, mine, before)),
+        "merge": merge,
     })
 }
 

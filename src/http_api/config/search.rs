@@ -2,7 +2,7 @@
 //!
 //! There are three kinds of searches. Exact names and prefixes use the sorted name index. Other
 //! name patterns check every name, in steps of a few tenths of a millisecond. Filters on contents
-//! or details run on the core's helper thread. A core runs at most four searches at a time.
+//! or details run on the core's helper thread. A core runs four searches of a tenant at a time.
 //!
 //! Results are sorted by row id, as in Nacos. Searches by name with more than 4,096 results are
 //! sorted by name instead: this way a page of a million configs is found without reading the
@@ -15,7 +15,8 @@ use super::{Answered, Fail, Parts, by_many, required, shown};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, Reply, identity, response};
-use crate::http1::{StatusCode, pause, reply, run_blocking};
+use crate::http1::{StatusCode, pause, reply};
+use crate::jobs::{self, Deadline};
 use nacre_shards::accept::read::serving;
 use nacre_shards::auth::resource::of_config;
 use nacre_shards::auth::{Action, Denial};
@@ -23,6 +24,7 @@ use nacre_shards::config::entry::Entry;
 use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern, ScanResult};
 use nacre_shards::key::{ConfigKey, PUBLIC};
 use serde_json::{Value, json};
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,7 +67,15 @@ async fn walk_for(
     serving(&api.tables)?;
     let _searching = api.searches.enter()?;
     let tables = api.tables.clone();
-    Ok(run_blocking(move || FullScan::through(&tables, keep, matches)).await)
+    let scan = move |deadline: Deadline| {
+        let is_late = Cell::new(false);
+        let scan = FullScan::through(&tables, keep, |entry| {
+            is_late.set(is_late.get() || deadline.has_passed());
+            !is_late.get() && matches(entry)
+        });
+        (!is_late.get()).then_some(scan)
+    };
+    Ok(jobs::run_until("search", scan).await?)
 }
 
 /// The number of matching configs, and one page of them.

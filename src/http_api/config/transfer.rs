@@ -9,8 +9,9 @@ use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, Reply, identity, response};
 use crate::http1::header::{self, HeaderValue};
-use crate::http1::{DeadlineExtension, StatusCode, reply, run_blocking};
-use crate::plugins::encryption;
+use crate::http1::{DeadlineExtension, StatusCode, reply};
+use crate::jobs::{self, Tenant};
+use crate::plugins::{audit, encryption};
 use bytes::Bytes;
 use futures_lite::{Stream, stream};
 use nacre_proto::code::Code;
@@ -26,6 +27,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 
 /// Maximum seconds of an import or clone: each config is written to disk before the next.
@@ -65,15 +67,8 @@ pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
     let seat = api.exports.enter()?;
     let found = walk(api, move |entry| filter.matches(entry)).await?;
     let items = Items { found: found.into(), next: 0 };
-    let unwritten = |error| {
-        Refused::new(
-            Reason::Failed,
-            Code::ServerError,
-            format!("the file cannot be written: {error}"),
-        )
-    };
-    let (first, rest) = piece(Packing::new(items, form)).await.map_err(unwritten)?;
-    let (second, rest) = piece(rest).await.map_err(unwritten)?;
+    let (first, rest) = piece(Packing::new(items, form)).await?;
+    let (second, rest) = piece(rest).await?;
     let stamp: String = crate::http1::date::iso_date(api.authenticator.now().unix_ms)
         .chars()
         .filter(char::is_ascii_digit)
@@ -84,7 +79,12 @@ pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
     let mut reply = match second.is_empty() {
         true => reply::with_type(StatusCode::OK, TYPE, first),
         false => {
-            let sending = Sending { ready: [first, second].into(), rest, _seat: seat };
+            let sending = Sending {
+                ready: [first, second].into(),
+                rest,
+                tenant: input.tenant(),
+                _seat: seat,
+            };
             reply::in_pieces(StatusCode::OK, TYPE, sending.pieces(input.patience.cloned()))
         }
     };
@@ -94,8 +94,12 @@ pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
 }
 
 /// Generates the next piece of a file; also returns the generator.
-async fn piece(mut packing: Packing<Items>) -> io::Result<(Vec<u8>, Packing<Items>)> {
-    run_blocking(move || Ok((packing.next_piece()?, packing))).await
+async fn piece(mut packing: Packing<Items>) -> Result<(Vec<u8>, Packing<Items>), Refused> {
+    let next = move || packing.next_piece().map(|piece| (piece, packing));
+    jobs::run("export", next).await?.map_err(|error| {
+        let text = format!("failed to write the archive: {error}");
+        Refused::new(Reason::Failed, Code::ServerError, text)
+    })
 }
 
 /// A file that is generated while it is sent.
@@ -103,6 +107,7 @@ struct Sending {
     /// Generated but not sent yet.
     ready: VecDeque<Vec<u8>>,
     rest: Packing<Items>,
+    tenant: Tenant,
     /// Held until the last piece is sent or the client disconnects.
     _seat: Permit,
 }
@@ -118,7 +123,11 @@ impl Sending {
                 let piece = match sending.ready.pop_front() {
                     Some(piece) => piece,
                     None => {
-                        let (piece, rest) = piece(sending.rest).await?;
+                        let (piece, rest) = sending
+                            .tenant
+                            .scope(pin!(piece(sending.rest)))
+                            .await
+                            .map_err(|refused| io::Error::other(refused.text))?;
                         sending.rest = rest;
                         piece
                     }
@@ -178,9 +187,9 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
     if file.content.is_empty() {
         return Ok(failed(input, Failure::Empty, "the part 'file' has no bytes"));
     }
-    let _unpacking = api.searches.enter()?;
+    let _unpacking = api.imports.enter()?;
     let (bytes, may_be_old) = (file.content.clone(), input.version == Version::V1);
-    let unpacked = run_blocking(move || archive::unpack(&bytes, may_be_old)).await;
+    let unpacked = jobs::run("import", move || archive::unpack(&bytes, may_be_old)).await?;
     let Unpacked { mut items, mut unrecognized } = match unpacked {
         Ok(unpacked) => unpacked,
         Err(Bad::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
@@ -400,6 +409,7 @@ fn failed(input: &Input<'_>, failure: Failure, why: &str) -> Reply {
 }
 
 fn failed_with(input: &Input<'_>, failure: Failure, why: &str, mut data: Value) -> Reply {
+    audit::mark_failed();
     let code = match failure {
         Failure::NoNamespace => Code::NamespaceNotExist,
         Failure::Metadata => Code::ImportMetadataIllegal,

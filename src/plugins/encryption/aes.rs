@@ -1,5 +1,5 @@
-//! The algorithm `aes`, byte for byte as Nacos' official plugin has it (`plugins.md` 3): AES-CBC
-//! with PKCS #7 padding, everything as text.
+//! The algorithm `aes`, byte for byte as Nacos' official plugin has it (`wire/plugins.md` 3):
+//! AES-CBC with PKCS #7 padding, everything as text.
 //!
 //! The key travels unwrapped beside the text, as with that plugin. So it hides contents from who
 //! sees them in passing, not from who can read the store.

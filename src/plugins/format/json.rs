@@ -72,7 +72,7 @@ impl<'de> Visitor<'de> for Unique {
         let mut seen = HashSet::new();
         while let Some(key) = map.next_key::<String>()? {
             if seen.contains(&key) {
-                return Err(A::Error::custom(format_args!("\"{key}\" is there twice")));
+                return Err(A::Error::custom(format_args!("duplicate key \"{key}\"")));
             }
             seen.insert(key);
             map.next_value_seed(Unique)?;

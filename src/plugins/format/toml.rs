@@ -1,14 +1,38 @@
 //! What is wrong with a TOML content.
 
-use super::Problem;
+use super::{PROBLEMS_MAX, Problem};
 use toml::de::DeTable;
 
-/// All problems, in the order in which the reader meets them.
+/// Bytes up to which all problems are collected. The parser cannot be interrupted, and allocates
+/// for each problem.
+const ALL_PROBLEMS_BYTES_MAX: usize = 64 * 1024;
+
+/// The parser's time and memory grow with the number of tokens and, much faster, of tables. This
+/// limit allows about 400 KiB of ordinary TOML.
+const COST_MAX: usize = 200_000;
+
+/// An upper estimate, since it also counts the characters of strings and comments.
+fn cost(content: &str) -> usize {
+    let cost = |byte| match byte {
+        b'.' | b'[' | b'{' => 8,
+        b'=' | b',' | b']' | b'}' | b'#' | b'"' | b'\'' | b' ' | b'\t' | b'\r' | b'\n' => 1,
+        _ => 0,
+    };
+    content.bytes().map(cost).sum()
+}
+
+/// The problems in the order in which the parser finds them; of a long content only the first.
 pub fn problems(content: &str) -> Vec<Problem> {
-    let (_, errors) = DeTable::parse_recoverable(content);
+    if cost(content) > COST_MAX {
+        return vec![Problem::at(content, 0, "the content is too large for a TOML format check")];
+    }
+    let errors = match content.len() <= ALL_PROBLEMS_BYTES_MAX {
+        true => DeTable::parse_recoverable(content).1,
+        false => DeTable::parse(content).err().into_iter().collect(),
+    };
     let shown = |error: &toml::de::Error| {
         let at = error.span().map_or(0, |span| span.start);
         Problem::at(content, at, error.message().replace('\n', ", "))
     };
-    errors.iter().map(shown).collect()
+    errors.iter().take(PROBLEMS_MAX).map(shown).collect()
 }

@@ -22,13 +22,13 @@ pub fn check(content: &str) -> Result<(), Problem> {
             Ok(Event::Eof) => {
                 return match open.last() {
                     Some(at) => wrong(*at, "this element is not closed".to_owned()),
-                    None if tops == 0 => wrong(0, "there is no element".to_owned()),
+                    None if tops == 0 => wrong(0, "no root element".to_owned()),
                     None => Ok(()),
                 };
             }
             Ok(Event::Start(element) | Event::Empty(element)) if open.is_empty() && tops > 0 => {
                 let name = element.name();
-                return wrong(at, format!("<{}> is a second element at the top", name.as_ref()));
+                return wrong(at, format!("<{}> is a second root element", name.as_ref()));
             }
             Ok(Event::Start(element)) => {
                 check_attributes(content, at, &element)?;
@@ -42,7 +42,7 @@ pub fn check(content: &str) -> Result<(), Problem> {
             Ok(Event::End(_)) => _ = open.pop(),
             Ok(Event::Text(text)) if open.is_empty() && !text.trim_ascii().is_empty() => {
                 let blanks = text.len() - text.trim_ascii_start().len();
-                return wrong(at + blanks, "there is text outside of the element".to_owned());
+                return wrong(at + blanks, "text outside the root element".to_owned());
             }
             Ok(_) => {}
         }
@@ -53,11 +53,11 @@ fn check_attributes(content: &str, at: usize, element: &BytesStart<'_>) -> Resul
     let Some(error) = element.attributes().find_map(Result::err) else { return Ok(()) };
     // Counted from behind the `<`.
     let (inside, why) = match error {
-        AttrError::ExpectedEq(inside) => (inside, "a `=` is missing"),
-        AttrError::ExpectedValue(inside) => (inside, "the value of an attribute is missing"),
-        AttrError::UnquotedValue(inside) => (inside, "the value of an attribute needs quotes"),
-        AttrError::ExpectedQuote(inside, _) => (inside, "the quote at the end is missing"),
-        AttrError::Duplicated(inside, _) => (inside, "this attribute is there twice"),
+        AttrError::ExpectedEq(inside) => (inside, "expected `=` after the attribute name"),
+        AttrError::ExpectedValue(inside) => (inside, "missing attribute value"),
+        AttrError::UnquotedValue(inside) => (inside, "attribute value must be quoted"),
+        AttrError::ExpectedQuote(inside, _) => (inside, "missing closing quote"),
+        AttrError::Duplicated(inside, _) => (inside, "duplicate attribute"),
     };
     Err(Problem::at(content, at + 1 + inside, why))
 }

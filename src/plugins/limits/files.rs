@@ -1,5 +1,5 @@
-//! The files of the rules (`plugins.md` 7.2): `tps/<point>` and `connection/limitRule`. They are
-//! read again while the node runs, and written by who changes a rule over the HTTP API.
+//! The files of the rules (`wire/plugins.md` 7.2): `tps/<point>` and `connection/limitRule`. They
+//! are read again while the node runs, and written by who changes a rule over the HTTP API.
 
 use super::{Limits, Point, Rule};
 use crate::executor::now;
@@ -110,7 +110,7 @@ pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Resul
         Place::Connections => {
             let rule = connection_rule(text)?;
             if let Some(unknown) = rule.unknown.first() {
-                return Err(format!("monitorIpList: '{unknown}' is no IP address"));
+                return Err(format!("monitorIpList: '{unknown}' is not an IP address"));
             }
             keep()?;
             rule.apply(limits);
@@ -148,7 +148,7 @@ impl Files {
             if let Some(unknown) = rule.unknown.first() {
                 let shown = path.display();
                 tracing::warn!(
-                    "{shown}: monitorIpList: '{unknown}' is no IP address, so it has no effect"
+                    file = %shown, entry = %unknown, "ignoring a monitorIpList entry that is not an IP address"
                 );
             }
             rule.apply(&limits);
@@ -173,7 +173,9 @@ impl Files {
                 apply(rule);
                 tracing::info!(target: "nacre::start", "{shown} is in force");
             }
-            Err(why) => tracing::warn!("{shown} cannot be read, the rule before it stays: {why}"),
+            Err(why) => {
+                tracing::warn!(file = %shown, error = %why, "failed to load the rule; keeping the previous one")
+            }
         }
         self.known.insert(path, text);
     }
@@ -189,7 +191,7 @@ fn read(path: &Path) -> io::Result<String> {
     let mut text = String::new();
     file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
     if text.len() as u64 > FILE_BYTES_MAX {
-        return Err(io::Error::other(format!("it has more than {FILE_BYTES_MAX} bytes")));
+        return Err(io::Error::other(format!("the file exceeds {FILE_BYTES_MAX} bytes")));
     }
     Ok(text.trim().to_owned())
 }
@@ -205,12 +207,12 @@ fn point_rule(text: &str) -> Result<Option<Rule>, String> {
         "SECONDS" => 1_000,
         "MINUTES" => 60_000,
         "HOURS" => 3_600_000,
-        _ => return Err(format!("period '{period}'; there are SECONDS, MINUTES and HOURS")),
+        _ => return Err(format!("invalid period '{period}': expected SECONDS, MINUTES or HOURS")),
     };
     let intercepts = match rule.monitor_type.as_deref().unwrap_or_default() {
         word if word.eq_ignore_ascii_case("intercept") => true,
         word if word.is_empty() || word.eq_ignore_ascii_case("monitor") => false,
-        word => return Err(format!("monitorType '{word}'; there are monitor and intercept")),
+        word => return Err(format!("invalid monitorType '{word}': expected monitor or intercept")),
     };
     let max = u32::try_from(rule.max_count.min(i64::from(u32::MAX)));
     Ok(max.ok().map(|max| Rule { max, period_ms, intercepts }))
@@ -282,7 +284,7 @@ mod tests {
         // What is refused changes nothing.
         put(&folder, &limits, publish, "{").unwrap_err();
         let why = put(&folder, &limits, Place::Connections, r#"{"monitorIpList":["me"]}"#);
-        assert!(why.unwrap_err().contains("'me' is no IP address"));
+        assert!(why.unwrap_err().contains("'me' is not an IP address"));
         put(&folder, &limits, Place::Connections, r#"{"countLimit":9}"#).unwrap();
         let next = Arc::new(Limits::default());
         Files::new(&folder, Arc::clone(&next)).look();

@@ -1,4 +1,4 @@
-//! The points of Nacos (`plugins.md` 7.4) that clients' requests pass.
+//! The points of Nacos (`wire/plugins.md` 7.4) that clients' requests pass.
 
 use nacre_proto::request::Kind;
 

@@ -1,5 +1,5 @@
 //! Clients whose requests, answers and pushes are written to the log: Nacos' `monitorIpList`
-//! (`plugins.md` 7.2). Contents are left out.
+//! (`wire/plugins.md` 7.2). Contents are left out.
 
 use crate::plugins::audit;
 use crate::telemetry::tally::Tally;

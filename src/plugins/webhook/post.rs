@@ -3,17 +3,22 @@
 use super::Secret;
 use super::event::Event;
 use crate::auth::ldap::{Line, Trust};
+use crate::executor::{resolve_blocking, with_socket_deadline};
+use crate::panic;
 use http::Uri;
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::TcpStream;
 use std::time::Duration;
 
 /// How long connecting, and each read and write, may take.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// Time for the TLS handshake, the request and the response together.
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Bytes of an answer that are read. Only the first line matters; the rest is read so that the
 /// receiver's write does not fail.
-const ANSWER_BYTES_MAX: usize = 64 * 1024;
+const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 
 /// The position of the code in a status line, `HTTP/1.1 200`, and where it ends.
 const CODE: std::ops::Range<usize> = 9..12;
@@ -61,7 +66,7 @@ impl Address {
         };
         let authority = uri.authority().map(http::uri::Authority::as_str).unwrap_or_default();
         if authority.is_empty() || authority.contains('@') {
-            return Err(format!("it has no host, or a user's name; {EXPECTED}"));
+            return Err(format!("the host is missing or has user information; {EXPECTED}"));
         }
         let host = uri.host().unwrap_or_default();
         Ok(Self {
@@ -80,18 +85,35 @@ impl Address {
 
     /// Sends an event. Blocks the thread for a few times [`PATIENCE`] at most.
     pub(super) fn post(&self, event: &Event, head: &str) -> Outcome {
-        match self.exchange(event, head) {
+        // A panic counts as a 500, so that an event that always causes one is dropped in the end.
+        match panic::isolate("webhook", || self.exchange(event, head)).unwrap_or(Ok(500)) {
             Ok(200..=299) => Outcome::Taken,
             Ok(500) => Outcome::Failed(500),
-            Ok(status @ (429 | 502..=504)) => Outcome::Down(format!("it answered {status}")),
+            Ok(status @ (429 | 502..=504)) => Outcome::Down(format!("status {status}")),
             Ok(status) => Outcome::Refused(status),
             Err(error) => Outcome::Down(error.to_string()),
         }
     }
 
     fn exchange(&self, event: &Event, head: &str) -> io::Result<u16> {
+        let stream = self.connect()?;
+        let (watched, mut status) = (stream.try_clone()?.into(), None);
+        let ended = with_socket_deadline(watched, EXCHANGE_TIMEOUT, || {
+            let mut line = match &self.trust {
+                Some(trust) => trust.line(&self.host, stream)?,
+                None => Line::Plain(stream),
+            };
+            let code = *status.insert(self.send(&mut line, event, head)?);
+            // The rest of the response does not change the outcome.
+            let _ = io::copy(&mut line.take(ANSWER_BYTES_MAX), &mut io::sink());
+            Ok(code)
+        });
+        status.map_or(ended, Ok)
+    }
+
+    /// Sends the request and reads the status of the response.
+    fn send(&self, line: &mut Line, event: &Event, head: &str) -> io::Result<u16> {
         let Self { authority, path, .. } = self;
-        let mut line = self.connect()?;
         let length = event.body.len();
         let head = format!(
             "POST {path} HTTP/1.1\r\nHost: {authority}\r\nUser-Agent: nacre\r\n{head}\
@@ -101,37 +123,28 @@ impl Address {
         line.write_all(event.body.as_bytes())?;
         line.flush()?;
         let mut answer = [0; 1_024];
-        let (mut filled, mut total) = (0, 0);
+        let mut filled = 0;
         while filled < CODE.end {
             match line.read(&mut answer[filled..])? {
-                0 => return Err(io::Error::other("it closed the connection without an answer")),
+                0 => return Err(io::Error::other("connection closed without a response")),
                 count => filled += count,
             }
         }
         let status = std::str::from_utf8(&answer[CODE]).ok().and_then(|code| code.parse().ok());
         let is_http = answer.starts_with(b"HTTP/1.");
         let status = status.filter(|_| is_http);
-        while total < ANSWER_BYTES_MAX {
-            match line.read(&mut answer) {
-                Ok(0) | Err(_) => break,
-                Ok(count) => total += count,
-            }
-        }
-        status.ok_or_else(|| io::Error::other("its answer is not HTTP/1"))
+        status.ok_or_else(|| io::Error::other("the response is not HTTP/1"))
     }
 
     /// Connects to the first address of the host that answers. The name is resolved each time.
-    fn connect(&self) -> io::Result<Line> {
-        let mut last = io::Error::other("its name has no address");
-        for address in (self.host.as_str(), self.port).to_socket_addrs()? {
+    fn connect(&self) -> io::Result<TcpStream> {
+        let mut last = io::Error::other("the host name has no address");
+        for address in resolve_blocking(&self.host, self.port)? {
             match TcpStream::connect_timeout(&address, PATIENCE) {
                 Ok(stream) => {
                     stream.set_read_timeout(Some(PATIENCE))?;
                     stream.set_write_timeout(Some(PATIENCE))?;
-                    return match &self.trust {
-                        Some(trust) => trust.line(&self.host, stream),
-                        None => Ok(Line::Plain(stream)),
-                    };
+                    return Ok(stream);
                 }
                 Err(error) => last = error,
             }

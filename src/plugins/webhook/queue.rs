@@ -123,8 +123,14 @@ impl Tallied for Queue {
 /// some may arrive twice, with the same id.
 pub fn left_over(data: &Path, texts: &Texts) -> Waiting {
     let read = fs::read(data.join(FILE)).and_then(|bytes| texts.opened(FILE, bytes));
-    let text = read.ok().and_then(|text| String::from_utf8(text).ok());
-    let Some(text) = text else { return Waiting::new() };
+    let text = match read.and_then(|bytes| String::from_utf8(bytes).map_err(io::Error::other)) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Waiting::new(),
+        Err(error) => {
+            tracing::warn!(%error, file = FILE, "failed to read undelivered webhook events");
+            return Waiting::new();
+        }
+    };
     let event = |line: &str| {
         let (id, body) = line.split_once(' ')?;
         Some(Event { id: id.to_owned(), body: body.to_owned() })

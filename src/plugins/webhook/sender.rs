@@ -38,8 +38,10 @@ pub fn run(queue: &Queue, mut waiting: Waiting, data: &Path, texts: &Texts, epoc
     let left = waiting.into_iter().chain(std::iter::from_fn(|| queue.take()));
     match queue::keep(data, texts, left) {
         Ok(0) => {}
-        Ok(count) => tracing::warn!("{count} events for the webhook are kept for the next start"),
-        Err(error) => tracing::warn!("events for the webhook are lost: {error}"),
+        Ok(count) => tracing::warn!(count, "saved undelivered webhook events for the next start"),
+        Err(error) => {
+            tracing::warn!(%error, "failed to save undelivered webhook events; they are lost")
+        }
     }
 }
 
@@ -50,6 +52,7 @@ fn deliver(queue: &Queue, event: &Event, epoch: Epoch) -> bool {
         Format::Nacos => "application/json;charset=UTF-8",
         Format::CloudEvents => "application/cloudevents+json;charset=UTF-8",
     };
+    let (receiver, id) = (address.shown(), event.id.as_str());
     let (mut tries, mut failures) = (0_u64, 0);
     while !queue.is_stopping() {
         let at_s = epoch.unix_ms() / 1_000;
@@ -57,32 +60,36 @@ fn deliver(queue: &Queue, event: &Event, epoch: Epoch) -> bool {
         let why = match address.post(event, &head) {
             Outcome::Taken => {
                 if tries > 0 {
-                    tracing::warn!("the webhook {} answers again", address.shown());
+                    tracing::warn!(receiver, "webhook delivery has recovered");
                 }
                 queue.sent.inc();
                 return true;
             }
             Outcome::Refused(status) => {
-                tracing::warn!("the webhook {} refused an event: {status}", address.shown());
+                tracing::warn!(receiver, status, id, "webhook rejected an event; dropping it");
                 queue.refused.inc();
                 return true;
             }
             Outcome::Failed(status) => {
                 failures += 1;
                 if failures == FAILED_TRIES_MAX {
-                    let shown = address.shown();
-                    tracing::warn!("the webhook {shown} failed {failures} times at an event");
+                    tracing::warn!(
+                        receiver,
+                        failures,
+                        id,
+                        "webhook keeps failing on an event; dropping it"
+                    );
                     queue.refused.inc();
                     return true;
                 }
-                format!("it answered {status}")
+                format!("status {status}")
             }
             Outcome::Down(why) => why,
         };
         tries += 1;
         queue.failed.inc();
         if tries == 1 {
-            tracing::warn!("the webhook {} takes no events, which wait: {why}", address.shown());
+            tracing::warn!(receiver, error = why.as_str(), "webhook delivery failed; retrying");
         }
         rest(queue, Duration::from_secs((tries * tries).min(WAIT_SECONDS_MAX)), epoch);
     }

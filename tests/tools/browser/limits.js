@@ -37,7 +37,7 @@ module.exports = ({ api, see, click, mustBeAccessible, mustFitPhones }) => {
     await dialog.locator("[name=countLimit]").fill("5000");
     await dialog.locator("[name=monitorIpList]").fill("192.0.2.1, me");
     await save();
-    await dialog.getByRole("alert").getByText("'me' is no IP address").waitFor();
+    await dialog.getByRole("alert").getByText("'me' is not an IP address").waitFor();
     assert.equal(await dialog.locator("[name=countLimit]").inputValue(), "5000", "what was typed stays");
     await dialog.locator("[name=monitorIpList]").fill("192.0.2.1");
     await save();

@@ -71,7 +71,7 @@ impl ConfigFixture {
         json: &str,
     ) -> Vec<Effect> {
         let request = Ok(Request::parse(kind, json.as_bytes()).unwrap());
-        self.bench.handle(Message::Call { conn, stream: 5, app: None, tag, request })
+        self.bench.handle(Message::Call { conn, stream: 5, app: None, author: None, tag, request })
     }
 
     /// Sends a request that must have exactly one answer, and returns it.

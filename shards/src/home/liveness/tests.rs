@@ -77,6 +77,7 @@ fn server_checks_and_refused_calls_are_no_activity() {
         conn,
         stream: 3,
         app: None,
+        author: None,
         tag: None,
         request: Err("bad".into()),
     });
@@ -102,7 +103,14 @@ fn one_that_does_not_read_is_not_written_to_and_closed_at_last() {
     let mut effects = Vec::new();
     for _ in 0..31 {
         effects.extend(bench.pass(10_000));
-        bench.handle(Message::Call { conn, stream: 3, app: None, tag: None, request: Ok(None) });
+        bench.handle(Message::Call {
+            conn,
+            stream: 3,
+            app: None,
+            author: None,
+            tag: None,
+            request: Ok(None),
+        });
         bench.home.table.get_mut(conn).unwrap().last_active_ms = bench.now_ms;
     }
     assert_eq!(effects, [Effect::Close { conn, reason: CloseReason::TooSlow }]);

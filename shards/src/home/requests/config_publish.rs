@@ -21,7 +21,7 @@ impl UnaryRequest for ConfigPublishRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.client_ip(call.waiter);
-        let asker = Caller { client_ip: &ip, user: "", now: turn.now };
+        let asker = Caller { client_ip: &ip, user: call.author, now: turn.now };
         let command = accept::config::publish(self, &home.settings.config, asker)?;
         home.counters.configs.publishes += 1;
         home.propose(call.waiter, Purpose::Publish, command, turn)
@@ -39,7 +39,7 @@ impl UnaryRequest for ConfigRemoveRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.client_ip(call.waiter);
-        let asker = Caller { client_ip: &ip, user: "", now: turn.now };
+        let asker = Caller { client_ip: &ip, user: call.author, now: turn.now };
         let command = accept::config::remove(self, &home.settings.config, asker)?;
         home.counters.configs.removes += 1;
         home.propose(call.waiter, Purpose::Remove, command, turn)

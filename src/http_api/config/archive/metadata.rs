@@ -146,7 +146,10 @@ pub fn described(item: &Item) -> String {
 pub fn application(item: &Item) -> String {
     match &*item.app_name {
         "" => String::new(),
-        name => format!("{}={name}\r\n", key(&item.group, &item.data_id)),
+        name => {
+            let line = format!("{}={name}", key(&item.group, &item.data_id));
+            line.replace(['\r', '\n'], " ") + "\r\n"
+        }
     }
 }
 

@@ -317,10 +317,10 @@ fn what_is_no_file_of_configs_is_refused_with_a_reason() {
         Err(Bad::DecodeError(why) | Bad::Metadata(why)) => why,
         Ok(unpacked) => panic!("{unpacked:?}"),
     };
-    assert!(refused(b"nonsense", true).starts_with("it is no zip file: "));
+    assert!(refused(b"nonsense", true).starts_with("not a zip file: "));
     assert!(refused(&file(&[("G/a", b"x")]), false).starts_with("the file has no .metadata.yml"));
     let two = file(&[("G/a", b"12"), ("G/b", b"34")]);
     assert_eq!(entries(&two, 4).map(|entries| entries.len()), Ok(2));
-    let why = "its entries have more than 3 bytes together".to_owned();
-    assert_eq!(entries(&two, 3), Err(Bad::DecodeError(why)), "counted as they are inflated");
+    let why = "the archive unpacks to more than 3 bytes".to_owned();
+    assert_eq!(entries(&two, 3), Err(Bad::DecodeError(why)));
 }

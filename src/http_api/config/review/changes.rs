@@ -1,8 +1,8 @@
 //! The difference of two texts, as hunks of lines in which the changed words are marked.
 
+use crate::jobs::Deadline;
 use serde_json::{Value, json};
 use similar::{ChangeTag, DiffOp, InlineChange, InlineChangeOptions, TextDiff};
-use std::time::Instant;
 
 /// Equal lines shown around a change.
 const AROUND: usize = 3;
@@ -10,12 +10,15 @@ const AROUND: usize = 3;
 /// Lines shown of one difference.
 const LINES_MAX: usize = 5_000;
 
+/// Bytes of a change in which words are marked. Only a part of that work can be interrupted.
+const WORDS_BYTES_MAX: usize = 16 * 1024;
+
 /// The hunks, and how many lines were added and cut. After the deadline a difference is coarser,
 /// but never wrong.
 ///
 /// A line has `parts`: unchanged and changed text in turns, beginning with an unchanged one.
-pub fn between(before: &str, after: &str, deadline: Instant) -> Value {
-    let diff = TextDiff::configure().deadline(deadline).diff_lines(before, after);
+pub fn between(before: &str, after: &str, deadline: Deadline) -> Value {
+    let diff = TextDiff::configure().deadline(deadline.0).diff_lines(before, after);
     let (mut added, mut cut) = (0, 0);
     for op in diff.ops().iter().filter(|op| !matches!(op, DiffOp::Equal { .. })) {
         added += op.new_range().len();
@@ -25,8 +28,12 @@ pub fn between(before: &str, after: &str, deadline: Instant) -> Value {
     let mut words = InlineChangeOptions::new();
     words.semantic_cleanup(true);
     for ops in diff.grouped_ops(AROUND) {
-        let changes = ops.iter().flat_map(|op| {
-            diff.iter_inline_changes_with_options_deadline(op, words, Some(deadline))
+        let changes = ops.iter().flat_map(|op| -> Box<dyn Iterator<Item = _>> {
+            let bytes = || diff.iter_changes(op).map(|line| line.value().len()).sum::<usize>();
+            if deadline.has_passed() || bytes() > WORDS_BYTES_MAX {
+                return Box::new(diff.iter_changes(op).map(InlineChange::from));
+            }
+            Box::new(diff.iter_inline_changes_with_options_deadline(op, words, Some(deadline.0)))
         });
         let hunk: Vec<Value> = changes.take(LINES_MAX - lines).map(|line| shown(&line)).collect();
         lines += hunk.len();
@@ -78,7 +85,7 @@ mod tests {
     use std::time::Duration;
 
     fn changes(before: &str, after: &str) -> Value {
-        between(before, after, Epoch::now().after_this(Duration::from_secs(60)))
+        between(before, after, Deadline::after(Duration::from_secs(60)))
     }
 
     /// The lines of all hunks: kind, numbers and parts.
@@ -128,7 +135,7 @@ mod tests {
             (0..60_000).map(|at| format!("{}\n", word(at))).collect::<String>()
         };
         let epoch = Epoch::now();
-        let found = between(&text(1), &text(3), epoch.after_this(Duration::from_millis(200)));
+        let found = between(&text(1), &text(3), Deadline::after(Duration::from_millis(200)));
         assert_eq!((&found["isWhole"], lines(&found).len()), (&json!(false), LINES_MAX));
         // It would take minutes without a deadline.
         assert!(epoch.elapsed_ms() < 20_000);

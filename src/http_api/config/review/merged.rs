@@ -1,11 +1,22 @@
 //! Two changes of one text, joined.
 
+use crate::jobs::Deadline;
 use serde_json::{Value, json};
-use similar::{MergeResolution, TextMerge};
+use similar::{MergeResolution, TextDiff, TextMerge};
+
+/// Lines of all three texts up to which any merge is fast.
+const ALWAYS_LINES_MAX: usize = 1_500;
+
+/// Runs of changed and unchanged lines on each side of a longer merge.
+const RUNS_MAX: usize = 2_000;
 
 /// The pieces of the joined text, in order: `text` where only one side has changed something, or
-/// both the same; `mine` and `theirs` where a person has to decide.
-pub fn pieces(base: &str, mine: &str, theirs: &str) -> Vec<Value> {
+/// both the same; `mine` and `theirs` where a person has to decide. If the merge would take too
+/// long, the whole text is one conflict.
+pub fn pieces(base: &str, mine: &str, theirs: &str, deadline: Deadline) -> Vec<Value> {
+    if !is_affordable(base, [mine, theirs], deadline) {
+        return vec![json!({ "mine": mine, "theirs": theirs })];
+    }
     let merge = TextMerge::from_lines(base, mine, theirs);
     let (mut pieces, mut agreed) = (Vec::new(), String::new());
     let keep = |agreed: &mut String, pieces: &mut Vec<Value>| {
@@ -30,9 +41,35 @@ pub fn pieces(base: &str, mine: &str, theirs: &str) -> Vec<Value> {
     pieces
 }
 
+/// The library's merge cannot be interrupted, so its two diffs are first tried with a deadline.
+fn is_affordable(base: &str, sides: [&str; 2], deadline: Deadline) -> bool {
+    let lines = |text: &str| text.bytes().filter(|byte| matches!(byte, b'\n' | b'\r')).count();
+    let is_fast = |side: &str| {
+        let diff = TextDiff::configure().deadline(deadline.0).diff_lines(base, side);
+        diff.ops().len() <= RUNS_MAX && !deadline.has_passed()
+    };
+    lines(base) + sides.map(lines).iter().sum::<usize>() <= ALWAYS_LINES_MAX
+        || sides.into_iter().all(is_fast)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
+
+    /// Merges with a deadline that has passed.
+    fn pieces(base: &str, mine: &str, theirs: &str) -> Vec<Value> {
+        super::pieces(base, mine, theirs, Deadline::after(Duration::ZERO))
+    }
+
+    #[test]
+    fn a_long_merge_after_the_deadline_is_one_conflict() {
+        let base = "line\n".repeat(ALWAYS_LINES_MAX);
+        let (mine, theirs) = (format!("a\n{base}"), format!("{base}b\n"));
+        assert_eq!(pieces(&base, &mine, &theirs), [json!({ "mine": mine, "theirs": theirs })]);
+        let merged = super::pieces(&base, &mine, &theirs, Deadline::after(Duration::from_secs(60)));
+        assert_eq!(merged, [json!({ "text": format!("a\n{base}b\n") })]);
+    }
 
     #[test]
     fn other_lines_are_joined_and_the_same_line_is_asked_about() {

@@ -1,0 +1,18 @@
+//! Identifies the user of a denied request, for the audit log.
+
+use super::Authenticator;
+use crate::auth::Credentials;
+use nacre_shards::auth::Denial;
+
+impl Authenticator {
+    /// The name of the user who was authenticated but not authorized; otherwise empty. Uses the
+    /// result that authentication has just cached.
+    pub fn denied_user(&self, credentials: &Credentials<'_>, denial: Denial) -> String {
+        use Denial::{Forbidden, NoPolicy, Policy, PolicyBusy};
+        if !matches!(denial, Forbidden | Policy | NoPolicy | PolicyBusy) {
+            return String::new();
+        }
+        let known = self.known(credentials, self.now(), &self.identities().now());
+        known.map(|known| known.claims.user.name.to_string()).unwrap_or_default()
+    }
+}

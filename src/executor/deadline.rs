@@ -1,0 +1,115 @@
+//! Deadlines for blocking network calls that have none of their own.
+
+use super::within;
+use rustix::net::{Shutdown, shutdown};
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::os::fd::OwnedFd;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::thread::{self, Builder};
+use std::time::Duration;
+
+/// Long enough for the system resolver to fail over from two unreachable name servers.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Lookups in progress in this process. A lookup that has timed out still occupies its thread.
+const LOOKUPS_MAX: usize = 128;
+
+static LOOKUPS: AtomicUsize = AtomicUsize::new(0);
+
+/// Runs `exchange`, and shuts `socket` down if it takes longer than `timeout`. Socket timeouts
+/// alone apply to each read, so a peer that sends a byte at a time would never reach them.
+///
+/// # Errors
+/// The error of `exchange`, or [`ErrorKind::TimedOut`].
+pub fn with_socket_deadline<T>(
+    socket: OwnedFd,
+    timeout: Duration,
+    exchange: impl FnOnce() -> io::Result<T>,
+) -> io::Result<T> {
+    thread::scope(|scope| {
+        let (running, finished) = sync_channel::<()>(0);
+        let watchdog =
+            Builder::new().name("deadline".to_owned()).spawn_scoped(scope, move || {
+                let has_expired = finished.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout);
+                if has_expired {
+                    // This fails only if the peer has closed the connection already.
+                    let _ = shutdown(&socket, Shutdown::Both);
+                }
+                has_expired
+            })?;
+        let result = exchange();
+        drop(running);
+        match watchdog.join() {
+            Ok(false) => result,
+            _ => Err(io::Error::new(ErrorKind::TimedOut, format!("timed out after {timeout:?}"))),
+        }
+    })
+}
+
+/// Resolves a name on a thread of its own, so that a slow name server delays nothing else.
+///
+/// # Errors
+/// The name is unknown, the lookup timed out, or too many lookups are in progress.
+pub async fn resolve(name: impl ToSocketAddrs + Send + 'static) -> io::Result<Vec<SocketAddr>> {
+    // The lookup never yields, so it is scheduled only once, below.
+    let (lookup, task) = async_task::spawn(async move { addresses(&name) }, |_| {});
+    spawn_lookup(move || _ = lookup.run())?;
+    within(RESOLVE_TIMEOUT, task).await.unwrap_or_else(|| Err(lookup_timed_out()))
+}
+
+/// [`resolve`] for threads without an executor.
+///
+/// # Errors
+/// As [`resolve`].
+pub fn resolve_blocking(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(ip) = host.parse() {
+        return Ok(vec![SocketAddr::new(ip, port)]);
+    }
+    let (name, (sender, result)) = ((host.to_owned(), port), sync_channel(1));
+    spawn_lookup(move || _ = sender.send(addresses(&name)))?;
+    result.recv_timeout(RESOLVE_TIMEOUT).unwrap_or_else(|_| Err(lookup_timed_out()))
+}
+
+fn addresses(name: &impl ToSocketAddrs) -> io::Result<Vec<SocketAddr>> {
+    name.to_socket_addrs().map(Vec::from_iter)
+}
+
+fn lookup_timed_out() -> io::Error {
+    io::Error::new(ErrorKind::TimedOut, "name resolution timed out")
+}
+
+fn spawn_lookup(lookup: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    let spawned = match LOOKUPS.fetch_add(1, Relaxed) < LOOKUPS_MAX {
+        true => Builder::new().name("resolver".to_owned()).spawn(move || {
+            lookup();
+            LOOKUPS.fetch_sub(1, Relaxed);
+        }),
+        false => Err(io::Error::other("too many name lookups are in progress")),
+    };
+    spawned.map(drop).inspect_err(|_| _ = LOOKUPS.fetch_sub(1, Relaxed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Read;
+    use std::os::unix::net::UnixStream;
+
+    #[test]
+    fn a_response_cut_off_by_the_deadline_is_an_error() {
+        let (mut socket, _peer) = UnixStream::pair().unwrap();
+        let watched = socket.try_clone().unwrap().into();
+        let read = || socket.read_to_end(&mut Vec::new());
+        let error = with_socket_deadline(watched, Duration::from_millis(10), read).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::TimedOut);
+    }
+
+    #[test]
+    fn names_are_resolved() {
+        let found = crate::executor::run(resolve(("localhost", 80))).unwrap().unwrap();
+        assert!(found[0].ip().is_loopback());
+        assert!(resolve_blocking("localhost", 80).unwrap()[0].ip().is_loopback());
+    }
+}

@@ -1,0 +1,54 @@
+//! The path of a config in an archive. It stays below the directory that the archive is unpacked
+//! in, on any system.
+//!
+//! `..` is a valid group, and rows of an external database may have any name. Such names are
+//! percent-encoded; `%` itself is not valid in a name.
+
+use percent_encoding::percent_decode_str;
+use std::fmt::Write;
+
+/// `group/dataId`.
+pub fn encode(group: &str, data_id: &str) -> String {
+    format!("{}/{}", component(group), component(data_id))
+}
+
+/// The name that a component of a path stands for.
+pub fn decode(text: &str) -> String {
+    let decoded = percent_decode_str(text).decode_utf8_lossy();
+    if component(&decoded) == text { decoded.into_owned() } else { text.to_owned() }
+}
+
+fn component(name: &str) -> String {
+    // Windows ignores trailing spaces.
+    let is_relative = name.chars().all(|character| matches!(character, '.' | ' '));
+    let is_drive = matches!(name.as_bytes(), [letter, b':'] if letter.is_ascii_alphabetic());
+    let mut encoded = String::with_capacity(name.len());
+    for character in name.chars() {
+        let is_unsafe = matches!(character, '/' | '\\') || character.is_ascii_control();
+        match is_unsafe || is_relative || is_drive && character == ':' {
+            true => _ = write!(encoded, "%{:02X}", u32::from(character)),
+            false => encoded.push(character),
+        }
+    }
+    encoded
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_unsafe_names_are_encoded() {
+        for (name, encoded) in [
+            ("app..yaml", "app..yaml"),
+            ("a:b", "a:b"),
+            ("%41", "%41"),
+            ("..", "%2E%2E"),
+            ("C:", "C%3A"),
+            ("/etc/x", "%2Fetc%2Fx"),
+            ("..\\x\n", "..%5Cx%0A"),
+        ] {
+            assert_eq!((&*component(name), &*decode(encoded)), (encoded, name));
+        }
+    }
+}

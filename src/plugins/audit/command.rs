@@ -1,0 +1,148 @@
+//! Describes commands without their contents or secrets. The matches are exhaustive, so a new
+//! command does not compile until it has a description.
+
+use super::object;
+use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
+use nacre_shards::auth::{Kind, Resource};
+use nacre_shards::codec::Reader;
+use nacre_shards::durable::command::{Command, Scope};
+use nacre_shards::durable::identity::change::Change as IdentityChange;
+use nacre_shards::durable::naming::{Change as NamingChange, Named, Places};
+use nacre_shards::key::ConfigName;
+use nacre_shards::naming::host::Host;
+
+/// Instances that one record lists.
+const INSTANCES_MAX: usize = 16;
+
+/// The fields of a record that describe what is changed.
+#[derive(Debug, Default)]
+pub struct Change {
+    pub operation: &'static str,
+    pub object: String,
+    pub detail: String,
+}
+
+impl Change {
+    /// `None` for housekeeping, which changes nothing that a user has written.
+    pub fn from_command(command: &[u8]) -> Option<Self> {
+        let (operation, object, detail) = match Command::decode(command) {
+            Ok(command) => describe(command)?,
+            Err(error) => ("invalid", String::new(), error.to_owned()),
+        };
+        Some(Self { operation, object, detail })
+    }
+}
+
+type Description = (&'static str, String, String);
+
+fn describe(command: Command<'_>) -> Option<Description> {
+    let namespace = |operation, id| (operation, format!("namespace/{id}"), String::new());
+    Some(match command {
+        Command::Publish(publish) => {
+            let (bytes, author) = (publish.content.len(), publish.details.source_user);
+            let detail = format!("bytes={bytes} author={author}");
+            match publish.gray {
+                None => ("config.publish", config(publish.name), detail),
+                Some(gray) => {
+                    let detail = format!("gray={} {detail}", gray.name);
+                    ("config.gray.publish", config(publish.name), detail)
+                }
+            }
+        }
+        Command::Remove(remove) => match remove.gray {
+            "" => ("config.delete", config(remove.name), String::new()),
+            gray => ("config.gray.delete", config(remove.name), format!("gray={gray}")),
+        },
+        Command::CreateNamespace(draft) => namespace("namespace.create", draft.id),
+        Command::UpdateNamespace(draft) => namespace("namespace.update", draft.id),
+        Command::DeleteNamespace { id } => namespace("namespace.delete", id),
+        Command::SetCapacity(draft) => {
+            let scope = match draft.scope {
+                Scope::Namespace => "namespace",
+                Scope::Group => "group",
+            };
+            let (quota, bytes) = (draft.sizes.quota, draft.sizes.content_bytes);
+            let detail = format!("quota={quota} max_bytes={bytes}");
+            ("capacity.set", format!("{scope}/{}", draft.id), detail)
+        }
+        Command::Identity(change) => describe_identity(change)?,
+        Command::Naming(change) => describe_naming(change)?,
+        Command::SetSwitch { entry, value } => {
+            ("switch.set", format!("switch/{entry}"), format!("value={value}"))
+        }
+        Command::SweepHistory { .. } | Command::RaiseVersion { .. } | Command::CheckState => {
+            return None;
+        }
+    })
+}
+
+fn describe_identity(change: IdentityChange<'_>) -> Option<Description> {
+    let user = |operation, name| (operation, format!("user/{name}"), String::new());
+    let role = |operation, name, detail| (operation, format!("role/{name}"), detail);
+    Some(match change {
+        IdentityChange::FirstAdministrator { .. } => user("user.create_admin", FIRST_ADMINISTRATOR),
+        IdentityChange::CreateUser { name, .. } => user("user.create", name),
+        IdentityChange::SetPassword { name, .. } => user("user.set_password", name),
+        IdentityChange::DeleteUser { name } => user("user.delete", name),
+        IdentityChange::AddRole { role: name, user } => {
+            role("role.grant", name, format!("user={user}"))
+        }
+        IdentityChange::RemoveRole { role: name, user } => {
+            let user = if user.is_empty() { "*" } else { user };
+            role("role.revoke", name, format!("user={user}"))
+        }
+        IdentityChange::AddPermission { role: name, resource, rights } => {
+            role("permission.grant", name, format!("action={} resource={resource}", rights.text()))
+        }
+        IdentityChange::RemovePermission { role: name, resource, rights } => {
+            role("permission.revoke", name, format!("action={} resource={resource}", rights.text()))
+        }
+        IdentityChange::OfferKey { .. } => return None,
+    })
+}
+
+fn describe_naming(change: NamingChange<'_>) -> Option<Description> {
+    let (operation, service, detail) = match change {
+        NamingChange::Register { service, instance } => {
+            let host = Host::read_form(&mut Reader::new(instance.0));
+            let detail = host.map(|host| format!("instance={}:{}", host.ip(), host.port()));
+            ("instance.register", service, detail.unwrap_or_default())
+        }
+        NamingChange::Deregister { service, ip, port } => {
+            ("instance.deregister", service, format!("instance={ip}:{port}"))
+        }
+        NamingChange::SetHealth { flips } => {
+            let mut flips = flips.iter();
+            let (first, more) = (flips.next()?, flips.count());
+            let (ip, port, healthy) = (first.ip, first.port, first.healthy);
+            let detail = format!("instance={ip}:{port} healthy={healthy} others={more}");
+            ("instance.set_health", first.service, detail)
+        }
+        NamingChange::Create { service, .. } => ("service.create", service, String::new()),
+        NamingChange::Update { service, .. } => ("service.update", service, String::new()),
+        NamingChange::Remove { service, .. } => ("service.delete", service, String::new()),
+        NamingChange::SetCluster { service, cluster } => {
+            ("cluster.update", service, format!("cluster={}", cluster.name))
+        }
+        NamingChange::Edit { service, edit, places } => {
+            let enabled = edit.enabled.map(|enabled| format!("enabled={enabled} "));
+            let weight = edit.weight_bits.map(|bits| format!("weight={} ", f64::from_bits(bits)));
+            let parts = [enabled, weight, Some(instances(places))];
+            ("instance.update", service, parts.into_iter().flatten().collect())
+        }
+        NamingChange::Forget { service, places } => ("instance.reset", service, instances(places)),
+    };
+    let Named { namespace, group, service: name } = service;
+    let resource = Resource::Item { namespace, group, kind: Kind::Naming, name };
+    Some((operation, object(&resource), detail))
+}
+
+fn instances(places: Places<'_>) -> String {
+    let listed = places.iter().take(INSTANCES_MAX);
+    let listed: Vec<_> = listed.map(|place| format!("{}:{}", place.ip, place.port)).collect();
+    format!("count={} instances={}", places.iter().count(), listed.join(","))
+}
+
+fn config(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> String {
+    object(&Resource::Item { namespace, group, kind: Kind::Config, name: data_id })
+}
