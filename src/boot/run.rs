@@ -466,7 +466,8 @@ async fn serve(seat: Seat, shared: Shared, started: Started) -> io::Result<()> {
         durable.tell(Arc::clone(webhook));
     }
     if let (Some(durable), Some(kubernetes)) = (&durable, kubernetes) {
-        kubernetes.serve(durable.clone(), of_peers.clone(), shared.facts.members.clone())?;
+        let client = of_peers.for_component("kubernetes");
+        kubernetes.serve(durable.clone(), client, shared.facts.members.clone())?;
     }
     turn.started = Some(started.clone());
     let reactor = executor::spawn(turn.run());

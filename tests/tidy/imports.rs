@@ -39,6 +39,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "heap",
             "panic",
+            "escape",
             "properties",
             "reconcile",
             "executor",
@@ -53,6 +54,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "http1",
             "raft",
             "telemetry",
+            "jobs",
             "auth",
             "plugins",
             "external_store",
