@@ -164,7 +164,7 @@ fn the_consoles_port_is_taken_if_it_is_free_and_must_be_if_it_was_asked_for() {
     let server = place.serve(&[]);
     assert!(server.get(state).starts_with("HTTP/1.1 200"), "on the HTTP port as well");
     let (status, log) = server.stop("TERM");
-    let warnings = log.lines().filter(|line| line.contains("no port of its own for the console"));
+    let warnings = log.lines().filter(|line| line.contains("the console port is disabled"));
     assert!(status.success() && warnings.count() == 1, "{log}");
 
     let asked = ["-D", "nacos.console.port=8080"];
@@ -190,7 +190,7 @@ fn one_process_a_directory_and_one_an_address() {
         .args(["--host", &place.host, "--data"])
         .arg(&elsewhere)
         .output();
-    refused(&output.expect("it runs"), 6, "another process listens there");
+    refused(&output.expect("it runs"), 6, "another process listens on this port");
     let (status, _) = server.stop("INT");
     assert_eq!(status.code(), Some(0));
     // Directory and address are free again at once, although old connections are in TIME_WAIT.

@@ -36,7 +36,7 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), St
         }
         match ask(server) {
             Ok(list) if !list.trim().is_empty() => return Ok((list, false)),
-            Ok(_) => last = "its list is empty".to_owned(),
+            Ok(_) => last = "the member list is empty".to_owned(),
             Err(why) => last = why,
         }
     }
@@ -57,7 +57,7 @@ pub fn keep(list: &str, data: &Path) -> io::Result<()> {
 }
 
 fn ask(server: &AddressServer) -> Result<String, String> {
-    let mut last = format!("{} has no address", server.host);
+    let mut last = format!("{} does not resolve to an address", server.host);
     for ip in resolve(&server.host) {
         match get(SocketAddr::new(ip, server.port), server) {
             Ok(answer) => return body(&answer),
@@ -79,7 +79,7 @@ fn get(address: SocketAddr, server: &AddressServer) -> io::Result<Vec<u8>> {
     let mut answer = Vec::new();
     stream.take(ANSWER_BYTES_MAX + 1).read_to_end(&mut answer)?;
     if answer.len() as u64 > ANSWER_BYTES_MAX {
-        return Err(io::Error::other(format!("an answer longer than {ANSWER_BYTES_MAX} bytes")));
+        return Err(io::Error::other(format!("the response exceeds {ANSWER_BYTES_MAX} bytes")));
     }
     Ok(answer)
 }
@@ -87,12 +87,12 @@ fn get(address: SocketAddr, server: &AddressServer) -> io::Result<Vec<u8>> {
 fn body(answer: &[u8]) -> Result<String, String> {
     let end = answer.windows(4).position(|part| part == b"\r\n\r\n");
     let Some(end) = end.filter(|_| answer.starts_with(b"HTTP/1.")) else {
-        return Err("it does not speak HTTP".to_owned());
+        return Err("invalid HTTP response".to_owned());
     };
     let head = String::from_utf8_lossy(&answer[..end]);
     let status = head.split_ascii_whitespace().nth(1).unwrap_or_default();
     if status != "200" {
-        return Err(format!("it answers {status}"));
+        return Err(format!("unexpected HTTP status {status}"));
     }
     text::decode(&answer[end + 4..]).map(|read| read.text).map_err(|why| why.to_string())
 }

@@ -132,7 +132,7 @@ impl Certificates {
             Some(Trusted::Store { path, password }) => {
                 tls::trusted_of_store(&files.trusted, &password.0).map_err(of(path))
             }
-            None => Err("certificates of clients are wanted, and no authority is named".to_owned()),
+            None => Err("client certificates are required, but no CA is configured".to_owned()),
         }
     }
 
@@ -155,7 +155,11 @@ impl Certificates {
                     port.change(config);
                     used = Some(files);
                     refused = None;
-                    tracing::info!(target: "nacre::start", "the {name} port has a new certificate for new connections");
+                    tracing::info!(
+                        target: "nacre::start",
+                        port = %name,
+                        "reloaded the TLS certificate for new connections"
+                    );
                     continue;
                 }
                 Ok((_, Err(why))) | Err(why) => why,
@@ -166,7 +170,11 @@ impl Certificates {
             };
             // The first time the files may be half changed.
             if times == 2 {
-                tracing::warn!("the {name} port keeps its certificate: {why}");
+                tracing::warn!(
+                    port = %name,
+                    error = %why,
+                    "failed to reload the TLS certificate; keeping the previous one"
+                );
             }
             refused = Some((why, times));
         }

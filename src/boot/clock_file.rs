@@ -128,8 +128,10 @@ pub fn start(data: &Path) -> Running {
         let shown = path.display();
         tracing::warn!(
             target: "nacre::clock",
-            "{shown} cannot be read: {why}; if the machine's clock is earlier than in the run \
-             before, clients may ignore lists until it has caught up"
+            path = %shown,
+            error = %why,
+            "failed to read the clock file; if the system clock was set back since the last run, \
+             clients may ignore instance lists until it catches up"
         );
         None
     });
@@ -147,7 +149,11 @@ pub fn start(data: &Path) -> Running {
     };
     let thread = thread::Builder::new().name("clock".to_owned()).spawn(life);
     let thread = thread.inspect_err(|error| {
-        tracing::warn!(target: "nacre::clock", "the machine's clock is not followed: {error}");
+        tracing::warn!(
+            target: "nacre::clock",
+            %error,
+            "failed to start the clock thread; changes of the system clock are ignored"
+        );
     });
     Running { epoch, ending: Some(ending), thread: thread.ok() }
 }
@@ -159,32 +165,32 @@ fn look(keeper: &mut ClockKeeper, file: &mut ClockFile) {
         Moved::None => {}
         Moved::Forwards(ms) if ms > CLOCK_JUMP_MS => tracing::warn!(
             target: "nacre::clock",
-            "the machine's clock went forwards by {} s, and time with it; for an hour no history \
-             is dropped for its age",
-            ms / 1_000
+            offset_ms = ms,
+            "the system clock jumped forward; history retention is paused for an hour"
         ),
         Moved::Forwards(ms) => tracing::info!(
             target: "nacre::clock",
-            "the machine's clock went forwards by {ms} ms, and time with it"
+            offset_ms = ms,
+            "the system clock jumped forward"
         ),
         Moved::Behind(ms) if ms > CLOCK_JUMP_MS => tracing::warn!(
             target: "nacre::clock",
-            "the machine's clock is {} s behind the time that was shown: time stands still, and \
-             goes back in an hour unless the clock is set right",
-            ms / 1_000
+            offset_ms = ms,
+            "the system clock is behind the node's time; timestamps are frozen, and are set back \
+             in an hour unless the clock is corrected"
         ),
         Moved::Behind(ms) => tracing::warn!(
             target: "nacre::clock",
-            "the machine's clock is {ms} ms behind the time that was shown: time stands still \
-             until it has caught up"
+            offset_ms = ms,
+            "the system clock is behind the node's time; timestamps are frozen until it catches up"
         ),
         Moved::Back(ms) => {
             file.write(file.epoch.unix_ms());
             tracing::warn!(
                 target: "nacre::clock",
-                "time went back by {} s, to the machine's clock; what was recorded before keeps \
-                 its later time, and tokens made before live as much longer",
-                ms / 1_000
+                offset_ms = ms,
+                "the node's time was set back to the system clock; existing records keep their \
+                 timestamps, and existing tokens expire later by this offset"
             );
         }
     }
@@ -229,9 +235,10 @@ impl ClockFile {
             }
             Err(error) if !std::mem::replace(&mut self.has_failed, true) => tracing::warn!(
                 target: "nacre::clock",
-                "{} cannot be written: {error}; after a restart with an earlier clock clients may \
-                 ignore lists until it has caught up",
-                self.path.display()
+                path = %self.path.display(),
+                %error,
+                "failed to write the clock file; after a restart with an earlier system clock, \
+                 clients may ignore instance lists until it catches up"
             ),
             Err(_) => {}
         }

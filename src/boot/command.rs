@@ -14,11 +14,11 @@ use std::path::PathBuf;
     name = "nacre",
     version,
     long_version = version::long(),
-    about = "A service registry that speaks the Nacos wire.",
-    long_about = "A service registry that speaks the Nacos wire.\n\n\
-        Without arguments: one node for this machine alone, HTTP on 127.0.0.1:8848, gRPC on \
-        127.0.0.1:9848, data in ./data, all CPUs.",
-    after_help = "--help tells more: examples, every key, exit codes.",
+    about = "A Nacos-compatible service registry and configuration centre.",
+    long_about = "A Nacos-compatible service registry and configuration centre.\n\n\
+        Without arguments, runs a standalone node on all CPUs, with HTTP on 127.0.0.1:8848, gRPC \
+        on 127.0.0.1:9848 and data in ./data.",
+    after_help = "Use --help for examples, all settings and exit codes.",
     after_long_help = long_help(),
     args_conflicts_with_subcommands = true
 )]
@@ -65,29 +65,28 @@ pub enum Tool {
         /// Directory of the backup
         directory: PathBuf,
     },
-    /// Make a test authority, and certificates by it for a server and a client, and print the
-    /// settings that use them
+    /// Create a test CA with server and client certificates, and print the settings that use them
     Tls {
         /// Target directory; must be empty or not exist yet
         directory: PathBuf,
-        /// Host names and addresses by which clients reach the server, beside this machine's own
-        /// name and localhost
+        /// Additional host names or addresses for the server certificate, besides localhost and
+        /// this host's name
         #[arg(long = "name", value_name = "HOST", value_delimiter = ',')]
         names: Vec<String>,
     },
-    /// Print this host's settings, what this number of clients needs, why, and how to change it;
-    /// exit code 1 if something should be changed
+    /// Compare this host's settings with the recommendations for a number of clients; exit code 1
+    /// if a change is recommended
     Tuning {
-        /// Clients connected at the same time
+        /// Number of concurrent clients
         #[arg(long, default_value_t = 10_000)]
         clients: u64,
         /// Cores the node runs on [default: all that this process may use]
         #[arg(long)]
         cores: Option<u64>,
     },
-    /// Print the completions of this command line for a shell
+    /// Print a shell completion script
     Completions { shell: Shell },
-    /// Write the manual pages of this command and its tools
+    /// Write the manual pages
     Man {
         /// Target directory; pages of the same names are replaced
         directory: PathBuf,
@@ -98,15 +97,15 @@ pub enum Tool {
 /// its socket there, or read the files of a stopped one.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum AboutNode {
-    /// Show the state of a running node: what it serves, its store, its limits; exit code 0: fine,
+    /// Show the status of a running node: clients, store, members and limits; exit code 0: healthy,
     /// 1: needs attention, 2: no running node
     Status {
         /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Show services, clients or configs; without a subcommand the contents of the store's files:
-    /// log, vote, members, sizes, ids
+    /// Show services, clients or configs; without a subcommand, show the store's log, vote,
+    /// members, sizes and ids
     Inspect {
         #[command(subcommand)]
         what: Option<Inspect>,
@@ -114,7 +113,7 @@ pub enum AboutNode {
         #[arg(long, global = true)]
         json: bool,
     },
-    /// Show which clients were notified of what and when, and which have acknowledged it
+    /// Show the notifications sent to each client and their acknowledgements
     Trace {
         #[command(subcommand)]
         what: Trace,
@@ -122,7 +121,7 @@ pub enum AboutNode {
         #[arg(long, global = true)]
         json: bool,
     },
-    /// Print each change of an instance or a config as it happens, until the command is ended
+    /// Stream instance and config changes until interrupted
     Events {
         /// Only this namespace; may be repeated
         #[arg(long = "namespace", value_name = "NAMESPACE")]
@@ -130,10 +129,10 @@ pub enum AboutNode {
         /// Only this kind, such as instance-removed; may be repeated
         #[arg(long = "kind", value_name = "KIND")]
         kinds: Vec<String>,
-        /// Go on after this `resume` of an earlier output with --json, at most a minute old
+        /// Resume after this `resume` value from earlier --json output, at most a minute old
         #[arg(long, value_name = "RESUME", default_value = "")]
         after: String,
-        /// Print JSON, one value a line
+        /// Print JSON, one event per line
         #[arg(long)]
         json: bool,
     },
@@ -147,7 +146,7 @@ pub enum AboutNode {
         #[command(subcommand)]
         what: Cluster,
     },
-    /// Copy everything stored to a new directory, complete and consistent; the node may be running
+    /// Write a consistent backup to a new directory; the node may be running
     Backup {
         /// Target directory; must be empty or not exist yet
         directory: PathBuf,
@@ -155,8 +154,8 @@ pub enum AboutNode {
         #[arg(long)]
         json: bool,
     },
-    /// Check every page and checksum of a stopped node's files; exit code 0: fine, 1: damaged, 2:
-    /// cannot be checked
+    /// Check every page and checksum of a stopped node's files; exit code 0: intact, 1: damaged,
+    /// 2: cannot be checked
     Verify,
 }
 
@@ -180,10 +179,10 @@ pub struct Rows {
     /// Only names that contain this text (for clients: id, address, application)
     #[arg(long, default_value = "")]
     pub name: String,
-    /// Largest number of rows
+    /// Maximum number of rows
     #[arg(long, default_value_t = ROWS)]
     pub limit: usize,
-    /// Continue where the previous list ended
+    /// Cursor printed by the previous page
     #[arg(long)]
     pub from: Option<String>,
 }
@@ -306,7 +305,7 @@ fn key_value(text: &str) -> Result<(String, String), String> {
         Some((key, value)) if !key.trim().is_empty() => {
             Ok((key.trim().to_owned(), value.to_owned()))
         }
-        _ => Err("write KEY=VALUE, such as -D nacre.connection.idle-ms=30000".to_owned()),
+        _ => Err("expected KEY=VALUE, such as -D nacre.connection.idle-ms=30000".to_owned()),
     }
 }
 
@@ -335,50 +334,50 @@ fn long_help() -> String {
 const EXAMPLES: &str = "\
 Examples:
   nacre
-      Try it: clients of this machine connect to 127.0.0.1:8848.
+      Serve local clients on 127.0.0.1:8848.
   nacre --host 0.0.0.0
-      Serve other machines; clients must log in. The first administrator is made on this machine:
+      Serve remote clients, with authentication. Create the first administrator on this host:
       nacre user admin
   nacre --host 0.0.0.0 -D nacos.core.auth.enabled=false
-      Serve other machines without logins, where the network itself keeps strangers out.
+      Serve remote clients without authentication. Use this only on a trusted network.
   nacre --cores 0,1 --data /var/lib/nacre
-      Two cores, a data directory of its own.
+      Run on two cores, with a custom data directory.
   nacre --config /opt/nacos/conf/application.properties
-      Start with the file of an existing Nacos. What it asks for and is not built yet is told.
+      Use the settings of an existing Nacos. Unsupported settings are reported.
   nacre status --data /var/lib/nacre
-      How that node is. Likewise: inspect, trace, user, backup.
+      Show that node's status. inspect, trace, user and backup find the node in the same way.
   NACOS_SERVER_MAIN_PORT=8849 nacre -D nacre.log=info
-      Any key from the environment, any key from the command line.
+      Set any key in the environment or on the command line.
 ";
 
 const SOURCES: &str = "
-In the environment a key may be written exactly, or in upper case with underscores for dots and
-dashes: nacos.server.main.port is NACOS_SERVER_MAIN_PORT. Values may hold ${NAME:default}.
-Files are UTF-8 or UTF-16; lines in anything else are read as ISO-8859-1, and told.
-Other keys of Nacos are understood and ignored while the module they belong to is not built; what
-they ask for in vain, and keys nobody knows, are told in a warning. An unknown key below
-nacos.core.auth. stops the start: logins may hang on it.
+In the environment, write a key as it is or in upper case with underscores for dots and dashes:
+nacos.server.main.port is NACOS_SERVER_MAIN_PORT. Values may contain ${NAME:default}.
+Files are UTF-8 or UTF-16; other lines are decoded as ISO-8859-1, with a warning.
+Other Nacos keys are ignored. Unknown keys, and keys that enable an unsupported feature, cause a
+warning. An unknown key under nacos.core.auth. aborts startup, because authentication may depend
+on it.
 ";
 
 const EXIT_CODES: &str = "
 Exit codes:
-  0  stopped in order
-  1  failed while running; the log says why
-  2  the command line is not understood
-  3  a setting cannot work: key, value, where it came from and what is allowed are printed
-  4  the machine lacks something (kernel, io_uring, limits): what, and the remedy, are printed
-  5  the data directory cannot be used, or another process uses it
-  6  an address cannot be listened on, or another process listens there
+  0  graceful shutdown
+  1  runtime failure; see the log
+  2  invalid command line
+  3  invalid setting; the key, its value, its source and the allowed values are printed
+  4  unmet host requirement (kernel, io_uring, resource limits); the remedy is printed
+  5  the data directory is unusable or in use by another process
+  6  cannot listen on an address
 
 Exit codes of the tools (status, inspect, trace, events, user, backup, restore, verify, tuning):
-  0  done, or fine
-  1  the answer is no: damage was found, a limit or the store needs somebody, there is such a user
-  2  could not ask or look: no such directory, no node where one is needed, another process
-     holds the directory, a command line that is not understood
-  3  a setting cannot work
+  0  success, or healthy
+  1  negative result: damage was found, the node needs attention, or the user already exists
+  2  the command could not run: missing directory, no running node, directory in use by another
+     process, or invalid command line
+  3  invalid setting
 
-SIGTERM or SIGINT (Ctrl-C) stops in order: clients are told to go, at most nacre.stop.drain-ms
-passes, exit code 0. A second one stops at once.
+SIGTERM or SIGINT (Ctrl-C) starts a graceful shutdown: clients are redirected, the node waits up to
+nacre.stop.drain-ms for them and exits with code 0. A second signal stops it immediately.
 ";
 
 #[cfg(test)]

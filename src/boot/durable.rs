@@ -34,9 +34,9 @@ const DAY_MS: u64 = 86_400_000;
 
 /// What a member is told whose list has no other member: alone it would show its clients too few
 /// instances.
-const UNLISTED: &str = "this node's data belongs to a cluster, but no other member is listed; \
-                        list them all in nacos.member.list or conf/cluster.conf, or start it with \
-                        an empty data directory to run it alone";
+const UNLISTED: &str = "the data directory belongs to a cluster, but no other member is listed; \
+                        list all members in nacos.member.list or conf/cluster.conf, or use an \
+                        empty data directory to run a standalone node";
 
 /// Interval of retrying to store a signing key that the group could not accept.
 const OFFER_EVERY: Duration = Duration::from_millis(200);
@@ -206,7 +206,7 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
         };
         let command = Command::SweepHistory { before_ms }.encode();
         while group.try_with(is_old) == Some(true) && group.put(command.clone()).await.is_ok() {
-            tracing::debug!("dropped up to {SWEPT_MAX} rows of history");
+            tracing::debug!(max_rows = SWEPT_MAX, "deleted expired config history");
         }
     }
 }

@@ -58,9 +58,9 @@ pub fn judge(host: &Host, cores: usize, engine: &mut EngineSettings) -> Verdict 
             engine.kind = if engine.why.is_some() { Kind::Epoll } else { Kind::IoUring };
             verdict.warnings.extend(engine.why.as_ref().map(|why| {
                 format!(
-                    "sockets are served by epoll, not io_uring: {why}. Everything works; a small \
-                     request costs more CPU (docs/performance.md). nacre.engine=io_uring tells \
-                     what to change on this machine, nacre.engine=epoll ends this warning"
+                    "using epoll, not io_uring: {why}. All features work, but small requests \
+                     cost more CPU (docs/performance.md). Set nacre.engine=io_uring to print the \
+                     required host changes, or nacre.engine=epoll to silence this warning"
                 )
             }));
         }
@@ -76,8 +76,8 @@ pub fn judge(host: &Host, cores: usize, engine: &mut EngineSettings) -> Verdict 
     verdict.lacks.extend(nofile(host));
     if host.nofile < NOFILE_COMFORTABLE {
         verdict.warnings.push(format!(
-            "{} open files are allowed, which bounds the connections of each ring of a core; \
-             more are better (ulimit -n 1048576, LimitNOFILE=1048576 in systemd)",
+            "a limit of {} open files restricts the connections per core (epoll) or per ring \
+             (io_uring); raise it with ulimit -n 1048576, or LimitNOFILE=1048576 in systemd",
             host.nofile
         ));
     }
@@ -100,8 +100,8 @@ fn releases_sockets_late(host: &Host) -> Option<String> {
     is_late.then(|| {
         let (kernel, (major, minor)) = (&host.kernel, KERNEL_RELEASES);
         format!(
-            "the io_uring of Linux {kernel} keeps sockets of clients that left (mended in \
-             {major}.{minor})"
+            "io_uring on Linux {kernel} does not release closed client sockets promptly (fixed \
+             in {major}.{minor})"
         )
     })
 }
@@ -117,7 +117,7 @@ fn kernel(host: &Host) -> Option<Missing> {
     (found < KERNEL_MIN).then(|| {
         lack(
             format!(
-                "Linux {} is too old: io_uring with deferred completions came with {major}.{minor}",
+                "Linux {} is too old: io_uring with deferred completions requires {major}.{minor}",
                 host.kernel
             ),
             format!(
@@ -138,10 +138,8 @@ fn ring(host: &Host) -> Option<Missing> {
     let disabled = host.io_uring_disabled.unwrap_or(0);
     Some(match errno {
         libc::EPERM | libc::EACCES if disabled > 0 => lack(
-            format!(
-                "io_uring is switched off on this machine: kernel.io_uring_disabled = {disabled}"
-            ),
-            "sysctl -w kernel.io_uring_disabled=0, and the same line in /etc/sysctl.d/ to keep it",
+            format!("io_uring is disabled on this host: kernel.io_uring_disabled = {disabled}"),
+            "run sysctl -w kernel.io_uring_disabled=0, and persist the setting in /etc/sysctl.d/",
         ),
         libc::EPERM | libc::EACCES | libc::ENOSYS if host.seccomp => lack(
             "io_uring is blocked by a seccomp profile, as container engines do by default",
@@ -150,24 +148,24 @@ fn ring(host: &Host) -> Option<Missing> {
              securityContext.seccompProfile {type: Localhost, localhostProfile: PROFILE.json}",
         ),
         libc::EPERM | libc::EACCES => lack(
-            "io_uring is forbidden to this process, by a security module or the machine's policy",
+            "io_uring is denied to this process by a security module or host policy",
             "allow io_uring to this user (SELinux: its io_uring class; see dmesg and audit log)",
         ),
         libc::ENOSYS => lack(
             "this kernel has no io_uring: built without CONFIG_IO_URING, or emulated as by gVisor",
-            "run on a kernel with CONFIG_IO_URING=y; gVisor and WSL 1 cannot run this server",
+            "run on a kernel with CONFIG_IO_URING=y; gVisor and WSL 1 do not support io_uring",
         ),
         libc::EINVAL => lack(
-            format!("the io_uring of kernel {} lacks deferred completions", host.kernel),
+            format!("io_uring on kernel {} does not support deferred completions", host.kernel),
             format!("run on Linux {}.{} or newer", KERNEL_MIN.0, KERNEL_MIN.1),
         ),
         libc::ENOMEM => lack(
-            "the kernel gave no memory for an io_uring",
+            "failed to allocate memory for an io_uring",
             "raise the locked-memory limit (ulimit -l unlimited; LimitMEMLOCK=infinity in systemd; \
              --ulimit memlock=-1 with Docker) or the container's memory limit",
         ),
         libc::EMFILE | libc::ENFILE => lack(
-            "no file descriptor is left for an io_uring",
+            "no file descriptor is available for an io_uring",
             "raise the open-files limit: ulimit -n 1048576, or LimitNOFILE=1048576 in systemd",
         ),
         other => lack(
@@ -183,7 +181,8 @@ fn memlock(host: &Host, cores: usize) -> Option<Missing> {
         let kib = needed / 1024;
         lack(
             format!(
-                "{} KiB of memory may be locked, {cores} cores need {kib} KiB for their rings",
+                "the locked-memory limit is {} KiB, but {cores} cores need {kib} KiB for their \
+                 rings",
                 host.memlock_bytes / 1024
             ),
             format!(
@@ -197,7 +196,10 @@ fn memlock(host: &Host, cores: usize) -> Option<Missing> {
 fn nofile(host: &Host) -> Option<Missing> {
     (host.nofile < NOFILE_MIN).then(|| {
         lack(
-            format!("{} open files are allowed, at least {NOFILE_MIN} are needed", host.nofile),
+            format!(
+                "the open-files limit is {}, but at least {NOFILE_MIN} are needed",
+                host.nofile
+            ),
             "ulimit -n 1048576; LimitNOFILE=1048576 in systemd; \
              --ulimit nofile=1048576 with Docker",
         )
@@ -245,8 +247,8 @@ mod tests {
     fn without_io_uring_it_runs_on_epoll_and_says_why() {
         let cases: [Case; 6] = [
             (|host| host.kernel = "5.15.0-100-generic".into(), "too old"),
-            (|host| host.kernel = "6.1.0-28-amd64".into(), "mended in 6.13"),
-            (|host| host.kernel = "6.12.9".into(), "mended in 6.13"),
+            (|host| host.kernel = "6.1.0-28-amd64".into(), "fixed in 6.13"),
+            (|host| host.kernel = "6.12.9".into(), "fixed in 6.13"),
             (|host| (host.ring, host.seccomp) = (Err(libc::EPERM), true), "seccomp"),
             (|host| host.ring = Err(libc::ENOSYS), "CONFIG_IO_URING"),
             (|host| host.memlock_bytes = 64 * 1024, "64 KiB"),
@@ -302,7 +304,7 @@ mod tests {
             (libc::EACCES, None, false, "security module", "SELinux"),
             (libc::ENOSYS, None, false, "no io_uring", "CONFIG_IO_URING"),
             (libc::EINVAL, Some(0), false, "deferred completions", "6.1"),
-            (libc::ENOMEM, Some(0), false, "no memory", "LimitMEMLOCK"),
+            (libc::ENOMEM, Some(0), false, "failed to allocate", "LimitMEMLOCK"),
             (libc::EMFILE, Some(0), false, "file descriptor", "LimitNOFILE"),
             (libc::EIO, Some(0), false, "io_uring_setup failed", "dmesg"),
         ] {
@@ -337,7 +339,7 @@ mod tests {
     #[test]
     fn open_files() {
         let found = lacks(|host| host.nofile = NOFILE_MIN - 1);
-        assert!(found[0].what.starts_with("255 open files"), "{}", found[0]);
+        assert!(found[0].what.contains("limit is 255"), "{}", found[0]);
         assert!(lacks(|host| host.nofile = NOFILE_MIN).is_empty());
         let mut host = fine();
         host.nofile = NOFILE_COMFORTABLE - 1;

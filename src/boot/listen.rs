@@ -73,9 +73,10 @@ pub fn check_free(address: SocketAddr, after_kill: bool) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse && after_kill => {
             tracing::warn!(
                 target: "nacre::start",
-                "{address} is in use; the last node on this data was killed, so the kernel may \
-                 still be closing its connections: waiting {} s at most",
-                RELEASE_OF_KILLED.as_secs()
+                %address,
+                timeout_s = RELEASE_OF_KILLED.as_secs(),
+                "address is in use; the previous process was killed, so waiting for the kernel to \
+                 close its connections"
             );
             retry(RELEASE_OF_KILLED, try_once)
         }

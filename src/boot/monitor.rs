@@ -144,7 +144,7 @@ impl Monitor {
                 (false, _) => {}
             }
         }
-        let message = || format!("members do not respond: {}", unreachable.join(", "));
+        let message = || format!("unreachable members: {}", unreachable.join(", "));
         shared.members.set_alert("members", (!unreachable.is_empty()).then(message));
         let unready = cluster.unready(now());
         let message = || format!("members are not ready: {}", unready.join(", "));

@@ -37,13 +37,13 @@ const DELETIONS_MAX: usize = 10;
 /// Tools to move from a running Nacos.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Moving {
-    /// Copy namespaces, configs, persistent services, users and rights from a running Nacos 1.x,
-    /// 2.x or 3.x, or from a zip file of configs, into a running nacre; exit code 0: everything is
-    /// there, 1: something differs or was refused, 2: a server does not answer
+    /// Copy namespaces, configs, persistent services, users and permissions from a running Nacos
+    /// 1.x, 2.x or 3.x, or from a zip file of configs, into a running nacre; exit code 0: complete,
+    /// 1: an item differs or was rejected, 2: a server is unreachable
     Import(ImportCommand),
-    /// Keep the old and the new server equal while clients move, until the command is ended:
-    /// instances of each side appear on the other one, and a change of a config on one side is
-    /// copied to the other; what both have changed is a conflict and is left alone
+    /// Synchronize the old and the new server during a migration, until interrupted: instances and
+    /// config changes are copied in both directions; an item changed on both sides is a conflict
+    /// and is not modified
     Bridge(BridgeCommand),
     /// List the conflicts of a bridge, or resolve them; exit code 1: conflicts remain
     BridgeResolve(ResolveCommand),
@@ -71,16 +71,16 @@ pub struct ImportCommand {
     pub source: String,
     #[command(flatten)]
     pub servers: Servers,
-    /// Show what would come and what cannot, and write nothing
+    /// List what would and would not be imported, and write nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// What to do if something is there with other content; `abort` writes nothing at all then
+    /// Action if an item exists with different content; `abort` writes nothing
     #[arg(long, value_enum, default_value_t = Conflict::Abort, ignore_case = true)]
     pub conflict: Conflict,
-    /// Only this namespace, or several separated by commas; for a file, the one to put it into
+    /// Only this namespace, or several separated by commas; for a file, the target namespace
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     pub namespace: Vec<String>,
-    /// Former versions to copy of each new config; they get today's date
+    /// History versions to copy per new config; they are dated with the time of the import
     #[arg(long, value_name = "VERSIONS", default_value_t = 10,
           value_parser = clap::value_parser!(u16).range(0..=500))]
     pub history: u16,
@@ -90,7 +90,7 @@ pub struct ImportCommand {
     /// Write nothing if `--conflict overwrite` would delete more items than this
     #[arg(long, value_name = "COUNT", default_value_t = DELETIONS_MAX)]
     pub max_deletions: usize,
-    /// Requests at a time
+    /// Concurrent requests
     #[arg(long, default_value_t = 32, value_parser = jobs())]
     pub jobs: u16,
 }
@@ -103,19 +103,19 @@ pub struct Servers {
     #[arg(long, value_name = "ADDRESS", default_value = HERE)]
     pub to: String,
     /// User of the old server, an administrator; the password is in NACRE_FROM_PASSWORD, or in the
-    /// file of --password-file, or else asked for
+    /// file of --password-file, or prompted for
     #[arg(long, value_name = "NAME")]
     pub user: Option<String>,
-    #[arg(long, value_name = "FILE", requires = "user", help = "Its password")]
+    #[arg(long, value_name = "FILE", requires = "user", help = "File with the password")]
     pub password_file: Option<PathBuf>,
     /// File with a token of the old server, instead of user and password
     #[arg(long, value_name = "FILE", conflicts_with = "user")]
     pub token_file: Option<PathBuf>,
     /// User of the new server; the password is in NACRE_TO_PASSWORD, or in the file of
-    /// --to-password-file, or else asked for
+    /// --to-password-file, or prompted for
     #[arg(long, value_name = "NAME")]
     pub to_user: Option<String>,
-    #[arg(long, value_name = "FILE", requires = "to_user", help = "Its password")]
+    #[arg(long, value_name = "FILE", requires = "to_user", help = "File with the password")]
     pub to_password_file: Option<PathBuf>,
     /// File with a token of the new server, instead of user and password
     #[arg(long, value_name = "FILE", conflicts_with = "to_user")]
@@ -245,11 +245,11 @@ fn file(path: &Path, namespaces: &[String]) -> Result<Archive, Refusal> {
     let namespace = match namespaces {
         [] => PUBLIC,
         [one] => one,
-        _ => return Err(unseen("a file goes into one namespace".to_owned())),
+        _ => return Err(unseen("a file can be imported into only one namespace".to_owned())),
     };
     let bytes = fs::metadata(path).map_err(|error| unseen(error.to_string()))?.len();
     if bytes > FILE_BYTES_MAX {
-        return Err(unseen(format!("{bytes} bytes; at most {FILE_BYTES_MAX} are read")));
+        return Err(unseen(format!("the file has {bytes} bytes; the limit is {FILE_BYTES_MAX}")));
     }
     let bytes = fs::read(path).map_err(|error| unseen(error.to_string()))?;
     Archive::read(&bytes, namespace).map_err(unseen)
@@ -307,8 +307,11 @@ fn login(
     let password = match (password, given) {
         (Some(file), _) => secret(file)?,
         (None, Some((_, password))) => password.clone(),
-        (None, None) => prompt::known_password(&format!("{user} on {server}"))
-            .map_err(|error| Refusal::unseen(format!("no password of {user}: {error}")))?,
+        (None, None) => {
+            prompt::known_password(&format!("{user} on {server}")).map_err(|error| {
+                Refusal::unseen(format!("failed to read the password of {user}: {error}"))
+            })?
+        }
     };
     Ok(Login::Password { user: user.to_owned(), password })
 }
@@ -320,7 +323,7 @@ fn secret(path: &Path) -> Result<String, Refusal> {
     let text = text::decode(&bytes).map_err(unseen)?.text;
     let line = text.trim_end_matches(['\r', '\n']);
     match line.is_empty() || line.contains(['\r', '\n']) {
-        true => Err(unseen("one line is expected".to_owned())),
+        true => Err(unseen("expected a single line".to_owned())),
         false => Ok(line.to_owned()),
     }
 }

@@ -90,24 +90,24 @@ fn certificates(directory: &Path, names: &[String]) -> Said {
     let names = all.join(", ");
     Ok((
         format!(
-            "A test authority, and certificates by it for 13 months, are in {place}.
-Whoever has a file that ends in key.pem can pose as its owner. The server's is for
+            "Created a test CA and certificates in {place}, valid for 13 months.
+Keep the *key.pem files secret. The server certificate is valid for
 {names}.
 
-The server, as lines of application.properties (or each after -D):
+TLS on the gRPC port, in application.properties or with -D:
   nacos.remote.server.rpc.tls.enableTls=true
   nacos.remote.server.rpc.tls.certChainFile={place}/server.pem
   nacos.remote.server.rpc.tls.certPrivateKey={place}/server-key.pem
 
-HTTPS as well:
+HTTPS:
   server.ssl.certificate={place}/server.pem
   server.ssl.certificate-private-key={place}/server-key.pem
 
-Only clients with a certificate:
+Require client certificates (mTLS):
   nacos.remote.server.rpc.tls.mutualAuthEnable=true
   nacos.remote.server.rpc.tls.trustCollectionCertFile={place}/authority.pem
 
-Clients, in Java each after -D:
+Java clients, as system properties (-D):
   nacos.remote.client.rpc.tls.enable=true
   nacos.remote.client.rpc.tls.trustCollectionChainPath=file:{place}/authority.pem
 "
@@ -119,7 +119,7 @@ Clients, in Java each after -D:
 fn write_certificates(directory: &Path, created: &[tls::Created]) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     if fs::read_dir(directory)?.next().is_some() {
-        return Err(io::Error::other("not empty; name a directory that is not there yet"));
+        return Err(io::Error::other("the directory is not empty; specify a new or empty one"));
     }
     for tls::Created { name, certificate, key } in created {
         fs::write(directory.join(format!("{name}.pem")), certificate)?;
@@ -134,7 +134,7 @@ fn there(path: &Path) -> Result<(), Refusal> {
     if path.is_dir() {
         return Ok(());
     }
-    Err(Refusal::unseen(format!("data directory {}: there is none", path.display())))
+    Err(Refusal::unseen(format!("data directory {}: not found", path.display())))
 }
 
 fn of_a_node(tool: &AboutNode, path: &Path) -> Said {
@@ -199,13 +199,14 @@ fn locked(path: &Path) -> Result<DataDirectory, Refusal> {
 fn ask(path: &Path, request: &Request, sink: &mut dyn Sink) -> Result<Value, Refusal> {
     let cannot = |error: std::io::Error| {
         let shown = path.display();
-        Refusal::unseen(format!("the node on {shown} cannot be asked: {error}"))
+        Refusal::unseen(format!("failed to connect to the node on {shown}: {error}"))
     };
     if let Some(stream) = client::connect(path).map_err(cannot)? {
         return client::ask(stream, request, sink);
     }
     let data = locked(path).map_err(|refusal| {
-        let text = format!("{}; it does not answer: it is starting or stopping", refusal.text);
+        let text =
+            format!("{}; the node is not responding, it may be starting or stopping", refusal.text);
         Refusal { text, ..refusal }
     })?;
     offline::answer(data.path(), request, sink)
@@ -300,7 +301,8 @@ fn managed(path: &Path, what: &User) -> Said {
 
 /// The hash of the password to store, and the password itself if it was generated.
 fn chosen_password(chosen: Chosen) -> Result<(Hash, Option<Password>), Refusal> {
-    let unseen = |error: std::io::Error| Refusal::unseen(format!("no password: {error}"));
+    let unseen =
+        |error: std::io::Error| Refusal::unseen(format!("failed to read the password: {error}"));
     let password = match chosen.generate {
         true => password::random(),
         false => Password(prompt::password().map_err(unseen)?),
@@ -325,8 +327,8 @@ fn restored(backup: &Path, path: &Path, address: String, kms: Option<&Kms>) -> S
     let vault = vault.map_err(|error| Refusal::unseen(error.to_string()))?;
     restore::restore(backup, (&manifest, key), data.path(), (address, vault.as_ref()))?;
     let text = format!(
-        "{}: a new node of a new cluster, with everything up to log entry {} of the backup; start \
-         it with `nacre --data {}`. For a cluster, add the member list and start the other nodes \
+        "{}: restored the backup up to log entry {} as the first node of a new cluster; start it \
+         with `nacre --data {}`. For a cluster, add the member list and start the other nodes \
          with empty data directories\n{}",
         data.path().display(),
         manifest.index,

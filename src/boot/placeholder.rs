@@ -30,7 +30,9 @@ fn expand(
     depth: usize,
 ) -> Result<String, String> {
     if depth > DEPTH_MAX {
-        return Err(format!("placeholders lead to each other more than {DEPTH_MAX} times"));
+        return Err(format!(
+            "placeholders are circular or nested more than {DEPTH_MAX} levels deep"
+        ));
     }
     let ends = ends(text);
     let mut out = String::new();
@@ -75,7 +77,7 @@ fn value_of(
     match (find(&name), default) {
         (Some(value), _) => expand(&value, find, depth + 1),
         (None, Some(default)) => expand(default, find, depth + 1),
-        (None, None) => Err(format!("${{{name}}} is set nowhere and has no default")),
+        (None, None) => Err(format!("${{{name}}} is not set and has no default")),
     }
 }
 
@@ -118,7 +120,7 @@ fn ends(text: &str) -> HashMap<usize, usize> {
 fn bounded(text: String) -> Result<String, String> {
     if text.len() > VALUE_BYTES_MAX {
         return Err(format!(
-            "longer than {VALUE_BYTES_MAX} bytes once its placeholders are resolved"
+            "the value exceeds {VALUE_BYTES_MAX} bytes after placeholder expansion"
         ));
     }
     Ok(text)
@@ -183,11 +185,9 @@ mod tests {
 
     #[test]
     fn what_stops_a_start() {
-        for (text, part) in [
-            ("${MISSING}", "set nowhere"),
-            ("${LOOP}", "lead to each other"),
-            ("${DOUBLE}", "longer than"),
-        ] {
+        for (text, part) in
+            [("${MISSING}", "is not set"), ("${LOOP}", "circular"), ("${DOUBLE}", "exceeds")]
+        {
             let error = resolve(text, &find).unwrap_err();
             assert!(error.contains(part), "{text}: {error}");
         }

@@ -19,8 +19,8 @@ pub fn password() -> io::Result<String> {
         return line();
     }
     let first = unseen("Password: ")?;
-    if unseen("The same again: ")? != first {
-        return Err(io::Error::other("the two differ"));
+    if unseen("Repeat the password: ")? != first {
+        return Err(io::Error::other("the passwords do not match"));
     }
     Ok(first)
 }
@@ -40,7 +40,9 @@ fn line() -> io::Result<String> {
     let mut line = String::new();
     io::stdin().lock().take(LINE_BYTES_MAX).read_line(&mut line)?;
     if line.is_empty() {
-        return Err(io::Error::other("type it, or give it as a line of standard input"));
+        return Err(io::Error::other(
+            "enter it at the prompt, or pass it as a line on standard input",
+        ));
     }
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }

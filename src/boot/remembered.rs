@@ -72,7 +72,11 @@ impl Remembered {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return false,
             Err(error) => {
                 let file = self.path.display();
-                tracing::warn!("the instances of the last run are not shown: {file}: {error}");
+                tracing::warn!(
+                    path = %file,
+                    %error,
+                    "failed to load the ephemeral instances of the previous run"
+                );
                 return false;
             }
         };
@@ -141,7 +145,7 @@ impl Remembered {
             if written.as_ref() != Some(&edits) {
                 match self.write().await {
                     Ok(()) => written = Some(edits),
-                    Err(error) => tracing::debug!("the instances cannot be kept: {error}"),
+                    Err(error) => tracing::debug!(%error, "failed to save the ephemeral instances"),
                 }
             }
             sleep(WRITE_EVERY.max((now() - began) * SHARE)).await;
@@ -244,7 +248,7 @@ fn put(file: &mut impl Write, piece: &[u8]) -> io::Result<()> {
 fn pieces(bytes: Vec<u8>) -> io::Result<Vec<Bytes>> {
     let mut bytes = Bytes::from(bytes);
     if !bytes.starts_with(HEAD) {
-        return Err(io::Error::other("it is of another version, or no file of instances"));
+        return Err(io::Error::other("unsupported version, or not an instances file"));
     }
     bytes.advance(HEAD.len());
     let mut pieces = Vec::new();

@@ -133,8 +133,8 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     durable::check_restore(&settings)?;
     let (settings, has_console) = (Arc::new(settings), !console.is_empty());
     let count = settings.cores.len();
-    let stop = Stop::new(count).map_err(|error| failed("no descriptor for the stop", &error))?;
-    let ports = core::mesh(count).map_err(|error| failed("no descriptor for a core", &error))?;
+    let stop = Stop::new(count).map_err(|error| failed("cannot create an eventfd", &error))?;
+    let ports = core::mesh(count).map_err(|error| failed("cannot create an eventfd", &error))?;
     let tls = tls_ports(&settings)?;
     let (time, tables) = (clock_file::start(&settings.data), Arc::<Tables>::default());
     let (redo, limits) = (Redo::new(time.epoch, REDO), Arc::<Limits>::default());
@@ -155,7 +155,7 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
         epoch: time.epoch,
         redo,
         passwords: passwords(&settings, &policy, &tables, (time.epoch, vault.texts()))
-            .map_err(|error| failed("the password thread cannot be made", &error))?,
+            .map_err(|error| failed("failed to start the password thread", &error))?,
         policy,
         core_wakers: ports.iter().map(|port| Arc::clone(port.core_waker())).collect(),
         gate: Arc::new(Gate { all: Barrier::new(count), failed: AtomicBool::new(false) }),
@@ -164,7 +164,7 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
         halt: Halt::default(),
     };
     let disk = durable::start(&settings, &vault)
-        .map_err(|error| Failure::new(exit::DATA, format!("the store cannot start: {error}")))?;
+        .map_err(|error| Failure::new(exit::DATA, format!("failed to start the store: {error}")))?;
     let (mut disk, mut peers) = (Some(disk), peer_port(&settings)?);
     let (mut socket, (started, starts)) = (open_socket(&settings.data), sync_channel(count));
     let threads: Vec<_> = ports
@@ -181,7 +181,7 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
             spawn(seat, &shared, stop.running(), started.clone())
         })
         .collect::<Result<_, _>>()
-        .map_err(|error| failed("a core's thread cannot be made", &error))?;
+        .map_err(|error| failed("failed to start a core's thread", &error))?;
     drop(started);
     let (up, why) = first_words(&starts, &signals, &stop);
     if up == count && stop.phase() == Phase::Running {
@@ -191,7 +191,7 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     } else {
         stop.ask(Phase::Now);
     }
-    let ending = stop.watch(&signals).map_err(|error| failed("signals cannot be read", &error))?;
+    let ending = stop.watch(&signals).map_err(|error| failed("failed to read signals", &error))?;
     let ended = join(threads);
     webhook.stop();
     socket::close(&settings.data);
@@ -211,7 +211,7 @@ fn outside(
     vault: &OpenVault,
 ) -> Result<(Webhook, Kubernetes), Failure> {
     let failed =
-        |error: io::Error| Failure::new(exit::FAILED, format!("a thread cannot be made: {error}"));
+        |error: io::Error| Failure::new(exit::FAILED, format!("failed to start a thread: {error}"));
     let webhook = Webhook::start(settings, epoch, vault.texts()).map_err(failed)?;
     let kubernetes = Kubernetes::start(settings, tables, redo, epoch).map_err(failed)?;
     Ok((webhook, kubernetes))
@@ -221,7 +221,7 @@ fn outside(
 fn outcome(ended: Result<(), String>, ending: Ending) -> Result<(), Failure> {
     match (ended, ending) {
         (Ok(()), Ending::Asked) => Ok(()),
-        (Ok(()), _) => Err(Failure::new(exit::FAILED, "a core ended unasked")),
+        (Ok(()), _) => Err(Failure::new(exit::FAILED, "a core exited unexpectedly")),
         (Err(error), _) => Err(Failure::new(exit::FAILED, format!("a core failed: {error}"))),
     }
 }
@@ -243,7 +243,7 @@ fn peer_port(settings: &Settings) -> Result<Vec<TcpListener>, Failure> {
     let addresses = settings.cluster.iter().flat_map(|cluster| &cluster.listen);
     let listen = |address: &SocketAddr| {
         listen::take(*address, listen::RELEASE).map_err(|error| {
-            let text = format!("{address}, the port for other nodes, cannot be opened: {error}");
+            let text = format!("cannot listen on the peer port {address}: {error}");
             Failure::new(exit::ADDRESS, text)
         })
     };
@@ -573,7 +573,7 @@ async fn serve_http(server: Server, listener: TcpListener, api: Api, stop: Stop,
     let api = Rc::new(api);
     let answer = move |ends: Ends, request: Request| Rc::clone(&api).answer(ends, request);
     if let Err(error) = server.serve(listener, stop.asked(core), answer).await {
-        tracing::error!("core {core} cannot accept over HTTP: {error}");
+        tracing::error!(core, %error, "failed to accept HTTP connections");
     }
 }
 
@@ -584,7 +584,7 @@ fn open_socket(data: &Path) -> Option<UnixListener> {
         .inspect_err(|error| {
             let file = data.join(socket::FILE);
             let shown = file.display();
-            tracing::warn!("operators cannot ask this node: {shown} cannot be opened: {error}");
+            tracing::warn!(path = %shown, %error, "failed to open the admin socket");
         })
         .ok()
 }
@@ -719,11 +719,11 @@ fn open_all(
     let all_made = shared.gate.pass(made.is_ok());
     let opened = made.and_then(|mut turn| {
         if !all_made {
-            return Err("another core could not be made".to_owned());
+            return Err("another core failed to start".to_owned());
         }
         turn.engine.bind(&shared.settings.grpc_ports()).map_err(|error| error.to_string())?;
         let listen = |address: &SocketAddr| {
-            listen::open(*address).map_err(|error| format!("listen on {address}: {error}"))
+            listen::open(*address).map_err(|error| format!("cannot listen on {address}: {error}"))
         };
         let listeners = shared.settings.http.iter().map(listen).collect::<Result<_, _>>()?;
         let of_dns = shared.settings.dns.as_ref().map(|dns| &dns.listen[..]).unwrap_or_default();
@@ -743,10 +743,10 @@ async fn offer_first_token(first: &FirstToken, policy: &Policy, tables: &Tables)
         match kept {
             Ok(()) => tracing::warn!(
                 target: "nacre::start",
-                "nobody can administer this node: make the first administrator with `nacre user \
-                 admin` here, or from elsewhere with the one-time token in {path}"
+                token_file = %path,
+                "no administrator exists; run `nacre user admin` here, or use the one-time token"
             ),
-            Err(error) => tracing::warn!("the one-time token cannot be kept in {path}: {error}"),
+            Err(error) => tracing::warn!(%path, %error, "failed to write the one-time token"),
         }
         while !has_one() {
             executor::sleep(FIRST_LOOK_EVERY).await;

@@ -27,11 +27,17 @@ impl SecretFile {
             Ok(secret) if secret == self.secret.get() => self.refused = None,
             Ok(secret) => {
                 self.secret.set(secret);
-                tracing::info!(target: "nacre::start", "the cluster's secret has changed: new connections use it");
+                tracing::info!(
+                    target: "nacre::start",
+                    "reloaded the cluster secret for new connections"
+                );
             }
             Err(why) if self.refused.as_ref() == Some(&why) => {}
             Err(why) => {
-                tracing::warn!("the cluster's secret stays as it was: {why}");
+                tracing::warn!(
+                    error = %why,
+                    "failed to reload the cluster secret; keeping the previous one"
+                );
                 self.refused = Some(why);
             }
         }

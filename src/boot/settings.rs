@@ -427,7 +427,7 @@ impl Reader<'_> {
             Ok(targets) => targets,
             Err(part) => {
                 let allowed = keys::PROBE_TARGETS.shape.allowed();
-                let why = format!("'{part}' is no network; allowed: {allowed}");
+                let why = format!("'{part}' is not a network; allowed: {allowed}");
                 self.refuse(&keys::PROBE_TARGETS, &value, origin, why);
                 Vec::new()
             }
@@ -514,7 +514,7 @@ impl Reader<'_> {
                 }
             }
             if found.len() == before && resolve(part).is_empty() {
-                let why = format!("{part} is neither an IP address nor a name that resolves");
+                let why = format!("{part} is neither an IP address nor a resolvable host name");
                 self.refuse(key, &value, origin.clone(), why);
             }
         }
@@ -535,7 +535,7 @@ impl Reader<'_> {
         if let Some((value, origin)) = &given
             && port == others[1]
         {
-            let why = "clients reach gRPC there; allowed: any other port".to_owned();
+            let why = "conflicts with the gRPC port; allowed: any other port".to_owned();
             self.refuse(&keys::CONSOLE_PORT, value, origin.clone(), why);
         }
         if others.contains(&port) || deployment.eq_ignore_ascii_case("server") {

@@ -414,7 +414,7 @@ mod tests {
         assert_eq!(
             refusal,
             "nacos.server.main.port = \"${NOWHERE}\" (a.properties line 2): \
-             ${NOWHERE} is set nowhere and has no default"
+             ${NOWHERE} is not set and has no default"
         );
         let layers = self::layers("nacos.core.auth.ldap.password=a${b", &[], &[]);
         assert!(layers.value(&LDAP_PASSWORD).is_ok(), "no placeholder");

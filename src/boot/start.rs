@@ -62,13 +62,15 @@ pub fn settings_to_serve(
     let Some(server) = &settings.address_server else { return Ok(settings) };
     let url = server.url();
     let (list, is_old) = address_server::members(server, &settings.data).map_err(|why| {
-        let text = format!("{url} lists no members: {why}; name them with nacos.member.list");
+        let text = format!(
+            "failed to fetch the member list from {url}: {why}; set nacos.member.list instead"
+        );
         Failure::new(exit::SETTINGS, text)
     })?;
     sources.member_files = vec![(url.clone().into(), list.clone())];
     let mut settings = Settings::read(&sources).map_err(refused)?;
     if is_old {
-        let text = format!("{url} does not answer: the members are those of the last start");
+        let text = format!("{url} is unavailable; using the member list of the previous start");
         settings.warnings.push(text);
     }
     settings.listed = Some(list);
@@ -111,8 +113,8 @@ fn read(
     }
     if command.config.is_none() && settings.data != data {
         let text = format!(
-            "nacre.data = \"{}\": a file found through the data directory {} cannot move it; \
-             name the file with --config, or the directory with --data",
+            "nacre.data = \"{}\": a file inside the data directory {} cannot move it; specify \
+             the file with --config, or the directory with --data",
             settings.data.display(),
             data.display()
         );
@@ -148,8 +150,9 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
     let data = DataDirectory::open(&settings.data)
         .map_err(|unusable| Failure::new(exit::DATA, unusable.0))?;
     if let Some(list) = &settings.listed {
-        address_server::keep(list, &settings.data)
-            .map_err(|error| Failure::new(exit::DATA, format!("no list can be kept: {error}")))?;
+        address_server::keep(list, &settings.data).map_err(|error| {
+            Failure::new(exit::DATA, format!("failed to save the member list: {error}"))
+        })?;
     }
     log::init(settings.log.filter.as_deref(), settings.log.json)
         .map_err(|error| Failure::new(exit::FAILED, error))?;
@@ -158,13 +161,14 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
     }
     for address in settings.dns.iter().flat_map(|dns| &dns.listen) {
         dns::sockets::check_free(*address).map_err(|error| {
-            let text = format!("{address}, the port of DNS, cannot be listened on: {error}");
+            let text = format!("cannot listen on the DNS port {address}: {error}");
             Failure::new(exit::ADDRESS, format!("{text}; choose another nacre.dns.port"))
         })?;
     }
     let (console, left_out) = console_port(&settings)?;
-    let signals = Signals::take()
-        .map_err(|error| Failure::new(exit::FAILED, format!("signals cannot be read: {error}")))?;
+    let signals = Signals::take().map_err(|error| {
+        Failure::new(exit::FAILED, format!("failed to install signal handling: {error}"))
+    })?;
     for warning in settings.warnings.iter().chain(&verdict.warnings).chain(&left_out) {
         tracing::warn!(target: "nacre::start", "{warning}");
     }
@@ -188,16 +192,16 @@ fn console_port(settings: &Settings) -> Result<(Vec<TcpListener>, Option<String>
             Ok(listener) => taken.push(listener),
             Err(error) if console.is_asked => {
                 let text = format!(
-                    "{address}, the console's port, cannot be listened on: {error}; choose another \
-                     nacos.console.port, or leave it out with nacos.deployment.type=server"
+                    "cannot listen on the console port {address}: {error}; choose another \
+                     nacos.console.port, or disable it with nacos.deployment.type=server"
                 );
                 return Err(Failure::new(exit::ADDRESS, text));
             }
             Err(error) => {
                 let text = format!(
-                    "no port of its own for the console: {address} cannot be listened on: {error}; \
-                     its API answers on the HTTP port; nacos.console.port chooses another, \
-                     nacos.deployment.type=server none"
+                    "the console port is disabled: cannot listen on {address}: {error}; the \
+                     console remains available on the HTTP port. Set nacos.console.port to \
+                     another port, or nacos.deployment.type=server to silence this warning"
                 );
                 return Ok((Vec::new(), Some(text)));
             }
@@ -209,21 +213,21 @@ fn console_port(settings: &Settings) -> Result<(Vec<TcpListener>, Option<String>
 fn taken(address: SocketAddr, error: &io::Error) -> Failure {
     let hint = match error.raw_os_error() {
         Some(libc::EADDRINUSE) => {
-            "another process listens there, or the port is in use for an outgoing connection \
-             (sysctl net.ipv4.ip_local_reserved_ports keeps it free); choose another with --port"
+            "another process listens on this port, or an outgoing connection uses it (reserve it \
+             with sysctl net.ipv4.ip_local_reserved_ports); choose another with --port"
         }
-        Some(libc::EADDRNOTAVAIL) => "no interface of this machine has it; see ip address",
+        Some(libc::EADDRNOTAVAIL) => "no network interface has this address; see `ip address`",
         Some(libc::EACCES) => "ports below 1024 need CAP_NET_BIND_SERVICE; choose one with --port",
         _ => "choose another with --host and --port",
     };
-    Failure::new(exit::ADDRESS, format!("{address} cannot be listened on: {error}; {hint}"))
+    Failure::new(exit::ADDRESS, format!("cannot listen on {address}: {error}; {hint}"))
 }
 
 pub(super) fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > FILE_BYTES_MAX {
-        let text = format!("longer than {FILE_BYTES_MAX} bytes, which no file of settings is");
+        let text = format!("the file exceeds the limit of {FILE_BYTES_MAX} bytes");
         return Err(io::Error::other(text));
     }
     Ok(bytes)
@@ -311,7 +315,7 @@ mod tests {
         assert_eq!(failure.exit, exit::SETTINGS);
         assert!(failure.text.contains("/does/not/exist"), "{}", failure.text);
         scratch.write("data/conf/application.properties", &"#".repeat(FILE_BYTES_MAX + 1));
-        assert!(scratch.read(&[]).unwrap_err().text.contains("longer than"));
+        assert!(scratch.read(&[]).unwrap_err().text.contains("exceeds the limit"));
     }
 
     #[test]
@@ -319,7 +323,7 @@ mod tests {
         let scratch = Scratch::new("members");
         scratch.write("data/conf/cluster.conf", "10.0.0.1\n10.0.0.2\n");
         let failure = scratch.read(&[]).unwrap_err();
-        assert!(failure.text.contains("share a secret"), "{}", failure.text);
+        assert!(failure.text.contains("requires a shared secret"), "{}", failure.text);
         assert!(scratch.read(&["-D", "nacos.standalone=true"]).is_ok());
         std::fs::remove_file(scratch.0.join("data/conf/cluster.conf")).unwrap();
         scratch.write("cluster.conf", "10.0.0.1\n10.0.0.2\n");
@@ -347,7 +351,7 @@ mod tests {
         let address = held.local_addr().unwrap();
         let failure = taken(address, &listen::check_free(address, false).unwrap_err());
         assert_eq!(failure.exit, exit::ADDRESS);
-        assert!(failure.text.contains("another process listens there"), "{}", failure.text);
+        assert!(failure.text.contains("another process listens on this port"), "{}", failure.text);
         drop(held);
         assert!(listen::check_free(address, false).is_ok());
     }

@@ -57,7 +57,7 @@ impl<'a> Progress<'a> {
     async fn wait(&mut self, reason: impl Display) {
         if now() >= self.warn_at {
             self.warn_at = now() + WARN_EVERY;
-            tracing::warn!("not ready yet: {reason}");
+            tracing::warn!(%reason, "not ready yet");
         }
         self.node.shared.members.set_alert("startup", Some(reason.to_string()));
         sleep(POLL).await;
@@ -324,7 +324,7 @@ async fn take_over(node: &Node) -> Instances {
         progress.wait("waiting for the ephemeral instances of the other members").await;
     };
     if instances == Instances::Unknown && now() >= began + Duration::from_millis(TAKE_OVER_MS) {
-        tracing::warn!("not all members have sent the instances of their clients in time");
+        tracing::warn!("timed out waiting for the ephemeral instances of other members");
     }
     node.distro.serve(instances);
     node.me.serves.set(true);

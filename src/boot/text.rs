@@ -25,9 +25,9 @@ enum Order {
     Big,
 }
 
-const NO_TEXT: &str = "a zero byte: the file is damaged, or no text; save it as UTF-8";
-const BROKEN_UTF16: &str = "the file is UTF-16 and broken; save it as UTF-8";
-const BROKEN_UTF32: &str = "the file is UTF-32 and broken; save it as UTF-8";
+const NO_TEXT: &str = "the file contains a NUL byte: it is corrupt or binary; save it as UTF-8";
+const BROKEN_UTF16: &str = "invalid UTF-16; save the file as UTF-8";
+const BROKEN_UTF32: &str = "invalid UTF-32; save the file as UTF-8";
 
 /// Decodes the bytes of a file.
 ///
@@ -196,11 +196,11 @@ mod tests {
     #[test]
     fn what_is_no_text_is_refused() {
         for (bytes, part) in [
-            (b"a=1\r\nb=\0\0\0".as_slice(), "line 2: a zero byte"),
-            (b"\xFF\xFEa\0=", "UTF-16 and broken"),
-            (b"\xFF\xFE\x00\xD8a\0", "UTF-16 and broken"),
-            (b"a\0\0\0=\0", "UTF-32 and broken"),
-            (b"\0\0", "line 1: a zero byte"),
+            (b"a=1\r\nb=\0\0\0".as_slice(), "line 2: the file contains a NUL byte"),
+            (b"\xFF\xFEa\0=", "invalid UTF-16"),
+            (b"\xFF\xFE\x00\xD8a\0", "invalid UTF-16"),
+            (b"a\0\0\0=\0", "invalid UTF-32"),
+            (b"\0\0", "line 1: the file contains a NUL byte"),
         ] {
             let why = decode(bytes).unwrap_err();
             assert!(why.contains(part), "{bytes:x?}: {why}");

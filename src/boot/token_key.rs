@@ -102,14 +102,17 @@ impl KeyFiles {
                 let token = |signer: &crate::auth::token::Signer| signer.issue(&"".into(), 0);
                 if self.keys.named().is_none_or(|known| token(&known) != token(&signer)) {
                     self.keys.name(signer);
-                    tracing::info!(target: "nacre::auth", "tokens are signed with another key");
+                    tracing::info!(target: "nacre::auth", "reloaded the token signing key");
                 }
             }
             Ok(None) if !self.keys.is_named() => {}
             Ok(None) => self.refused(
-                "the key of tokens is gone from the settings; it counts until the next start",
+                "the token signing key was removed from the settings; it stays in use until the \
+                 next start",
             ),
-            Err(why) => self.refused(&format!("the key of tokens stays as it was: {why}")),
+            Err(why) => self.refused(&format!(
+                "failed to reload the token signing key; keeping the previous one: {why}"
+            )),
         }
     }
 
@@ -130,7 +133,12 @@ impl KeyFiles {
         match sealed.and_then(|sealed| replace(&self.own, &sealed)) {
             Ok(()) => self.written = key,
             Err(error) => {
-                tracing::warn!(target: "nacre::auth", "keep {}: {error}", self.own.display());
+                tracing::warn!(
+                    target: "nacre::auth",
+                    path = %self.own.display(),
+                    %error,
+                    "failed to save the token signing key"
+                );
             }
         }
     }

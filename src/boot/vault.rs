@@ -40,7 +40,7 @@ pub struct Checks {
 
 impl Checks {
     fn new() -> Self {
-        const HELP: &str = "Questions to the key service of the data directory, by outcome";
+        const HELP: &str = "Checks of the data key with the key service, by outcome";
         let tally = |outcome| Tally::new("nacre_data_key_checks", HELP, [("outcome", outcome)]);
         Self { same: tally("same"), renewed: tally("renewed"), failed: tally("failed") }
     }
@@ -119,7 +119,11 @@ fn patiently(signals: &Signals, ask: impl Fn() -> io::Result<Vault>) -> io::Resu
             return Err(error);
         }
         if !std::mem::replace(&mut was_told, true) {
-            tracing::warn!(target: "nacre::start", "the data cannot be read yet: {error}");
+            tracing::warn!(
+                target: "nacre::start",
+                %error,
+                "cannot decrypt the data directory yet; retrying"
+            );
         }
         sleep(AGAIN);
     }
@@ -127,7 +131,11 @@ fn patiently(signals: &Signals, ask: impl Fn() -> io::Result<Vault>) -> io::Resu
 
 fn begin(folder: &Path, vault: &Vault) -> io::Result<()> {
     if !raft::is_new(folder) {
-        tracing::info!(target: "nacre::start", "encrypt {}", folder.display());
+        tracing::info!(
+            target: "nacre::start",
+            path = %folder.display(),
+            "encrypting the data directory"
+        );
         return encrypt(folder, &store::FILES, vault);
     }
     raft::Folder::new(folder)?;
@@ -181,7 +189,7 @@ impl Follower {
         match self.renew() {
             Ok(is_new) => {
                 if self.refused.take().is_some() {
-                    tracing::warn!(target: "nacre::start", "the key service answers again");
+                    tracing::warn!(target: "nacre::start", "the key service is available again");
                 }
                 if is_new { self.checks.renewed.inc() } else { self.checks.same.inc() }
             }
@@ -191,7 +199,9 @@ impl Follower {
                 if self.refused.as_ref() != Some(&why) {
                     tracing::warn!(
                         target: "nacre::start",
-                        "{why}; the node goes on, but could not start again"
+                        error = %why,
+                        "key service check failed; the node keeps running, but cannot restart \
+                         until it succeeds"
                     );
                     self.refused = Some(why);
                 }
@@ -208,7 +218,7 @@ impl Follower {
         let renewed = self.vault.renewed(&self.kms)?;
         renewed.envelope.write(&self.folder)?;
         let key_id = &renewed.envelope.key_id;
-        tracing::info!(target: "nacre::start", "the data key is encrypted by the key {key_id} now");
+        tracing::info!(target: "nacre::start", %key_id, "re-encrypted the data key");
         self.vault = renewed;
         Ok(true)
     }

@@ -75,7 +75,7 @@ impl Engine {
     pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
         let failed = |what| move |source| EngineError::Kernel { what, source };
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)
-            .map_err(|error| failed("make an epoll instance")(error.into()))?;
+            .map_err(|error| failed("create an epoll instance")(error.into()))?;
         // With edge triggering each write to the eventfd is a new event, so it need not be read.
         let flags = EventFlags::IN | EventFlags::ET;
         epoll::add(&epoll, core_waker, EventData::new_u64(source::CORE_WAKER), flags)

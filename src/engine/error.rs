@@ -50,13 +50,13 @@ impl fmt::Display for EngineError {
         match self {
             Self::Forbidden { sysctl: Some(value @ 1..) } => write!(
                 f,
-                "io_uring is switched off on this host (kernel.io_uring_disabled = {value}); \
-                 allow it with: sysctl -w kernel.io_uring_disabled=0"
+                "io_uring is disabled on this host (kernel.io_uring_disabled = {value}); enable \
+                 it with: sysctl -w kernel.io_uring_disabled=0"
             ),
             Self::Forbidden { .. } => f.write_str(
-                "io_uring is forbidden to this process, most often by a container's seccomp \
-                 profile; allow io_uring_setup, io_uring_enter and io_uring_register, e.g. with \
-                 docker run --security-opt seccomp=PROFILE.json, or in Kubernetes with \
+                "io_uring is denied to this process, usually by a container's seccomp profile; \
+                 allow io_uring_setup, io_uring_enter and io_uring_register, e.g. with docker \
+                 run --security-opt seccomp=PROFILE.json, or in Kubernetes with \
                  securityContext.seccompProfile of type Localhost",
             ),
             Self::Absent => f.write_str(
@@ -70,13 +70,13 @@ impl fmt::Display for EngineError {
             ),
             Self::LockedMemory { limit_bytes } => write!(
                 f,
-                "no memory for an io_uring within the locked-memory limit of {limit_bytes} bytes; \
-                 raise it (ulimit -l unlimited, LimitMEMLOCK=infinity in systemd, --ulimit \
-                 memlock=-1 in docker) or grant CAP_IPC_LOCK"
+                "cannot allocate an io_uring within the locked-memory limit of {limit_bytes} \
+                 bytes; raise it (ulimit -l unlimited, LimitMEMLOCK=infinity in systemd, \
+                 --ulimit memlock=-1 in docker) or grant CAP_IPC_LOCK"
             ),
             Self::Files { limit } => write!(
                 f,
-                "the open-files limit of {limit} leaves no room for connections; raise it \
+                "the open-files limit of {limit} is too low to accept connections; raise it \
                  (ulimit -n 1048576, LimitNOFILE=1048576 in systemd, --ulimit nofile=1048576 in \
                  docker)"
             ),

@@ -63,7 +63,7 @@ impl Engine {
         }
         let usable = ring_slots - TURN_AWAY_SLOTS;
         let core_waker = core_waker.as_fd().try_clone_to_owned().map_err(|source| {
-            EngineError::Kernel { what: "keep the wake-up descriptor", source }
+            EngineError::Kernel { what: "duplicate the wake-up descriptor", source }
         })?;
         let mut engine = Self {
             rings: Vec::new(),

@@ -111,11 +111,11 @@ impl Manifest {
         let format = &sealed["manifest"]["format"];
         if ![FORMAT, ENCRYPTED_FORMAT].iter().any(|known| format == known) {
             let known = format!("{FORMAT} and {ENCRYPTED_FORMAT}");
-            return Err(format!("{MANIFEST} is of format {format}; this nacre knows {known}"));
+            return Err(format!("{MANIFEST} has unsupported format {format}; supported: {known}"));
         }
         let manifest: Self = serde_json::from_value(sealed["manifest"].take()).map_err(broken)?;
         if sealed["sha256"] != sum(&manifest).map_err(broken)? {
-            return Err(format!("{MANIFEST} was changed: its own sum is wrong"));
+            return Err(format!("{MANIFEST}: checksum mismatch"));
         }
         Ok(manifest)
     }
@@ -136,7 +136,7 @@ pub fn hex(bytes: &[u8]) -> String {
 /// # Errors
 /// The checkpoint that is written first has failed.
 pub async fn write(group: &Group<Replica>, out: &mut impl Out) -> Answered {
-    let refused = |fault: Fault| Refusal::no(format!("no backup was made: {fault}"));
+    let refused = |fault: Fault| Refusal::no(format!("backup failed: {fault}"));
     let status = group.status();
     let mut copied = group.copy().await.map_err(refused)?;
     let families = copied.totals.0.iter().map(|(number, total)| {
@@ -185,7 +185,7 @@ impl Keeper {
         let envelope = Envelope::read(&data.join(FOLDER));
         let create = |envelope: Envelope| Vault::create(&Kms::new(envelope.kms));
         let vault = envelope.and_then(|envelope| envelope.map(create).transpose());
-        let no_backup = |error| Refusal::unseen(format!("no backup was made: {error}"));
+        let no_backup = |error| Refusal::unseen(format!("backup failed: {error}"));
         Self::new(target, vault.map_err(no_backup)?)
     }
 
@@ -196,10 +196,10 @@ impl Keeper {
     pub fn new(target: &Path, vault: Option<Vault>) -> Result<Self, Refusal> {
         let shown = target.display();
         if fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
-            let text = format!("{shown} is not empty; name a directory that is not there yet");
+            let text = format!("{shown} is not empty; specify a new or empty directory");
             return Err(Refusal::no(text));
         }
-        let cannot = |error: io::Error| Refusal::unseen(format!("{shown} cannot be made: {error}"));
+        let cannot = |error: io::Error| Refusal::unseen(format!("cannot create {shown}: {error}"));
         let name = target.file_name().ok_or_else(|| cannot(io::ErrorKind::InvalidInput.into()))?;
         let mut draft = name.to_owned();
         draft.push(format!(".partial-{}", std::process::id()));
@@ -226,7 +226,7 @@ impl Keeper {
         let target = self.target.display().to_string();
         let mut manifest = self
             .manifest(done, made_ms)
-            .ok_or_else(|| Refusal::unseen("the node's answer is not whole; no backup was made"))?;
+            .ok_or_else(|| Refusal::unseen("backup failed: the node's response is incomplete"))?;
         manifest.database = database;
         let kept = (|| {
             self.file.sync_all()?;
@@ -242,7 +242,7 @@ impl Keeper {
             }
         })();
         kept.map_err(|error: io::Error| {
-            Refusal::unseen(format!("{target} cannot be written: {error}; no backup was made"))
+            Refusal::unseen(format!("backup failed: cannot write {target}: {error}"))
         })?;
         Ok(manifest)
     }
@@ -315,8 +315,8 @@ pub fn text(manifest: &Manifest, target: &Path) -> String {
     let families: Vec<String> =
         families.map(|family| format!("{} {}", family.records, family.name)).collect();
     let care = match &manifest.key {
-        None => "keep it safe: it holds the hashes of passwords and the key of tokens",
-        Some(_) => "it is encrypted: a restore needs the key service",
+        None => "protect this backup: it contains password hashes and the token signing key",
+        Some(_) => "this backup is encrypted: restoring it requires the key service",
     };
     format!(
         "{}: everything up to log entry {} of term {}, {}; {}\n{care}\n{}",
@@ -333,8 +333,8 @@ pub fn text(manifest: &Manifest, target: &Path) -> String {
 pub fn elsewhere(manifest: &Manifest) -> String {
     let of = |database| {
         format!(
-            "NOT in it: configs, their history, namespaces, quotas and users. They are in a \
-             database, which needs a backup of its own: {database}\n"
+            "NOT included: configs, their history, namespaces, quotas and users. Back up the \
+             external database separately: {database}\n"
         )
     };
     manifest.database.as_ref().map_or(String::new(), of)
@@ -371,12 +371,12 @@ mod tests {
         for (what, by) in [("\"index\": 9", "\"index\": 8"), ("config", "gonfig")] {
             assert!(sealed.contains(what));
             let why = Manifest::unseal(&sealed.replace(what, by)).unwrap_err();
-            assert!(why.contains("was changed"), "{why}");
+            assert!(why.contains("checksum mismatch"), "{why}");
         }
         let beside = Manifest { database: Some("db".to_owned()), ..manifest() };
         assert_eq!(Manifest::unseal(&beside.sealed().unwrap()).unwrap(), beside);
         let newer = sealed.replace("\"format\": 1", "\"format\": 3");
-        assert!(Manifest::unseal(&newer).unwrap_err().contains("of format 3"));
+        assert!(Manifest::unseal(&newer).unwrap_err().contains("unsupported format 3"));
         for text in ["", "{", "[]", "null"] {
             assert!(Manifest::unseal(text).is_err(), "{text}");
         }

@@ -41,11 +41,11 @@ pub fn ask(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> Answer
     let lost = |error: io::Error| {
         let what = match error.kind() {
             io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
-                format!("nothing within {} s", LINE_WITHIN.as_secs())
+                format!("timed out after {} s", LINE_WITHIN.as_secs())
             }
             _ => error.to_string(),
         };
-        Refusal::unseen(format!("the node does not answer: {what}; see its log"))
+        Refusal::unseen(format!("no response from the node: {what}; see its log"))
     };
     stream.set_read_timeout(Some(LINE_WITHIN)).map_err(lost)?;
     stream.set_write_timeout(Some(LINE_WITHIN)).map_err(lost)?;

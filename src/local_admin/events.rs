@@ -28,11 +28,14 @@ const _: () = assert!(KINDS.len() == Kind::ALL.len());
 /// Sends events until the tool ends.
 pub async fn follow(handler: &AdminHandler, wanted: &Watched, out: &mut impl Out) -> Answered {
     let _permit = handler.follower().ok_or_else(|| {
-        Refusal::no(format!("{FOLLOWERS_MAX} tools follow events already: end one of them"))
+        Refusal::no(format!(
+            "the limit of {FOLLOWERS_MAX} concurrent event streams is reached; stop one of them"
+        ))
     })?;
     let kind = |name: &String| {
         let at = KINDS.iter().position(|known| known == name);
-        let unknown = || Refusal::no(format!("kind {name}: known are {}", KINDS.join(", ")));
+        let unknown =
+            || Refusal::no(format!("invalid kind {name}: expected one of {}", KINDS.join(", ")));
         at.map(|at| Kind::ALL[at]).ok_or_else(unknown)
     };
     let filter = EventFilter {
@@ -138,7 +141,7 @@ impl<W: Write> Sink for Printer<W> {
     }
 
     fn bytes(&mut self, _: &[u8]) -> io::Result<()> {
-        Err(io::Error::other("unexpected bytes in the answer"))
+        Err(io::Error::other("unexpected bytes in the response"))
     }
 }
 

@@ -106,7 +106,7 @@ impl AdminHandler {
 
     /// The Raft group; an error until the log was replayed.
     pub fn group(&self) -> Result<Group<Replica>, Refusal> {
-        let starting = || Refusal::unseen("the node is still reading its log; try again soon");
+        let starting = || Refusal::unseen("the node is still replaying its log; retry shortly");
         self.parts.durable.group().ok_or_else(starting)
     }
 
@@ -152,8 +152,9 @@ async fn change_members(group: &Group<Replica>, change: &MemberChange) -> Answer
                 )));
             }
             group.invite(address, replaces.as_deref()).await.map_err(failed)?;
-            let then =
-                replaces.as_ref().map(|other| format!("; {other} leaves when it has the data"));
+            let then = replaces
+                .as_ref()
+                .map(|other| format!("; {other} is removed when the new node has caught up"));
             format!(
                 "{address} may join: start it with an empty data directory, \
                  nacre.cluster.bootstrap=never and a member list that contains itself and the \

@@ -20,7 +20,11 @@ use std::sync::Arc;
 fn place(listing: &Listing) -> Result<(u32, u32), Refusal> {
     let Some(text) = &listing.from else { return Ok((0, 0)) };
     let parsed = text.split_once('.').and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
-    parsed.ok_or_else(|| Refusal::unseen(format!("--from \"{text}\": not where a list ended")))
+    parsed.ok_or_else(|| {
+        Refusal::unseen(format!(
+            "--from \"{text}\": invalid cursor; use the value that the previous page printed"
+        ))
+    })
 }
 
 fn rows_wanted(listing: &Listing) -> usize {

@@ -25,21 +25,25 @@ use std::sync::Arc;
 pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
     let only_running = |what: &str| {
         Err(Refusal::unseen(format!(
-            "no node runs on {}: {what}; start it, then ask again",
+            "no node runs on {}: {what}; start it and retry",
             data.display()
         )))
     };
     let of_database = matches!(request, Request::Configs(_) | Request::Users | Request::User(_));
     if let Some(database) = outside::named(data).filter(|_| of_database) {
-        return only_running(&format!("its configs and users are in a database ({database})"));
+        return only_running(&format!(
+            "configs and users are in an external database ({database})"
+        ));
     }
     match request {
-        Request::Status => only_running("there is no status (`nacre inspect` shows files)"),
-        Request::Services(_) => only_running("only a running node has services"),
-        Request::Clients(_) => only_running("only a running node has clients"),
-        Request::Member(_) => only_running("only a running node changes its cluster"),
-        Request::Trace(_) => only_running("only a running node sends notifications"),
-        Request::Events(_) => only_running("only a running node has events"),
+        Request::Status => {
+            only_running("status requires a running node (`nacre inspect` reads the files)")
+        }
+        Request::Services(_) => only_running("listing services requires a running node"),
+        Request::Clients(_) => only_running("listing clients requires a running node"),
+        Request::Member(_) => only_running("membership changes require a running node"),
+        Request::Trace(_) => only_running("tracing requires a running node"),
+        Request::Events(_) => only_running("events require a running node"),
         Request::Configs(listing) => read_only(data, async |group| {
             let tables = group.with(|replica| replica.state().tables().clone());
             lists::configs(&tables, None, listing, &mut Direct(sink)).await
@@ -82,13 +86,14 @@ fn on_the_store(
     work: impl AsyncFnOnce(&Group<Replica>) -> Answered,
 ) -> Answered {
     if !LogFile::exists(&*place).map_err(lacking)? {
-        let text = format!("{}: no node has run here yet", data.display());
+        let text = format!("{}: the data directory has not been initialized", data.display());
         return Err(Refusal::unseen(text));
     }
     let files = existing(Folder::existing(&data.join(FOLDER))).map_err(lacking)?;
     let looked = check::look(&*files, Thoroughness::Thorough);
     if let Some(finding) = looked.map_err(lacking)?.findings.first() {
-        let text = format!("WRONG {finding}\n`nacre verify` shows all of it, and what to do");
+        let text =
+            format!("WRONG {finding}\nrun `nacre verify` for all findings and recovery steps");
         return Err(Refusal::no(text));
     }
     let core_waker = Arc::new(CoreWaker::new(event_fd().map_err(lacking)?));

@@ -37,7 +37,7 @@ pub fn is_interrupted(data: &Path) -> bool {
 /// What is wrong with it, or why it cannot be read.
 pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, Key), Refusal> {
     let unseen = |error: io::Error| {
-        Refusal::unseen(format!("{} is no backup: {error}", backup.join(MANIFEST).display()))
+        Refusal::unseen(format!("{} is not a backup: {error}", backup.join(MANIFEST).display()))
     };
     let mut text = String::new();
     let file = File::open(backup.join(MANIFEST)).map_err(unseen)?;
@@ -60,12 +60,13 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, Key), Refus
     let sum = hex(&pieces.sum.finalize());
     if (pieces.count, pieces.bytes, &sum) != (manifest.pieces, manifest.bytes, &manifest.sha256) {
         return Err(wrong(format!(
-            "{STATE} has {} bytes in {} pieces and sum {sum}; {MANIFEST} says {} in {} and {}",
+            "{STATE} has {} bytes in {} chunks with checksum {sum}; {MANIFEST} expects {} bytes \
+             in {} chunks with checksum {}",
             pieces.bytes, pieces.count, manifest.bytes, manifest.pieces, manifest.sha256
         )));
     }
     if found != said {
-        return Err(wrong(format!("{STATE} holds other records than {MANIFEST} says")));
+        return Err(wrong(format!("the records in {STATE} do not match {MANIFEST}")));
     }
     Ok((manifest, key))
 }
@@ -97,7 +98,7 @@ pub fn restore(
         if name != DRAFT && !MAY_BE_THERE.iter().any(|known| name == *known) {
             let name = name.to_string_lossy();
             return Err(Refusal::no(format!(
-                "{shown} is not empty: there is {name}; restore into a directory of its own"
+                "{shown} is not empty: it contains {name}; restore into an empty directory"
             )));
         }
     }
@@ -159,7 +160,7 @@ impl Pieces {
         }
         let bytes = u32::from_le_bytes(length) as usize;
         if bytes > PIECE_BYTES_MAX + SEAL_BYTES {
-            return Err(io::Error::other(format!("a piece of {bytes} bytes")));
+            return Err(io::Error::other(format!("invalid chunk size of {bytes} bytes")));
         }
         let mut piece = vec![0; bytes];
         self.file.read_exact(&mut piece)?;
@@ -169,9 +170,9 @@ impl Pieces {
         self.count += 1;
         self.bytes += (LENGTH_BYTES + bytes) as u64;
         let Some(key) = &self.key else { return Ok(Some(piece.into())) };
-        let opened = key
-            .open(&number, &piece)
-            .ok_or_else(|| io::Error::other(format!("piece {} was changed", self.count)))?;
+        let opened = key.open(&number, &piece).ok_or_else(|| {
+            io::Error::other(format!("checksum mismatch in chunk {}", self.count))
+        })?;
         Ok(Some(opened.into()))
     }
 }

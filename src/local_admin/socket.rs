@@ -129,7 +129,9 @@ fn take(stream: UnixStream, handler: &AdminHandler, admin_clients: &Rc<Cell<usiz
         let counted = &handler.parts.counted;
         counted.inc(if is_full { Counter::LimitOperators } else { Counter::OperatorQuestions });
         let answered = if is_full {
-            Err(Refusal::unseen(format!("{ADMIN_CLIENTS_MAX} are asking already; try again")))
+            Err(Refusal::unseen(format!(
+                "the limit of {ADMIN_CLIENTS_MAX} concurrent admin requests is reached; try again"
+            )))
         } else {
             match line.question().await {
                 Ok(request) => handler.answer(request, &mut line).await,
@@ -164,12 +166,12 @@ impl Answering {
     async fn question(&mut self) -> Result<Request, Refusal> {
         let late = async {
             executor::sleep(ASK_WITHIN).await;
-            Err(Refusal::unseen(format!("no question within {} s", ASK_WITHIN.as_secs())))
+            Err(Refusal::unseen(format!("no request received within {} s", ASK_WITHIN.as_secs())))
         };
         let line = future::or(self.read_line(), late).await?;
         serde_json::from_slice(&line).map_err(|error| {
             let version = env!("CARGO_PKG_VERSION");
-            Refusal::unseen(format!("nacre {version} does not understand the question: {error}"))
+            Refusal::unseen(format!("nacre {version} cannot parse the request: {error}"))
         })
     }
 
@@ -178,7 +180,7 @@ impl Answering {
         let mut chunk = [0; 4_096];
         loop {
             match self.0.get_ref().read(&mut chunk) {
-                Ok(0) => return Err(Refusal::unseen("the question ended early")),
+                Ok(0) => return Err(Refusal::unseen("the request is truncated")),
                 Ok(read) => line.extend_from_slice(&chunk[..read]),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     self.0.readable().await?;
@@ -191,7 +193,7 @@ impl Answering {
                 return Ok(line);
             }
             if line.len() > REQUEST_BYTES_MAX {
-                let text = format!("a question of more than {REQUEST_BYTES_MAX} bytes");
+                let text = format!("the request exceeds {REQUEST_BYTES_MAX} bytes");
                 return Err(Refusal::unseen(text));
             }
         }

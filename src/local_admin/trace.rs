@@ -68,7 +68,7 @@ async fn service_head(handler: &AdminHandler, key: ServiceKey) -> Answered {
     let look = Inspection::Service { service: key.clone() };
     let rows = match handler.look(map.owner(&key).0, look).await {
         Some(InspectionReply::Services { rows, .. }) => rows,
-        _ => return Err(Refusal::unseen("the service's core does not answer")),
+        _ => return Err(Refusal::unseen("no response from the core that owns the service")),
     };
     let row = rows.first();
     Ok(json!({

@@ -71,8 +71,8 @@ pub async fn change(
     match put(command).await {
         Ok(Answer::Done { .. }) => Ok(json!({ "user": done.0, "done": done.1 })),
         Ok(Answer::Refused(refused)) if refused.code == Code::Conflict => Err(Refusal::no(
-            "there is an administrator already; `nacre user list` names him, `nacre user password \
-             NAME` gives him another password",
+            "an administrator already exists; find it with `nacre user list` and reset its \
+             password with `nacre user password NAME`",
         )),
         Ok(Answer::Refused(refused)) => Err(Refusal::no(refused.text)),
         Err(why) => Err(Refusal::no(why)),
@@ -88,7 +88,7 @@ fn check(change: &Change<'_>) -> Result<(), Refusal> {
         return Ok(());
     };
     let is_hash = hash.0.len() == HASH_LENGTH && hash.0.starts_with("$2a$");
-    if is_hash { Ok(()) } else { Err(Refusal::no("that is not the hash of a password")) }
+    if is_hash { Ok(()) } else { Err(Refusal::no("invalid password hash")) }
 }
 
 /// The list as text.
@@ -102,7 +102,7 @@ pub fn text(parts: &[Value]) -> String {
         })
         .collect();
     if rows.is_empty() {
-        return "no users; make the first administrator with `nacre user admin`\n".to_owned();
+        return "no users; create the first administrator with `nacre user admin`\n".to_owned();
     }
     display::table(&[("USER", "name"), ("ROLES", "roles")], rows.iter())
 }

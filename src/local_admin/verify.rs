@@ -15,9 +15,9 @@ pub const UNSEEN: u8 = 2;
 
 /// What to do about any damage.
 const REMEDY: &str = "\
-What to do: the check changed nothing. If the group has other members, stop this node, move its
-data directory away and start it again, so that the others refill it; otherwise restore the
-directory from a backup. Keep the damaged files, and check the disk and the memory of the machine.
+What to do: no file was modified. In a cluster, move this node's data directory aside and start the
+node, so that it copies the data from the leader. For a standalone node, restore a backup. Keep the
+damaged files, and check the host's disk and memory.
 ";
 
 /// Checks every page and every checksum of the files in a folder. Returns a text for the operator

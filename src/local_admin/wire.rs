@@ -149,7 +149,7 @@ impl Refusal {
 
 impl From<io::Error> for Refusal {
     fn from(error: io::Error) -> Self {
-        Self::unseen(format!("the answer was cut off: {error}"))
+        Self::unseen(format!("the response is truncated: {error}"))
     }
 }
 
@@ -186,7 +186,7 @@ impl Sink for Vec<Value> {
     }
 
     fn bytes(&mut self, _: &[u8]) -> io::Result<()> {
-        Err(io::Error::other("unexpected bytes in the answer"))
+        Err(io::Error::other("unexpected bytes in the response"))
     }
 }
 

@@ -41,7 +41,7 @@ pub fn verified(
     let provider = Arc::new(ring::default_provider());
     let by_authority = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider)
         .build()
-        .map_err(|error| format!("no certificate of an authority can be used: {error}"))?;
+        .map_err(|error| format!("no usable CA certificate: {error}"))?;
     config(Some(Rules { proof, authorities, by_authority }))
 }
 

@@ -55,7 +55,7 @@ impl Handshakes {
         if now_ms >= silent_until_ms.load(Ordering::Relaxed) {
             silent_until_ms.store(now_ms + WARN_EVERY_MS, Ordering::Relaxed);
             let port = self.port;
-            tracing::warn!("no TLS with {peer} on the {port} port: {why} ({count} in all)");
+            tracing::warn!(%peer, %port, error = %why, total = count, "TLS handshake failed");
         }
     }
 }

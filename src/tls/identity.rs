@@ -50,8 +50,8 @@ impl Identity {
             }),
         };
         let entry = entry.ok_or_else(|| match name {
-            "" => "there is no private key in it".to_owned(),
-            name => format!("there is no private key named {name} in it"),
+            "" => "the key store contains no private key".to_owned(),
+            name => format!("the key store contains no private key named {name}"),
         })?;
         let chain = entry.certs().iter().map(|of| CertificateDer::from(of.as_der().to_vec()));
         let key = PrivatePkcs8KeyDer::from(entry.key().as_der().to_vec());
@@ -90,25 +90,23 @@ pub fn trusted_of_store(
     });
     let trusted: Vec<_> = trusted.collect();
     if trusted.is_empty() {
-        return Err("there is no trusted certificate in it".to_owned());
+        return Err("the trust store contains no trusted certificate".to_owned());
     }
     Ok(trusted)
 }
 
 fn open(store: &[u8], password: &str) -> Result<KeyStore, String> {
     if store.starts_with(&JAVA_ONLY) {
-        return Err(
-            "a JKS store, which only Java reads; make a PKCS #12 store of it with keytool \
-                    -importkeystore -srckeystore OLD -destkeystore NEW.p12 -deststoretype pkcs12"
-                .to_owned(),
-        );
+        return Err("JKS stores are not supported; convert the file to PKCS #12 with keytool \
+             -importkeystore -srckeystore OLD -destkeystore NEW.p12 -deststoretype pkcs12"
+            .to_owned());
     }
     if store.first() != Some(&DER) {
-        return Err("no PKCS #12 store".to_owned());
+        return Err("not a PKCS #12 store".to_owned());
     }
     // Relaxed: who is trusted is for the settings to say, not for attributes that only Java writes.
     KeyStore::from_pkcs12(store, password, Pkcs12ImportPolicy::Relaxed)
-        .map_err(|error| format!("a damaged PKCS #12 store, or not its password: {error}"))
+        .map_err(|error| format!("wrong password, or a damaged PKCS #12 store: {error}"))
 }
 
 fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String> {
@@ -118,8 +116,8 @@ fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, S
     let text = String::from_utf8_lossy(bytes);
     if text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(
-            "a private key in the old encrypted form; rewrite it with openssl pkcs8 -topk8 \
-                    -in OLD -out NEW"
+            "legacy encrypted PEM keys are not supported; convert the key with openssl pkcs8 \
+             -topk8 -in OLD -out NEW"
                 .to_owned(),
         );
     }
@@ -129,10 +127,10 @@ fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, S
         });
     };
     if password.is_empty() {
-        return Err("an encrypted private key, and no password for it".to_owned());
+        return Err("the private key is encrypted, but no password is configured".to_owned());
     }
     let sealed = sealed.ok_or("a damaged private key")?;
-    let wrong = |error: pkcs8::Error| format!("not its password, or a damaged key: {error}");
+    let wrong = |error: pkcs8::Error| format!("wrong password, or a damaged private key: {error}");
     let sealed = EncryptedPrivateKeyInfoRef::try_from(&sealed[..])
         .map_err(|error| format!("a damaged private key: {error}"))?;
     let key = sealed.decrypt(password).map_err(wrong)?;

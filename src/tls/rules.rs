@@ -48,7 +48,9 @@ impl Rules<'_> {
         let versions = versions(self.versions)?;
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions)
-            .map_err(|_| "none of these ciphers is for these versions of TLS".to_owned())?;
+            .map_err(|_| {
+                "none of the configured ciphers supports the configured TLS versions".to_owned()
+            })?;
         let verifier: Arc<dyn ClientCertVerifier> = match self.clients {
             Clients::Unasked => WebPkiClientVerifier::no_client_auth(),
             Clients::Anybody => {
@@ -62,9 +64,9 @@ impl Rules<'_> {
             .with_single_cert(self.identity.chain, self.identity.key)
             .map_err(|error| match error {
                 Error::InconsistentKeys(_) => {
-                    "the private key is not that of the first certificate".to_owned()
+                    "the private key does not match the first certificate".to_owned()
                 }
-                error => format!("the certificate cannot be used: {error}"),
+                error => format!("invalid certificate: {error}"),
             })?;
         config.alpn_protocols = vec![self.carries.as_bytes().to_vec()];
         // Clients that come back after a restart of theirs save the signature.
@@ -86,7 +88,7 @@ fn provider(ciphers: &str) -> Result<Arc<CryptoProvider>, String> {
         let known: Vec<String> = provider.cipher_suites.iter().map(name).collect();
         provider.cipher_suites.retain(|suite| named(ciphers).any(|wanted| wanted == name(suite)));
         if provider.cipher_suites.is_empty() {
-            return Err(format!("no cipher of these is spoken; allowed: {}", known.join(", ")));
+            return Err(format!("no supported cipher; allowed: {}", known.join(", ")));
         }
     }
     Ok(Arc::new(provider))
@@ -100,7 +102,7 @@ fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, String
     let wanted = all.iter().filter(|(name, _)| named(list).any(|of| of.eq_ignore_ascii_case(name)));
     let wanted: Vec<_> = wanted.map(|(_, version)| *version).collect();
     if wanted.is_empty() {
-        return Err("no version of these is spoken; allowed: TLSv1.2, TLSv1.3".to_owned());
+        return Err("no supported TLS version; allowed: TLSv1.2, TLSv1.3".to_owned());
     }
     Ok(wanted)
 }
@@ -112,7 +114,7 @@ fn verifier(
 ) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let mut roots = RootCertStore::empty();
     for certificate in trusted {
-        let wrong = |error| format!("an authority's certificate cannot be used: {error}");
+        let wrong = |error| format!("invalid CA certificate: {error}");
         roots.add(certificate).map_err(wrong)?;
     }
     let builder = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());

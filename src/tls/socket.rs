@@ -79,7 +79,7 @@ impl Socket {
         let _ = self.stream.sock.write(PLAIN);
         // A close with unread input would reset the connection, and the answer with it.
         let _ = self.stream.sock.read(&mut [0; 4_096]);
-        let why = io::Error::other("it speaks plain HTTP");
+        let why = io::Error::other("the client sent plain HTTP");
         self.refuse(Some(&why));
         Err(why)
     }

@@ -34,14 +34,15 @@ fn the_secret_is_changed_while_the_nodes_run() {
     let steps = [format!("{old}\n{new}"), format!("{new}\n{old}"), new.to_owned()];
     for (step, secret) in (1..).zip(&steps) {
         nodes.set_secret(secret);
-        let times = |log: String| log.matches("secret has changed").count();
+        let times = |log: String| log.matches("reloaded the cluster secret").count();
         until("both have read it", || nodes.nodes.iter().all(|of| times(of.log_tail()) == step));
     }
     nodes.nodes[1].kill();
     nodes.nodes[1].start_again();
     until("both are a majority", || nodes.publish(1, "still", "here"));
     nodes.set_secret("short");
-    let stays = |log: String| log.contains("secret stays as it was: a secret has at least 16");
+    let stays =
+        |log: String| log.contains("keeping the previous one error=a secret has at least 16");
     until("a wrong one is refused", || nodes.nodes.iter().all(|of| stays(of.log_tail())));
     until("it takes writes", || nodes.publish(0, "still", "there"));
 }

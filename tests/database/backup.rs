@@ -1,4 +1,4 @@
-//! Commands about the files of a node whose configs are in a database.
+//! Commands about the files of a node whose configs are in an external database.
 
 use crate::engine::Engine;
 use crate::server::{Directory, Server, binary};
@@ -22,16 +22,16 @@ pub fn a_backup_says_what_the_database_holds(engine: &mut Engine) {
     let (folder, data) = (Directory::new("backups"), node.home().join("data"));
     let place = |name: &str| folder.path().join(name).display().to_string();
     let (text, is_fine) = said(&["backup", &place("running")], &data);
-    assert!(is_fine && text.contains("NOT in it: configs"), "{text}");
+    assert!(is_fine && text.contains("NOT included: configs"), "{text}");
     node.terminate();
     let (text, is_fine) = said(&["backup", &place("stopped")], &data);
-    assert!(is_fine && text.contains("NOT in it: configs"), "{text}");
+    assert!(is_fine && text.contains("NOT included: configs"), "{text}");
     let (text, is_fine) = said(&["inspect", "configs"], &data);
-    assert!(!is_fine && text.contains("are in a database"), "{text}");
+    assert!(!is_fine && text.contains("are in an external database"), "{text}");
     // What is in neither is in the other.
     let home = Directory::new("restored");
     let (text, is_fine) = said(&["restore", &place("running")], &home.path().join("data"));
-    assert!(is_fine && text.contains("NOT in it: configs"), "{text}");
+    assert!(is_fine && text.contains("NOT included: configs"), "{text}");
     let settings = engine.settings();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     let other = Server::start_in(home, &arguments, &[]);

@@ -150,7 +150,7 @@ def alone(image):
         data = f"{image.root}/home/nacos/data"
         volumes = [(data, "/home/nacos/data"), (conf, "/home/nacos/conf")]
         node = Container(image, given, volumes).ready()
-        assert "nobody knows" not in node.said(), node.said()
+        assert "unknown keys" not in node.said(), node.said()
         assert answer("127.0.0.1:8081", "/v3/console/health/readiness")[0] == 200, node.said()
         publish("127.0.0.1:8848", "color:blue")
         assert node.healthy() == 0
@@ -162,7 +162,7 @@ def alone(image):
         # It listens for others, so clients must log in unless told otherwise.
         node = Container(image, {"MODE": "cluster"}, volumes).ready()
         assert answer("127.0.0.1:8848", CONFIG, {"dataId": "a", "group": "b", "content": "c"})[0] == 403
-        assert "runs alone" in node.said(), node.said()
+        assert "running standalone" in node.said(), node.said()
         assert node.stop() == 0, node.said()
         for variable, why in [("SPRING_DATASOURCE_PLATFORM=mysql", "mysql"), ("MODE=single", "MODE")]:
             refused = Container(image, dict([variable.split("=")]), volumes)

@@ -128,7 +128,7 @@ fn grpcurl_speaks_tls_and_is_refused_without_a_certificate() {
         assert!(!content, "{said}");
     }
     let log = server.log_tail();
-    assert!(log.contains("on the grpc port: peer sent no certificates"), "{log}");
+    assert!(log.contains("port=grpc error=peer sent no certificates"), "{log}");
 }
 
 /// Asserts that every request was answered with 2xx, by the last lines of `h2load`.

@@ -66,7 +66,7 @@ fn a_key_is_changed_while_the_node_runs() {
         assert_eq!(list(&server, &tokens[1]).status, 200, "the key before it counts on");
     }
     let log = fs::read_to_string(home.path().join("log")).expect("a log");
-    assert!(log.contains("the key of tokens stays as it was"), "{log}");
+    assert!(log.contains("failed to reload the token signing key"), "{log}");
     assert!(!log.contains("c2hvcnQ") && !log.contains(&STANDARD.encode(keys[1])), "{log}");
 }
 

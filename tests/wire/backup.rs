@@ -143,7 +143,7 @@ fn a_stopped_node_is_backed_up_from_its_files_and_damage_is_seen() {
         }
         fs::write(&path, whole).expect("written");
     }
-    restore(scratch.path(), &restored).says(2, "is no backup");
+    restore(scratch.path(), &restored).says(2, "is not a backup");
     restore(&backup, &data).says(1, "is not empty");
     // A folder that an operator has prepared may be there.
     fs::create_dir_all(restored.join("conf")).expect("a folder");
@@ -154,5 +154,5 @@ fn a_stopped_node_is_backed_up_from_its_files_and_damage_is_seen() {
     tool(&restored, &["verify"]).says(0, "fine");
     let all: Vec<Value> = rows(&restored, "configs", &[]);
     assert_eq!(all.len(), 30);
-    restore(&backup, &restored).says(1, "there is raft");
+    restore(&backup, &restored).says(1, "it contains raft");
 }

@@ -28,7 +28,7 @@ fn refused(arguments: &[&str], exit: i32, parts: &[&str]) {
 #[test]
 fn keys_that_ask_for_what_is_not_built_stop_the_start() {
     let (key, value) = ("nacos.deployment.type", "console");
-    refused(&["-D", &format!("{key}={value}")], EXIT_SETTING, &[key, "not built yet"]);
+    refused(&["-D", &format!("{key}={value}")], EXIT_SETTING, &[key, "not supported"]);
 }
 
 #[test]

@@ -107,7 +107,7 @@ fn every_change_is_told_and_a_reader_goes_on_where_it_was() {
 fn what_cannot_be_followed_is_refused_with_the_reason() {
     let mut server = Server::start_with(&["--cores", "0"]);
     let data = data(&server);
-    tool(&data, &["events", "--kind", "dance"]).says(1, "known are instance-registered");
+    tool(&data, &["events", "--kind", "dance"]).says(1, "expected one of instance-registered");
     tool(&data, &["events", "--after", "dance"]).says(1, "resume is not what");
     let mut followers: Vec<_> = (0..4).map(|_| Follower::start(&server, &[])).collect();
     until("four follow", || {
@@ -118,7 +118,7 @@ fn what_cannot_be_followed_is_refused_with_the_reason() {
                 *follower = Follower::start(&server, &[]);
             }
         }
-        said.text.contains("4 tools follow events already")
+        said.text.contains("limit of 4 concurrent event streams")
     });
     assert_eq!(tool(&data, &["status", "--json"]).json()["state"], "up");
     drop(followers);

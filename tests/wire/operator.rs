@@ -121,7 +121,7 @@ fn long_lists_go_on_where_they_ended() {
     names.sort();
     names.dedup();
     assert_eq!(names.len(), 25);
-    tool(&data, &["inspect", "services", "--from", "x"]).says(2, "not where a list ended");
+    tool(&data, &["inspect", "services", "--from", "x"]).says(2, "invalid cursor");
 }
 
 /// Sends one request as raw bytes and returns the answer.
@@ -146,13 +146,13 @@ fn the_socket_is_the_server_s_users_and_bears_strangers() {
         assert!(answer.contains("refused"), "{answer}");
     }
     let answer = asked(&data, &vec![b'x'; 80 * 1_024]);
-    assert!(answer.is_empty() || answer.contains("more than 65536 bytes"), "{answer}");
+    assert!(answer.is_empty() || answer.contains("exceeds 65536 bytes"), "{answer}");
     // Eight silent connections take all places for a while; the next one is refused with that
     // reason.
     let connect = || UnixStream::connect(&path).expect("the backlog takes it");
     let silent: Vec<_> = (0..8).map(|_| connect()).collect();
     let answer = asked(&data, b"\"status\"\n");
-    assert!(answer.contains("are asking already"), "{answer}");
+    assert!(answer.contains("concurrent admin requests"), "{answer}");
     let refused = "nacre_limit_reached_total{limit=\"operators_at_a_time\"}";
     until_metric(&server, refused, 1.0);
     drop(silent);
@@ -184,10 +184,10 @@ fn users_are_managed_on_a_running_and_on_a_stopped_node() {
         |arguments: &[&str], typed: &str| tool_with(&data, &[&["user"], arguments].concat(), typed);
     let text = user(&["list"], "").fine();
     assert!(text.contains("nacre user admin"), "{text}");
-    user(&["admin"], "").says(2, "no password");
+    user(&["admin"], "").says(2, "failed to read the password");
     user(&["admin"], " \n").says(1, "blank");
     user(&["admin"], "first-secret\n").fine();
-    user(&["admin"], "second-secret\n").says(1, "there is an administrator already");
+    user(&["admin"], "second-secret\n").says(1, "an administrator already exists");
     until("a key for tokens", || login(&server, "nacos", "first-secret") == 200);
     let made = user(&["add", "dev", "--generate"], "").fine();
     let password = made.lines().find_map(|line| line.strip_prefix("password: "));
@@ -320,11 +320,10 @@ fn listeners_of_a_config_and_what_they_had() {
 /// Exit code and message for a directory that is missing, empty, damaged, of a stopped node.
 type Sayings = [(i32, &'static str); 4];
 
-const NEEDS_A_NODE: Sayings =
-    [(2, "there is none"), (2, "start it"), (2, "start it"), (2, "start it")];
+const NEEDS_A_NODE: Sayings = [(2, "not found"), (2, "start it"), (2, "start it"), (2, "start it")];
 
 const fn of_files(damaged: (i32, &'static str), stopped: (i32, &'static str)) -> Sayings {
-    [(2, "there is none"), (2, "no node has run"), damaged, stopped]
+    [(2, "not found"), (2, "not been initialized"), damaged, stopped]
 }
 
 const WRONG: (i32, &str) = (1, "WRONG");
@@ -339,8 +338,8 @@ const COMMANDS: [(&[&str], &str, Sayings); 10] = [
     (&["inspect", "configs"], "", of_files(WRONG, (0, "kept"))),
     (&["user", "list"], "", of_files(WRONG, (0, "no users"))),
     (&["user", "add", "u"], "p\n", of_files(WRONG, (0, "u: added"))),
-    (&["inspect"], "", [(2, "there is none"), (2, "neither"), (1, "log.wal"), (0, "commands: ")]),
-    (&["verify"], "", [(2, "there is none"), (2, "neither"), WRONG, (0, "fine")]),
+    (&["inspect"], "", [(2, "not found"), (2, "neither"), (1, "log.wal"), (0, "commands: ")]),
+    (&["verify"], "", [(2, "not found"), (2, "neither"), WRONG, (0, "fine")]),
 ];
 
 /// Exit code and a part of the message of each command on each kind of directory.

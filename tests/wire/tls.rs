@@ -61,7 +61,7 @@ fn a_changed_certificate_is_used_without_a_restart() {
     until("the new one counts", || answers(&new));
     assert!(!answers(&old));
     fs::write(old.path("server"), "nothing").expect("spoil a file");
-    until("a damaged one is told", || server.log_tail().contains("keeps its certificate"));
+    until("a damaged one is told", || server.log_tail().contains("failed to reload the TLS"));
     assert!(answers(&new));
 }
 
@@ -75,12 +75,12 @@ fn settings_of_tls_that_cannot_work() {
     let (on, mutual) = (grpc("enableTls=true"), grpc("mutualAuthEnable=true"));
     let absent = format!("{wrong}/does/not/exist");
     for (settings, why) in [
-        (&[on.as_str()][..], "nacre tls DIRECTORY makes some"),
-        (&[&on, &chain, &other], "not that of the first certificate"),
+        (&[on.as_str()][..], "`nacre tls DIRECTORY` creates"),
+        (&[&on, &chain, &other], "does not match the first certificate"),
         (&[&on, &chain, &absent], "/does/not/exist"),
         (&[&on, &chain, &key, &mutual], "trustCollectionCertFile"),
         (&["server.ssl.enabled=true"], "server.ssl.key-store"),
-        (&["server.ssl.key-store=classpath:a.p12"], "inside a Java program"),
+        (&["server.ssl.key-store=classpath:a.p12"], "classpath: resources"),
     ] {
         let home = Directory::new("refused");
         let mut command = Command::new(binary());

@@ -55,13 +55,13 @@ pub struct BridgeCommand {
     /// Reconcile configs and persistent instances once and exit; exit code 1: conflicts or failures
     #[arg(long)]
     pub once: bool,
-    /// File that always has the state as JSON: clients and instances on both sides, differences
+    /// File to keep updated with the JSON state: clients and instances on both sides, differences
     #[arg(long, value_name = "FILE")]
     pub status: Option<PathBuf>,
-    /// File that always has Prometheus metrics, for the textfile collector of node_exporter
+    /// File to keep updated with Prometheus metrics, for the textfile collector of node_exporter
     #[arg(long, value_name = "FILE")]
     pub metrics: Option<PathBuf>,
-    /// Requests at a time
+    /// Concurrent requests
     #[arg(long, default_value_t = 16, value_parser = jobs())]
     pub jobs: u16,
 }

@@ -103,9 +103,9 @@ pub(super) fn read(
         Some(Ok(secret)) => secret,
         Some(Err(())) => return None,
         None => {
-            let why = "the members of a cluster share a secret, and there is none: name a file \
-                       that is the same on each node with nacre.cluster.secret.file; make one with \
-                       head -c 32 /dev/urandom | base64 > FILE; allowed without: one member, or \
+            let why = "a cluster requires a shared secret: create one with head -c 32 \
+                       /dev/urandom | base64 > FILE, copy it to every node and set \
+                       nacre.cluster.secret.file; allowed without a secret: one member, or \
                        nacos.standalone=true";
             refuse(reader, why.to_owned());
             return None;
@@ -206,7 +206,7 @@ fn own(
         let named = format!("{named}:{port}");
         return match members.contains(&named) {
             true => Ok(named),
-            false => Err(format!("{named}, this node's address, is not among the members")),
+            false => Err(format!("this node's address {named} is not among the members")),
         };
     }
     let is_own = |member: &&String| {
@@ -223,12 +223,14 @@ fn own(
     match (found.next(), found.next()) {
         (Some(own), None) => Ok(own.clone()),
         (None, _) => Err(format!(
-            "none of the members is this node, whose HTTP port is {port} on {}; name its host as \
-             it is in the list with nacos.inetutils.ip-address, or listen there with --host",
+            "none of the members is this node, whose HTTP port is {port} on {}; set \
+             nacos.inetutils.ip-address to its host in the list, or listen on that address with \
+             --host",
             settings.http.iter().map(|at| at.ip().to_string()).collect::<Vec<_>>().join(", ")
         )),
         (Some(first), Some(second)) => Err(format!(
-            "this node may be {first} or {second}; say which with nacos.inetutils.ip-address"
+            "this node matches both {first} and {second}; select one with \
+             nacos.inetutils.ip-address"
         )),
     }
 }

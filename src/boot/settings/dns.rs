@@ -20,7 +20,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<dns::
     let peers = settings.cluster.iter().flat_map(|cluster| &cluster.listen);
     let mut others = settings.http.iter().chain(&settings.grpc).chain(console).chain(peers);
     if others.any(|other| other.port() == port) {
-        let why = "this node has another port there; allowed: any other".to_owned();
+        let why = "conflicts with another port of this node; allowed: any other port".to_owned();
         reader.refuse(&keys::DNS_PORT, &value, origin, why);
         return None;
     }
@@ -52,7 +52,7 @@ fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>)
     match parts.map(|part| read(part).ok_or(part)).collect() {
         Ok(list) => list,
         Err(part) => {
-            let why = format!("'{part}' is none of them; allowed: {}", key.shape.allowed());
+            let why = format!("invalid entry '{part}'; allowed: {}", key.shape.allowed());
             reader.refuse(key, &value, origin, why);
             Vec::new()
         }
@@ -70,8 +70,8 @@ fn namespaces(reader: &mut Reader<'_>, settings: &Settings) -> Option<Vec<String
     if (settings.auth.clients || settings.auth.ext_authz.is_some())
         && let Some((value, origin)) = reader.given(&keys::DNS_PORT)
     {
-        let why = "not everybody may read everything here, and DNS has no logins: list the namespaces that \
-                   whoever may ask this port may read, such as nacre.dns.namespaces=public";
+        let why = "access control is enabled, but DNS has no authentication: list the namespaces \
+                   that all DNS clients may read, such as nacre.dns.namespaces=public";
         reader.refuse(&keys::DNS_PORT, &value, origin, why.to_owned());
     }
     None
@@ -90,8 +90,10 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
         listen.iter().any(|listened| listened.port() == at.port() && own(listened))
     };
     let why = match upstreams.len() {
-        _ if upstreams.iter().any(is_own) => "this node would ask itself".to_owned(),
-        count if count > UPSTREAMS_MAX => format!("{count} servers; allowed: {UPSTREAMS_MAX}"),
+        _ if upstreams.iter().any(is_own) => "the upstream server is this node itself".to_owned(),
+        count if count > UPSTREAMS_MAX => {
+            format!("{count} servers; allowed: at most {UPSTREAMS_MAX}")
+        }
         _ => return upstreams,
     };
     let (value, origin) = reader.text(&keys::DNS_UPSTREAM);

@@ -135,32 +135,32 @@ macro_rules! keys {
 
 keys! {
     ADDRESS = "server.address", [],
-        Shape::Text("IP addresses or host names of this machine, separated by commas"), "127.0.0.1",
-        "Addresses to listen on. Beyond this machine clients must log in, unless told otherwise.";
+        Shape::Text("local IP addresses or host names, separated by commas"), "127.0.0.1",
+        "Addresses to listen on. Any non-loopback address enables authentication by default.";
     GRPC_ADDRESS = "nacos.remote.grpc.listen.ip", [],
-        Shape::Text("IP addresses or host names of this machine, separated by commas"), "",
-        "Addresses of the gRPC port, where they differ from server.address.";
+        Shape::Text("local IP addresses or host names, separated by commas"), "",
+        "Addresses of the gRPC port. Defaults to server.address.";
     PORT = "nacos.server.main.port", ["server.port", "NACOS_APPLICATION_PORT"],
         Shape::Whole { min: 1, max: 64_535, unit: "" }, "8848",
-        "The HTTP port. gRPC listens on this port + 1000.";
+        "HTTP port. gRPC listens on this port + 1000.";
     CONSOLE_PORT = "nacos.console.port", [], count(1, 65_535), "8080",
-        "The console's own port: /v3/console, /v3/auth. When absent 8080, if nobody has it.";
+        "Port of the web console. If unset, 8080 is used when it is free.";
     CONSOLE_PATH = "nacos.console.contextPath", [], Shape::Text("a path, or / for none"), "/",
-        "What every path on the console's port starts with.";
+        "Path prefix on the console port.";
     CONSOLE_PAGES = "nacos.console.ui.enabled", [], Shape::Flag, "true",
-        "Whether browsers get the console's pages, on its own port and on the HTTP port.";
+        "Serve the console's pages on the console port and the HTTP port.";
     CONTEXT_PATH = "nacos.server.contextPath",
         ["server.servlet.contextPath", "server.contextPath"],
         Shape::Text("a path such as /nacos, or / for none"), "/nacos",
-        "What every HTTP path starts with.";
+        "Path prefix of the HTTP API.";
     DATA = "nacre.data", [],
         Shape::Text("a directory"), "./data",
-        "Where everything is kept. Its conf/application.properties is read without --config.";
+        "Data directory. Its conf/application.properties is read unless --config is given.";
     DATA_KMS = "nacre.data.kms", [],
         Shape::Text("unix:/path"), "",
-        "A key service (Kubernetes' KMS v2 plugins) whose key encrypts the data directory.";
+        "Socket of a Kubernetes KMS v2 plugin. Enables encryption at rest.";
     BACKUP_DIRECTORY = "nacre.backup.directory", [], Shape::Text("a directory"), "",
-        "Where scheduled backups are written. They are off when absent.";
+        "Directory for scheduled backups. They are disabled if unset.";
     BACKUP_INTERVAL = "nacre.backup.interval-seconds", [],
         Shape::Whole { min: 1, max: 31 * 86_400, unit: "seconds" }, "3600",
         "Time between scheduled backups.";
@@ -168,256 +168,262 @@ keys! {
         "Number of scheduled backups that each node keeps.";
     CORES = "nacre.cores", [],
         Shape::Text("CPU numbers such as 0,1 or 0-3"), "",
-        "CPUs to run on, one thread each. All this process may use when absent.";
+        "CPUs to run on, one thread each. Defaults to all CPUs available to the process.";
     ENGINE = "nacre.engine", [], Shape::OneOf(&["auto", "io_uring", "epoll"]), "auto",
-        "How sockets are served. auto takes io_uring where this machine allows it.";
+        "Socket engine. auto selects io_uring if the host supports it, otherwise epoll.";
     LOG = "nacre.log", ["RUST_LOG"],
         Shape::Text("levels such as info or warn,nacre=debug"), "",
-        "What is logged. Warnings and one line at the start when absent.";
+        "Log filter. By default, warnings, errors and one startup line are logged.";
     LOG_FORMAT = "nacre.log.format", [], Shape::OneOf(&["text", "json"]), "text",
-        "How log lines are written.";
+        "Log format.";
     AUTH = "nacos.core.auth.enabled", ["NACOS_AUTH_ENABLE"], Shape::Flag, "",
-        "Whether clients must log in. When absent: not on 127.0.0.1, and everywhere else.";
+        "Require client authentication. Defaults to true unless all addresses are loopback.";
     AUTH_ADMIN = "nacos.core.auth.admin.enabled", ["NACOS_AUTH_ADMIN_ENABLE"], Shape::Flag, "",
-        "Whether administrators must log in. When absent: where clients must.";
+        "Require authentication for the admin API. Defaults to the client setting.";
     AUTH_CONSOLE = "nacos.core.auth.console.enabled", ["NACOS_AUTH_CONSOLE_ENABLE"],
         Shape::Flag, "",
-        "Whether the console's users must log in. When absent: where clients must.";
+        "Require authentication for the console. Defaults to the client setting.";
     AUTH_TYPE = "nacos.core.auth.system.type", ["NACOS_AUTH_SYSTEM_TYPE"],
         Shape::Text("nacos, ldap or oidc"), "nacos",
-        "Who knows the users: this server; an LDAP directory beside; an OpenID provider.";
+        "Authentication provider: local users, local and LDAP users, or OpenID Connect.";
     LDAP_URL = "nacos.core.auth.ldap.url", [],
         Shape::Text("ldap://host:port or ldaps://host:port"), "ldap://localhost:389",
-        "Where the directory is. With ldaps over TLS: its certificate must be for this host.";
+        "URL of the LDAP server. With ldaps, its certificate must match the host name.";
     LDAP_AUTHORITIES = "nacre.auth.ldap.ca-file", [],
         Shape::Text("a PEM file"), "",
-        "Who may vouch for a directory over TLS. Whom this machine trusts when absent.";
+        "CA certificates for the LDAP server. Defaults to the system trust store.";
     LDAP_BASE = "nacos.core.auth.ldap.basedc", [],
         Shape::Text("a distinguished name"), "dc=example,dc=org",
-        "Below what its users are.";
+        "Base DN of LDAP user searches.";
     LDAP_READER = "nacos.core.auth.ldap.userDn", [],
         Shape::Text("a distinguished name"), "",
-        "Who searches it. When absent nobody in particular.";
+        "Bind DN for LDAP searches. Searches are anonymous if unset.";
     LDAP_PASSWORD = "nacos.core.auth.ldap.password", [],
         Shape::Text("a password"), "",
-        "The password of who searches.";
+        "Password of the bind DN.";
     LDAP_ATTRIBUTE = "nacos.core.auth.ldap.filter.prefix", [],
         Shape::Text("an attribute such as uid"), "uid",
-        "The attribute that holds what users type.";
+        "LDAP attribute that holds the login name.";
     LDAP_CASE = "nacos.core.auth.ldap.case.sensitive", [], Shape::Flag, "true",
-        "Whether names of its users that differ in case are two users here.";
+        "Treat LDAP user names as case-sensitive.";
     LDAP_TIMEOUT = "nacos.core.auth.ldap.timeout", [], ms(1, 60_000), "3000",
-        "How long each step of asking it may take.";
+        "Timeout of each LDAP operation.";
     OIDC_ISSUER = "nacos.core.auth.plugin.oidc.issuer-uri", [],
         Shape::Text("an address such as https://id.example.org/realms/main"), "",
-        "Where the OpenID provider is. Its keys and addresses are read from there.";
+        "Issuer URL of the OIDC provider, used to discover its keys and endpoints.";
     OIDC_CLIENT = "nacos.core.auth.plugin.oidc.client-id", [], Shape::Text("a name"), "",
-        "What this server is called there.";
+        "OIDC client id.";
     OIDC_SECRET = "nacos.core.auth.plugin.oidc.client-secret", [], Shape::Text("a secret"), "",
-        "Its secret there, if it has one. Only the console's login needs it.";
+        "OIDC client secret, if the client has one. Used only for console logins.";
     OIDC_REDIRECT = "nacre.auth.oidc.redirect-uri", [],
         Shape::Text("the console's address with v1/auth/oidc/callback at its end"), "",
-        "Where the provider sends browsers back to. When absent the console has no such login.";
+        "OIDC redirect URI. Console login through the provider is disabled if unset.";
     OIDC_SCOPE = "nacos.core.auth.plugin.oidc.scope", [],
         Shape::Text("words separated by spaces"), "openid profile email",
-        "What the console's login asks the provider for.";
+        "OIDC scopes that a console login requests.";
     OIDC_AUDIENCE = "nacre.auth.oidc.audience", [],
         Shape::Text("names separated by commas"), "",
-        "Whom tokens of programs must be made for: one of these. The client-id when absent.";
+        "Accepted audiences of OIDC access tokens. Defaults to the client id.";
     OIDC_ALGORITHMS = "nacre.auth.oidc.algorithms", [],
         Shape::Text("some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA"),
         "RS256,ES256",
-        "What tokens of the provider may be signed with.";
+        "Accepted signature algorithms of OIDC tokens.";
     OIDC_NAME = "nacos.core.auth.plugin.oidc.username-claim", [],
         Shape::Text("the name of a claim"), "preferred_username",
-        "What its users are called here, after OIDC_.";
+        "Claim that holds the user name, which is then prefixed with OIDC_.";
     OIDC_ROLES = "nacos.core.auth.plugin.oidc.roles-claim", [],
         Shape::Text("the name of a claim, or a path such as realm_access.roles"), "",
-        "What has their roles. When absent roles, groups, and where Keycloak has them.";
+        "Claim that holds the roles. Defaults to roles, groups and Keycloak's role claims.";
     OIDC_ADMIN = "nacos.core.auth.plugin.oidc.admin-role", [], Shape::Text("a role"), "nacos-admin",
-        "Who has this role is an administrator.";
+        "OIDC role that grants administrator permissions.";
     OIDC_SKEW = "nacre.auth.oidc.clock-skew", [],
         Shape::Whole { min: 0, max: 600, unit: "seconds" }, "60",
-        "How much the provider's clock may differ.";
+        "Clock skew tolerated when validating OIDC tokens.";
     OIDC_KEYS_TTL = "nacos.core.auth.plugin.oidc.jwks-cache-ttl-seconds", [],
         Shape::Whole { min: 10, max: 86_400, unit: "seconds" }, "3600",
-        "How long its keys are used before they are fetched again. Unknown ones are at once.";
+        "Cache TTL of the OIDC signing keys. An unknown key triggers an earlier refresh.";
     OIDC_LOCAL = "nacre.auth.oidc.local-users", [], Shape::Flag, "false",
-        "Whether users of this server may log in as well.";
+        "Also allow local users to log in when OIDC is enabled.";
     OIDC_AUTHORITIES = "nacre.auth.oidc.ca-file", [], Shape::Text("a PEM file"), "",
-        "Who may vouch for the provider over TLS. Whom this machine trusts when absent.";
+        "CA certificates for the OIDC provider. Defaults to the system trust store.";
     EXT_AUTHZ = "nacre.auth.ext-authz.address", [],
         Shape::Text("unix:/path, http://127.0.0.1:port or https://host:port"), "",
-        "A policy service (Envoy's ext_authz) that must agree as well. Nobody when absent.";
+        "Address of an external authorization service (Envoy ext_authz). Disabled if unset.";
     EXT_AUTHZ_NAMESPACES = "nacre.auth.ext-authz.namespaces", [],
         Shape::Text("namespaces separated by commas"), "",
-        "Where it decides.";
+        "Namespaces that are subject to external authorization.";
     EXT_AUTHZ_TIMEOUT = "nacre.auth.ext-authz.timeout-ms", [], ms(1, 60_000), "500",
-        "How long a request waits for its answer.";
+        "Timeout of an external authorization check.";
     EXT_AUTHZ_FAILURE = "nacre.auth.ext-authz.on-failure", [], Shape::OneOf(&["deny", "allow"]),
         "deny",
-        "What counts when it does not answer.";
+        "Decision when the authorization service fails or times out.";
     EXT_AUTHZ_CACHE = "nacre.auth.ext-authz.cache-ms", [], ms(0, 3_600_000), "10000",
-        "How long its answers are used again.";
+        "Cache TTL of external authorization decisions.";
     EXT_AUTHZ_AUTHORITIES = "nacre.auth.ext-authz.ca-file", [], Shape::Text("a PEM file"), "",
-        "Who may vouch for it over TLS. Whom this machine trusts when absent.";
+        "CA certificates for the authorization service. Defaults to the system trust store.";
     TOKEN_KEY = "nacos.core.auth.plugin.nacos.token.secret.key",
         ["nacos.core.auth.default.token.secret.key", "NACOS_AUTH_TOKEN"],
         Shape::Text("Base64 of at least 32 bytes"), "",
-        "What tokens are signed with. When absent a key is made at the first start and kept.";
+        "Token signing key. If unset, a key is generated at the first start and stored.";
     TOKEN_TTL = "nacos.core.auth.plugin.nacos.token.expire.seconds",
         ["nacos.core.auth.default.token.expire.seconds", "NACOS_AUTH_TOKEN_EXPIRE_SECONDS"],
         Shape::Whole { min: 1, max: 31_536_000, unit: "seconds" }, "18000",
-        "How long a token counts.";
+        "Token lifetime.";
     TOKEN_CACHE = "nacos.core.auth.plugin.nacos.token.cache.enable",
         ["nacos.core.auth.default.token.cache.enable"], Shape::Flag, "false",
-        "Whether logins of a user give the same token until a tenth of its life is left.";
+        "Return the same token for a user's logins until a tenth of its lifetime remains.";
     PARAM_CHECK = "nacos.core.param.check.enabled", [], Shape::Flag, "true",
-        "Whether names, addresses and metadata of requests are checked.";
+        "Validate names, addresses and metadata in requests.";
     MESSAGE_BYTES = "nacos.remote.server.grpc.sdk.max-inbound-message-size",
         ["nacos.remote.server.grpc.maxinbound.message.size"],
         Shape::Whole { min: 1_024, max: 67_108_864, unit: "bytes" }, "10485760",
-        "The longest gRPC message a client may send.";
+        "Maximum size of a gRPC message from a client.";
     KEEP_ALIVE_TIME = "nacos.remote.server.grpc.sdk.keep-alive-time", [],
         ms(1_000, DAY_MS), "7200000",
-        "How long a gRPC connection may be quiet before it is pinged.";
+        "Idle time after which the server sends an HTTP/2 keepalive ping.";
     KEEP_ALIVE_TIMEOUT = "nacos.remote.server.grpc.sdk.keep-alive-timeout", [],
         ms(100, DAY_MS), "20000",
-        "How long the answer to such a ping may take.";
+        "Timeout of a keepalive ping.";
     PERMIT_KEEP_ALIVE = "nacos.remote.server.grpc.sdk.permit-keep-alive-time", [],
         ms(0, DAY_MS), "300000",
-        "The least time between pings of a client; more often is refused as too_many_pings.";
+        "Minimum interval between a client's pings. Violations cause GOAWAY too_many_pings.";
     REFLECTION = "nacre.grpc.reflection", [], Shape::Flag, "true",
-        "Whether tools such as grpcurl can ask for the gRPC services and their schema.";
+        "Enable gRPC server reflection, for tools such as grpcurl.";
     XDS_MODULE = "nacos.extension.naming.istio.enabled", [], Shape::Flag, "false",
-        "With the next key: whether xDS and MCP have a port of their own beside the gRPC port.";
+        "Open a dedicated xDS and MCP port. Also requires nacos.istio.mcp.server.enabled.";
     XDS_SERVER = "nacos.istio.mcp.server.enabled", [], Shape::Flag, "false",
-        "With the key before: whether xDS and MCP have a port of their own.";
+        "Open a dedicated xDS and MCP port. Also requires nacos.extension.naming.istio.enabled.";
     XDS_PORT = "nacos.istio.mcp.server.port", [], count(1, 65_535), "18848",
-        "That port.";
+        "Dedicated xDS and MCP port. Both protocols are also served on the gRPC port.";
     XDS_DOMAIN = "nacos.istio.domain.suffix", [], Shape::Text("a domain such as nacos"), "nacos",
-        "What the names of services end with for proxies and istiod.";
+        "Domain suffix of service names in xDS and MCP.";
     CONNECTIONS = "nacre.connection.max", [], count(1, 16_777_216), "1000000",
-        "gRPC connections of this node; over it a connection is closed and counted.";
+        "Maximum number of gRPC connections per node. Further connections are closed.";
     IDLE = "nacre.connection.idle-ms", [], ms(1_000, DAY_MS), "20000",
-        "Silence of a client after which it is asked whether it is there.";
+        "Idle time after which the server checks that a client is alive.";
     DRAIN = "nacre.stop.drain-ms", [], ms(0, 600_000), "10000",
-        "How long a stop waits for clients to leave.";
+        "Maximum time that a graceful shutdown waits for clients to disconnect.";
     METADATA_LENGTH = "nacos.naming.service.metadata.length", [], count(0, 1_048_576), "1024",
-        "Characters in all keys and values of one metadata map.";
+        "Maximum number of characters in the keys and values of one metadata map.";
     PUSH_DELAY = "nacos.naming.push.pushTaskDelay", [], ms(0, 60_000), "",
-        "Delay of every push, as in Nacos. When absent the first change leaves at once.";
+        "Delay of every push, as in Nacos. If unset, the first change is pushed immediately.";
     PUSH_TIMEOUT = "nacos.naming.push.pushTaskTimeout", [], ms(100, 600_000), "5000",
-        "How long a client's answer to a push may take.";
+        "Timeout for a client to acknowledge a naming push.";
     PUSH_RETRY = "nacos.naming.push.pushTaskRetryDelay", [], ms(1, 600_000), "1000",
-        "How long after a failed push the next attempt leaves.";
+        "Delay before a failed naming push is retried.";
     EMPTY_INTERVAL = "nacos.naming.clean.empty-service.interval", [], ms(100, DAY_MS), "60000",
-        "How often services without instances are looked for.";
+        "Interval of the cleanup of services without instances.";
     EMPTY_EXPIRED = "nacos.naming.clean.empty-service.expired-time", [], ms(0, DAY_MS), "60000",
-        "How long a service without instances stays in lists.";
+        "Time that a service without instances stays listed.";
     METADATA_INTERVAL = "nacos.naming.clean.expired-metadata.interval", [], ms(1, DAY_MS), "5000",
-        "How often changes of instances that nobody registers are looked for.";
+        "Interval of the cleanup of metadata of unregistered instances.";
     METADATA_EXPIRED = "nacos.naming.clean.expired-metadata.expired-time", [], ms(0, DAY_MS),
-        "60000", "How long settings of services and changes of instances are kept unused.";
+        "60000",
+        "Time that unused service settings and instance overrides are kept.";
     EXPIRE_INSTANCE = "nacos.naming.expireInstance", [], Shape::Flag, "true",
-        "Whether an instance without beats is removed after its own time.";
+        "Remove an instance when its heartbeats have stopped for its delete timeout.";
     CLIENT_EXPIRED = "nacos.naming.client.expired.time", [], ms(1_000, DAY_MS), "180000",
-        "Silence after which a client that lives by beats is gone, whatever its metadata says.";
+        "Time without heartbeats after which a client is removed, regardless of its metadata.";
     SUDDEN_LOSS = "nacre.naming.sudden-loss", [], Shape::Share, "0.5",
-        "If a member that is gone would take a larger share of a service, that stays 15 s more.";
+        "If losing a member would remove a larger share of a service's instances, they stay \
+         listed for another 15 s.";
     REDIRECT_GRACE = "nacre.naming.redirect-grace-ms", [], ms(0, DAY_MS), "30000",
         "How long the instances of a redirected client stay listed unless it registers again.";
     UNREACHABLE_RETENTION = "nacre.naming.unreachable-retention-ms", [], ms(0, DAY_MS), "180000",
         "How long the instances of an unreachable member stay listed; without a quorum, forever.";
     PROBE_TARGETS = "nacre.health.allow-targets", [],
         Shape::Text("networks like 127.0.0.0/8, separated by commas"), "",
-        "Loopback addresses health checks may ask; all if the server itself listens on one.";
+        "Loopback networks that health checks may probe. All if the server listens on loopback.";
     OPEN_CLIENT = "nacos.core.api.compatibility.client.enabled", [], Shape::Flag, "true",
-        "Whether the HTTP API of 1.x and 2.x answers clients; 410 Gone if not.";
+        "Serve the client HTTP API of Nacos 1.x and 2.x. If false, it returns 410 Gone.";
     OPEN_ADMIN = "nacos.core.api.compatibility.admin.enabled", [], Shape::Flag, "true",
-        "The same for what administrators used in 1.x and 2.x; 3.x has it off.";
+        "Serve the admin HTTP API of Nacos 1.x and 2.x. Nacos 3.x disables it by default.";
     OPEN_CONSOLE = "nacos.core.api.compatibility.console.enabled", [], Shape::Flag, "true",
-        "The same for what the console used in 1.x and 2.x; 3.x has it off.";
+        "Serve the console HTTP API of Nacos 1.x and 2.x. Nacos 3.x disables it by default.";
     DISCOVERY = "nacos.prometheus.metrics.enabled", [], Shape::Flag, "true",
-        "Whether Prometheus may discover instances below /prometheus.";
+        "Serve Prometheus HTTP service discovery at /prometheus.";
     TRUSTED_PROXIES = "nacre.http.trusted-proxies", [],
         Shape::Text("IP addresses, separated by commas"), "",
-        "Whose X-Forwarded-For is believed. Nobody's when absent.";
+        "Proxies whose X-Forwarded-For header is trusted. None by default.";
     HTTP_HOSTS = "nacre.http.hosts", [], Shape::Text("host names, separated by commas"), "",
-        "Further names that browsers may use for a node that listens on loopback without logins.";
+        "Host names, besides localhost, that browsers may use for a loopback node without \
+         authentication.";
     HTTP_CONNECTIONS = "nacre.http.connection.max", [], count(16, 1_048_576), "16384",
-        "HTTP connections of each core; over it a connection is closed and counted.";
+        "Maximum number of HTTP connections per core. Further connections are closed.";
     DNS_PORT = "nacre.dns.port", [], count(1, 65_535), "",
-        "The port of DNS, over UDP and TCP, on the hosts of the HTTP port. None when absent.";
+        "DNS port (UDP and TCP) on the HTTP port's addresses. DNS is disabled if unset.";
     DNS_ZONE = "nacre.dns.zone", [], Shape::Text("a domain"), "nacos",
-        "What names of services end with there: service.group.namespace.nacos.";
+        "DNS zone of services, as in service.group.namespace.nacos.";
     DNS_NETWORKS = "nacre.dns.networks", [],
         Shape::Text("networks like 10.0.0.0/8, separated by commas"), "",
-        "Who may ask there, beside this machine.";
+        "Networks that may send DNS queries, in addition to localhost.";
     DNS_NAMESPACES = "nacre.dns.namespaces", [],
         Shape::Text("namespaces of at most 63 characters, separated by commas"), "",
-        "What can be asked for there. All when absent; needed where clients must log in.";
+        "Namespaces served over DNS. All by default; required if authentication is enabled.";
     DNS_UPSTREAM = "nacre.dns.upstream", [],
         Shape::Text("IP addresses, with a port if it is not 53, separated by commas"), "",
-        "DNS servers that know all other names. Queries for those are refused when absent.";
+        "Upstream DNS servers for names outside the zone. Such queries are refused if unset.";
     KUBERNETES = "nacre.kubernetes.enabled", [], Shape::Flag, "false",
-        "Whether services of a Kubernetes cluster are services here, too.";
+        "Import the services of a Kubernetes cluster.";
     KUBERNETES_AS_NACOS = "nacos.k8s.sync.enabled", [], Shape::Flag, "false",
-        "The same in DEFAULT_GROUP, as Nacos does it.";
+        "Import Kubernetes services into DEFAULT_GROUP, as Nacos does.";
     KUBERNETES_FILE = "nacre.kubernetes.config", ["nacos.k8s.sync.kubeConfig"],
-        Shape::Text("a file for kubectl"), "",
-        "How to reach Kubernetes from elsewhere. When absent, this node is in a pod.";
+        Shape::Text("a kubeconfig file"), "",
+        "Path of a kubeconfig file. If unset, the pod's service account is used.";
     KUBERNETES_NAMESPACES = "nacre.kubernetes.namespaces", [],
-        Shape::Text("namespaces there, with =name if the one here differs, separated by commas; * stands for all others"), "*",
-        "Which namespaces of Kubernetes are taken, and which here belong to them.";
+        Shape::Text("comma-separated KUBERNETES_NAMESPACE[=NACRE_NAMESPACE]; * matches all others"),
+        "*",
+        "Kubernetes namespaces to import, and the nacre namespaces that they map to.";
     KUBERNETES_SELECTOR = "nacre.kubernetes.selector", [], Shape::Text("labels, as for kubectl -l"), "",
-        "Which services of Kubernetes are taken. All when absent.";
+        "Label selector of the Kubernetes services to import. All by default.";
     KUBERNETES_GROUP = "nacre.kubernetes.group", [], Shape::Text("a group"), "KUBERNETES",
-        "The group of services from there.";
+        "Group of services imported from Kubernetes.";
     KUBERNETES_PUBLISH = "nacre.kubernetes.publish", [],
-        Shape::Text("namespaces here, with =name if the one there differs, separated by commas"), "",
-        "Whose services are services in Kubernetes, too. None when absent.";
+        Shape::Text("comma-separated NACRE_NAMESPACE[=KUBERNETES_NAMESPACE]"), "",
+        "Namespaces whose services are exported to Kubernetes. None by default.";
     KUBERNETES_RESOURCES = "nacre.kubernetes.resources", [],
-        Shape::Text("namespaces there, with =name if the one here differs, separated by commas"), "",
-        "Where DynamicConfiguration and ServiceDiscovery of nacos-controller have an effect.";
+        Shape::Text("comma-separated KUBERNETES_NAMESPACE[=NACRE_NAMESPACE]"), "",
+        "Kubernetes namespaces in which nacos-controller's DynamicConfiguration and \
+         ServiceDiscovery resources are reconciled.";
     KUBERNETES_OWNER = "nacre.kubernetes.owner", [],
         Shape::Text("1 to 63 letters, digits, hyphens"), "nacre",
-        "Marks what is made there. Clusters that publish to one namespace need different ones.";
+        "Owner name on exported objects. Clusters that export to one namespace need different \
+         names.";
     FUZZY_PATTERNS = "nacos.naming.fuzzy.watch.max.pattern.count", [], count(1, 100_000), "20",
-        "Fuzzy watch patterns in use at once.";
+        "Maximum number of active fuzzy watch patterns for services.";
     FUZZY_MATCHES = "nacos.naming.fuzzy.watch.max.pattern.match.service.count", [],
         count(1, 1_000_000), "500",
-        "Services one fuzzy watch pattern may match.";
+        "Maximum number of services that one fuzzy watch pattern matches.";
     CONTENT = "maxContent", [], count(1, 10_485_760), "10485760",
-        "Characters of one config's content.";
+        "Maximum number of characters in a config.";
     CAPACITY_CHECK = "isCapacityLimitCheck", [], Shape::Flag, "false",
-        "Whether the quotas of configs are enforced.";
+        "Enforce config quotas.";
     CLUSTER_QUOTA = "defaultClusterQuota", [], count(0, u32::MAX as u64), "100000",
-        "Configs of the whole cluster, where quotas are enforced.";
+        "Quota of configs in the cluster, if quotas are enforced.";
     NAMESPACE_QUOTA = "defaultTenantQuota", [], count(0, u32::MAX as u64), "200",
-        "Configs of a namespace without a quota of its own, where quotas are enforced.";
+        "Default quota of configs per namespace, if quotas are enforced.";
     CONTENT_QUOTA = "defaultMaxSize", [], count(0, u32::MAX as u64), "102400",
-        "Bytes of one config's content, where quotas are enforced.";
+        "Maximum size of a config in bytes, if quotas are enforced.";
     GRAYS = "nacos.config.gray.version.max.count", [], count(0, 1_000), "10",
-        "Gray variants (beta, tags) of one config.";
+        "Maximum number of gray releases (beta and tags) per config.";
     RETENTION = "nacos.config.retention.days", [], count(1, 36_500), "30",
-        "Days after which the history of configs is dropped.";
+        "Days that config history is kept.";
     HISTORY_ENTRIES = "nacre.config.history.max-entries", [], count(1, 1_000_000), "1000",
-        "Entries of history of one config; the oldest are dropped.";
+        "Maximum number of history entries per config. The oldest are deleted first.";
     HISTORY_BYTES = "nacre.config.history.max-bytes", [],
         Shape::Whole { min: 1_048_576, max: 1 << 40, unit: "bytes" }, "1073741824",
-        "History of all configs; the oldest is dropped.";
+        "Maximum size of all config history. The oldest entries are deleted first.";
     CONFIG_PUSH_TRIES = "nacos.config.push.maxRetryTime", [], count(0, 255), "50",
-        "How often a notification that is not acknowledged is repeated; then the client is closed.";
+        "Retries of an unacknowledged config notification before the connection is closed.";
     CONFIG_PUSH_TIMEOUT = "nacos.config.push.timeout", [], ms(100, 600_000), "3000",
-        "How long a client's answer to a notification may take.";
+        "Timeout for a client to acknowledge a config notification.";
     CONFIG_BATCH = "nacos.config.push.batchSize", [], count(1, 10_000), "20",
-        "Configs in one message of a fuzzy watch's first synchronisation.";
+        "Configs per message in the initial sync of a fuzzy watch.";
     CONFIG_PATTERNS = "nacos.config.fuzzy.watch.max.pattern.count", [], count(1, 100_000), "20",
-        "Fuzzy watch patterns of configs in use at once, on each core.";
+        "Maximum number of active fuzzy watch patterns for configs, per core.";
     CONFIG_MATCHES = "nacos.config.fuzzy.watch.max.pattern.match.config.count", [],
         count(1, 1_000_000), "500",
-        "Configs one fuzzy watch pattern may match.";
+        "Maximum number of configs that one fuzzy watch pattern matches.";
     MAX_VERSION = "nacre.cluster.max-version", [], count(0, 65_535), "0",
         "Highest cluster version that this node agrees to; keeps rollback possible. 0: no limit.";
     STATE_CHECK_INTERVAL = "nacre.cluster.state-check-interval-ms", [],
@@ -427,98 +433,98 @@ keys! {
         "A config read on this node sees every acknowledged write, and fails without a quorum.";
     STORE_RESERVE = "nacre.store.reserve-bytes", [],
         Shape::Whole { min: 0, max: 1 << 50, unit: "bytes" }, "67108864",
-        "Free space of the data directory's file system below which writes are refused.";
+        "Free disk space in the data directory below which writes are rejected.";
     DATASOURCE = "spring.sql.init.platform", [],
         Shape::Text("empty, derby, embedded, mysql or postgresql"), "",
-        "Where configs, namespaces and users are kept: here, or in a database with Nacos' tables.";
+        "Storage of configs, namespaces and users: embedded, or a database with Nacos' schema.";
     DATASOURCE_OLD = "spring.datasource.platform", [],
         Shape::Text("empty, derby, embedded, mysql or postgresql"), "",
-        "The old name of spring.sql.init.platform.";
+        "Former name of spring.sql.init.platform.";
     DB_NUM = "db.num", [], count(1, 2), "1",
-        "Databases: 2 are one and its replica. The one that takes writes is found.";
+        "Number of databases. With 2, a primary and a replica, the writable one is detected.";
     DB_URL = "db.url.0", ["db.url"], Shape::Text("a JDBC URL"), "",
-        "Where the database is, such as jdbc:mysql://127.0.0.1:3306/nacos.";
+        "URL of the database, such as jdbc:mysql://127.0.0.1:3306/nacos.";
     DB_URL_1 = "db.url.1", [], Shape::Text("a JDBC URL"), "",
-        "Where the second one is.";
+        "URL of the second database.";
     DB_USER = "db.user.0", ["db.user"], Shape::Text("a name"), "",
-        "The user of the database.";
+        "Database user.";
     DB_USER_1 = "db.user.1", [], Shape::Text("a name"), "",
-        "The user of the second one, if it is another.";
+        "User of the second database. Defaults to db.user.0.";
     DB_PASSWORD = "db.password.0", ["db.password"], Shape::Text("a password"), "",
-        "The password of that user.";
+        "Database password.";
     DB_PASSWORD_1 = "db.password.1", [], Shape::Text("a password"), "",
-        "The password for the second one, if it is another.";
+        "Password for the second database. Defaults to db.password.0.";
     DB_PATIENCE = "nacre.database.patience", [], ms(0, DAY_MS), "60000",
-        "How long a start waits for a database that does not answer.";
+        "Maximum time that startup waits for an unreachable database.";
     DB_BOTH_NAMES = "nacos.config.namespace.compatible.mode", [], Shape::Flag, "true",
-        "Whether a database has configs of the namespace public also as Nacos 2 names it.";
+        "Also store configs of the public namespace under the empty tenant that Nacos 2 uses.";
     PROFILE = "spring.config.activate.on-profile", ["spring.profiles"],
         Shape::Text("names of profiles"), "",
-        "Whom a part of a file is for. Refused in a file: all of its lines count.";
+        "Spring profile of a file section. Not supported: a file that contains it is rejected.";
     TLS = "nacos.remote.server.rpc.tls.enableTls", [], Shape::Flag, "false",
-        "Whether clients speak TLS on the gRPC port. nacre tls makes certificates to try it.";
+        "Enable TLS on the gRPC port. `nacre tls` creates test certificates.";
     TLS_CHAIN = "nacos.remote.server.rpc.tls.certChainFile", [], Shape::Text("a PEM file"), "",
-        "The certificate of the gRPC port. A changed file is read again while the node runs.";
+        "Certificate chain of the gRPC port. Reloaded when the file changes.";
     TLS_KEY = "nacos.remote.server.rpc.tls.certPrivateKey", [], Shape::Text("a PEM file"), "",
-        "Its private key.";
+        "Private key of the gRPC port.";
     TLS_PASSWORD = "nacos.remote.server.rpc.tls.certPrivateKeyPassword", [],
         Shape::Text("a password"), "",
-        "The password of that key, if it is encrypted.";
+        "Password of the gRPC port's private key, if it is encrypted.";
     TLS_MUTUAL = "nacos.remote.server.rpc.tls.mutualAuthEnable", [], Shape::Flag, "false",
-        "Whether clients must show a certificate.";
+        "Require client certificates (mTLS) on the gRPC port.";
     TLS_TRUST = "nacos.remote.server.rpc.tls.trustCollectionCertFile", [],
         Shape::Text("a PEM file"), "",
-        "Who may vouch for clients.";
+        "CA certificates for verifying gRPC clients.";
     TLS_TRUST_ALL = "nacos.remote.server.rpc.tls.trustAll", [], Shape::Flag, "false",
-        "Whether any certificate of a client will do, whoever signed it.";
+        "Accept any gRPC client certificate without verifying its issuer.";
     TLS_PLAIN = "nacos.remote.server.rpc.tls.compatibility", [], Shape::Flag, "false",
-        "Whether clients without TLS are served as well. Nacos does so unless told otherwise.";
+        "Also accept plaintext gRPC clients when TLS is enabled. Nacos defaults to true.";
     TLS_VERSIONS = "nacos.remote.server.rpc.tls.protocols", [],
         Shape::Text("TLSv1.2, TLSv1.3 or both"), "",
-        "Versions of TLS. Both when absent.";
+        "TLS versions of the gRPC port. Both by default.";
     TLS_CIPHERS = "nacos.remote.server.rpc.tls.ciphers", [],
-        Shape::Text("names as Java has them, separated by commas"), "",
-        "Ciphers. All that are safe when absent.";
+        Shape::Text("Java cipher suite names, separated by commas"), "",
+        "Cipher suites of the gRPC port. All supported suites by default.";
     HTTPS = "server.ssl.enabled", [], Shape::Flag, "",
-        "Whether the HTTP ports speak HTTPS, and nothing else. When absent: if they have a key.";
+        "Serve only HTTPS on the HTTP and console ports. Defaults to true if a key is set.";
     HTTPS_CHAIN = "server.ssl.certificate", [], Shape::Text("a PEM file"), "",
-        "The certificate of the HTTP ports. A changed file is read again while the node runs.";
+        "Certificate chain for HTTPS. Reloaded when the file changes.";
     HTTPS_KEY = "server.ssl.certificate-private-key", [], Shape::Text("a PEM file"), "",
-        "Its private key.";
+        "Private key for HTTPS.";
     HTTPS_STORE = "server.ssl.key-store", [], Shape::Text("a PKCS #12 file"), "",
-        "Both in one file, instead.";
+        "Key store with the HTTPS certificate and key, instead of PEM files.";
     HTTPS_PASSWORD = "server.ssl.key-store-password", [], Shape::Text("a password"), "",
-        "The password of that file.";
+        "Password of the HTTPS key store.";
     HTTPS_NAME = "server.ssl.key-alias", [], Shape::Text("a name"), "",
-        "Which of its keys. The first when absent.";
+        "Alias of the key in the HTTPS key store. Defaults to the first key.";
     HTTPS_CLIENTS = "server.ssl.client-auth", [], Shape::OneOf(&["none", "want", "need"]), "none",
-        "Whether clients of HTTP may, or must, show a certificate.";
+        "Whether HTTPS client certificates are optional (want) or required (need, mTLS).";
     HTTPS_TRUST = "server.ssl.trust-certificate", [], Shape::Text("a PEM file"), "",
-        "Who may vouch for them.";
+        "CA certificates for verifying HTTPS clients.";
     HTTPS_TRUST_STORE = "server.ssl.trust-store", [], Shape::Text("a PKCS #12 file"), "",
-        "The same as a store.";
+        "Trust store for verifying HTTPS clients, instead of a PEM file.";
     HTTPS_TRUST_PASSWORD = "server.ssl.trust-store-password", [], Shape::Text("a password"), "",
-        "The password of that store.";
+        "Password of the HTTPS trust store.";
     HTTPS_VERSIONS = "server.ssl.enabled-protocols", [],
         Shape::Text("TLSv1.2, TLSv1.3 or both"), "",
-        "Versions of TLS for HTTP. Both when absent.";
+        "TLS versions for HTTPS. Both by default.";
     HTTPS_CIPHERS = "server.ssl.ciphers", [],
-        Shape::Text("names as Java has them, separated by commas"), "",
-        "Ciphers for HTTP. All that are safe when absent.";
+        Shape::Text("Java cipher suite names, separated by commas"), "",
+        "Cipher suites for HTTPS. All supported suites by default.";
     STANDALONE = "nacos.standalone", [], Shape::Flag, "",
-        "true: run alone, whatever member lists say, as in Nacos.";
+        "Run as a standalone node and ignore any member list, as in Nacos.";
     MEMBERS = "nacos.member.list", ["MEMBER_LIST", "NACOS_SERVERS"],
         Shape::Text("ip:port of each member"), "",
-        "Members of the cluster, with their HTTP ports; the same on each.";
+        "Cluster members with their HTTP ports. Use the same list on every node.";
     OWN_ADDRESS = "nacos.inetutils.ip-address", ["nacos.server.ip"],
         Shape::Text("a host in the list of members"), "",
-        "Which member this node is, if its own addresses do not say it.";
+        "This node's host in the member list, if it cannot be derived from local addresses.";
     CLUSTER_SECRET_FILE = "nacre.cluster.secret.file", [], Shape::Text("a file"), "",
-        "File with the secret that all members share, at least 16 characters.";
+        "File with the shared cluster secret of at least 16 characters.";
     CLUSTER_SECRET = "nacre.cluster.secret", [], Shape::Text("at least 16 characters"), "",
-        "The same secret itself. Others can read a command line: better name a file.";
+        "Shared cluster secret. Prefer the file: other users can read a command line.";
     BALANCE = "nacre.cluster.balance", [], Shape::Flag, "true",
-        "Send clients to nodes that have fewer, at most 1 % of a node's clients a second.";
+        "Redirect clients to less loaded nodes, at most 1 % of a node's clients per second.";
     BOOTSTRAP = "nacre.cluster.bootstrap", [], Shape::OneOf(&["majority", "all", "never"]),
         "majority",
         "How many of the listed nodes must be empty to bootstrap a new cluster. With all, losing \
@@ -529,58 +535,60 @@ keys! {
         "A follower starts an election after 1.6 to 2 times this without a heartbeat. At least 5 \
          heartbeat intervals, and 3 times the round-trip time between nodes.";
     LOOKUP = "nacos.core.member.lookup.type", [], Shape::OneOf(&["", "file", "address-server"]), "",
-        "Where members are read from. file: nacos.member.list, or else cluster.conf.";
+        "Source of the member list. file reads nacos.member.list, or else cluster.conf.";
     ADDRESS_SERVER = "address.server.domain", [],
         Shape::Text("a host name"), "jmenv.tbsite.net",
         "Host of the address server.";
     ADDRESS_SERVER_PORT = "address.server.port", [],
-        count(1, 65_535), "8080", "Its port.";
+        count(1, 65_535), "8080",
+        "Port of the address server.";
     ADDRESS_SERVER_PATH = "address.server.url", [],
         Shape::Text("a path"), "",
-        "The path of its list. CONTEXT-PATH/serverlist when absent.";
+        "Path of the member list on the address server. Defaults to CONTEXT-PATH/serverlist.";
     ADDRESS_SERVER_TRIES = "nacos.core.address-server.retry", [], count(0, 1_000), "5",
-        "Tries at the start, a second apart, before the list of the last start counts.";
+        "Attempts at startup, one per second, before the previous member list is used.";
     FUNCTION_MODE = "nacos.functionMode", ["FUNCTION_MODE"],
         Shape::OneOf(&["", "all", "naming", "config", "microservice", "ai"]), "",
-        "Which modules of Nacos run. Here naming and config always do.";
+        "Nacos modules to run. Ignored: naming and config always run.";
     ENCRYPTION = "nacre.config.encryption", [], Shape::Flag, "true",
-        "Whether contents of dataIds cipher-aes-... that arrive over HTTP are encrypted.";
+        "Encrypt configs named cipher-aes-... that are published over HTTP.";
     FORMAT_CHECK = "nacos.core.config.plugin.fileformatcheck.enabled", [], Shape::Flag, "false",
-        "Refuse contents over HTTP that are not the json, xml, yaml, ... they are said to be.";
+        "Reject configs published over HTTP whose content is invalid for their type.";
     WHITELIST = "nacos.core.config.plugin.whitelist.enabled", [], Shape::Flag, "false",
-        "Import only configs of some types.";
+        "Import only configs of the whitelisted types.";
     WHITELIST_TYPES = "nacos.core.config.plugin.whitelist.suffixs", [],
         Shape::Text("types of configs, separated by commas"), "xml,text,properties,yaml,html",
-        "Which types those are.";
+        "Config types that an import accepts if the whitelist is enabled.";
     WEBHOOK = "nacos.core.config.plugin.webhook.enabled", [], Shape::Flag, "false",
-        "Tell an address of every change of a config.";
+        "Send every config change to a webhook.";
     WEBHOOK_URL = "nacos.core.config.plugin.webhook.url",
         ["nacos.core.config.plugin.webhook.webhookUrl"],
         Shape::Text("an address such as https://host:port/path"), "",
-        "That address: it is sent a POST for each change, in order, until it takes it.";
+        "Webhook URL. It receives one POST per change, in order, with retries.";
     WEBHOOK_CONTENT = "nacos.core.config.plugin.webhook.contentMaxCapacity", [],
         Shape::Whole { min: 0, max: 10_485_760, unit: "characters" }, "102400",
-        "How much of a config's content it is told.";
+        "Maximum length of the config content in a webhook event.";
     WEBHOOK_FORMAT = "nacre.webhook.format", [], Shape::OneOf(&["nacos", "cloudevents"]), "nacos",
-        "The form of what it is told: that of Nacos' plugin, or CloudEvents 1.0.";
+        "Webhook payload format: that of Nacos' plugin, or CloudEvents 1.0.";
     WEBHOOK_SECRET = "nacre.webhook.secret", [],
-        Shape::Text("Base64 of at least 24 bytes, perhaps after whsec_"), "",
-        "What the events are signed with, as Standard Webhooks has it. Unsigned when absent.";
+        Shape::Text("Base64 of at least 24 bytes, optionally prefixed with whsec_"), "",
+        "Key for Standard Webhooks signatures. Events are unsigned if unset.";
     WEBHOOK_AUTHORITIES = "nacre.webhook.ca-file", [], Shape::Text("a PEM file"), "",
-        "Who may vouch for an https address. Whom this machine trusts when absent.";
-    CONTROL = "nacos.plugin.control.manager.type", [], Shape::Text("nacos, or nothing"), "",
-        "nacos: limit requests and connections by the rules in files.";
+        "CA certificates for an https webhook. Defaults to the system trust store.";
+    CONTROL = "nacos.plugin.control.manager.type", [], Shape::Text("nacos, or empty"), "",
+        "Set to nacos to enforce the rate limits and connection limits in the rule files.";
     CONTROL_DIRECTORY = "nacos.plugin.control.rule.local.basedir", [],
         Shape::Text("a directory"), "",
-        "Its data/tps and data/connection have the rules. When absent: nacre.data has them.";
+        "Base of the rule directories data/tps and data/connection. If unset, tps and connection \
+         in the data directory are used.";
     DEPLOYMENT = "nacos.deployment.type", [],
         Shape::OneOf(&["", "merged", "server", "console"]), "",
-        "Which listeners run; server: no console's port. console alone is refused.";
+        "Listeners to run. server disables the console port; console is not supported.";
 }
 
 /// Names that some keys have since Nacos 3.3. Within one source they win over the older names, as
 /// in Nacos.
-const NEWER: &[(&str, &Key)] = &[
+pub const NEWER: &[(&str, &Key)] = &[
     ("nacos.plugin.auth.type", &AUTH_TYPE),
     ("nacos.plugin.auth.ldap.url", &LDAP_URL),
     ("nacos.plugin.auth.ldap.base-dn", &LDAP_BASE),

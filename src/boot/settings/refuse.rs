@@ -20,7 +20,8 @@ pub(super) fn other_formats(path: &Path) -> Result<(), Vec<Refusal>> {
     if !path.extension().and_then(|ending| ending.to_str()).is_some_and(is_yaml) {
         return Ok(());
     }
-    let why = "YAML is not read; allowed: a properties file, with lines such as server.port=8848";
+    let why =
+        "YAML is not supported; allowed: a properties file, with lines such as server.port=8848";
     Err(vec![bad_file(path, why)])
 }
 
@@ -33,14 +34,14 @@ pub(super) fn unknown_keys_of_logins(reader: &mut Reader<'_>) {
         }
         let near = match keys::nearest(name) {
             Some(near) => format!("the nearest is {near}"),
-            None => "nacre --help lists those there are".to_owned(),
+            None => "see nacre --help for valid keys".to_owned(),
         };
         let is_plain = keys::flag(given.raw.trim()).is_some();
         reader.push(Refusal {
             key: name.to_owned(),
             value: if is_plain { given.raw.clone() } else { NOT_SHOWN.to_owned() },
             origin: given.origin.clone(),
-            why: format!("nobody knows this key, and logins may hang on it; {near}"),
+            why: format!("unknown authentication key; {near}"),
         });
     }
 }
@@ -48,8 +49,8 @@ pub(super) fn unknown_keys_of_logins(reader: &mut Reader<'_>) {
 fn modules(reader: &mut Reader<'_>) {
     let given = reader.given(&keys::DEPLOYMENT);
     if given.as_ref().is_some_and(|(value, _)| value.eq_ignore_ascii_case("console")) {
-        let why = "a console alone, for servers elsewhere, is not built yet; allowed: merged, with which each \
-                   node has the console";
+        let why = "a console-only deployment is not supported; allowed: merged, which serves the \
+                   console on every node";
         refuse_given(reader, &keys::DEPLOYMENT, given, why);
     }
 }
@@ -57,8 +58,8 @@ fn modules(reader: &mut Reader<'_>) {
 fn parts_for_profiles(reader: &mut Reader<'_>) {
     let given = reader.given(&keys::PROFILE);
     if matches!(given, Some((_, Origin::File { .. }))) {
-        let why = "parts of a file for a profile are not told apart, and all of its lines would \
-                   count; allowed: a file without such parts";
+        let why = "profile-specific sections are not supported, all lines of the file would \
+                   apply; allowed: a file without such sections";
         refuse_given(reader, &keys::PROFILE, given, why);
     }
 }

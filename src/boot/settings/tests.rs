@@ -232,9 +232,9 @@ fn what_is_not_built_and_would_hurt() {
         ("nacos.core.auth.system.type=saml", "not built yet"),
         ("nacos.remote.server.rpc.tls.enableTls=true", "nacre tls DIRECTORY"),
         ("server.ssl.enabled=true", "nacre tls DIRECTORY"),
-        ("nacos.member.list=10.0.0.1:8848,10.0.0.2:8848", "share a secret"),
-        ("a=1\nspring.config.activate.on-profile=dev\nserver.port=1", "parts of a file"),
-        ("nacos.deployment.type=console", "a console alone"),
+        ("nacos.member.list=10.0.0.1:8848,10.0.0.2:8848", "requires a shared secret"),
+        ("a=1\nspring.config.activate.on-profile=dev\nserver.port=1", "profile-specific"),
+        ("nacos.deployment.type=console", "console-only"),
     ] {
         let text = refused(file);
         assert!(text.contains(part), "{text}");
@@ -302,7 +302,7 @@ fn member_files() {
 fn unknown_keys_are_one_line() {
     let file = "b.odd=1\na.odd=2\nnacos.istio.x=3\nserver.port=8848\nnacos.config.retention.day=1";
     let warnings = read(file).unwrap().warnings;
-    let line = "keys nobody knows, without effect: a.odd, b.odd, \
+    let line = "unknown keys are ignored: a.odd, b.odd, \
                 nacos.config.retention.day (nearest: nacos.config.retention.days)";
     assert_eq!(warnings, [line]);
     let many: String = (0..30).map(|number| format!("x.y{number}=1\n")).collect();
@@ -319,8 +319,8 @@ fn a_misspelt_key_of_logins_stops_the_start() {
     let text = refused("a=1\nnacos.core.auth.enable=true");
     assert_eq!(
         text,
-        "nacos.core.auth.enable = \"true\" (app.properties line 2): nobody knows this key, and \
-         logins may hang on it; the nearest is nacos.core.auth.enabled"
+        "nacos.core.auth.enable = \"true\" (app.properties line 2): unknown authentication key; \
+         the nearest is nacos.core.auth.enabled"
     );
     let text = refused("nacos.core.auth.plugin.nacos.token.secret=hidden");
     assert!(text.contains("secret.key") && !text.contains("hidden"), "{text}");
@@ -366,7 +366,11 @@ fn a_file_in_another_encoding() {
     let warning = &settings.warnings[0];
     assert!(warning.contains("GBK") && warning.ends_with("line 2"), "{warning}");
     let refusals = read(b"server.port=1\n\0\0".to_vec()).unwrap_err();
-    assert!(refusals[0].to_string().contains("line 2: a zero byte"), "{}", refusals[0]);
+    assert!(
+        refusals[0].to_string().contains("line 2: the file contains a NUL byte"),
+        "{}",
+        refusals[0]
+    );
 }
 
 #[test]
@@ -374,21 +378,21 @@ fn what_is_asked_for_in_vain_is_told() {
     let warnings = |file| read(file).unwrap().warnings;
     let file = "nacos.cmdb.loadDataAtStart=${CMDB:true}\nspring.profiles.active=prod\n\
                 nacos.istio.mcp.server.enabled=false\nnacos.ai.mcp.registry.enabled=${AI:false}";
-    let line = "asked for, but not built, and without effect: \
+    let line = "unsupported features are ignored: \
                 nacos.cmdb.loadDataAtStart, spring.profiles.active";
     assert_eq!(warnings(file), [line]);
-    assert!(warnings("nacos.functionMode=config")[0].contains("naming and config run"));
+    assert!(warnings("nacos.functionMode=config")[0].contains("naming and config always run"));
     assert!(warnings("nacos.functionMode=all").is_empty());
     let odd = warnings("nacos.core.auth.ldap.basedc=ou=a\u{A0}b");
-    assert!(odd[0].contains("nobody sees") && odd[0].ends_with("ldap.basedc"), "{odd:?}");
+    assert!(odd[0].contains("invisible") && odd[0].ends_with("ldap.basedc"), "{odd:?}");
     let mut sources = sources("", &[]);
     let options = "-Xmx1g -Dnacos.core.auth.enabled=true";
     sources.environment = vec![("JAVA_OPT".to_owned(), options.to_owned())];
     let warnings = Settings::read(&sources).unwrap().warnings;
-    assert!(warnings[0].contains("for Java alone") && warnings[0].ends_with("in JAVA_OPT"));
+    assert!(warnings[0].contains("JVM options") && warnings[0].ends_with("in JAVA_OPT"));
     sources.file = Some(("conf/application.yml".into(), b"server:\n  port: 1".to_vec()));
     let refusals = Settings::read(&sources).unwrap_err();
-    assert!(refusals[0].to_string().contains("YAML is not read"), "{}", refusals[0]);
+    assert!(refusals[0].to_string().contains("YAML is not supported"), "{}", refusals[0]);
 }
 
 #[test]
@@ -492,7 +496,7 @@ fn xds_has_a_port_of_its_own_if_both_switches_are_on() {
         assert_eq!(read(one).unwrap().grpc_ports().len(), 1, "{one}");
     }
     let taken = refused(&format!("{on}nacos.istio.mcp.server.port=9848"));
-    assert!(taken.contains("another use"), "{taken}");
+    assert!(taken.contains("another port"), "{taken}");
     assert!(refused("nacos.istio.domain.suffix=a b").contains("allowed: a domain"));
 }
 
@@ -517,7 +521,7 @@ fn dns_has_a_port_of_its_own_and_no_logins() {
         ("nacre.dns.port=53\nnacre.dns.zone=a..b", "labels"),
         ("nacre.dns.port=53\nnacre.dns.networks=10.0.0.0/8,here", "'here'"),
         ("nacre.dns.port=53\nnacre.dns.upstream=dns.example", "'dns.example'"),
-        ("nacre.dns.port=53\nnacre.dns.upstream=127.0.0.1", "ask itself"),
+        ("nacre.dns.port=53\nnacre.dns.upstream=127.0.0.1", "this node itself"),
         ("nacre.dns.port=53\nnacre.dns.upstream=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4", "4 servers"),
     ] {
         assert!(refused(more).contains(expected), "{}", refused(more));

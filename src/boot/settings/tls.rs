@@ -24,9 +24,9 @@ fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
     }
     let files = [&keys::TLS_CHAIN, &keys::TLS_KEY].map(|key| path(reader, key));
     let [Some(chain), Some(key)] = files else {
-        let why = "TLS needs a certificate and its private key: name them with \
-                   nacos.remote.server.rpc.tls.certChainFile and .certPrivateKey; nacre tls \
-                   DIRECTORY makes some to try";
+        let why = "TLS needs a certificate and its private key: set \
+                   nacos.remote.server.rpc.tls.certChainFile and .certPrivateKey; `nacre tls \
+                   DIRECTORY` creates test certificates";
         refuse(reader, &keys::TLS, why);
         return None;
     };
@@ -65,9 +65,9 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
         }
         ([None, None], None) if wanted.is_none() => return None,
         ([chain, _], _) => {
-            let why = "HTTPS needs a certificate and its private key: name both with \
-                       server.ssl.certificate and server.ssl.certificate-private-key, or a PKCS \
-                       #12 file with server.ssl.key-store; nacre tls DIRECTORY makes some to try";
+            let why = "HTTPS needs a certificate and its private key: set server.ssl.certificate \
+                       and server.ssl.certificate-private-key, or server.ssl.key-store for a \
+                       PKCS #12 file; `nacre tls DIRECTORY` creates test certificates";
             let asks = match (wanted, chain) {
                 (Some(true), _) => &keys::HTTPS,
                 (_, Some(_)) => &keys::HTTPS_CHAIN,
@@ -112,7 +112,7 @@ fn tried(
     {
         let trust =
             if certificates.carries == "h2" { &keys::TLS_TRUST } else { &keys::HTTPS_TRUST };
-        let why = format!("nobody vouches for clients: name a file with {}", trust.name);
+        let why = format!("mTLS needs a CA for client certificates: set {}", trust.name);
         refuse(reader, clients, &why);
         return None;
     }
@@ -136,7 +136,7 @@ fn hidden(reader: &mut Reader<'_>, key: &Key) -> Hidden {
 fn path(reader: &mut Reader<'_>, key: &Key) -> Option<PathBuf> {
     let (value, origin) = reader.given(key)?;
     if value.starts_with("classpath:") {
-        let why = "classpath: is a place inside a Java program; allowed: a file".to_owned();
+        let why = "classpath: resources are not supported; allowed: a file".to_owned();
         reader.refuse(key, &value, origin, why);
         return None;
     }

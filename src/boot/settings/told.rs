@@ -19,24 +19,18 @@ pub(super) fn what_has_no_effect(
         None => visible(name),
     });
     let causes = [
-        ("keys nobody knows, without effect:", unknown.collect()),
+        ("unknown keys are ignored:", unknown.collect()),
+        ("invalid values of keys that have no effect:", layers.doubtful.iter().cloned().collect()),
         (
-            "not needed yet, but these values will not do once they are:",
-            layers.doubtful.iter().cloned().collect(),
-        ),
-        (
-            "asked for, but not built, and without effect:",
+            "unsupported features are ignored:",
             layers.lacking().into_iter().map(str::to_owned).collect(),
         ),
         (
-            "with characters nobody sees in the value, such as no-break spaces:",
+            "values contain invisible characters, such as no-break spaces:",
             layers.unseen().into_iter().map(str::to_owned).collect(),
         ),
-        (
-            "for Java alone, and not read (-D on nacre's own command line is): -Dnacos... in",
-            of_java(sources),
-        ),
-        ("not read, for settings are in application.properties:", of_spring(sources, settings)),
+        ("JVM options are ignored (pass -D to nacre itself): -Dnacos... in", of_java(sources)),
+        ("YAML files are ignored (use application.properties):", of_spring(sources, settings)),
     ];
     let mut warnings: Vec<String> = causes
         .into_iter()
@@ -78,8 +72,8 @@ fn foreign_lines(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
     let lines: Vec<_> = reader.layers.foreign.iter().map(usize::to_string).collect();
     let (path, _) = sources.file.as_ref().filter(|_| !lines.is_empty())?;
     Some(format!(
-        "{}: not UTF-8, and read as ISO-8859-1, as Java does; if it is something else, such as GBK, \
-         save the file as UTF-8: line {}",
+        "{}: not UTF-8, decoded as ISO-8859-1 as in Java; if the file uses another encoding, \
+         such as GBK, convert it to UTF-8: line {}",
         path.display(),
         listed(lines)
     ))
@@ -88,7 +82,7 @@ fn foreign_lines(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
 fn modules(reader: &mut Reader<'_>) -> Option<String> {
     let (mode, _) = reader.given(&keys::FUNCTION_MODE)?;
     let all = ["all", "microservice"].iter().any(|word| word.eq_ignore_ascii_case(&mode));
-    let why = "naming and config run all the same, and nothing else does";
+    let why = "ignored; naming and config always run, and no other module does";
     (!all).then(|| format!("{}={mode}: {why}", keys::FUNCTION_MODE.name))
 }
 
@@ -99,5 +93,5 @@ fn alone(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
     let is_alone = keys::flag(&value) == Some(false) && settings.cluster.is_none();
     let list = keys::MEMBERS.name;
     is_alone
-        .then(|| format!("this node runs alone: {origin} asks for a cluster, {list} lists none"))
+        .then(|| format!("running standalone: {origin} requests a cluster, but {list} is empty"))
 }

@@ -28,7 +28,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
     let port = reader.whole(&keys::XDS_PORT) as u16;
     let mut others = settings.http.iter().chain(&settings.grpc);
     if is_on && others.any(|at| at.port() == port) {
-        let why = "this port has another use already; allowed: any other port".to_owned();
+        let why = "conflicts with another port of this node; allowed: any other port".to_owned();
         reader.refuse(&keys::XDS_PORT, &text, origin, why);
     }
     let hosts = settings.grpc.iter().filter(|_| is_on);

@@ -14,8 +14,8 @@ fn private_keys_as_openssl_writes_them() {
     assert_eq!(key(&plain, ""), Ok(plain), "as DER");
     assert!(key(include_bytes!("files/sec1-key.pem"), "").is_ok());
     for (bytes, password, why) in [
-        (&sealed[..], "", "no password for it"),
-        (sealed, "wrong", "not its password"),
+        (&sealed[..], "", "no password is configured"),
+        (sealed, "wrong", "wrong password"),
         (include_bytes!("files/old-sealed-key.pem"), "secret", "openssl pkcs8 -topk8"),
         (b"hello", "", "-----BEGIN PRIVATE KEY-----"),
         (b"-----BEGIN ENCRYPTED PRIVATE KEY-----\n?\n-----END", "x", "damaged"),
@@ -36,10 +36,10 @@ fn stores_as_java_and_openssl_write_them() {
     }
     for (store, password, name, why) in [
         (&java[..], "changeit", "other", "named other"),
-        (java, "wrong", "", "not its password"),
+        (java, "wrong", "", "wrong password"),
         (include_bytes!("files/java.jks"), "changeit", "", "keytool -importkeystore"),
-        (KEY, "changeit", "", "no PKCS #12 store"),
-        (include_bytes!("files/trust.p12"), "changeit", "", "no private key in it"),
+        (KEY, "changeit", "", "not a PKCS #12 store"),
+        (include_bytes!("files/trust.p12"), "changeit", "", "contains no private key"),
     ] {
         let refused = Identity::of_store(store, password, name).expect_err(why);
         assert!(refused.contains(why), "{refused}");

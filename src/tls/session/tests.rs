@@ -191,10 +191,10 @@ fn rules_that_do_not_fit() {
     };
     let mixed = Identity { chain: identity(&own).chain, key: identity(&of_client).key };
     for (identity, versions, ciphers, why) in [
-        (mixed, "", "", "not that of the first certificate"),
+        (mixed, "", "", "does not match the first certificate"),
         (identity(&own), "TLSv1.1", "", "allowed: TLSv1.2, TLSv1.3"),
         (identity(&own), "", "TLS_RSA_WITH_AES_128_CBC_SHA", "TLS_AES_128_GCM_SHA256"),
-        (identity(&own), "TLSv1.2", "TLS_AES_128_GCM_SHA256", "for these versions"),
+        (identity(&own), "TLSv1.2", "TLS_AES_128_GCM_SHA256", "configured TLS versions"),
     ] {
         let refused = with(identity, versions, ciphers).expect_err(why);
         assert!(refused.contains(why), "{refused}");
