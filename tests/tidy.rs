@@ -7,6 +7,8 @@ mod citations;
 mod imports;
 #[path = "tidy/readmes.rs"]
 mod readmes;
+#[path = "tidy/settings.rs"]
+mod settings;
 
 use std::fs;
 use std::path::{Path, PathBuf};

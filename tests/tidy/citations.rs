@@ -153,12 +153,19 @@ impl Texts {
 }
 
 /// The page that a name stands for in a file: beside it, below the root, or among the documents.
-fn find<'p>(pages: &'p BTreeMap<&Path, Page>, citing: &Path, name: &str) -> Option<&'p Page> {
+/// Only the pages of docs/wire have numbered sections, so a citation with a number prefers them.
+fn find<'p>(
+    pages: &'p BTreeMap<&Path, Page>,
+    citing: &Path,
+    name: &str,
+    rest: &str,
+) -> Option<&'p Page> {
     let beside = plain(&citing.parent().unwrap_or(Path::new("")).join(name));
     let at = |path: &Path| pages.get(path);
     let is_document = |path: &&&Path| path.starts_with(PAGES) && path.ends_with(name);
     let among = || pages.keys().find(is_document).and_then(|path| pages.get(path));
-    at(&beside).or_else(|| at(Path::new(name))).or_else(among)
+    let numbered = at(&Path::new(WIRE).join(name)).filter(|_| !numbers(rest).is_empty());
+    numbered.or_else(|| at(&beside)).or_else(|| at(Path::new(name))).or_else(among)
 }
 
 /// What is cited behind a page's name and is not on the page.
@@ -183,7 +190,7 @@ fn what_is_cited_exists() {
         });
         let mut all: Vec<(&Page, &str, &str)> = here.collect();
         for (name, rest) in cited(&text) {
-            match find(&pages, path, name) {
+            match find(&pages, path, name, rest) {
                 Some(page) => all.push((page, name, rest)),
                 None => broken.push(format!("{}: there is no {name}", path.display())),
             }

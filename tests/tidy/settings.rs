@@ -1,0 +1,92 @@
+//! Generates `docs/settings.md` from the key table and checks that the committed page is current.
+
+use super::root;
+use nacre::boot::settings::keys::{Key, NEWER, USED};
+use std::fs;
+
+const UPDATE_COMMAND: &str = "NACRE_BLESS=1 cargo test --workspace --test tidy settings";
+
+/// Section titles with their key prefixes. A key belongs to the section with the longest match.
+const SECTIONS: &[(&str, &[&str])] = &[
+    ("General", &[""]),
+    ("gRPC", &["nacos.remote.", "nacre.grpc.", "nacre.connection."]),
+    (
+        "HTTP and console",
+        &["nacre.http.", "nacos.console.", "nacos.core.api.", "nacos.prometheus."],
+    ),
+    ("Authentication", &["nacos.core.auth.", "nacre.auth."]),
+    ("TLS and mTLS", &["nacos.remote.server.rpc.tls.", "server.ssl."]),
+    ("Naming", &["nacos.naming.", "nacre.naming.", "nacre.health."]),
+    ("Configs", &["nacos.config.", "nacre.config.", "maxContent", "isCapacity", "default"]),
+    ("Storage and backups", &["nacre.data", "nacre.store.", "nacre.backup."]),
+    ("External database", &["db.", "spring.sql.", "spring.datasource.", "nacre.database."]),
+    (
+        "Cluster",
+        &[
+            "nacre.cluster.",
+            "nacre.raft.",
+            "nacos.standalone",
+            "nacos.member.",
+            "nacos.inetutils.",
+            "nacos.core.member.",
+            "nacos.core.address-server.",
+            "address.server.",
+        ],
+    ),
+    ("Config hooks", &["nacos.core.config.plugin.", "nacre.webhook."]),
+    ("Rate limiting", &["nacos.plugin.control."]),
+    ("DNS", &["nacre.dns."]),
+    ("Service mesh", &["nacos.istio.", "nacos.extension.naming.istio."]),
+    ("Kubernetes", &["nacre.kubernetes.", "nacos.k8s."]),
+];
+
+fn section(key: &Key) -> &'static str {
+    SECTIONS
+        .iter()
+        .flat_map(|(title, prefixes)| prefixes.iter().map(move |prefix| (*title, *prefix)))
+        .filter(|(_, prefix)| key.name.starts_with(prefix))
+        .max_by_key(|(_, prefix)| prefix.len())
+        .expect("the empty prefix matches every key")
+        .0
+}
+
+fn escape(text: &str) -> String {
+    text.replace('|', "\\|").replace('*', "\\*").replace('<', "\\<")
+}
+
+fn row(key: &Key) -> String {
+    let newer = NEWER.iter().filter(|(_, newer)| newer.name == key.name).map(|(name, _)| name);
+    let aliases: Vec<_> = key.others.iter().chain(newer).map(|name| format!("`{name}`")).collect();
+    let mut description = escape(key.help);
+    if !aliases.is_empty() {
+        description += &format!(" Also: {}.", aliases.join(", "));
+    }
+    let default =
+        if key.default.is_empty() { "unset".into() } else { format!("`{}`", key.default) };
+    format!("| `{}` | {default} | {description} | {} |\n", key.name, escape(&key.shape.allowed()))
+}
+
+fn page() -> String {
+    let mut page = format!(
+        "# Settings reference\n\n\
+         Every key that has an effect. [Settings](operations.md#settings) describes files, \
+         environment variables,\nprecedence and reloading.\n\n\
+         Generated from `src/boot/settings/keys.rs` by `{UPDATE_COMMAND}`.\n"
+    );
+    for (title, _) in SECTIONS {
+        page += &format!("\n## {title}\n\n");
+        page += "| Key | Default | Description | Values |\n|---|---|---|---|\n";
+        page.extend(USED.iter().filter(|key| section(key) == *title).map(row));
+    }
+    page
+}
+
+#[test]
+fn the_settings_reference_is_current() {
+    let (path, page) = (root().join("docs/settings.md"), page());
+    if std::env::var_os("NACRE_BLESS").is_some() {
+        fs::write(&path, &page).expect("write docs/settings.md");
+    }
+    let committed = fs::read_to_string(&path).expect("read docs/settings.md");
+    assert!(committed == page, "docs/settings.md is stale; run `{UPDATE_COMMAND}`");
+}
