@@ -113,7 +113,7 @@ fn addresses() {
     let settings = read("nacos.remote.grpc.listen.ip=127.0.0.2").unwrap();
     assert_eq!(settings.http[0].to_string(), "127.0.0.1:8848");
     assert_eq!(settings.grpc[0].to_string(), "127.0.0.2:9848");
-    assert!(refused("server.address=not an address").contains("neither an IP address nor a name"));
+    assert!(refused("server.address=not an address").contains("nor a resolvable host name"));
     let many: Vec<_> = (1..=17).map(|last| format!("127.0.0.{last}")).collect();
     assert!(refused(&format!("server.address={}", many.join(","))).contains("at most 16"));
 }
