@@ -4,16 +4,20 @@
 //! a token or a password counts as proof, never a user agent or a server identity header.
 
 pub mod authenticator;
+pub mod baselines;
 pub mod credentials;
 pub mod ext_authz;
 pub mod first;
 pub mod keys;
+pub mod known_passwords;
 pub mod ldap;
 pub mod limits;
 pub mod oidc;
 pub mod password;
+mod password_cache;
 pub mod policy;
 pub mod throttle;
+pub mod tls;
 pub mod token;
 mod tokens;
 pub mod worker;

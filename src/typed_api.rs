@@ -27,8 +27,9 @@ use crate::reactor::shard_client::ShardClient;
 use crate::reactor::task_calls::{Call, Client, Handler, Reply, Said};
 use crate::telemetry::health::{Readiness, State};
 use crate::telemetry::metrics;
-use access::Caller;
+use access::{Caller, Grant};
 pub use feeds::Feeds;
+use futures_lite::future;
 pub use lists::Lists;
 use nacre_proto::standard::Message;
 use nacre_shards::config::rules::Rules;
@@ -98,6 +99,11 @@ const METHODS: &[(&str, Op, Kind)] = &[
     ("/nacre.config.v1.ConfigService/WatchConfig", Op::Watch, Kind::Bidi),
     ("/nacre.events.v1.EventService/WatchEvents", Op::Events, Kind::Bidi),
 ];
+
+/// The paths of all methods.
+pub fn paths() -> impl Iterator<Item = &'static str> {
+    METHODS.iter().map(|(path, ..)| *path)
+}
 
 /// The API of one core.
 pub struct TypedApi {
@@ -184,8 +190,14 @@ fn serve(
             let (status, text) = (Status::ResourceExhausted, over.to_string());
             return call.client.end(Said::Fail { status, text, details: Vec::new() });
         }
-        let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer };
-        let answered = work(&caller, &call.message, &call.client).await;
+        let is_stream = call.method.kind == Kind::Bidi;
+        let grant =
+            (is_stream && api.authenticator.guards(Scope::Clients)).then(Box::<Grant>::default);
+        let grant = grant.as_deref();
+        let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer, grant };
+        // The check comes first, so that a revoked stream sends nothing more.
+        let answered =
+            future::or(caller.until_revoked(), work(&caller, &call.message, &call.client)).await;
         call.client.end(said(answered));
     }
 }

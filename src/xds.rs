@@ -266,6 +266,11 @@ impl Session {
             }
             Event::Due
         };
-        future::or(asked, future::or(changed, due)).await
+        // First, so that a busy stream cannot postpone its revocation.
+        let revocation = async {
+            self.reader.identities_changed().await;
+            Event::Due
+        };
+        future::or(future::or(revocation, asked), future::or(changed, due)).await
     }
 }

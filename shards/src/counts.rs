@@ -35,6 +35,7 @@ pub struct Closes {
     pub starting: u64,
     pub too_slow: u64,
     pub redirected: u64,
+    pub revoked: u64,
     pub stopping: u64,
 }
 

@@ -153,6 +153,7 @@ impl HomeState {
                 self.denied(Waiter { conn, stream }, kind, denial, turn);
             }
             Message::Known { conn, user } => self.known(conn, user),
+            Message::Publisher { conn, user } => self.set_publisher(conn, user),
             Message::WithoutSetup { conn } => self.without_setup(conn),
             Message::ServerCheck { conn, stream } => {
                 self.server_check(Waiter { conn, stream }, turn);
@@ -227,6 +228,7 @@ impl HomeState {
         if self.phase == Phase::Stopping {
             self.reset_some(pushes, turn);
         } else {
+            self.close_revoked(turn);
             self.scan_some(turn);
             // Each module gets half, so that neither delays the pushes of the other for long.
             let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
@@ -256,6 +258,7 @@ impl HomeState {
     fn look_at(&mut self, timer: Timer, tick: Tick, turn: &mut Turn<'_>) {
         match timer {
             Timer::Connection(slot) => self.connection_due(slot, tick, turn),
+            Timer::Rejected(slot) => self.rejected_due(slot, turn),
             Timer::Subscription(index) => self.subscription_due::<Services>(index, tick, turn),
             Timer::Service(index) => self.service_due(index, tick),
             Timer::Fuzzy(slot) => self.fuzzy_due::<Services>(slot, tick),
@@ -277,7 +280,8 @@ impl HomeState {
             _ => {
                 let configs = self.listeners.has_work() || self.config_patterns.has_work();
                 let polls = self.polls.has_work();
-                configs || polls || !self.scans.is_empty() || self.naming_has_work()
+                let scans = !self.scans.is_empty() || self.connection_users.is_sweeping();
+                configs || polls || scans || self.naming_has_work()
             }
         }
     }

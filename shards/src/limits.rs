@@ -392,6 +392,10 @@ pub const SENDERS_RETAINED_MAX: usize = 192;
 /// its connection. Nacos' timeout for the acknowledgement.
 pub const REDIRECT_TIMEOUT_MS: u32 = 3_000;
 
+/// Milliseconds after which a client that could not register or subscribe with its token is made to
+/// reconnect, and so to try again.
+pub const REJECTED_RECONNECT_MS: u64 = 10_000;
+
 /// Milliseconds of a stall of this process after which clients may have failed over: SDK requests
 /// time out after 3 s, and one may have been in flight when the stall began.
 pub const FAILOVER_STALL_MS: u64 = 2_500;

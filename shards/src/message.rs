@@ -74,6 +74,8 @@ pub enum Message<'a> {
     /// The next call creates a long-lived subscription
     /// ([`crate::home::requests::creates_subscription`]) for this authenticated user.
     Known { conn: ConnKey, user: &'a Subject },
+    /// The next call registers ephemeral instances for this authenticated user.
+    Publisher { conn: ConnKey, user: &'a Subject },
     /// The client uses a service of generic gRPC tools, which needs no setup.
     WithoutSetup { conn: ConnKey },
     /// `ServerCheckRequest`, which needs no setup.

@@ -13,6 +13,8 @@ use std::{mem, vec};
 pub enum Timer {
     /// The connection in this slot: setup, silence, detection, congestion, stop.
     Connection(u32),
+    /// The connection in this slot, whose token was rejected: time to make it reconnect.
+    Rejected(u32),
     /// The subscription with this number: ack, coalescing, retry.
     Subscription(u32),
     /// The service with this number: end of its push delay.

@@ -2,27 +2,30 @@
 //!
 //! The core's reactor and its HTTP tasks use it on the same thread, so it needs no lock.
 
+mod revocation;
+
 use super::credentials::Credentials;
 use super::ext_authz::{Asker, ExtAuthz, Question, Reach, Via};
 use super::ldap::PREFIX;
-use super::limits::{PASSWORD_REMEMBERED_MS, PASSWORDS_REMEMBERED_MAX};
+use super::oidc::Unverified;
 use super::oidc::client::Exchange;
 use super::oidc::published::Published;
-use super::oidc::{self, Unverified};
 use super::password::Password;
+use super::password_cache::PasswordCache;
 use super::policy::{Policy, Scope};
 use super::token::{Claims, Signer};
 use super::tokens::{Known, Tokens};
-use super::worker::{Counter, Done, PasswordClient, Work};
+use super::worker::{Attempt, Counter, Done, PasswordClient, Work};
 use crate::clock::{Clock, Epoch};
 use crate::mesh::CoreWaker;
 use nacre_proto::request::Request;
 use nacre_shards::auth::identities::SigningKey;
-use nacre_shards::auth::{self, Action, Denial, Identities, Resource, Subject};
+use nacre_shards::auth::{self, Action, Denial, Fingerprint, Identities, Resource, Subject};
 use nacre_shards::config::table::Tables;
 use nacre_shards::home::requests;
 use nacre_shards::home::requests::config_batch_listen;
 use nacre_shards::time::Now;
+use revocation::Watchers;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -43,6 +46,7 @@ struct Inner {
     ext_authz: Option<ExtAuthz>,
     tables: Arc<Tables>,
     state: RefCell<State>,
+    watchers: Watchers,
 }
 
 struct State {
@@ -52,7 +56,7 @@ struct State {
     /// `None` before the first request.
     signs_since: Option<(u64, u64)>,
     tokens: Tokens,
-    remembered: Remembered,
+    passwords: PasswordCache,
     client: PasswordClient,
     waiting: HashMap<u64, Waiting, ahash::RandomState>,
     counts: Counts,
@@ -97,22 +101,6 @@ struct Waiting {
     waker: Option<Waker>,
 }
 
-/// Passwords that were correct in the last seconds: by keyed digest, with the hash that they
-/// matched.
-struct Remembered {
-    hashers: [ahash::RandomState; 2],
-    known: HashMap<u128, Shown, ahash::RandomState>,
-}
-
-/// A cached correct password.
-struct Shown {
-    /// The local user's hash at that time; empty for an LDAP user.
-    hash: Box<str>,
-    until_ms: u64,
-    /// The name of the authenticated user.
-    user: Rc<str>,
-}
-
 /// Result of identifying a request's sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Who {
@@ -146,6 +134,8 @@ pub struct Login {
     pub ttl_s: u64,
     pub is_administrator: bool,
     pub user: String,
+    /// Whether the token is bound to a row of the user table.
+    pub is_stored: bool,
 }
 
 /// The token that a login returns while authentication is off, as in Nacos.
@@ -170,14 +160,15 @@ impl Authenticator {
             signs: Signs::Nothing,
             signs_since: None,
             tokens: Tokens::default(),
-            remembered: Remembered::new(),
+            passwords: PasswordCache::default(),
             client: PasswordClient::new(counter, core_waker),
             waiting: HashMap::default(),
             counts: Counts::default(),
         };
         let ext_authz = policy.ext_authz.clone().map(ExtAuthz::new);
         let judges = policy.clients || ext_authz.is_some();
-        Self(Rc::new(Inner { policy, judges, ext_authz, tables, state: RefCell::new(state) }))
+        let (state, watchers) = (RefCell::new(state), Watchers::default());
+        Self(Rc::new(Inner { policy, judges, ext_authz, tables, state, watchers }))
     }
 
     pub fn policy(&self) -> &Policy {
@@ -389,10 +380,13 @@ impl Authenticator {
         }
         let pair = credentials.username.zip(credentials.password);
         let Some((user, password)) = pair else { return Err(Denial::Unknown) };
-        let hash = self.hash_of(user).unwrap_or_default();
-        if let Some(who) = state.remembered.who(user, password, &hash, now.tick_ms) {
+        let all = self.identities().now();
+        if let Some(name) =
+            state.passwords.get((user, password), all.fingerprint(user), now.tick_ms)
+        {
+            let claims = Claims::of_password(all.subject(name));
             state.counts.right += 1;
-            return Ok(Who::User(Rc::new(Claims::of_password(&who))));
+            return Ok(Who::User(Rc::new(claims)));
         }
         Ok(Who::MustCompare)
     }
@@ -406,11 +400,13 @@ impl Authenticator {
     ) -> Result<Rc<Known>, Unverified> {
         let now_s = now.unix_ms / 1_000;
         self.refresh_signer(state, all);
-        if let Some(known) = state.tokens.get(token) {
+        // A revoked entry is verified again: a token without a credential claim may be valid for
+        // the new credential.
+        if let Some(known) = state.tokens.get(token).filter(|known| !known.is_revoked(all)) {
             let is_over = known.claims.expires_s < now_s;
             return if is_over { Err(Unverified::Denied(Denial::Expired)) } else { Ok(known) };
         }
-        let claims = self.verify(state, token, now)?;
+        let claims = self.bind(self.verify(state, token, now)?, all).map_err(Unverified::Denied)?;
         Ok(state.tokens.add(token, claims))
     }
 
@@ -459,67 +455,50 @@ impl Authenticator {
         }
     }
 
-    /// The hash that this user's password is compared with; `None` if there is no local password.
-    fn hash_of(&self, user: &str) -> Option<Box<str>> {
-        // The password of an LDAP user is checked by the directory, even if a local one was stored
-        // once.
-        let known = self.identities().now().user(user).map(|user| user.hash.clone());
-        known.filter(|hash| !hash.is_empty() && !self.is_elsewhere(user))
-    }
-
-    /// Compares a name and a password: with the cache, or else on the password thread. Returns the
-    /// user's name, which has a prefix for LDAP users.
-    ///
-    /// # Errors
-    /// They are wrong, or too many comparisons are waiting.
-    pub async fn compare(
-        &self,
-        user: &str,
-        password: &str,
-        from: IpAddr,
-    ) -> Result<Rc<str>, Denial> {
-        let now = self.now();
+    /// Verifies a name and a password on the password thread, and caches a success.
+    async fn compare(&self, name: &str, password: &str, from: IpAddr) -> Result<Subject, Denial> {
         if !self.0.policy.has_local_users() {
             return Err(Denial::Unknown);
         }
-        let hash = self.hash_of(user);
-        {
-            let mut state = self.0.state.borrow_mut();
-            let known = hash.as_deref().unwrap_or_default();
-            if let Some(who) = state.remembered.who(user, password, known, now.tick_ms) {
-                state.counts.right += 1;
-                return Ok(who);
-            }
-        }
-        let work = Work::Check {
-            user: user.into(),
-            password: Password(password.to_owned()),
-            hash: hash.clone(),
-            from,
-            now_ms: now.tick_ms,
+        let now_ms = self.now().tick_ms;
+        let (hash, credential) = {
+            let all = self.identities().now();
+            // The directory checks an LDAP user's password, even if a local one was stored once.
+            let local = all.user(name).filter(|_| !self.is_elsewhere(name));
+            (local.map(|user| Box::from(&*user.hash)), all.fingerprint(name))
         };
-        let done = self.on_the_thread(work).await;
-        let mut state = self.0.state.borrow_mut();
+        let attempt = Attempt {
+            user: name.into(),
+            password: Password(password.to_owned()),
+            hash,
+            from,
+            now_ms,
+        };
+        let done = self.on_the_thread(Work::Check(attempt)).await;
+        let (mut state, all) = (self.0.state.borrow_mut(), self.identities().now());
         let (count, outcome) = match done {
-            Some(Done::Right) => (&mut state.counts.right, Ok(user.into())),
-            Some(Done::OfDirectory) => (&mut state.counts.right, Ok(self.of_directory(user))),
+            // The password may have been reset during the comparison.
+            Some(Done::Right) if all.fingerprint(name) == credential => {
+                (&mut state.counts.right, Ok(name.into()))
+            }
+            Some(Done::OfDirectory) => (&mut state.counts.right, Ok(self.of_directory(name))),
             Some(Done::Unreachable) => (&mut state.counts.busy, Err(Denial::Unreachable)),
             Some(Done::Throttled) => (&mut state.counts.throttled, Err(Denial::Throttled)),
             Some(_) => (&mut state.counts.wrong, Err(Denial::Unknown)),
             None => (&mut state.counts.busy, Err(Denial::Busy)),
         };
         *count += 1;
-        if let Ok(who) = &outcome {
-            let (hash, until_ms) = (hash.unwrap_or_default(), now.tick_ms + PASSWORD_REMEMBERED_MS);
-            let shown = Shown { hash, until_ms, user: Rc::clone(who) };
-            state.remembered.add(user, password, shown, now.tick_ms);
-        }
-        outcome
+        let user: Box<str> = outcome?;
+        let subject = all.subject(&user);
+        // The cache time starts now: the directory may have taken longer than it lasts.
+        let now_ms = state.clock.tick().now.tick_ms;
+        state.passwords.add((name, password), credential, user, now_ms);
+        Ok(subject)
     }
 
     /// The local name of an LDAP user.
-    fn of_directory(&self, user: &str) -> Rc<str> {
-        self.0.policy.directory.as_ref().map_or(user.into(), |place| place.name_of(user).into())
+    fn of_directory(&self, user: &str) -> Box<str> {
+        self.0.policy.directory.as_ref().map_or(user.into(), |ldap| ldap.name_of(user).into())
     }
 
     /// Hashes a new password.
@@ -546,9 +525,17 @@ impl Authenticator {
         if !self.0.policy.guards_any() {
             let user = credentials.username.unwrap_or_default().to_owned();
             let token = DISABLED_TOKEN.to_owned();
-            return Ok(Login { token, ttl_s, is_administrator: false, user });
+            return Ok(Login { token, ttl_s, is_administrator: false, user, is_stored: false });
         }
-        let claims = self.prove(credentials, from).await?;
+        let claims = match self.prove(credentials, from).await {
+            // A client may send its old token along with the new password.
+            Err(Denial::Revoked | Denial::Expired | Denial::Forbidden)
+                if credentials.password.is_some() =>
+            {
+                self.prove(&credentials.without_token(), from).await?
+            }
+            claims => claims?,
+        };
         let user = claims.user.clone();
         // Whom a provider vouches for until some time cannot make that longer here.
         let until_s = if claims.is_of_provider() { claims.expires_s } else { u64::MAX };
@@ -561,8 +548,9 @@ impl Authenticator {
         let now_s = self.now().unix_ms / 1_000;
         let expires_s = self.0.policy.expires_s(now_s).min(until_s);
         let token = self.issue(user, expires_s)?;
+        let is_stored = user.credential.is_some_and(|it| it != Fingerprint::ABSENT);
         let (ttl_s, user) = (expires_s.saturating_sub(now_s), user.name.to_string());
-        Ok(Login { token, ttl_s, is_administrator, user })
+        Ok(Login { token, ttl_s, is_administrator, user, is_stored })
     }
 
     /// Issues a token for the user whom the identity provider has sent back with a code.
@@ -607,8 +595,7 @@ impl Authenticator {
             Who::MustCompare => {
                 let user = credentials.username.unwrap_or_default();
                 let password = credentials.password.unwrap_or_default();
-                let who = self.compare(user, password, from).await?;
-                Ok(Rc::new(Claims::of_password(&who)))
+                Ok(Rc::new(Claims::of_password(self.compare(user, password, from).await?)))
             }
             Who::MustAsk => {
                 self.on_the_thread(Work::Learn).await.ok_or(Denial::Busy)?;
@@ -645,7 +632,7 @@ impl Authenticator {
 
     /// Whether this is a user of a directory or an identity provider, who has no password here.
     pub fn is_elsewhere(&self, user: &str) -> bool {
-        self.is_of_directory(user) || self.0.policy.oidc.is_some() && user.starts_with(oidc::PREFIX)
+        self.0.policy.is_external(user)
     }
 
     /// Whether this is an LDAP user.
@@ -688,15 +675,15 @@ impl Authenticator {
         .await
     }
 
-    /// Passes results of the password thread to the tasks that wait for them; called once a turn.
-    /// Returns their number.
+    /// Wakes the tasks that wait for a worker's result or for a change of the identity table;
+    /// called once a turn. Returns their number.
     pub fn collect(&self) -> usize {
+        let mut taken = self.wake_watchers();
         let mut state = self.0.state.borrow_mut();
         if state.client.is_idle() {
-            return 0;
+            return taken;
         }
         let mut wakers = Vec::new();
-        let mut taken = 0;
         while let Some((ticket, done)) = state.client.take() {
             taken += 1;
             if let Some(waiting) = state.waiting.get_mut(&ticket) {
@@ -736,36 +723,6 @@ struct Left<'a> {
 impl Drop for Left<'_> {
     fn drop(&mut self) {
         self.authenticator.0.state.borrow_mut().waiting.remove(&self.ticket);
-    }
-}
-
-impl Remembered {
-    fn new() -> Self {
-        let hashers = [ahash::RandomState::new(), ahash::RandomState::new()];
-        Self { hashers, known: HashMap::default() }
-    }
-
-    /// 128 bits under two random keys: an attacker cannot construct a collision.
-    fn digest(&self, user: &str, password: &str) -> u128 {
-        let [high, low] = self.hashers.each_ref().map(|hasher| hasher.hash_one((user, password)));
-        u128::from(high) << 64 | u128::from(low)
-    }
-
-    /// The cached user, if the password matched the hash that is current now.
-    fn who(&self, user: &str, password: &str, hash: &str, now_ms: u64) -> Option<Rc<str>> {
-        let shown = self.known.get(&self.digest(user, password))?;
-        (*shown.hash == *hash && now_ms < shown.until_ms).then(|| Rc::clone(&shown.user))
-    }
-
-    fn add(&mut self, user: &str, password: &str, shown: Shown, now_ms: u64) {
-        if self.known.len() >= PASSWORDS_REMEMBERED_MAX {
-            self.known.retain(|_, shown| now_ms < shown.until_ms);
-            if self.known.len() >= PASSWORDS_REMEMBERED_MAX {
-                self.known.clear();
-            }
-        }
-        let digest = self.digest(user, password);
-        self.known.insert(digest, shown);
     }
 }
 

@@ -71,6 +71,10 @@ impl<'a> Credentials<'a> {
         Kept([self.token(), self.username, self.password].map(|text| text.map(Into::into)))
     }
 
+    pub fn without_token(&self) -> Self {
+        Self { bearer: None, token: None, ..*self }
+    }
+
     /// The token: `Authorization` before `accessToken`.
     pub fn token(&self) -> Option<&'a str> {
         self.bearer.or(self.token)

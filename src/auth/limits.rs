@@ -1,5 +1,7 @@
 //! Limits of authentication, with their units and reasons.
 
+use std::time::Duration;
+
 /// Bytes of a token. Our own have some 200, and more with the roles of an identity provider; other
 /// issuers' tokens, signed with the same key, may be longer.
 pub const TOKEN_BYTES_MAX: usize = 16_384;
@@ -44,23 +46,38 @@ pub const ADDRESS_FAILURE_MS: u64 = 1_000;
 /// share an entry.
 pub const FAILURE_PLACES: usize = 16_384;
 
-/// Bytes of one response of an LDAP directory. Entries are requested without attributes.
-pub const DIRECTORY_ANSWER_BYTES_MAX: usize = 65_536;
+/// User names with a credential baseline: as many as fit one switch entry. Tokens without a
+/// credential claim are rejected for further names.
+pub const BASELINES_MAX: usize = 1_500;
 
-/// Messages in the response to one search: two entries, the result, and references to other
-/// directories.
+/// Interval after which baselines that could not be stored are proposed again.
+pub const BASELINES_RETRY: Duration = Duration::from_secs(5);
+
+/// Administrators who are checked for well-known passwords, at 50 ms for each guess.
+pub const KNOWN_PASSWORD_USERS_MAX: usize = 64;
+
+/// Concurrent LDAP logins of a node, each on its own thread. Further ones get 503. A core holds 64
+/// gRPC calls for authentication, so a hung directory leaves room for local users.
+pub const DIRECTORY_LOGINS_MAX: usize = 32;
+
+/// Messages in the response to one search: two entries, and references to other servers.
 pub const DIRECTORY_ANSWERS_MAX: usize = 16;
+
+/// Referrals that one login follows. This also ends referral loops.
+pub const DIRECTORY_REFERRALS_MAX: usize = 4;
+
+/// The deadline of a login, in LDAP timeouts, plus one for each configured server.
+pub const DIRECTORY_DEADLINE_TIMEOUTS: u32 = 2;
 
 /// Bytes of a name or a password that is sent to an LDAP directory. The longest e-mail address has
 /// 254.
 pub const DIRECTORY_TEXT_BYTES_MAX: usize = 1_024;
 
-/// Addresses of the directory's host name that are tried, one after the other.
-pub const DIRECTORY_TRIES_MAX: usize = 2;
-
-/// Pause after a failed connection to the directory, milliseconds: one login a second waits for it,
-/// instead of all of them in turn.
+/// How long logins skip an LDAP server after it has failed, milliseconds.
 pub const DIRECTORY_REST_MS: u64 = 1_000;
+
+/// Jobs that wait for the identity provider's thread. Further ones get 503.
+pub const PROVIDER_JOBS_MAX: usize = 32;
 
 /// Bytes of a token of an identity provider. Those with many groups have some 8,000.
 pub const PROVIDER_TOKEN_BYTES_MAX: usize = 16_384;
@@ -71,7 +88,7 @@ pub const PROVIDER_ANSWER_BYTES_MAX: u64 = 262_144;
 /// Keys of a provider that are used; further ones are ignored. Providers have two or three.
 pub const PROVIDER_KEYS_MAX: usize = 32;
 
-/// How long one question to a provider may take, milliseconds. Passwords wait meanwhile.
+/// Timeout of one request to the provider, and of a job's wait in its queue, milliseconds.
 pub const PROVIDER_TIMEOUT_MS: u64 = 3_000;
 
 /// Pause after a failed question to a provider, and between two questions for unknown keys,

@@ -4,7 +4,7 @@
 //! taken. Each core verifies these with the provider's published keys. People log in to the console
 //! with the authorization code flow and PKCE; they then get a token of this server.
 //!
-//! Only the password thread talks to the provider (`client`). What it has learned is in [`Oidc`],
+//! One thread talks to the provider (`client`). What it has learned is in [`Oidc`],
 //! which all cores read.
 
 pub mod attempt;

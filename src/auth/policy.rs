@@ -1,10 +1,12 @@
 //! Which parts of a node require authentication, and the token settings (`auth.md` 1). Shared by
 //! all cores.
 
+use super::baselines::UnboundTokens;
 use super::ext_authz;
 use super::keys::Keys;
-use super::ldap::Place;
-use super::oidc::Oidc;
+use super::known_passwords::KnownPasswords;
+use super::ldap::{self, LdapConfig};
+use super::oidc::{self, Oidc};
 use std::sync::Arc;
 
 /// A group of operations with its own switch for authentication.
@@ -28,14 +30,17 @@ pub struct Policy {
     pub token_ttl_s: u64,
     /// Logins of a user get the same token until a tenth of its lifetime is left.
     pub token_cache: bool,
+    pub unbound_tokens: UnboundTokens,
     /// The LDAP directory, if users are looked up there as well.
-    pub directory: Option<Place>,
+    pub directory: Option<LdapConfig>,
     /// The identity provider, if users come from there.
     pub oidc: Option<Arc<Oidc>>,
     /// The policy service that is asked as well.
     pub ext_authz: Option<Arc<ext_authz::Rules>>,
     /// The key from the settings; without one the replicated key is used.
     pub keys: Arc<Keys>,
+    /// The result of the check for well-known passwords.
+    pub known_passwords: Arc<KnownPasswords>,
 }
 
 impl Policy {
@@ -56,6 +61,13 @@ impl Policy {
     /// Whether users of this server may log in, besides those of an identity provider.
     pub fn has_local_users(&self) -> bool {
         self.oidc.as_ref().is_none_or(|oidc| oidc.rules.local_users)
+    }
+
+    /// Whether a name belongs to the LDAP directory or the identity provider, and so has no local
+    /// password.
+    pub fn is_external(&self, user: &str) -> bool {
+        self.directory.is_some() && user.starts_with(ldap::PREFIX)
+            || self.oidc.is_some() && user.starts_with(oidc::PREFIX)
     }
 
     /// Expiry of a token that is issued now, unix seconds. With `token_cache` the expiry is rounded

@@ -1,4 +1,4 @@
-//! Limits password guessing, by user and by address. Used by the password thread only.
+//! Limits password guessing, by user and by address. Shared by the workers of a node.
 
 use super::limits::{
     ADDRESS_FAILURE_MS, ADDRESS_FAILURES, FAILURE_PLACES, USER_FAILURE_MS, USER_FAILURES,
@@ -6,12 +6,13 @@ use super::limits::{
 use ahash::RandomState;
 use std::hash::Hash;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Failure counters in a table of fixed size; keys with the same hash share an entry.
 #[derive(Debug)]
 struct Failures {
     /// For each entry, the time until which its failures count, in `tick_ms`.
-    over_ms: Box<[u64]>,
+    over_ms: Box<[AtomicU64]>,
     /// How long one failure counts.
     each_ms: u64,
     /// Number of failures before attempts are refused.
@@ -20,7 +21,7 @@ struct Failures {
 
 impl Failures {
     fn new(allowed: u64, each_ms: u64) -> Self {
-        Self { over_ms: vec![0; FAILURE_PLACES].into(), each_ms, allowed }
+        Self { over_ms: (0..FAILURE_PLACES).map(|_| AtomicU64::new(0)).collect(), each_ms, allowed }
     }
 
     fn place(&self, hash: u64) -> usize {
@@ -28,13 +29,14 @@ impl Failures {
     }
 
     fn has_room(&self, hash: u64, now_ms: u64) -> bool {
-        let ahead = self.over_ms[self.place(hash)].saturating_sub(now_ms);
+        let ahead = self.over_ms[self.place(hash)].load(Relaxed).saturating_sub(now_ms);
         ahead <= (self.allowed - 1) * self.each_ms
     }
 
-    fn failed(&mut self, hash: u64, now_ms: u64) {
-        let place = self.place(hash);
-        self.over_ms[place] = self.over_ms[place].max(now_ms) + self.each_ms;
+    fn failed(&self, hash: u64, now_ms: u64) {
+        let over_ms = &self.over_ms[self.place(hash)];
+        over_ms.fetch_max(now_ms, Relaxed);
+        over_ms.fetch_add(self.each_ms, Relaxed);
     }
 }
 
@@ -64,7 +66,7 @@ impl Throttle {
     }
 
     /// Records a failed attempt.
-    pub fn failed(&mut self, user: &str, from: IpAddr, now_ms: u64) {
+    pub fn failed(&self, user: &str, from: IpAddr, now_ms: u64) {
         let (user, from) = (self.hash(user), self.hash(network(from)));
         self.users.failed(user, now_ms);
         self.addresses.failed(from, now_ms);
@@ -96,7 +98,7 @@ mod tests {
 
     #[test]
     fn a_user_is_guessed_at_slowly_from_however_many_addresses() {
-        let mut throttle = Throttle::default();
+        let throttle = Throttle::default();
         let mut tried = 0;
         // One attempt every 100 ms for a minute, each from another address.
         for at in 0..600 {
@@ -112,7 +114,7 @@ mod tests {
 
     #[test]
     fn an_address_guesses_slowly_at_however_many_users() {
-        let mut throttle = Throttle::default();
+        let throttle = Throttle::default();
         let mut tried = 0;
         for at in 0..600 {
             let user = format!("u{at}");

@@ -7,7 +7,7 @@ use base64::alphabet;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use hmac::{Hmac, Mac};
-use nacre_shards::auth::{Denial, Subject};
+use nacre_shards::auth::{Denial, Fingerprint, Subject};
 use serde::{Deserialize, Serialize};
 use sha2::{Sha256, Sha384, Sha512};
 use std::fmt;
@@ -45,14 +45,14 @@ pub fn is_published(text: &str) -> bool {
 pub fn key_of_setting(text: &str) -> Result<Vec<u8>, &'static str> {
     let text = text.trim();
     if is_published(text) {
-        return Err("it was published, and anybody could sign with it");
+        return Err("the key was published, so anyone can forge tokens with it");
     }
-    let key = SETTING.decode(text).map_err(|_| "it is not Base64")?;
+    let key = SETTING.decode(text).map_err(|_| "the key is not Base64")?;
     if key.len() < KEY_BYTES_MIN {
-        return Err("it is shorter than 32 bytes once decoded");
+        return Err("the key is shorter than 32 bytes once decoded");
     }
     if key.iter().all(|byte| *byte == key[0]) {
-        return Err("all its bytes are the same");
+        return Err("the key is trivial: all its bytes are the same");
     }
     Ok(key)
 }
@@ -83,9 +83,9 @@ pub struct Claims {
 }
 
 impl Claims {
-    /// Of somebody whose password was right just now.
-    pub fn of_password(user: &str) -> Self {
-        Self { user: user.into(), expires_s: u64::MAX }
+    /// The claims of a user whose password has just been verified.
+    pub fn of_password(user: Subject) -> Self {
+        Self { user, expires_s: u64::MAX }
     }
 
     /// Whether an identity provider vouches for the user.
@@ -101,6 +101,9 @@ struct Payload<'a> {
     /// Of a user whom an identity provider vouches for.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     nacre_roles: &'a [Box<str>],
+    /// The fingerprint of the user's credential, as 16 hexadecimal digits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nacre_cred: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -112,6 +115,7 @@ struct Received {
     nbf: u64,
     #[serde(default)]
     nacre_roles: Box<[Box<str>]>,
+    nacre_cred: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -157,7 +161,9 @@ impl Signer {
 
     /// Issues a token for this user.
     pub fn issue(&self, user: &Subject, expires_s: u64) -> String {
-        let payload = Payload { sub: &user.name, exp: expires_s, nacre_roles: &user.roles };
+        let nacre_cred = user.credential.map(|Fingerprint(number)| format!("{number:016x}"));
+        let payload =
+            Payload { sub: &user.name, exp: expires_s, nacre_roles: &user.roles, nacre_cred };
         let payload = serde_json::to_vec(&payload).expect("text and a number are JSON");
         let mut token = format!("{}.{}", self.header(), URL_SAFE_NO_PAD.encode(payload));
         let signature = self.sign(token.as_bytes());
@@ -172,14 +178,16 @@ impl Signer {
     /// # Errors
     /// The token is not signed with this key, has expired, or is not valid yet.
     pub fn verify(&self, token: &str, now_s: u64) -> Result<Claims, Denial> {
-        let Received { sub, exp, nbf, nacre_roles } = self.received(token)?;
+        let Received { sub, exp, nbf, nacre_roles, nacre_cred } = self.received(token)?;
         // Both the first and the last second are valid, as in Nacos.
         if exp < now_s {
             Err(Denial::Expired)
         } else if now_s < nbf {
             Err(Denial::Invalid)
         } else {
-            let user = Subject { name: sub.into(), roles: nacre_roles };
+            let number = nacre_cred.map(|digits| u64::from_str_radix(&digits, 16)).transpose();
+            let credential = number.map_err(|_| Denial::Invalid)?.map(Fingerprint);
+            let user = Subject { name: sub.into(), roles: nacre_roles, credential };
             Ok(Claims { user, expires_s: exp })
         }
     }

@@ -3,7 +3,7 @@
 use super::limits::TOKENS_PER_GENERATION_MAX;
 use super::token::Claims;
 use nacre_shards::auth::{Action, Denial, Granted, Identities, Resource};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher};
 use std::rc::Rc;
@@ -15,11 +15,22 @@ type Generation = HashMap<Box<str>, Rc<Known>, TailState>;
 pub struct Known {
     pub claims: Rc<Claims>,
     granted: RefCell<Option<Granted>>,
+    /// The epoch of the latest identity table in which the user was not revoked.
+    valid_in: Cell<Option<u64>>,
 }
 
 impl Known {
     pub fn new(claims: Rc<Claims>) -> Self {
-        Self { claims, granted: RefCell::new(None) }
+        Self { claims, granted: RefCell::new(None), valid_in: Cell::new(None) }
+    }
+
+    /// Whether the token is revoked. Costs one comparison unless the table has changed.
+    pub fn is_revoked(&self, all: &Identities) -> bool {
+        let epoch = Some(all.epoch());
+        if self.valid_in.get() != epoch && !all.is_revoked(&self.claims.user) {
+            self.valid_in.set(epoch);
+        }
+        self.valid_in.get() != epoch
     }
 
     /// Decides by the given table. Cached rights are computed again if the table has changed.

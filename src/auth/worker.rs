@@ -1,11 +1,13 @@
-//! The thread that compares passwords and asks directories and identity providers, and each core's
-//! connection to it.
+//! The workers that do the blocking part of authentication, and each core's connection to them.
 //!
-//! At most [`PASSWORD_JOBS_MAX`] jobs wait on the whole node. The thread has no user table: each
-//! job brings the hash to compare with.
+//! One thread compares passwords, one talks to the identity provider, and each LDAP login gets its
+//! own. So no external service delays local logins or another service. The workers have no user
+//! table: each job brings the hash to compare with.
 
 use super::ldap::{Directory, Verdict};
-use super::limits::PASSWORD_JOBS_MAX;
+use super::limits::{
+    DIRECTORY_LOGINS_MAX, PASSWORD_JOBS_MAX, PROVIDER_JOBS_MAX, PROVIDER_TIMEOUT_MS,
+};
 use super::oidc::client::{Client, Exchange};
 use super::password::{self, Password};
 use super::throttle::Throttle;
@@ -16,27 +18,38 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::thread;
 use std::time::Duration;
 
-/// A job for the password thread.
+/// Jobs that can be unfinished: those in both queues, and those in progress.
+const UNFINISHED_MAX: usize = PASSWORD_JOBS_MAX + PROVIDER_JOBS_MAX + DIRECTORY_LOGINS_MAX + 2;
+
+/// A login with a name and a password.
+#[derive(Debug, Clone)]
+pub struct Attempt {
+    pub user: Box<str>,
+    pub password: Password,
+    /// `None`: there is no local user of this name.
+    pub hash: Option<Box<str>>,
+    pub from: IpAddr,
+    /// Time of the attempt, used to throttle failures.
+    pub now_ms: u64,
+}
+
+/// A job for a worker.
 #[derive(Debug)]
 pub enum Work {
-    /// Check a user's password.
-    Check {
-        user: Box<str>,
-        password: Password,
-        /// `None`: there is no local user of this name.
-        hash: Option<Box<str>>,
-        from: IpAddr,
-        /// Time of the attempt, used to throttle failures.
-        now_ms: u64,
-    },
+    Check(Attempt),
     /// Hash a new password.
     Hash(Password),
     /// Fetch the keys of the identity provider.
     Learn,
     /// Finish a login at the identity provider.
-    Exchange { brought: Exchange, from: IpAddr, now_ms: u64 },
+    Exchange {
+        brought: Exchange,
+        from: IpAddr,
+        now_ms: u64,
+    },
 }
 
 /// Result of a job.
@@ -52,8 +65,8 @@ pub enum Done {
     Throttled,
     /// `None`: the password is not valid, see [`password::check`].
     Hashed(Option<String>),
-    /// Whether the identity provider has answered.
-    Learnt(bool),
+    /// The identity provider's keys are as recent as they can be.
+    Learnt,
     /// The user whom the identity provider vouches for.
     Exchanged(Result<Claims, Denial>),
 }
@@ -73,97 +86,170 @@ struct Results {
     core_waker: Arc<CoreWaker>,
 }
 
-/// Sends jobs to the thread; every core has one.
-#[derive(Debug, Clone)]
-pub struct Counter(SyncSender<Job>);
+impl Results {
+    fn send(&self, ticket: u64, done: Done) {
+        // Sending fails only if the core has ended: there is room for all unfinished jobs.
+        if self.sender.try_send((ticket, done)).is_ok() {
+            self.finished.fetch_add(1, Ordering::Release);
+            self.core_waker.wake_if_asleep();
+        }
+    }
+}
 
-/// The thread's queue of jobs.
+/// Sends jobs to the workers; every core has one.
+#[derive(Debug, Clone)]
+pub struct Counter {
+    passwords: SyncSender<Job>,
+    provider: Option<SyncSender<Job>>,
+}
+
+/// A worker's queue. The worker ends when every [`Counter`] is dropped.
 #[derive(Debug)]
 pub struct Inbox(Receiver<Job>);
 
-/// Creates the queue. The thread ends when every [`Counter`] is dropped.
+/// Creates the queue of the password thread.
 pub fn pair() -> (Counter, Inbox) {
-    let (sender, receiver) = sync_channel(PASSWORD_JOBS_MAX);
-    (Counter(sender), Inbox(receiver))
+    let (passwords, receiver) = sync_channel(PASSWORD_JOBS_MAX);
+    (Counter { passwords, provider: None }, Inbox(receiver))
 }
 
-/// Whom the thread asks about users, besides the hashes that jobs bring.
-#[derive(Debug, Default)]
-pub struct Elsewhere {
-    pub directory: Option<Directory>,
-    pub provider: Option<Client>,
+impl Counter {
+    /// Creates the queue of the identity provider's thread.
+    pub fn add_provider(&mut self) -> Inbox {
+        let (sender, receiver) = sync_channel(PROVIDER_JOBS_MAX);
+        self.provider = Some(sender);
+        Inbox(receiver)
+    }
 }
 
-/// The thread's main loop, started by `boot`. Calls `meanwhile` after each job, and at least once
-/// per `every`, for other blocking work that must not run on a core.
-pub fn run(inbox: Inbox, mut elsewhere: Elsewhere, every: Duration, mut meanwhile: impl FnMut()) {
-    let mut throttle = Throttle::default();
-    loop {
+impl Inbox {
+    /// Passes each job to `handle`, and `None` when there was none for `idle`.
+    fn serve(&self, idle: Duration, mut handle: impl FnMut(Option<Job>)) {
+        handle(None);
+        loop {
+            match self.0.recv_timeout(idle) {
+                Err(RecvTimeoutError::Disconnected) => return,
+                job => handle(job.ok()),
+            }
+        }
+    }
+}
+
+/// The main loop of the password thread. Calls `meanwhile` after each job, and at least once per
+/// `every`, for other blocking work that must not run on a core.
+pub fn run(
+    inbox: Inbox,
+    throttle: &Arc<Throttle>,
+    directory: Option<&Arc<Directory>>,
+    every: Duration,
+    mut meanwhile: impl FnMut(),
+) {
+    inbox.serve(every, |job| {
+        match job {
+            Some(Job { ticket, work: Work::Hash(Password(password)), results }) => {
+                results.send(ticket, Done::Hashed(password::hash(&password)));
+            }
+            Some(Job { ticket, work: Work::Check(attempt), results }) => {
+                match (check_locally(&attempt, throttle), directory) {
+                    (Done::Wrong, Some(directory)) => {
+                        check_in_directory(attempt, directory, throttle, (ticket, results));
+                    }
+                    (done, _) => results.send(ticket, attempt.finish(done, throttle)),
+                }
+            }
+            _ => {}
+        }
         meanwhile();
-        if let Some(provider) = &mut elsewhere.provider {
-            provider.keep_fresh();
-        }
-        let Job { ticket, work, results } = match inbox.0.recv_timeout(every) {
-            Ok(job) => job,
-            Err(RecvTimeoutError::Timeout) => continue,
-            Err(RecvTimeoutError::Disconnected) => return,
+    });
+}
+
+fn check_locally(attempt: &Attempt, throttle: &Throttle) -> Done {
+    if !throttle.admits(&attempt.user, attempt.from, attempt.now_ms) {
+        Done::Throttled
+    } else if password::matches(&attempt.password.0, attempt.hash.as_deref()) {
+        Done::Right
+    } else {
+        Done::Wrong
+    }
+}
+
+/// Starts a thread that checks the attempt in the directory and sends the result.
+fn check_in_directory(
+    attempt: Attempt,
+    directory: &Arc<Directory>,
+    throttle: &Arc<Throttle>,
+    (ticket, results): (u64, Results),
+) {
+    let thread = directory.reserve().and_then(|permit| {
+        let (attempt, throttle, results) = (attempt.clone(), throttle.clone(), results.clone());
+        let login = move || {
+            let done = match permit.check(&attempt.user, &attempt.password.0) {
+                Verdict::Right => Done::OfDirectory,
+                Verdict::Wrong => Done::Wrong,
+                Verdict::Unreachable => Done::Unreachable,
+            };
+            results.send(ticket, attempt.finish(done, &throttle));
         };
-        let done = carry_out(work, &mut throttle, &mut elsewhere);
-        // Sending fails only if the core has ended: there is room for all jobs that can be
-        // unfinished.
-        if results.sender.try_send((ticket, done)).is_ok() {
-            results.finished.fetch_add(1, Ordering::Release);
-            results.core_waker.wake_if_asleep();
-        }
+        thread::Builder::new().name("ldap".to_owned()).spawn(login).ok()
+    });
+    if thread.is_none() {
+        results.send(ticket, attempt.finish(Done::Unreachable, throttle));
     }
 }
 
-fn carry_out(work: Work, throttle: &mut Throttle, elsewhere: &mut Elsewhere) -> Done {
-    match work {
-        Work::Hash(Password(password)) => Done::Hashed(password::hash(&password)),
-        Work::Check { user, password, hash, from, now_ms } => {
-            if !throttle.admits(&user, from, now_ms) {
-                return Done::Throttled;
-            }
-            if password::matches(&password.0, hash.as_deref()) {
-                return Done::Right;
-            }
-            let ask = |directory: &mut Directory| directory.check(&user, &password.0, now_ms);
-            match elsewhere.directory.as_mut().map(ask) {
-                Some(Verdict::Right) => return Done::OfDirectory,
-                Some(Verdict::Unreachable) => return Done::Unreachable,
-                Some(Verdict::Wrong) | None => {}
-            }
-            throttle.failed(&user, from, now_ms);
-            Done::Wrong
+impl Attempt {
+    /// Counts a failure. A wrong local password is one even while the directory is unreachable:
+    /// otherwise an outage would allow unlimited guessing.
+    fn finish(&self, done: Done, throttle: &Throttle) -> Done {
+        if done == Done::Wrong || done == Done::Unreachable && self.hash.is_some() {
+            throttle.failed(&self.user, self.from, self.now_ms);
         }
-        Work::Learn => Done::Learnt(elsewhere.provider.as_mut().is_some_and(Client::learn)),
-        Work::Exchange { brought, from, now_ms } => {
-            Done::Exchanged(exchange(&brought, (from, now_ms), throttle, elsewhere))
-        }
+        done
     }
 }
 
-/// Codes are throttled as passwords are, since each one costs a question to the provider.
+/// The main loop of the identity provider's thread. Checks the age of its keys once per `every`.
+pub fn run_provider(inbox: Inbox, throttle: &Throttle, mut provider: Client, every: Duration) {
+    inbox.serve(every, |job| {
+        match job {
+            Some(Job { ticket, work: Work::Learn, results }) => {
+                provider.learn_unless_recent();
+                results.send(ticket, Done::Learnt);
+            }
+            Some(Job { ticket, work: Work::Exchange { brought, from, now_ms }, results }) => {
+                let outcome = exchange(&brought, (from, now_ms), throttle, &mut provider);
+                results.send(ticket, Done::Exchanged(outcome));
+            }
+            _ => {}
+        }
+        provider.keep_fresh();
+    });
+}
+
+/// Authorization codes are throttled like passwords, since each costs a request to the provider.
 fn exchange(
     brought: &Exchange,
     (from, now_ms): (IpAddr, u64),
-    throttle: &mut Throttle,
-    elsewhere: &mut Elsewhere,
+    throttle: &Throttle,
+    provider: &mut Client,
 ) -> Result<Claims, Denial> {
-    let provider = elsewhere.provider.as_mut().ok_or(Denial::Invalid)?;
+    // Without this deadline, every queued login would add its timeout to the wait of the next.
+    if provider.now_ms() >= now_ms + PROVIDER_TIMEOUT_MS {
+        return Err(Denial::NoProvider);
+    }
     let user = from.to_string();
     if !throttle.admits(&user, from, now_ms) {
         return Err(Denial::Throttled);
     }
     let outcome = provider.exchange(brought);
-    if outcome.is_err() {
+    // An outage must not throttle the local logins from this address.
+    if outcome.as_ref().is_err_and(|denial| *denial != Denial::NoProvider) {
         throttle.failed(&user, from, now_ms);
     }
     outcome
 }
 
-/// One core's connection to the password thread.
+/// One core's connection to the workers.
 #[derive(Debug)]
 pub struct PasswordClient {
     counter: Counter,
@@ -176,17 +262,20 @@ pub struct PasswordClient {
 impl PasswordClient {
     /// `core_waker` wakes the core when a result has arrived.
     pub fn new(counter: Counter, core_waker: Arc<CoreWaker>) -> Self {
-        // The queue's jobs, and the one that the thread is working on.
-        let (sender, arrived) = sync_channel(PASSWORD_JOBS_MAX + 1);
+        let (sender, arrived) = sync_channel(UNFINISHED_MAX);
         let results = Results { sender, finished: Arc::default(), core_waker };
         Self { counter, results, arrived, taken: 0, next: 0 }
     }
 
     /// Submits a job and returns its ticket. `None`: the queue is full, or the thread has ended.
     pub fn submit(&mut self, work: Work) -> Option<u64> {
+        let queue = match work {
+            Work::Check(_) | Work::Hash(_) => &self.counter.passwords,
+            Work::Learn | Work::Exchange { .. } => self.counter.provider.as_ref()?,
+        };
         self.next += 1;
         let job = Job { ticket: self.next, work, results: self.results.clone() };
-        self.counter.0.try_send(job).ok().map(|()| self.next)
+        queue.try_send(job).ok().map(|()| self.next)
     }
 
     /// The next result, with its ticket.
@@ -213,7 +302,11 @@ mod tests {
     }
 
     fn check(password: &str, hash: Option<&str>, now_ms: u64) -> Work {
-        Work::Check {
+        Work::Check(attempt(password, hash, now_ms))
+    }
+
+    fn attempt(password: &str, hash: Option<&str>, now_ms: u64) -> Attempt {
+        Attempt {
             user: "u".into(),
             password: Password(password.to_owned()),
             hash: hash.map(Into::into),
@@ -246,7 +339,7 @@ mod tests {
         assert!(client.is_idle());
         let PasswordClient { counter, results, arrived, taken, next } = client;
         drop(counter);
-        run(inbox, Elsewhere::default(), Duration::from_secs(1), || {});
+        run(inbox, &Arc::default(), None, Duration::from_secs(1), || {});
         let mut client = PasswordClient { counter: pair().0, results, arrived, taken, next };
         let expected = [Done::Right, Done::Wrong, Done::Wrong, Done::Hashed(None)];
         for (ticket, expected) in tickets.into_iter().zip(expected) {
@@ -258,15 +351,14 @@ mod tests {
 
     #[test]
     fn guessing_is_slowed_down_even_with_the_right_one() {
-        let mut throttle = Throttle::default();
+        let throttle = Throttle::default();
         for _ in 0..super::super::limits::USER_FAILURES {
             throttle.failed("u", IpAddr::from([192, 0, 2, 1]), 0);
         }
         let hashed = password::hash("right").unwrap();
-        let mut nobody = Elsewhere::default();
-        let early = carry_out(check("right", Some(&hashed), 0), &mut throttle, &mut nobody);
+        let early = check_locally(&attempt("right", Some(&hashed), 0), &throttle);
         assert_eq!(early, Done::Throttled);
-        let later = carry_out(check("right", Some(&hashed), 60_000), &mut throttle, &mut nobody);
+        let later = check_locally(&attempt("right", Some(&hashed), 60_000), &throttle);
         assert_eq!(later, Done::Right);
     }
 }

@@ -2,10 +2,6 @@
 
 use crate::at_rest::Texts;
 use crate::auth::first::FirstToken;
-use crate::auth::ldap::Directory;
-use crate::auth::oidc::Oidc;
-use crate::auth::oidc::client::Client;
-use crate::auth::worker::Elsewhere;
 use crate::auth::{Policy, worker};
 use crate::boot::certificates::Certificates;
 use crate::boot::cluster::{self, Answering};
@@ -312,15 +308,12 @@ fn joined(addresses: &[SocketAddr]) -> String {
 /// Starts the thread for work that would block a core.
 fn passwords(
     settings: &Settings,
-    policy: &Policy,
+    policy: &Arc<Policy>,
     tables: &Arc<Tables>,
     (epoch, texts): (Epoch, Texts),
 ) -> io::Result<worker::Counter> {
     let files = KeyFiles::new(settings, &policy.keys, tables, epoch, texts);
-    let client = |oidc: &Arc<Oidc>| Client::new(oidc.clone(), policy.keys.clone(), epoch);
-    let directory = policy.directory.clone().map(Directory::new);
-    let provider = policy.oidc.as_ref().map(client);
-    passwords::start(files, Elsewhere { directory, provider })
+    passwords::start(files, policy, tables, epoch)
 }
 
 /// The number of cores that have started, or the first error. After an error the others are not
@@ -443,6 +436,7 @@ async fn serve(seat: Seat, shared: Shared, started: Started) -> io::Result<()> {
     .with_read_barrier(turn.core_state.held.read_barrier());
     offer_typed_api(&turn, &shared);
     offer_xds(&turn, &shared, core);
+    passwords::maintain_baselines(&turn.core_state.authenticator, turn.durable.as_ref());
     serve_dns(of_dns, &turn, &shared);
     if let Some(datagrams) = &turn.core_state.datagrams {
         executor::spawn(datagrams.receive(shard_client.clone())?).detach();
@@ -604,6 +598,7 @@ fn serve_operators(
         engine: settings.engine.kind.name(),
         engine_why: settings.engine.why.clone(),
         has_logins: settings.auth.clients,
+        known_passwords: shared.policy.known_passwords.clone(),
         http_connections_max: u64::from(settings.open.connections_max)
             * settings.cores.len() as u64,
         reserve_bytes: settings.config.reserve_bytes,

@@ -19,6 +19,7 @@ mod dns;
 mod ext_authz;
 pub mod keys;
 mod kubernetes;
+mod ldap;
 mod oidc;
 mod plugins;
 mod refuse;

@@ -243,6 +243,7 @@ pub const DROP_USER: Statement = "DELETE FROM users WHERE username == ? AND pass
 
 pub const ROLES: Statement = "SELECT username, role FROM roles";
 
+pub const DROP_ROLES_OF_USER: Statement = "DELETE FROM roles WHERE username == ?";
 pub const ADD_ROLE: Statement = "INSERT INTO roles (username, role) VALUES (?, ?)";
 
 pub const DROP_ROLE: Statement = "DELETE FROM roles WHERE username == ? AND role == ?";

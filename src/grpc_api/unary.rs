@@ -25,8 +25,8 @@ use std::rc::Rc;
 pub enum Unary<'a> {
     /// The shard handles the request.
     Message(Message<'a>),
-    /// The same for a request that creates a long-lived subscription. The shard must first be told
-    /// the authenticated user of the connection.
+    /// The same for a request that creates a subscription or registers ephemeral instances. The
+    /// shard must first be told the authenticated user of the connection: see [`user_message`].
     Subscription(Rc<Claims>, Message<'a>),
     /// Refused or answered without the shard.
     Answer(Body),
@@ -114,7 +114,8 @@ fn request<'a>(
                 if audit::is_on() {
                     note(kind, request, claims.as_deref(), view.client_ip);
                 }
-                who = claims.filter(|_| requests::creates_subscription(request));
+                who = claims
+                    .filter(|_| is_registration(kind) || requests::creates_subscription(request));
             }
             Err(Undecided::Denied(denial)) => {
                 return Unary::Message(Message::Denied { conn, stream, kind, denial });
@@ -128,6 +129,20 @@ fn request<'a>(
     match who {
         Some(who) => Unary::Subscription(who, call),
         None => Unary::Message(call),
+    }
+}
+
+fn is_registration(kind: Kind) -> bool {
+    matches!(kind, Kind::Instance | Kind::BatchInstance)
+}
+
+/// The message that precedes the call of a [`Unary::Subscription`].
+pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
+    let user = &claims.user;
+    if is_registration(kind) {
+        Message::Publisher { conn, user }
+    } else {
+        Message::Known { conn, user }
     }
 }
 

@@ -36,9 +36,14 @@ pub(super) fn of_denial(denial: Denial) -> Refused {
 
 /// Issues a token for a name and password, or for a valid token.
 pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
-    let login =
-        api.authenticator.login(&input.credentials(), input.source).await.map_err(of_denial)?;
-    make_known(api, &login.user).await;
+    let credentials = input.credentials();
+    let issue = async || api.authenticator.login(&credentials, input.source).await;
+    let mut login = issue().await.map_err(of_denial)?;
+    if !login.is_stored && api.authenticator.is_of_directory(&login.user) {
+        make_known(api, &login.user).await;
+        // The token must be bound to the new row. The password is cached by now.
+        login = issue().await.map_err(of_denial)?;
+    }
     Ok(login_reply(&login))
 }
 
@@ -60,9 +65,10 @@ pub(super) fn login_reply(login: &Login) -> Reply {
 /// Creates a local user at an LDAP user's first login, without password and roles, so that an
 /// administrator can assign roles.
 async fn make_known(api: &Api, user: &str) {
-    let change = Change::CreateUser { name: user, hash: Secret("") };
-    let is_there = || api.authenticator.identities().now().user(user).is_some();
-    if api.authenticator.is_of_directory(user) && change.check().is_ok() && !is_there() {
+    // No password matches this. It is random, so that tokens of a deleted row stay revoked.
+    let placeholder = format!("!{:032x}", rand::random::<u128>());
+    let change = Change::CreateUser { name: user, hash: Secret(&placeholder) };
+    if change.check().is_ok() {
         // Errors are ignored: the user has no rights yet, and the next login tries again.
         let _ = propose(api, change).await;
     }
@@ -146,6 +152,10 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     unfit(&Change::DeleteUser { name })?;
     only_here(api, name)?;
     let hash = hash(api, input.required("newPassword")?).await?;
+    if let Some(claims) = &input.who {
+        // A request that waited for its hash during a reset must not undo the reset.
+        api.authenticator.check_current(&claims.user).map_err(of_denial)?;
+    }
     propose(api, Change::SetPassword { name, hash: Secret(&hash) }).await?;
     Ok(done(input, "update user ok!"))
 }

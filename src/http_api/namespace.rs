@@ -8,6 +8,7 @@ use crate::http1::StatusCode;
 use crate::http1::reply::{self, Reply};
 use nacre_proto::code::Code;
 use nacre_shards::accept;
+use nacre_shards::auth::{Action, Kind, Resource};
 use nacre_shards::durable::answer as durable;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::namespace::Namespace;
@@ -48,9 +49,9 @@ pub(super) type All = Vec<(Box<str>, Namespace, usize)>;
 
 pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
     match op {
-        Op::List => Ok(listed(input.version, &all(api).await?)),
+        Op::List => Ok(listed(input.version, &visible(api, input).await?)),
         Op::Readable => {
-            let mut all = all(api).await?;
+            let mut all = visible(api, input).await?;
             all.retain(|(id, ..)| input.reach.reads_in(id));
             if let Some(who) = &input.who {
                 let granted = api.authenticator.identities().now().granted(&who.user);
@@ -61,7 +62,7 @@ pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
         Op::V1Get => v1_get(api, input).await,
         Op::Detail => {
             let id = input.required("namespaceId")?;
-            detail(&all(api).await?, id, input.version)
+            detail(&visible(api, input).await?, id, input.version)
         }
         Op::Create => create(api, input).await,
         Op::Update => update(api, input).await,
@@ -101,9 +102,9 @@ async fn v1_get(api: &Api, input: &Input<'_>) -> Outcome {
     }
     if input.get("show") == Some("all") {
         let id = input.get("namespaceId").unwrap_or_default();
-        return detail(&all(api).await?, id, input.version);
+        return detail(&visible(api, input).await?, id, input.version);
     }
-    Ok(listed(input.version, &all(api).await?))
+    Ok(listed(input.version, &visible(api, input).await?))
 }
 
 /// In 1.x and 2.x the default namespace was the empty string.
@@ -150,6 +151,20 @@ pub(super) async fn all(api: &Api) -> Result<All, Refused> {
         },
         other => Err(unexpected(&other)),
     }
+}
+
+/// Like [`all`], with a config count of 0 where the user may not read every config.
+async fn visible(api: &Api, input: &Input<'_>) -> Result<All, Refused> {
+    let mut all = all(api).await?;
+    let Some(who) = &input.who else { return Ok(all) };
+    let granted = api.authenticator.identities().now().granted(&who.user);
+    for (namespace, _, configs) in &mut all {
+        let whole = Resource::Item { namespace, group: "", kind: Kind::Config, name: "" };
+        if granted.decide(Action::Read, &whole).is_err() {
+            *configs = 0;
+        }
+    }
+    Ok(all)
 }
 
 async fn create(api: &Api, input: &Input<'_>) -> Outcome {

@@ -13,7 +13,7 @@ use nacre_shards::durable::answer;
 use nacre_shards::durable::command::Command;
 use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::Call;
-use nacre_shards::naming::switches::{Pace, Switches};
+use nacre_shards::naming::switches::{BASELINES_ENTRY, Pace, Switches};
 use serde_json::{Value, json};
 
 /// Prefix of the user agent of Nacos servers.
@@ -36,7 +36,8 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
         input.form.get("value").ok_or_else(|| super::input::missing("value", input.version))?;
     if input.flag("debug")?.unwrap_or(false) {
         api.tables.switches().set_here(entry, value).map_err(Refused::invalid)?;
-    } else {
+    } else if entry != BASELINES_ENTRY {
+        // That entry has no effect in Nacos, and the server keeps its own data in it.
         propose(api, entry, value).await?;
     }
     let who = input.who.as_ref().map_or("anonymous", |claims| &claims.user.name);

@@ -254,7 +254,10 @@ fn naming<'a>(route: &Route, input: &'a Input<'_>) -> Resource<'a> {
     let text = |name| input.get(name).unwrap_or_default();
     let (namespace, service) = (text("namespaceId"), text("serviceName"));
     let group = input.get("groupName").unwrap_or(DEFAULT_GROUP);
-    let split = service.split_once("@@").filter(|_| route.version() == Version::V1);
+    // The handler of a service list ignores `serviceName`, and with it the group in that name.
+    let has_grouped_name =
+        route.version() == Version::V1 && route.endpoint != Endpoint::ServiceList;
+    let split = service.split_once("@@").filter(|_| has_grouped_name);
     let (group, name) = split.unwrap_or((group, service));
     // A service list covers the whole group, whatever service is named; a catalog covers all
     // groups.

@@ -67,7 +67,8 @@ pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome 
             for (service, hosts) in rows {
                 match may_read(api, input, &service) {
                     true => hosts.iter().for_each(|host| write_target(&mut list, host)),
-                    false => is_denied = true,
+                    // The status must not reveal to the reader of one group what others contain.
+                    false => is_denied |= !reads_in(api, input, service.namespace()),
                 }
             }
             if list.len() > LIST_BYTES_MAX {
@@ -86,6 +87,12 @@ pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome 
 
 fn may_read(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {
     api.may(input, Action::Read, &of_service(service))
+}
+
+fn reads_in(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
+    let all = api.authenticator.identities().now();
+    input.reach.reads_in(namespace)
+        && input.who.as_ref().is_none_or(|who| all.granted(&who.user).reads_in(namespace))
 }
 
 /// Appends a target group with one target. Instances without an address are skipped.

@@ -4,6 +4,7 @@
 
 use super::wire::{Answered, MemberChange, Out, Refusal, Request};
 use super::{backup, events, lists, status, trace, users};
+use crate::auth::known_passwords::KnownPasswords;
 use crate::cluster::links::peer_address;
 use crate::raft::Group;
 use crate::raft::group::AdminError;
@@ -33,6 +34,7 @@ pub struct Configured {
     pub engine_why: Option<String>,
     /// Clients must log in.
     pub has_logins: bool,
+    pub known_passwords: Arc<KnownPasswords>,
     /// HTTP connections of all cores.
     pub http_connections_max: u64,
     /// Bytes that stay free on the disk.

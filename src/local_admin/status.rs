@@ -49,6 +49,8 @@ pub async fn of(handler: &AdminHandler) -> Value {
     let writes = writes && database.as_ref().is_none_or(|database| database.takes_writes());
     let configured = &parts.configured;
     let alerts = parts.members.alerts();
+    let identities = parts.durable.tables.identities();
+    let known_passwords = configured.known_passwords.users(&identities.now());
     json!({
         "fine": state == "up" && writes && cores.iter().all(Option::is_some) && alerts.is_empty(),
         "alerts": *alerts,
@@ -64,6 +66,7 @@ pub async fn of(handler: &AdminHandler) -> Value {
         "engine": configured.engine,
         "engine_why": configured.engine_why,
         "auth": if configured.has_logins { "on" } else { "off" },
+        "known_passwords": known_passwords,
         "memory_bytes": process.resident_bytes,
         "clients": parts.node.connections(),
         "http_connections": parts.metrics.gauge(Gauge::HttpConnections),
@@ -254,6 +257,7 @@ pub fn text(status: &Value) -> String {
     }
     text.push_str(&display::columns(&lines));
     text.push_str(&alert_lines(status));
+    text.push_str(&password_warnings(status));
     let near: Vec<&Value> = status["limits"]
         .as_array()
         .into_iter()
@@ -273,6 +277,12 @@ pub fn text(status: &Value) -> String {
         );
     }
     text
+}
+
+fn password_warnings(status: &Value) -> String {
+    let users = status["known_passwords"].as_array().into_iter().flatten().map(display::plain);
+    let advice = "change it with `nacre user password`";
+    users.map(|user| format!("WARNING user {user} has a well-known password; {advice}\n")).collect()
 }
 
 fn alert_lines(status: &Value) -> String {

@@ -183,9 +183,9 @@ impl CoreState {
                     }
                     _ => message,
                 },
-                (_, Unary::Subscription(claims, message)) => {
-                    let user = &claims.user;
-                    self.shard.handle(self.now, Message::Known { conn, user }, &mut self.effects);
+                (kind, Unary::Subscription(claims, message)) => {
+                    let user = unary::user_message(conn, kind, &claims);
+                    self.shard.handle(self.now, user, &mut self.effects);
                     message
                 }
                 (kind, Unary::MustConsult(questions)) => {

@@ -175,6 +175,9 @@ impl CoreState {
             CloseReason::Redirected => {
                 (Counter::ClosedRedirected, "go elsewhere", Closing::AfterQueued)
             }
+            CloseReason::Revoked => {
+                (Counter::ClosedRevoked, "credentials revoked", Closing::AtOnce)
+            }
             CloseReason::Stopping => {
                 (Counter::ClosedStopping, "app_requested", Closing::AfterQueued)
             }

@@ -180,7 +180,7 @@ impl Incoming<'_> {
                 }
             },
             unary::Unary::Subscription(claims, message) => {
-                self.tell(Message::Known { conn: self.conn, user: &claims.user });
+                self.tell(unary::user_message(self.conn, kind, &claims));
                 self.tell(message);
             }
             unary::Unary::Answer(body) => {

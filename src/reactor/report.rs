@@ -62,6 +62,9 @@ impl Report {
         // Once per node, because gauges are summed over all cores.
         if core_state.home.0.0 == 0 {
             metrics.gauge(Gauge::OpenDoor, u64::from(!core_state.authenticator.policy().clients));
+            let all = core_state.authenticator.identities().now();
+            let users = core_state.authenticator.policy().known_passwords.users(&all);
+            metrics.gauge(Gauge::KnownPasswords, users.len() as u64);
             metrics.gauge(Gauge::ClockBehind, core_state.clock.epoch().behind_ms().div_ceil(1_000));
             let (taken, refused) = core_state.authenticator.policy().keys.counts();
             metrics.set(Counter::TokenKeysTaken, taken);

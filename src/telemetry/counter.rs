@@ -61,6 +61,7 @@ entries! {
         ClosedStarting ["reason" = "starting"],
         ClosedTooSlow ["reason" = "too_slow"],
         ClosedRedirected ["reason" = "redirected"],
+        ClosedRevoked ["reason" = "revoked"],
         ClosedStopping ["reason" = "stopping"],
     }
     "nacre_limit_reached", "Times a limit was reached, by limit" {
@@ -313,6 +314,7 @@ entries! {
     "nacre_services", "Services listed" { Services [] }
     "nacre_instances", "Instances published" { Instances [] }
     "nacre_open_door", "1 while authentication of clients is off" { OpenDoor [] }
+    "nacre_known_passwords", "Users who have a well-known password" { KnownPasswords [] }
     "nacre_clock_behind_seconds", "How far the machine's clock is behind the time shown" {
         ClockBehind []
     }

@@ -1,25 +1,49 @@
-//! Who calls, and what he may do (`auth.md` 2 and 3).
+//! Authentication and authorization of calls and streams (`auth.md` 2 and 3).
 
 use super::{Outcome, TypedApi};
 use crate::auth::Scope;
 use crate::auth::credentials::Credentials;
 use crate::auth::ext_authz::Via;
+use crate::auth::token::Claims;
 use crate::plugins::audit;
 use crate::reactor::task_calls::Metadata;
 use nacre_shards::accept::call::key_of;
 use nacre_shards::auth::resource::of_service;
 use nacre_shards::auth::{Action, Kind, Resource};
 use nacre_shards::message::call::Name;
+use std::cell::OnceCell;
 use std::net::IpAddr;
+use std::rc::Rc;
 
 /// The client of one call.
 pub struct Caller<'a> {
     pub api: &'a TypedApi,
     pub metadata: &'a Metadata,
     pub peer: IpAddr,
+    /// `None` for unary calls, and while authentication is off.
+    pub grant: Option<&'a Grant>,
 }
 
+/// What a stream was authorized for. Empty until its first check.
+#[derive(Default)]
+pub struct Grant(OnceCell<(Rc<Claims>, Action, Kind, [Box<str>; 3])>);
+
 impl Caller<'_> {
+    /// Fails when the stream's user is revoked or loses the permission; never completes otherwise.
+    pub async fn until_revoked<T>(&self) -> Outcome<T> {
+        let Some(Grant(grant)) = self.grant else { return std::future::pending().await };
+        let authenticator = &self.api.authenticator;
+        loop {
+            let epoch = authenticator.identities().now().epoch();
+            if let Some((claims, action, kind, [namespace, group, name])) = grant.get() {
+                authenticator.check_current(&claims.user)?;
+                let resource = Resource::Item { namespace, group, kind: *kind, name };
+                authenticator.decide(&claims.user, *action, &resource)?;
+            }
+            authenticator.identities_changed(epoch).await;
+        }
+    }
+
     /// Whether the user has this right to a service. Where nobody needs a login, the shard is the
     /// first to look at the name.
     pub async fn may_use(&self, action: Action, service: &Name) -> Outcome<()> {
@@ -49,6 +73,13 @@ impl Caller<'_> {
         };
         if let Some(claims) = &claims {
             authenticator.decide(&claims.user, action, resource)?;
+            if let (Some(Grant(grant)), &Resource::Item { namespace, group, kind, name }) =
+                (self.grant, resource)
+            {
+                grant.get_or_init(|| {
+                    (claims.clone(), action, kind, [namespace, group, name].map(Box::from))
+                });
+            }
         }
         let from = (self.peer, Via::Grpc);
         authenticator.consult(claims.as_deref(), (action, resource), from).await?;

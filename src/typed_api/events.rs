@@ -6,6 +6,7 @@ use super::refusal::Refusal;
 use super::{Outcome, read};
 use crate::reactor::events::{Batch, EventReader};
 use crate::reactor::task_calls::Client;
+use futures_lite::future;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::Key;
 use nacre_proto::typed::events::{
@@ -22,7 +23,7 @@ use nacre_shards::naming::host::Host;
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
     let request: WatchEventsRequest = read(message)?;
     let filter = filter(&request)?;
-    let Caller { api, metadata, peer } = caller;
+    let Caller { api, metadata, peer, .. } = caller;
     let mut reader = Reader::new(&api.authenticator, (*metadata).clone(), *peer).await?;
     let shard_client = api.shard_client.clone();
     let begun = EventReader::begin(shard_client, api.cores, filter, &request.resume).await;
@@ -42,7 +43,7 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
         if batch.events.is_empty() || !response.events.is_empty() {
             client.push(response.encode_to_vec()).await;
         }
-        batch = events.next().await?;
+        batch = future::or(reader.until_revoked(), async { Ok(events.next().await?) }).await?;
         // A user may lose a right, or his token run out, while he watches.
         reader.look_again()?;
     }

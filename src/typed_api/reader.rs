@@ -62,20 +62,34 @@ impl Reader {
         self.user.is_some()
     }
 
-    /// Whether rights have changed since the last call.
+    /// Fails when the user is revoked; never completes otherwise.
     ///
     /// # Errors
-    /// The client's token counts no more. A password is compared once a stream: that costs too much
-    /// to repeat it, and a user who is gone has no rights.
-    pub fn look_again(&mut self) -> Result<bool, Refusal> {
-        if self.user.is_none() {
-            return Ok(false);
+    /// Always.
+    pub async fn until_revoked<T>(&self) -> Result<T, Refusal> {
+        Err(self.authenticator.revoked(self.user.as_ref()).await.into())
+    }
+
+    /// Completes when [`Reader::look_again`] has a change of users or permissions to report.
+    pub async fn identities_changed(&self) {
+        match self.user {
+            Some(_) => self.authenticator.identities_changed(self.epoch).await,
+            None => std::future::pending().await,
         }
+    }
+
+    /// Whether permissions have changed since the last call.
+    ///
+    /// # Errors
+    /// The token has expired, or the user is revoked.
+    pub fn look_again(&mut self) -> Result<bool, Refusal> {
+        let Some(user) = &self.user else { return Ok(false) };
+        let epoch = self.authenticator.identities().now().epoch();
+        self.authenticator.check_current(user)?;
         let credentials = self.credentials();
         if credentials.token().is_some() {
             self.authenticator.identify(&credentials, self.authenticator.now())?;
         }
-        let epoch = self.authenticator.identities().now().epoch();
         Ok(std::mem::replace(&mut self.epoch, epoch) != epoch)
     }
 

@@ -80,9 +80,11 @@ impl From<Denial> for Refusal {
             | Denial::Unsigned
             | Denial::NoPolicy
             | Denial::PolicyBusy => Status::Unavailable,
-            Denial::Unknown | Denial::Invalid | Denial::Algorithm | Denial::Expired => {
-                Status::Unauthenticated
-            }
+            Denial::Unknown
+            | Denial::Invalid
+            | Denial::Algorithm
+            | Denial::Expired
+            | Denial::Revoked => Status::Unauthenticated,
         };
         Self::new(status, denial.text())
     }

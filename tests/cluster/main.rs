@@ -26,6 +26,7 @@ mod partitions;
 mod port;
 #[path = "../crash/random.rs"]
 mod random;
+mod revocation;
 mod runbooks;
 #[path = "../process/server.rs"]
 mod server;

@@ -5,6 +5,8 @@
 #![allow(clippy::disallowed_methods)]
 
 mod engine;
+#[path = "../wire/every_store/mod.rs"]
+mod every_store;
 #[path = "../wire/http_client.rs"]
 #[allow(dead_code)]
 mod http_client;
@@ -39,6 +41,7 @@ macro_rules! on_both {
     };
 }
 
+mod access;
 mod accounts;
 mod backup;
 mod configs;
@@ -53,6 +56,7 @@ mod stalls;
 mod starts;
 mod times;
 
+use access::*;
 use accounts::*;
 use backup::*;
 use configs::*;
@@ -73,6 +77,9 @@ on_both! {
     history_is_that_of_the_table
     namespaces_and_quotas_go_both_ways
     users_and_rights_go_both_ways
+    tokens_and_streams_are_revoked
+    sql_changes_revoke_tokens
+    a_reader_of_one_group_sees_no_other
     nothing_acknowledged_is_lost_when_the_database_dies
     a_start_says_what_is_wrong
     a_start_holds_large_contents_once

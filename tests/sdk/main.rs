@@ -177,11 +177,11 @@ judged! {
 judged! {
     properties_auth:
     java_3_2_1_auth is "java-3.2.1": logs_in_is_refused_and_recovers;
-    java_3_1_1_auth is "java-3.1.1": logs_in_is_refused_and_recovers;
+    java_3_1_1_auth is "java-3.1.1": logs_in_is_refused_and_recovers recovers_from_a_revocation;
     java_2_5_1_auth is "java-2.5.1": logs_in_is_refused_and_recovers;
-    go_2_3_2_auth is "go-2.3.2": logs_in_is_refused_and_recovers;
+    go_2_3_2_auth is "go-2.3.2": logs_in_is_refused_and_recovers recovers_from_a_revocation;
     python_3_2_0_auth is "python-3.2.0": logs_in_is_refused_and_recovers;
-    rust_0_8_3_auth is "rust-0.8.3": logs_in_is_refused_and_recovers;
+    rust_0_8_3_auth is "rust-0.8.3": logs_in_is_refused_and_recovers recovers_from_a_revocation;
     java_1_4_8_auth is "java-1.4.8": logs_in_is_refused_and_recovers;
     npm_2_6_3_auth is "npm-2.6.3": logs_in_is_refused_and_recovers;
     python_http_1_0_0_auth is "python_http-1.0.0": logs_in_is_refused_and_recovers;

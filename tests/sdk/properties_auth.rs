@@ -11,6 +11,8 @@ use crate::server::{Server, http_get};
 
 /// Lifetime of tokens that must expire during the test, in seconds.
 const SHORT_S: u32 = 2;
+/// Lifetime of tokens that an SDK renews during the test, in seconds.
+const RENEWED_S: u32 = 20;
 /// Lifetime of tokens that must not expire, in seconds.
 const LONG_S: u32 = 18_000;
 /// Between two tries of an SDK. More frequent ones would count as guessing and be slowed down.
@@ -58,6 +60,21 @@ pub fn logs_in_is_refused_and_recovers(sdk: &str) {
     }
     until(sdk, "recovers", || judge.try_register("orders", &instance).is_ok());
     assert!(town_hall.lists("orders"));
+}
+
+/// The SDK's password is set again, which revokes its token and closes its connection. After its
+/// next login it registers and subscribes again by itself.
+pub fn recovers_from_a_revocation(sdk: &str) {
+    let town_hall = TownHall::open(RENEWED_S);
+    town_hall.must("POST", "permission", RIGHT);
+    let mut judge = Judge::connect_as(sdk, &town_hall.server, NAME, PASSWORD);
+    judge.register("orders", &Instance::new(1, "guarded"));
+    judge.subscribe("payments");
+    town_hall.set_password(PASSWORD);
+    let closed = r#"nacre_connections_closed_total{reason="revoked"}"#;
+    until(sdk, "is disconnected", || town_hall.metric(closed) > 0.0);
+    until(sdk, "registers again", || town_hall.lists("orders"));
+    until(sdk, "subscribes again", || town_hall.metric("nacre_subscribers") > 0.0);
 }
 
 /// Polls until an SDK has reached a state.

@@ -1,6 +1,7 @@
 //! Users of an LDAP directory (`auth.md` 9): a real `slapd` on this machine.
 
 use crate::auth::{FORBIDDEN, Town, UNKNOWN, logged_in, post};
+use crate::auth_outages::{arguments, hung_service, panicking};
 use crate::server::{Directory, free_port};
 use crate::support::*;
 use std::fs;
@@ -70,12 +71,29 @@ pub struct Slapd {
 
 impl Slapd {
     /// `None` where it is not installed; the test is then skipped with a message.
-    fn start() -> Option<Self> {
+    pub fn start() -> Option<Self> {
         Self::start_with("ldap", "")
     }
 
     /// The same with this URL scheme and further settings.
     pub fn start_with(scheme: &'static str, more: &str) -> Option<Self> {
+        Self::start_holding(scheme, more, PEOPLE)
+    }
+
+    /// A server with only the root entry and a referral to each of these URLs.
+    pub fn start_referring(urls: &[String]) -> Option<Self> {
+        let root = PEOPLE.split("\n\n").next().expect("an entry");
+        let referral = |(at, url)| {
+            format!(
+                "\n\ndn: ou=r{at},{BASE}\nobjectClass: referral\nobjectClass: extensibleObject\n\
+                 ou: r{at}\nref: {url}"
+            )
+        };
+        let referrals: String = urls.iter().enumerate().map(referral).collect();
+        Self::start_holding("ldap", "", &format!("{root}{referrals}\n"))
+    }
+
+    fn start_holding(scheme: &'static str, more: &str, entries: &str) -> Option<Self> {
         if !crate::skip::has_programs(&["slapd"]) {
             return None;
         }
@@ -96,7 +114,7 @@ impl Slapd {
         let conf = home.path().join("slapd.conf");
         fs::write(&conf, settings).expect("write its settings");
         let people = home.path().join("people.ldif");
-        fs::write(&people, PEOPLE).expect("write its people");
+        fs::write(&people, entries).expect("write its people");
         let mut add = Command::new("slapadd");
         let added = add.arg("-q").arg("-f").arg(&conf).arg("-l").arg(&people).output();
         let added = added.expect("run slapadd");
@@ -224,4 +242,54 @@ fn users_of_a_directory() {
     assert_eq!(town.send("GET", list, "", &token).status, 200, "a token needs no directory");
     slapd.start_again();
     until("the directory", || login("bob", "bobs-own").status == 200);
+}
+
+fn login_status(server: &crate::server::Server, user: &str, password: &str) -> u16 {
+    post(server, LOGIN, &format!("username={user}&password={password}"), "").status
+}
+
+#[test]
+fn deleting_a_directory_user_revokes_its_tokens() {
+    let Some(slapd) = Slapd::start() else { return };
+    let town = town(&slapd);
+    let renew = |token: &str| post(&town.server, LOGIN, "", token).status;
+    let old = logged_in(&town.server, "bob", "bobs-own");
+    assert_eq!(renew(&old), 200);
+    town.must("DELETE", "/nacos/v3/auth/user?username=LDAP_bob", "");
+    assert_eq!(renew(&old), 403);
+    let new = logged_in(&town.server, "bob", "bobs-own");
+    assert_eq!((renew(&old), renew(&new)), (403, 200));
+}
+
+#[test]
+fn logins_fail_over_to_the_next_server() {
+    let Some(slapd) = Slapd::start() else { return };
+    let (_hung, hung_port) = hung_service();
+    let urls = [free_port(), hung_port, slapd.port].map(|port| format!("ldap://127.0.0.1:{port}"));
+    let town = Town::guarded_with(&arguments(&settings(&urls.join(" "))));
+    assert_eq!(login_status(&town.server, "bob", "bobs-own"), 200);
+    assert_eq!(login_status(&town.server, "bob", "wrong"), 403);
+    assert_eq!(town.server.log_tail().matches("LDAP server is unavailable").count(), 2);
+}
+
+#[test]
+fn the_template_of_nacos_2_0_replaces_the_search() {
+    let Some(slapd) = Slapd::start() else { return };
+    let mut settings = settings(&format!("ldap://127.0.0.1:{}", slapd.port));
+    settings.insert(2, format!("nacos.core.auth.ldap.userdn=uid={{0}},{BASE}"));
+    let town = Town::guarded_with(&arguments(&settings[..3]));
+    assert_eq!(login_status(&town.server, "twin", "twins"), 200);
+    assert_eq!(login_status(&town.server, "twin", "wrong"), 403);
+    assert_eq!(login_status(&town.server, "bob,ou=people", "bobs-own"), 403, "a name is escaped");
+    let searching = Town::guarded_with(&arguments(&settings));
+    assert_eq!(login_status(&searching.server, "bob", "bobs-own"), 200);
+    assert!(searching.server.log_tail().contains("ldap.userdn is ignored"));
+}
+
+#[test]
+fn a_panic_in_the_ldap_client_fails_one_login() {
+    let Some(slapd) = Slapd::start() else { return };
+    let server = panicking("ldap", &settings(&format!("ldap://127.0.0.1:{}", slapd.port)));
+    assert_eq!(login_status(&server, "bob", "bobs-own"), 503);
+    assert_eq!(login_status(&server, "bob", "bobs-own"), 200);
 }

@@ -3,6 +3,7 @@
 
 use crate::auth::post;
 use crate::auth_directory::{LOGIN, Slapd, settings};
+use crate::auth_outages::hung_service;
 use crate::http_client::Answer;
 use crate::server::{Directory, Server};
 use crate::support::*;
@@ -90,7 +91,11 @@ impl Authority {
 
 /// A server that uses this directory and trusts this authority, or else those of the host.
 fn asking(url: &str, authority: Option<&Authority>) -> Server {
-    let mut settings = settings(url);
+    asking_with(url, authority, &[])
+}
+
+fn asking_with(url: &str, authority: Option<&Authority>, more: &[String]) -> Server {
+    let mut settings = [&settings(url), more].concat();
     settings.push("nacos.core.auth.enabled=true".to_owned());
     if let Some(authority) = authority {
         let path = authority.path("ca.pem");
@@ -132,4 +137,44 @@ fn a_directory_must_show_a_certificate_that_is_trusted() {
         assert_eq!(refused.status, 503, "{why}: {}", refused.text());
         assert!(refused.text().contains("cannot be reached"), "{why}: {}", refused.text());
     }
+}
+
+/// Makes `slapd` reject every operation without TLS.
+const TLS_ONLY: &str = "security tls=1\n";
+
+#[test]
+fn start_tls_is_required_once_it_is_set() {
+    let authority = Authority::vouching_for("IP:127.0.0.1");
+    let Some(slapd) = Slapd::start_with("ldap", &(authority.shown() + TLS_ONLY)) else { return };
+    let Some(without_tls) = Slapd::start() else { return };
+    let other = Authority::vouching_for("IP:127.0.0.1");
+    for (port, authority, start_tls, status) in [
+        (slapd.port, &authority, true, 200),
+        (slapd.port, &authority, false, 503),
+        (slapd.port, &other, true, 503),
+        (without_tls.port, &authority, true, 503),
+    ] {
+        let setting = [format!("nacre.auth.ldap.start-tls={start_tls}")];
+        let server = asking_with(&format!("ldap://127.0.0.1:{port}"), Some(authority), &setting);
+        assert_eq!(login(&server, "bobs-own").status, status, "{}", server.log_tail());
+    }
+}
+
+#[test]
+fn referrals_lead_only_to_listed_servers_over_tls() {
+    let authority = Authority::vouching_for("IP:127.0.0.1");
+    let Some(secure) = Slapd::start_with("ldap", &(authority.shown() + TLS_ONLY)) else { return };
+    let Some(plain) = Slapd::start() else { return };
+    let (unlisted, unlisted_port) = hung_service();
+    let url = |port: u16| format!("ldap://127.0.0.1:{port}");
+    let targets = [secure.port, plain.port, unlisted_port]
+        .map(|port| format!("{}/ou=people,dc=example,dc=org", url(port)));
+    let Some(referring) = Slapd::start_referring(&targets) else { return };
+    for (listed, status) in [(url(secure.port), 200), (url(plain.port), 503), (String::new(), 403)]
+    {
+        let setting = [format!("nacre.auth.ldap.referral-urls={listed}")];
+        let server = asking_with(&url(referring.port), Some(&authority), &setting);
+        assert_eq!(login(&server, "bobs-own").status, status, "{listed}: {}", server.log_tail());
+    }
+    assert!(unlisted.accept().is_err(), "nothing connects to a server that is not listed");
 }

@@ -126,3 +126,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the limit {{ $labels.limit }}."
+      - alert: NacreKnownPassword
+        expr: nacre_known_passwords > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A user of {{ $labels.instance }} has a well-known password."

@@ -267,3 +267,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a, limit: connections}
             exp_annotations: {summary: "a uses 90% of the limit connections."}
+  - name: "NacreKnownPassword: clears when the password is changed"
+    interval: 1m
+    input_series:
+      - series: 'nacre_known_passwords{job="nacre",instance="a"}'
+        values: 1x10 0x10
+    alert_rule_test:
+      - alertname: NacreKnownPassword
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a}
+            exp_annotations: {summary: "A user of a has a well-known password."}
+      - {alertname: NacreKnownPassword, eval_time: 15m, exp_alerts: []}

@@ -15,6 +15,8 @@ pub enum Denial {
     Algorithm,
     /// The token has expired.
     Expired,
+    /// The user was deleted or got a new password after the token was issued.
+    Revoked,
     /// Too many failed attempts of this user or from this address.
     Throttled,
     /// Too many passwords are being checked. Does not count as a failed attempt.
@@ -47,6 +49,9 @@ impl Denial {
             Denial::Invalid => "Code: 401, Message: token invalid!.",
             Denial::Algorithm => "Code: 401, Message: unsupported signature algorithm.",
             Denial::Expired => "Code: 401, Message: token expired!.",
+            Denial::Revoked => {
+                "Code: 401, Message: token invalid! The password was reset or the user was deleted."
+            }
             Denial::Throttled => "Code: 401, Message: too many failed logins, try again later.",
             Denial::Busy => "Server is busy checking passwords, please try again later.",
             Denial::Unreachable => {

@@ -1,5 +1,6 @@
 //! Users, their roles and the roles' permissions: one immutable table that every core reads.
 
+use super::credential::{Fingerprint, PasswordHash};
 use super::denial::Denial;
 use super::resource::{Action, Pattern, Resource};
 use super::subject::Subject;
@@ -25,8 +26,8 @@ impl fmt::Debug for Secret<'_> {
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct User {
-    /// The bcrypt hash of the password. Empty if the user has no password here.
-    pub hash: Box<str>,
+    /// The bcrypt hash of the password. Any other text if the user has no local password.
+    pub hash: PasswordHash,
     /// Sorted, without duplicates.
     pub roles: Vec<Arc<str>>,
 }
@@ -123,6 +124,21 @@ impl Identities {
         self.users.get(name)
     }
 
+    /// The fingerprint of a user's stored credential.
+    pub fn fingerprint(&self, name: &str) -> Fingerprint {
+        fingerprint(self.users.get(name))
+    }
+
+    /// The subject of a user who has just been authenticated against this table.
+    pub fn subject(&self, name: &str) -> Subject {
+        Subject { credential: Some(self.fingerprint(name)), ..name.into() }
+    }
+
+    /// Whether the user was deleted or got a new password after the subject was authenticated.
+    pub fn is_revoked(&self, who: &Subject) -> bool {
+        who.credential.is_some_and(|credential| credential != self.fingerprint(&who.name))
+    }
+
     pub fn signing_key(&self) -> Option<&SigningKey> {
         self.signing_key.as_ref()
     }
@@ -166,8 +182,8 @@ impl Identities {
         })
     }
 
-    /// Decides whether a user may do this (`auth.md` 3.3). An unknown user has no permission: a
-    /// token can outlive its user. Costs one look-up for each role and one comparison for each
+    /// Decides whether a user may do this (`auth.md` 3.3). An unknown or revoked user has no
+    /// permission. Costs one look-up for each role and one comparison for each
     /// permission.
     ///
     /// # Errors
@@ -194,11 +210,18 @@ impl Identities {
         self.roles_of(who).any(|role| role == ROLE_ADMIN)
     }
 
-    /// The user's roles: those stored here, then those that his identity provider vouches for.
+    /// The user's roles: the stored ones, then those from the identity provider. A revoked subject
+    /// has no stored roles, so every decision for it is a denial, on whatever path.
     pub fn roles_of<'a>(&'a self, who: &'a Subject) -> impl Iterator<Item = &'a str> {
-        let here = self.users.get(&*who.name).map_or(&[][..], |user| &user.roles);
-        here.iter().map(|role| &**role).chain(who.roles.iter().map(|role| &**role))
+        let user = self.users.get(&*who.name);
+        let is_current = who.credential.is_none_or(|credential| credential == fingerprint(user));
+        let stored = user.filter(|_| is_current).map_or(&[][..], |user| &user.roles);
+        stored.iter().map(|role| &**role).chain(who.roles.iter().map(|role| &**role))
     }
+}
+
+fn fingerprint(user: Option<&Arc<User>>) -> Fingerprint {
+    user.map_or(Fingerprint::ABSENT, |user| user.hash.fingerprint())
 }
 
 /// The permissions of one user. Invalid once the table has a newer epoch.

@@ -47,6 +47,10 @@ impl<T: Hash + Eq> Interner<T> {
         &self.records[number].0
     }
 
+    pub fn values(&self) -> impl Iterator<Item = &T> {
+        self.records.iter().map(|(_, (value, _))| value)
+    }
+
     /// Number of distinct values.
     pub fn len(&self) -> usize {
         self.records.len()

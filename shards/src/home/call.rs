@@ -80,6 +80,9 @@ impl HomeState {
         let Some(connection) = self.registered(waiter, turn) else { return };
         connection.active(turn.lived_ms);
         self.counters.refusals.denied += 1;
+        if matches!(denial, Denial::Revoked | Denial::Expired) {
+            self.token_rejected(waiter.conn, kind, turn);
+        }
         let code = i32::from(denial.status());
         let delay_ms = if code == 503 { REFUSED_DELAY_MS } else { 0 };
         let body = response::naming::typed_error(kind, code, denial.text());

@@ -8,8 +8,10 @@
 //! role in two calls costs no client its subscription. Fuzzy watches are ended instead, because
 //! they would have to synchronise from the start; SDKs request them again on their own.
 //!
-//! A connection has one user: that of the latest such request.
+//! A connection has one user: that of the latest such request, or else of its first registration.
+//! The connection is closed when that user is revoked.
 
+mod revocation;
 pub mod rights;
 
 use crate::auth::identities::Identities;
@@ -27,6 +29,8 @@ pub struct ConnectionUsers {
     pub listeners: Vec<u32>,
     /// Epoch of the permissions when the withheld entries were last checked.
     epoch: u64,
+    /// Connections in slots below this one have yet to be checked for a revoked user.
+    unchecked_slots: u32,
 }
 
 impl ConnectionUsers {
@@ -36,6 +40,7 @@ impl ConnectionUsers {
             subscriptions: Vec::new(),
             listeners: Vec::new(),
             epoch: 0,
+            unchecked_slots: 0,
         }
     }
 

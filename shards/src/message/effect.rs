@@ -23,6 +23,8 @@ pub enum CloseReason {
     TooSlow,
     /// An operator made the client reconnect to another server.
     Redirected,
+    /// The connection's user was deleted or got a new password.
+    Revoked,
     /// The server is stopping.
     Stopping,
 }

@@ -14,7 +14,11 @@ use std::sync::Arc;
 pub const SWITCH_VALUE_BYTES_MAX: usize = 16_384;
 
 /// Entries that have no effect in Nacos either.
-const WITHOUT_EFFECT: [&str; 2] = ["batch", "doubleWriteEnabled"];
+const WITHOUT_EFFECT: [&str; 2] = [BASELINES_ENTRY, "doubleWriteEnabled"];
+
+/// Holds the server's credential baselines (`auth.md` 4.1). Every release replicates and stores the
+/// value of this entry without interpreting it, so the baselines need no new cluster version.
+pub const BASELINES_ENTRY: &str = "batch";
 
 /// Clients that have a `pushVersion`, by their names in entries.
 pub const PUSH_CLIENTS: [&str; 5] = ["go", "java", "python", "c", "csharp"];
@@ -327,6 +331,14 @@ pub struct Shown {
     /// Set on this node only.
     local: Sets,
     effective: Switches,
+}
+
+impl Shown {
+    /// The replicated value of [`BASELINES_ENTRY`]; empty if it was never set.
+    pub fn baselines(&self) -> &str {
+        let found = self.replicated.iter().find(|(entry, _)| *entry == BASELINES_ENTRY);
+        found.map_or("", |(_, value)| value)
+    }
 }
 
 impl Deref for Shown {

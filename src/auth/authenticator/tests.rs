@@ -56,7 +56,7 @@ impl Fixture {
     fn token(&self, user: &str) -> String {
         let signer =
             Signer::new(&self.authenticator.identities().now().signing_key().unwrap().0).unwrap();
-        signer.issue(&user.into(), 1_060)
+        signer.issue(&self.authenticator.identities().now().subject(user), 1_060)
     }
 
     fn judge(&self, headers: &[(&str, &str)], kind: Kind, body: &str) -> Result<(), Undecided> {
@@ -191,7 +191,7 @@ fn users_of_a_provider_bring_their_roles() {
         let rules = oidc::Rules { local_users, ..oidc::tests::rules() };
         town_of(Some(Arc::new(Oidc::new(rules))))
     };
-    let ann = Subject { name: "OIDC_ann".into(), roles: ["dev".into()].into() };
+    let ann = Subject { name: "OIDC_ann".into(), roles: ["dev".into()].into(), credential: None };
     for local_users in [true, false] {
         let town = own(local_users);
         let of_bob = town.query(&town.token("bob"));
@@ -221,6 +221,9 @@ fn rights_go_with_the_change_that_takes_them() {
     assert_eq!(town.query(&token), Ok(()));
     town.change(Change::DeleteUser { name: "bob" });
     assert_eq!(town.query(&token), Err(Undecided::Denied(Denial::Forbidden)));
+    town.change(Change::CreateUser { name: "bob", hash: Secret("another") });
+    town.change(Change::AddRole { role: "dev", user: "bob" });
+    assert_eq!(town.query(&token), Err(Undecided::Denied(Denial::Revoked)));
 }
 
 /// The rights of a token are cached: each kind of change must invalidate them.
@@ -267,22 +270,6 @@ fn a_listen_keeps_its_own_namespace_only() {
     let Request::ConfigBatchListen(listen) = request else { panic!("it stays a listen") };
     let left: Vec<_> = listen.contexts.iter().flatten().map(|c| c.tenant.as_deref()).collect();
     assert_eq!(left, [Some("dev")]);
-}
-
-#[test]
-fn right_passwords_are_remembered_for_their_hash_and_time() {
-    let mut remembered = Remembered::new();
-    let shown = |user: &str, until_ms| Shown { hash: "hash".into(), until_ms, user: user.into() };
-    remembered.add("u", "p", shown("LDAP_u", 100), 0);
-    assert_eq!(remembered.who("u", "p", "hash", 1).as_deref(), Some("LDAP_u"));
-    assert_eq!(remembered.who("u", "p", "another hash", 1), None, "a changed password");
-    assert_eq!(remembered.who("u", "q", "hash", 1), None);
-    assert_eq!(remembered.who("v", "p", "hash", 1), None);
-    assert_eq!(remembered.who("u", "p", "hash", 100), None);
-    for number in 0..3 * PASSWORDS_REMEMBERED_MAX {
-        remembered.add(&number.to_string(), "p", shown("u", 100), 0);
-        assert!(remembered.known.len() <= PASSWORDS_REMEMBERED_MAX);
-    }
 }
 
 #[test]

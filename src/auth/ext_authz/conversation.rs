@@ -5,6 +5,7 @@ use super::place::{Place, tcp, unix};
 use crate::auth::limits::{POLICY_ANSWER_BYTES_MAX, POLICY_IDLE_MS, POLICY_REST_MS};
 use crate::executor::{Pollable, now, sleep, spawn, within};
 use crate::grpc::client::{Answer, Client, Manner};
+use crate::panic::isolate_future;
 use futures_lite::future;
 use nacre_proto::services::Message;
 use nacre_proto::services::authorization::{CHECK, CheckResponse};
@@ -142,7 +143,8 @@ impl Conversation {
 /// Lasts while there are questions.
 async fn drive(shared: Rc<Shared>) {
     loop {
-        let ended = converse(&shared).await;
+        let ended = isolate_future("policy", converse(&shared)).await;
+        let ended = ended.unwrap_or_else(|panicked| Err(io::Error::other(panicked)));
         let mut state = shared.state.borrow_mut();
         state.is_hanging = false;
         match ended {
@@ -151,8 +153,13 @@ async fn drive(shared: Rc<Shared>) {
             Ok(()) => {}
             Err(error) => {
                 if !std::mem::replace(&mut state.is_away, true) {
-                    let place = shared.place.authority();
-                    tracing::warn!(target: "nacre::auth", "ask the policy service {place}: {error}");
+                    let address = shared.place.authority();
+                    tracing::warn!(
+                        target: "nacre::auth",
+                        address,
+                        %error,
+                        "policy service is unavailable"
+                    );
                 }
                 state.rests_until = now().checked_add(Duration::from_millis(POLICY_REST_MS));
                 state.queue.clear();
@@ -185,7 +192,7 @@ async fn converse(shared: &Shared) -> io::Result<()> {
 }
 
 fn silent() -> io::Error {
-    io::Error::new(ErrorKind::TimedOut, "it does not answer in time")
+    io::Error::new(ErrorKind::TimedOut, "request timed out")
 }
 
 /// Waits until a question was given up and nothing has been heard since it was asked.
@@ -261,7 +268,7 @@ where
                         state.answer(ticket, answer);
                     }
                 }
-                received.map_err(|_| io::Error::other("it does not speak gRPC"))?;
+                received.map_err(|_| io::Error::other("the response is not gRPC"))?;
             }
             if !is_open {
                 let is_idle = tickets.is_empty();
@@ -378,16 +385,19 @@ fn give_up(
 fn judge(answer: &Answer, state: &mut State, place: &Place) -> Option<bool> {
     let decoded = answer.message().and_then(|message| CheckResponse::decode(message).ok());
     let was_away = std::mem::replace(&mut state.is_away, decoded.is_none());
-    let place = place.authority();
+    let address = place.authority();
     match (&decoded, was_away) {
         (Some(_), true) => {
-            tracing::warn!(target: "nacre::auth", "the policy service {place} answers again");
+            tracing::warn!(target: "nacre::auth", address, "policy service is available again");
         }
         (None, false) => {
             let (http, grpc) = (answer.http_status, answer.status);
             tracing::warn!(
                 target: "nacre::auth",
-                "the policy service {place} fails: HTTP status {http:?}, gRPC status {grpc:?}"
+                address,
+                http_status = ?http,
+                grpc_status = ?grpc,
+                "policy service returned an error"
             );
         }
         _ => {}

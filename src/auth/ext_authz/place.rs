@@ -1,6 +1,6 @@
 //! Where the policy service is.
 
-use crate::auth::ldap::Trust;
+use crate::auth::tls::Trust;
 use crate::executor::{self, Pollable, run_blocking};
 use http::Uri;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
@@ -9,7 +9,7 @@ use std::net::{IpAddr, TcpStream, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
-/// A socket, or a host that proves who it is unless it is this machine.
+/// A Unix socket or a TCP endpoint. TLS is required except on loopback.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Place {
     Unix(PathBuf),
@@ -36,9 +36,9 @@ impl Place {
             let path = path.strip_prefix("//").unwrap_or(path);
             return match path.starts_with('/') && SocketAddrUnix::new(path).is_ok() {
                 true => Ok(Place::Unix(path.into())),
-                false => {
-                    Err(format!("the path of a socket begins with / and is short; {EXPECTED}"))
-                }
+                false => Err(format!(
+                    "a socket path must be absolute and shorter than 108 bytes; {EXPECTED}"
+                )),
             };
         }
         let uri: Uri = text.parse().map_err(|error| format!("{error}; {EXPECTED}"))?;
@@ -52,9 +52,9 @@ impl Place {
             || host.parse::<IpAddr>().is_ok_and(|address| address.to_canonical().is_loopback());
         match uri.scheme_str() {
             Some("http") if is_here => Ok(Place::Tcp { host, port, trust: None }),
-            Some("http") => {
-                Err(format!("whoever is on the way to {host} could allow anything; {EXPECTED}"))
-            }
+            Some("http") => Err(format!(
+                "plain HTTP to {host} is not allowed: responses could be forged; {EXPECTED}"
+            )),
             Some("https") => Ok(Place::Tcp { host, port, trust: Some(trust()?) }),
             _ => Err(EXPECTED.to_owned()),
         }
@@ -86,7 +86,7 @@ pub(super) async fn tcp(host: &str, port: u16) -> io::Result<Pollable<TcpStream>
         Ok(address) => vec![(address, port).into()],
         Err(_) => run_blocking(move || name.to_socket_addrs().map(Vec::from_iter)).await?,
     };
-    let mut last = io::Error::other("its name has no address");
+    let mut last = io::Error::other("the host name has no address");
     for address in addresses {
         match executor::connect(address).await {
             Ok(stream) => {

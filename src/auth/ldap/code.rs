@@ -4,12 +4,13 @@
 
 use std::io;
 
-pub const SUCCESS: i64 = 0;
+const SUCCESS: u32 = 0;
+pub const REFERRAL: u32 = 10;
 
 /// Why the directory did not decide whether a password is correct.
 #[derive(Debug)]
 pub enum DirectoryError {
-    /// The directory is not available: pause all logins through it.
+    /// The server is unavailable: logins skip it for a while.
     Down(io::Error),
     /// The response was immediate but undecided; other users may get a result.
     Unclear(io::Error),
@@ -21,8 +22,14 @@ impl From<io::Error> for DirectoryError {
     }
 }
 
+impl From<ldap3::LdapError> for DirectoryError {
+    fn from(error: ldap3::LdapError) -> Self {
+        DirectoryError::Down(io::Error::other(error))
+    }
+}
+
 impl DirectoryError {
-    fn of(operation: &str, code: i64) -> Self {
+    fn of(operation: &str, code: u32) -> Self {
         let error = io::Error::other(format!("{operation} ended with result code {code}"));
         match code {
             // timeLimitExceeded (the next request would wait as long), busy, unavailable.
@@ -36,7 +43,7 @@ impl DirectoryError {
 ///
 /// # Errors
 /// The code does not tell whether the password is correct.
-pub fn is_bound(code: i64) -> Result<bool, DirectoryError> {
+pub fn is_bound(code: u32) -> Result<bool, DirectoryError> {
     match code {
         SUCCESS => Ok(true),
         // operationsError, protocolError, timeLimitExceeded, authMethodNotSupported,
@@ -49,7 +56,7 @@ pub fn is_bound(code: i64) -> Result<bool, DirectoryError> {
         // inappropriateAuthentication, insufficientAccessRights, unwillingToPerform mean that the
         // account is locked, inactive, has to change its password or has none.
         _ => {
-            tracing::debug!(target: "nacre::auth", "the directory refuses a bind with {code}");
+            tracing::debug!(target: "nacre::auth", code, "LDAP server rejected a bind");
             Ok(false)
         }
     }
@@ -59,7 +66,7 @@ pub fn is_bound(code: i64) -> Result<bool, DirectoryError> {
 ///
 /// # Errors
 /// The code does not tell which entries exist.
-pub fn is_found(code: i64) -> Result<bool, DirectoryError> {
+pub fn is_found(code: u32) -> Result<bool, DirectoryError> {
     match code {
         SUCCESS => Ok(true),
         // sizeLimitExceeded: there are more entries. invalidAttributeSyntax: the name is not a
@@ -128,7 +135,6 @@ mod tests {
             (80, "other", '?', '?'),
             // Not in the RFC: other codes that servers may send.
             (4_096, "unknown", '-', '?'),
-            (-1, "none", '-', '?'),
         ] {
             let found = (taken(is_bound(code)), taken(is_found(code)));
             assert_eq!(found, (bind, search), "{code} {name}");

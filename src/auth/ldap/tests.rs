@@ -1,170 +1,133 @@
+//! Misbehaving servers and limits. `tests/wire/auth_directory*.rs` use a real `slapd`.
+
 use super::*;
+use crate::auth::password::Password;
+use std::io::{Read, Write};
 use std::net::TcpListener;
-use std::thread::{self, JoinHandle};
+use std::thread;
+use std::time::Duration;
 
-const TIMEOUT_MS: u32 = 5_000;
-
-/// A server that reads one request per step, sends these bytes, and closes the connection at the
-/// end.
-#[allow(clippy::disallowed_methods)] // The test joins it.
-fn scripted(steps: Vec<Vec<u8>>) -> (Directory, JoinHandle<Vec<Vec<u8>>>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let script = thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        let mut asked = Vec::new();
-        for step in steps {
-            let mut bytes = vec![0; 4_096];
-            let length = stream.read(&mut bytes).unwrap();
-            bytes.truncate(length);
-            asked.push(bytes);
-            stream.write_all(&step).unwrap();
-        }
-        asked
-    });
-    let place = Place {
-        host: "127.0.0.1".into(),
-        port,
+fn directory(port: u16) -> Arc<Directory> {
+    let config = LdapConfig {
+        servers: vec![Server { host: "127.0.0.1".into(), port, is_ldaps: false }],
+        referral_servers: Vec::new(),
+        start_tls: false,
+        trust: None,
+        template: None,
         base: "dc=x".into(),
+        bind_dn: String::new(),
+        bind_password: Password("hidden".into()),
         attribute: "uid".into(),
         case_sensitive: true,
-        timeout_ms: TIMEOUT_MS,
-        ..Place::default()
+        timeout: Duration::from_secs(30),
     };
-    (Directory::new(place), script)
+    Arc::new(Directory::new(config, Epoch::now()))
 }
 
-fn message(id: i64, operation: u8, write: impl FnOnce(&mut Writer)) -> Vec<u8> {
-    let mut message = Writer::default();
-    message.nested(tag::SEQUENCE, |message| {
-        message.integer(tag::INTEGER, id);
-        message.nested(operation, write);
+/// Logs in at a server that sends one response per request and then closes the connection. Also
+/// returns whether the server is marked as down.
+fn login(responses: &[Vec<u8>]) -> (Verdict, bool) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let directory = directory(listener.local_addr().unwrap().port());
+    let verdict = thread::scope(|scope| {
+        scope.spawn(|| {
+            let (mut stream, _) = listener.accept().unwrap();
+            for response in responses {
+                assert!(stream.read(&mut [0; 4_096]).unwrap() > 0);
+                stream.write_all(response).unwrap();
+            }
+        });
+        directory.reserve().unwrap().check("bob", "secret")
     });
-    message.written().to_vec()
+    (verdict, directory.skip_until_ms[0].load(Relaxed) > 0)
 }
 
-fn result(id: i64, operation: u8, code: i64) -> Vec<u8> {
-    message(id, operation, |result| {
-        result.integer(tag::ENUMERATED, code);
-        result.bytes(tag::OCTETS, b"");
-        result.bytes(tag::OCTETS, b"");
-    })
+const BIND_DONE: u8 = 0x61;
+const SEARCH_DONE: u8 = 0x65;
+
+fn result(id: u8, operation: u8, code: u8) -> Vec<u8> {
+    vec![0x30, 12, 2, 1, id, operation, 7, 10, 1, code, 4, 0, 4, 0]
 }
 
-fn entry(id: i64, name: &str) -> Vec<u8> {
-    message(id, tag::ENTRY, |entry| {
-        entry.bytes(tag::OCTETS, name.as_bytes());
-        entry.nested(tag::SEQUENCE, |_| {});
-    })
+fn entry(dn: &str) -> Vec<u8> {
+    let length = dn.len() as u8;
+    [&[0x30, length + 9, 2, 1, 1, 0x64, length + 4, 4, length], dn.as_bytes(), &[0x30, 0]].concat()
 }
 
-fn found(names: &[&str]) -> Vec<u8> {
-    let mut all: Vec<u8> = names.iter().flat_map(|name| entry(1, name)).collect();
-    all.extend(result(1, tag::FOUND, SUCCESS));
-    all
+fn found(dns: &[&str], code: u8) -> Vec<u8> {
+    dns.iter().flat_map(|dn| entry(dn)).chain(result(1, SEARCH_DONE, code)).collect()
 }
 
 #[test]
-fn one_entry_whose_password_it_is() {
-    for (code, verdict) in [(SUCCESS, Verdict::Right), (49, Verdict::Wrong)] {
-        let steps = vec![found(&["uid=bob,dc=x"]), result(2, tag::BOUND, code)];
-        let (mut directory, script) = scripted(steps);
-        assert_eq!(directory.check("bob)(uid=*", "secret", 0), verdict);
-        let asked = script.join().unwrap();
-        let holds = |at: usize, text: &[u8]| asked[at].windows(text.len()).any(|part| part == text);
-        assert!(holds(0, b"bob)(uid=*"), "a name goes as it is: a value, not a filter");
-        assert!(holds(1, b"uid=bob,dc=x") && holds(1, b"secret"));
+fn only_an_outage_marks_the_server_as_down() {
+    for (code, expected) in [
+        (0, (Verdict::Right, false)),
+        (49, (Verdict::Wrong, false)),
+        (53, (Verdict::Wrong, false)),
+        (80, (Verdict::Unreachable, false)),
+        (51, (Verdict::Unreachable, true)),
+    ] {
+        assert_eq!(
+            login(&[found(&["uid=bob"], 0), result(2, BIND_DONE, code)]),
+            expected,
+            "{code}"
+        );
     }
 }
 
 #[test]
-fn none_or_more_than_one_is_nobody() {
-    for names in [&[][..], &["uid=a,dc=x", "uid=b,dc=x"], &[""]] {
-        let (mut directory, script) = scripted(vec![found(names)]);
-        assert_eq!(directory.check("bob", "secret", 0), Verdict::Wrong, "{names:?}");
-        script.join().unwrap();
+fn a_name_needs_exactly_one_entry() {
+    for (dns, code) in [(&[][..], 0), (&["uid=a", "uid=b"], 0), (&[""], 0), (&["uid=a"], 4)] {
+        assert_eq!(login(&[found(dns, code)]), (Verdict::Wrong, false), "{dns:?}");
     }
 }
 
 #[test]
-fn without_a_password_nobody_is_asked() {
-    let mut directory = Directory::new(Place::default());
-    assert_eq!(directory.check("bob", "", 0), Verdict::Wrong);
-    assert_eq!(directory.check(" ", "x", 0), Verdict::Wrong);
-}
-
-#[test]
-fn what_is_no_answer_is_no_yes() {
-    for answer in [
+fn an_invalid_response_is_no_success() {
+    for response in [
         b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(),
         vec![0x30, 0x84, 0xff, 0xff, 0xff, 0xff],
-        vec![0x30, 0x88, 0, 0, 0, 0, 0, 0, 0, 1],
         vec![0x30, 0],
         vec![0x30, 3, 2, 1, 9],
-        result(7, tag::FOUND, SUCCESS),
-        result(1, tag::BOUND, 0),
-        result(1, tag::FOUND, 52),
+        result(7, SEARCH_DONE, 0),
+        result(1, BIND_DONE, 0),
+        entry("uid=x").repeat(64),
         Vec::new(),
     ] {
-        let (mut directory, script) = scripted(vec![answer.clone()]);
-        let verdict = directory.check("bob", "secret", 10);
-        assert_eq!(verdict, Verdict::Unreachable, "{answer:?}");
-        script.join().unwrap();
-        // The next login does not contact the directory.
-        assert_eq!(directory.check("bob", "secret", 11), Verdict::Unreachable);
-        assert!(directory.rests_until_ms > 11);
+        assert_eq!(login(std::slice::from_ref(&response)).0, Verdict::Unreachable, "{response:?}");
     }
 }
 
-/// An error that concerns one user, or this request only, must not block other logins.
 #[test]
-fn a_refusal_is_of_one_user() {
-    for (code, verdict, rests) in [
-        (19, Verdict::Wrong, false),
-        (48, Verdict::Wrong, false),
-        (50, Verdict::Wrong, false),
-        (53, Verdict::Wrong, false),
-        (80, Verdict::Unreachable, false),
-        (51, Verdict::Unreachable, true),
-        (52, Verdict::Unreachable, true),
-    ] {
-        let steps = vec![found(&["uid=bob,dc=x"]), result(2, tag::BOUND, code)];
-        let (mut directory, script) = scripted(steps);
-        assert_eq!(directory.check("bob", "secret", 10), verdict, "{code}");
-        assert_eq!(directory.rests_until_ms > 10, rests, "{code}");
-        script.join().unwrap();
-    }
-    // The search is not permitted: no login succeeds, but each one tries again.
-    let (mut directory, script) = scripted(vec![result(1, tag::FOUND, 50)]);
-    assert_eq!(directory.check("bob", "secret", 10), Verdict::Unreachable);
-    assert_eq!(directory.rests_until_ms, 0);
-    script.join().unwrap();
-}
-
-/// Servers close the connection on long requests. If that counted as an outage, one client could
-/// block all logins.
-#[test]
-fn long_names_and_passwords_are_nobodys() {
-    let mut directory = Directory::new(Place::default());
+fn empty_and_long_credentials_are_wrong_without_a_request() {
     let long = "x".repeat(DIRECTORY_TEXT_BYTES_MAX + 1);
-    assert_eq!(directory.check(&long, "secret", 0), Verdict::Wrong);
-    assert_eq!(directory.check("bob", &long, 0), Verdict::Wrong);
-    assert_eq!(directory.rests_until_ms, 0, "nobody was asked");
+    for (name, password) in [("bob", ""), (" ", "x"), (&long, "secret"), ("bob", &long)] {
+        assert_eq!(directory(0).reserve().unwrap().check(name, password), Verdict::Wrong);
+    }
 }
 
 #[test]
-fn a_search_without_an_end_has_one() {
-    let endless: Vec<u8> = (0..2 * DIRECTORY_ANSWERS_MAX).flat_map(|_| entry(1, "uid=x")).collect();
-    let (mut directory, script) = scripted(vec![endless]);
-    assert_eq!(directory.check("bob", "secret", 0), Verdict::Unreachable);
-    script.join().unwrap();
+fn concurrent_logins_are_limited() {
+    let directory = directory(0);
+    let permits: Vec<_> = std::iter::from_fn(|| directory.reserve()).collect();
+    assert_eq!(permits.len(), DIRECTORY_LOGINS_MAX);
+    drop(permits);
+    assert!(directory.reserve().is_some());
+    assert!(!format!("{directory:?}").contains("hidden"));
 }
 
 #[test]
-fn names_meet_no_local_ones_and_passwords_are_not_shown() {
-    let mut place = Place { password: "hidden".into(), case_sensitive: true, ..Place::default() };
-    assert_eq!(place.name_of("Bob"), "LDAP_Bob");
-    place.case_sensitive = false;
-    assert_eq!(place.name_of("Bob"), "LDAP_bob");
-    assert!(!format!("{:?}", Directory::new(place)).contains("hidden"));
+fn server_urls() {
+    for (url, parsed) in [
+        ("ldap://LocalHost:389", "ldap://localhost:389"),
+        ("ldap://10.0.0.7/", "ldap://10.0.0.7:389"),
+        ("ldap://[::1]", "ldap://[::1]:389"),
+        ("ldaps://ldap.example.org", "ldaps://ldap.example.org:636"),
+        ("ldaps://[::1]:1636/", "ldaps://[::1]:1636"),
+    ] {
+        assert_eq!(Server::parse(url).unwrap().to_string(), parsed);
+    }
+    for bad in ["", "localhost", "ldaps://", "ldap://x:y", "ldap://a@b", "ldap://a:1 ldap://b:2"] {
+        assert_eq!(Server::parse(bad), None, "{bad}");
+    }
 }

@@ -14,30 +14,49 @@ const NAMES: [&str; 3] = ["preferred_username", "email", "sub"];
 /// The user of a verified token.
 ///
 /// # Errors
-/// His name cannot be used, or he has more roles than fit.
+/// The name is invalid, or there are too many roles.
 pub fn of(payload: &Payload, rules: &Rules) -> Result<Claims, Denial> {
-    let refused = |why: &str| {
-        tracing::warn!(target: "nacre::auth", "refuse a user of the provider: {why}");
+    let refused = |reason: &str| {
+        tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC user");
         Denial::Invalid
     };
     let named = |claim: &str| payload.get(claim)?.as_str().filter(|name| !name.trim().is_empty());
     let name = named(&rules.name_claim).or_else(|| NAMES.into_iter().find_map(named));
-    let name = name.ok_or_else(|| refused("no claim has a name"))?;
+    let name = name.ok_or_else(|| refused("no claim contains a user name"))?;
     if name.len() > PROVIDER_NAME_BYTES_MAX || name.contains(char::is_control) {
-        return Err(refused("the name is too long, or has characters that nobody sees"));
+        return Err(refused("the user name is too long or contains control characters"));
     }
     let roles = roles(payload, rules);
     if roles.iter().map(|role| role.len()).sum::<usize>() > PROVIDER_ROLES_BYTES_MAX {
-        return Err(refused("too many roles; name a claim with fewer, or let the provider filter"));
+        return Err(refused("too many roles; set roles-claim, or filter them at the provider"));
     }
     let expires_s = payload.get("exp").and_then(Value::as_f64).unwrap_or_default() as u64;
-    let user = Subject { name: format!("{PREFIX}{name}").into(), roles };
+    let user = Subject { name: format!("{PREFIX}{name}").into(), roles, credential: None };
     Ok(Claims { user, expires_s: expires_s.saturating_add(rules.skew_s) })
 }
 
 /// Whether a payload says anything about roles.
 pub fn has_roles(payload: &Payload, rules: &Rules) -> bool {
     !lists(payload, rules).is_empty()
+}
+
+/// Adds the claims of another source about the same user. Arrays and objects are united, so that
+/// the roles and groups of both count; other claims keep their first value.
+pub fn merge(payload: &mut Payload, more: Payload) {
+    if more.get("sub").is_some_and(|sub| payload.get("sub") == Some(sub)) {
+        unite(payload, more);
+    }
+}
+
+fn unite(claims: &mut Payload, more: Payload) {
+    for (name, value) in more {
+        match (claims.entry(name).or_insert(Value::Null), value) {
+            (Value::Object(known), Value::Object(more)) => unite(known, more),
+            (Value::Array(known), Value::Array(more)) => known.extend(more),
+            (known @ Value::Null, value) => *known = value,
+            _ => {}
+        }
+    }
 }
 
 /// The claims that hold roles.

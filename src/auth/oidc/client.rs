@@ -1,5 +1,5 @@
-//! Asks the provider: for its keys, and for the user of a login. The calls block, so only the
-//! password thread makes them.
+//! Requests to the provider: for its keys, and for the user of a login. The calls block, so only
+//! the provider's thread makes them. A panic fails that request only.
 
 use super::published::{Payload, Published};
 use super::{Oidc, Unverified, claims, encoded};
@@ -9,12 +9,14 @@ use crate::auth::limits::{
 };
 use crate::auth::token::Claims;
 use crate::clock::{Clock, Epoch};
+use crate::panic::isolate;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use nacre_shards::auth::Denial;
 use serde_json::Value;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use ureq::http::Response;
 use ureq::{Agent, Body};
@@ -73,16 +75,28 @@ impl Client {
         }
     }
 
+    pub fn now_ms(&mut self) -> u64 {
+        self.clock.tick().now.tick_ms
+    }
+
+    /// Fetches the keys for a token with an unknown one. Jobs that queued up behind a fetch share
+    /// its result.
+    pub fn learn_unless_recent(&mut self) {
+        if self.now_ms() >= self.oidc.next_question_ms.load(Ordering::Relaxed) {
+            self.learn();
+        }
+    }
+
     /// Fetches the provider's description and keys. Keys that are in use stay if that fails.
-    pub fn learn(&mut self) -> bool {
-        let outcome = self.read();
+    fn learn(&mut self) -> bool {
+        let outcome = isolate("oidc", || self.read()).unwrap_or_else(|it| Err(it.to_string()));
         let now_ms = self.clock.tick().now.tick_ms;
         self.oidc.asked(now_ms);
         match outcome {
             Ok(published) => {
                 self.next_look_ms = now_ms + self.oidc.rules.keys_ttl_s * 1_000;
                 if self.trouble.take().is_some() {
-                    tracing::warn!(target: "nacre::auth", "the identity provider answers again");
+                    tracing::warn!(target: "nacre::auth", "identity provider is reachable again");
                 }
                 self.oidc.published.store(Some(Arc::new(published)));
                 true
@@ -91,7 +105,12 @@ impl Client {
                 self.next_look_ms = now_ms + PROVIDER_REST_MS;
                 if self.trouble.as_ref() != Some(&why) {
                     let issuer = &self.oidc.rules.issuer;
-                    tracing::warn!(target: "nacre::auth", "ask the provider {issuer}: {why}");
+                    tracing::warn!(
+                        target: "nacre::auth",
+                        issuer,
+                        error = why,
+                        "failed to fetch the keys of the identity provider"
+                    );
                 }
                 self.trouble = Some(why);
                 false
@@ -121,6 +140,10 @@ impl Client {
     /// # Errors
     /// The provider does not answer, or it does not vouch for a user.
     pub fn exchange(&mut self, brought: &Exchange) -> Result<Claims, Denial> {
+        isolate("oidc", || self.redeem(brought)).unwrap_or(Err(Denial::NoProvider))
+    }
+
+    fn redeem(&mut self, brought: &Exchange) -> Result<Claims, Denial> {
         if self.oidc.published().is_none() && !self.learn() {
             return Err(Denial::NoProvider);
         }
@@ -128,7 +151,8 @@ impl Client {
         let published = oidc.published().ok_or(Denial::NoProvider)?;
         let tokens = self.tokens_for(&published, brought)?;
         let text = |name: &str| tokens.get(name).and_then(Value::as_str);
-        let id_token = text("id_token").ok_or_else(|| refused("its answer has no id_token"))?;
+        let id_token =
+            text("id_token").ok_or_else(|| refused("the token response has no id_token"))?;
         let audience = [oidc.rules.client_id.clone()];
         let now_s = self.clock.tick().now.unix_ms / 1_000;
         let open = |published: &Published| published.open(id_token, &oidc.rules, &audience, now_s);
@@ -139,16 +163,14 @@ impl Client {
         }
         let mut payload = opened.map_err(|doubt| match doubt {
             Unverified::Denied(denial) => denial,
-            Unverified::UnknownKey => {
-                refused("its token is signed with a key that it has not published")
-            }
+            Unverified::UnknownKey => refused("the ID token is signed with an unpublished key"),
         })?;
         let said = |name: &str| payload.get(name).and_then(Value::as_str);
         if said("nonce") != Some(&brought.nonce) {
-            return Err(refused("its token was made for another login"));
+            return Err(refused("the ID token has the wrong nonce"));
         }
         if said("azp").is_some_and(|party| party != oidc.rules.client_id) {
-            return Err(refused("its token was made for another client"));
+            return Err(refused("the ID token was issued to another client"));
         }
         self.complete(&mut payload, &published, text("access_token"));
         claims::of(&payload, &oidc.rules)
@@ -174,7 +196,7 @@ impl Client {
             request = request.header("authorization", format!("Basic {pair}"));
         }
         let sent = request.send_form(form).map_err(|error| {
-            tracing::warn!(target: "nacre::auth", "exchange a code at the provider: {error}");
+            tracing::warn!(target: "nacre::auth", %error, "OIDC token request failed");
             Denial::NoProvider
         })?;
         let status = sent.status().as_u16();
@@ -184,31 +206,30 @@ impl Client {
         }
         let word = answer.get("error").and_then(Value::as_str).unwrap_or_default();
         let word = &word[..word.floor_char_boundary(PROVIDER_WORD_BYTES_MAX)];
-        Err(refused(&format!("it answers {status} {word:?} to the code")))
+        Err(refused(&format!("the token endpoint returned {status} {word:?}")))
     }
 
-    /// Adds what the token leaves out: many providers tell names and roles only when asked, or in
-    /// the other token.
+    /// Adds what the ID token leaves out. Many providers return names and roles only from the
+    /// UserInfo endpoint, and Keycloak has its roles in the access token only.
     fn complete(&self, payload: &mut Payload, published: &Published, access: Option<&str>) {
         let (rules, Some(access)) = (&self.oidc.rules, access) else { return };
-        let lacks = |payload: &Payload| {
-            !payload.contains_key(&rules.name_claim) || !claims::has_roles(payload, rules)
-        };
-        if lacks(payload)
+        if (!payload.contains_key(&rules.name_claim) || !claims::has_roles(payload, rules))
             && let Some(address) = &published.userinfo
         {
             match self.json(address, Some(access)) {
-                Ok(Value::Object(more)) => add(payload, more),
+                Ok(Value::Object(more)) => claims::merge(payload, more),
                 Ok(_) => {}
                 Err(why) => {
-                    tracing::warn!(target: "nacre::auth", "ask the provider about a user: {why}");
+                    tracing::warn!(
+                        target: "nacre::auth",
+                        error = why,
+                        "OIDC UserInfo request failed"
+                    );
                 }
             }
         }
-        if lacks(payload)
-            && let Ok(more) = published.signed(access, rules, None)
-        {
-            add(payload, more);
+        if let Ok(more) = published.signed(access, rules, None) {
+            claims::merge(payload, more);
         }
     }
 
@@ -220,27 +241,18 @@ impl Client {
         let answer = request.call().map_err(|error| format!("{address}: {error}"))?;
         match answer.status().as_u16() {
             200 => body(answer).map_err(|why| format!("{address}: {why}")),
-            status => Err(format!("{address} answers {status}")),
+            status => Err(format!("{address} returned status {status}")),
         }
-    }
-}
-
-/// Adds claims about the same user, without changing one that is there.
-fn add(payload: &mut Payload, more: Payload) {
-    if more.get("sub").is_some_and(|sub| payload.get("sub") == Some(sub)) {
-        more.into_iter().for_each(|(name, value)| {
-            payload.entry(name).or_insert(value);
-        });
     }
 }
 
 fn body(answer: Response<Body>) -> Result<Value, String> {
     let body = answer.into_body().into_with_config().limit(PROVIDER_ANSWER_BYTES_MAX).read_to_vec();
     let body = body.map_err(|error| error.to_string())?;
-    serde_json::from_slice(&body).map_err(|_| "its answer is not JSON".to_owned())
+    serde_json::from_slice(&body).map_err(|_| "the response is not JSON".to_owned())
 }
 
-fn refused(why: &str) -> Denial {
-    tracing::warn!(target: "nacre::auth", "refuse a login by the provider: {why}");
+fn refused(reason: &str) -> Denial {
+    tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC login");
     Denial::Invalid
 }

@@ -28,7 +28,8 @@ impl Key {
         };
         is_of_curve
             && self.algorithm.is_none_or(|only| only == algorithm)
-            && (id.is_none() || self.id.as_deref() == id)
+            // A key id is optional on both sides (RFC 7515, 4.1.4).
+            && self.id.as_deref().zip(id).is_none_or(|(own, named)| own == named)
     }
 }
 
@@ -38,8 +39,10 @@ impl Key {
 /// # Errors
 /// It is not a set of keys.
 pub fn read(set: &Value) -> Result<Vec<Key>, &'static str> {
-    let all =
-        set.get("keys").and_then(Value::as_array).ok_or("its keys are not a JSON Web Key Set")?;
+    let all = set
+        .get("keys")
+        .and_then(Value::as_array)
+        .ok_or("the response is not a JSON Web Key Set")?;
     Ok(all.iter().filter_map(usable).take(PROVIDER_KEYS_MAX).collect())
 }
 

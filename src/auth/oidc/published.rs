@@ -3,13 +3,25 @@
 use super::keys::{self, Key};
 use super::{Rules, Unverified};
 use crate::auth::limits::PROVIDER_TOKEN_BYTES_MAX;
-use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{Validation, decode, decode_header};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::{Algorithm, crypto};
 use nacre_shards::auth::Denial;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Map, Value};
 
 /// The members of a token's payload.
 pub type Payload = Map<String, Value>;
+
+/// The header parameters that are used. Others are ignored, whatever their type (RFC 7515, 4),
+/// which the library's own header type does not do.
+#[derive(Deserialize)]
+struct Header {
+    alg: Algorithm,
+    kid: Option<String>,
+    crit: Option<IgnoredAny>,
+}
 
 /// Addresses and keys of the provider.
 #[derive(Debug)]
@@ -41,16 +53,19 @@ impl Published {
         let issuer = text("issuer").unwrap_or_default();
         // Some write the slash at its end in one place only.
         if issuer.trim_end_matches('/') != rules.issuer {
-            return Err(format!("it calls itself {issuer:?}, not {:?}", rules.issuer));
+            return Err(format!(
+                "the discovery document has issuer {issuer:?}, expected {:?}",
+                rules.issuer
+            ));
         }
         let address = |name: &str| match text(name) {
             Some(address) if is_as_safe(address, &rules.issuer) => Ok(address.to_owned()),
-            Some(address) => Err(format!("{name} is {address:?}, which is no safe address")),
-            None => Err(format!("its description lacks {name}")),
+            Some(address) => Err(format!("{name} is {address:?}, expected an https URL")),
+            None => Err(format!("the discovery document lacks {name}")),
         };
         let keys = keys::read(&fetch(&address("jwks_uri")?)?)?;
         if keys.is_empty() {
-            return Err("none of its keys can be used".to_owned());
+            return Err("the key set has no usable signing key".to_owned());
         }
         let methods = about.get("token_endpoint_auth_methods_supported").and_then(Value::as_array);
         let takes_basic =
@@ -83,10 +98,10 @@ impl Published {
                 return Err(Unverified::Denied(Denial::Expired));
             }
             (Some(_), Some(from_s)) if from_s > now_s.saturating_add(rules.skew_s) => {
-                "it is not valid yet"
+                "not valid yet"
             }
             (Some(_), _) => return Ok(payload),
-            (None, _) => "it never ends",
+            (None, _) => "no exp claim",
         };
         Err(refused(why))
     }
@@ -102,41 +117,48 @@ impl Published {
         audiences: Option<&[String]>,
     ) -> Result<Payload, Unverified> {
         if token.len() > PROVIDER_TOKEN_BYTES_MAX {
-            return Err(refused("it is too long"));
+            return Err(refused("too long"));
         }
-        let header = decode_header(token).map_err(|_| Unverified::Denied(Denial::Algorithm))?;
-        if !rules.algorithms.contains(&header.alg) {
-            tracing::debug!(target: "nacre::auth", "refuse a token of the provider: its algorithm \
-                {:?} is not in nacre.auth.oidc.algorithms", header.alg);
-            return Err(Unverified::Denied(Denial::Algorithm));
+        let unsupported = Unverified::Denied(Denial::Algorithm);
+        let (signed, signature) = token.rsplit_once('.').ok_or(unsupported)?;
+        let (header, payload) = signed.split_once('.').ok_or(unsupported)?;
+        let Header { alg, kid, crit } = decode(header).ok_or(unsupported)?;
+        if !rules.algorithms.contains(&alg) {
+            tracing::debug!(target: "nacre::auth", ?alg, "rejected an OIDC token: its algorithm \
+                is not in nacre.auth.oidc.algorithms");
+            return Err(unsupported);
         }
-        if header.crit.is_some() {
-            return Err(refused("it wants something that is not known here"));
+        if crit.is_some() {
+            return Err(refused("unsupported critical header parameter"));
         }
-        let mut rule = Validation::new(header.alg);
-        rule.set_issuer(&[&self.issuer]);
-        rule.set_required_spec_claims(&["iss", "exp"]);
-        // The times are checked with the core's clock.
-        rule.validate_exp = false;
-        match audiences {
-            Some(audiences) => {
-                rule.set_audience(audiences);
-                rule.set_required_spec_claims(&["iss", "exp", "aud"]);
-            }
-            None => rule.validate_aud = false,
+        // Without a key id, every key is tried.
+        let mut keys = self.keys.iter().filter(|key| key.fits(kid.as_deref(), alg)).peekable();
+        keys.peek().ok_or(Unverified::UnknownKey)?;
+        let verify = |key: &Key| crypto::verify(signature, signed.as_bytes(), &key.decoding, alg);
+        if !keys.any(|key| verify(key).unwrap_or(false)) {
+            return Err(refused("invalid signature"));
         }
-        let mut last = Unverified::UnknownKey;
-        for key in self.keys.iter().filter(|key| key.fits(header.kid.as_deref(), header.alg)) {
-            match decode::<Payload>(token, &key.decoding, &rule) {
-                Ok(opened) => return Ok(opened.claims),
-                // Without the name of a key each one is tried.
-                Err(error) if *error.kind() == ErrorKind::InvalidSignature => {
-                    last = refused("its signature is wrong");
-                }
-                Err(error) => return Err(refused(&error.to_string())),
-            }
+        let payload: Payload = decode(payload).ok_or_else(|| refused("invalid payload"))?;
+        if payload.get("iss").is_none_or(|issuer| *issuer != *self.issuer) {
+            return Err(refused("wrong issuer"));
         }
-        Err(last)
+        if audiences.is_some_and(|audiences| !is_for(&payload, audiences)) {
+            return Err(refused("wrong audience"));
+        }
+        Ok(payload)
+    }
+}
+
+fn decode<T: DeserializeOwned>(part: &str) -> Option<T> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
+}
+
+/// Whether `aud`, a string or an array, contains one of the audiences.
+fn is_for(payload: &Payload, audiences: &[String]) -> bool {
+    let is_accepted = |named: &Value| audiences.iter().any(|audience| named == audience);
+    match payload.get("aud") {
+        Some(Value::Array(named)) => named.iter().any(is_accepted),
+        named => named.is_some_and(is_accepted),
     }
 }
 
@@ -145,8 +167,8 @@ fn seconds(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_f64().filter(|at| *at >= 0.0).map(|at| at as u64))
 }
 
-fn refused(why: &str) -> Unverified {
-    tracing::debug!(target: "nacre::auth", "refuse a token of the provider: {why}");
+fn refused(reason: &str) -> Unverified {
+    tracing::debug!(target: "nacre::auth", reason, "rejected an OIDC token");
     Unverified::Denied(Denial::Invalid)
 }
 

@@ -153,6 +153,8 @@ fn who_may_sign() {
     let (_, signature) = token.rsplit_once('.').expect("a signature");
     let changed = unsigned(&header, &payload(&json!({ "groups": ["chiefs"] })));
     assert_eq!(judged(&format!("{changed}.{signature}")), invalid);
+    let extended = json!({ "alg": "ES256", "kid": "one", "ver": 2, "ctx": { "tenant": [1] } });
+    assert_eq!(judged(&town.sign(&extended, &good)), Ok(()), "unknown parameters are ignored");
     let wants = json!({ "alg": "ES256", "kid": "one", "crit": ["exp"] });
     assert_eq!(judged(&town.sign(&wants, &good)), invalid);
     assert_eq!(judged(&format!("{}.{token}", "a".repeat(20_000))), invalid, "too long");
@@ -223,12 +225,16 @@ fn what_a_provider_must_publish() {
     let methods = json!({ "token_endpoint_auth_methods_supported": ["client_secret_post"] });
     assert_eq!(read(methods, keys()), Ok(true));
     for (changes, keys, why) in [
-        (json!({ "issuer": "https://elsewhere" }), keys(), "it calls itself"),
-        (json!({ "jwks_uri": "http://id.example.org/keys" }), keys(), "no safe address"),
+        (json!({ "issuer": "https://elsewhere" }), keys(), "it has issuer"),
+        (json!({ "jwks_uri": "http://id.example.org/keys" }), keys(), "expected an https URL"),
         (json!({ "token_endpoint": null }), keys(), "lacks token_endpoint"),
         (json!({}), json!([]), "not a JSON Web Key Set"),
-        (json!({}), json!({ "keys": [{ "kty": "oct", "k": "c2VjcmV0" }] }), "none of its keys"),
-        (json!({}), json!({ "keys": [{ "kty": "new" }, 5] }), "none of its keys"),
+        (
+            json!({}),
+            json!({ "keys": [{ "kty": "oct", "k": "c2VjcmV0" }] }),
+            "no usable signing key",
+        ),
+        (json!({}), json!({ "keys": [{ "kty": "new" }, 5] }), "no usable signing key"),
     ] {
         let found = read(changes, keys).unwrap_err();
         assert!(found.contains(why), "{found}");
@@ -245,4 +251,17 @@ fn secrets_are_not_shown() {
     };
     let shown = format!("{:?} {brought:?} {:?}", Oidc::new(rules), attempt::Attempt::begin());
     assert!(!shown.contains("hidden"), "{shown}");
+}
+
+/// Keycloak puts groups into the ID token, and roles into the access token.
+#[test]
+fn roles_and_groups_of_both_tokens_count() {
+    let object = |value: Value| value.as_object().expect("an object").clone();
+    let mut payload = object(json!({ "sub": "1", "groups": ["a"], "email": "first" }));
+    let roles = json!({ "roles": ["c"] });
+    let access = json!({ "sub": "1", "groups": ["b"], "realm_access": roles, "email": "second" });
+    claims::merge(&mut payload, object(access));
+    claims::merge(&mut payload, object(json!({ "sub": "2", "groups": ["of another user"] })));
+    let user = claims::of(&payload, &rules()).expect("a user").user;
+    assert_eq!((&*user.name, user.roles.join(",")), ("OIDC_first", "a,b,c".to_owned()));
 }

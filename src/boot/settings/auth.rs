@@ -1,11 +1,13 @@
 //! Reads and checks the settings of authentication (`auth.md` 1).
 
-use super::{Reader, Settings, oidc};
+use super::{Reader, Settings, ldap, oidc};
 use crate::auth::Policy;
+use crate::auth::baselines::UnboundTokens;
 use crate::auth::ext_authz;
 use crate::auth::keys::Keys;
-use crate::auth::ldap::{Place, Trust};
+use crate::auth::ldap::LdapConfig;
 use crate::auth::oidc::{Oidc, Rules};
+use crate::auth::tls::Trust;
 use crate::auth::token::{self, Signer};
 use crate::boot::settings::keys::{self, Key};
 use crate::boot::source::{Layers, NOT_SHOWN, Origin};
@@ -25,8 +27,9 @@ pub struct AuthSettings {
     pub token_ttl_s: u64,
     /// Whether repeated logins of a user return the same token for a while.
     pub token_cache: bool,
+    pub unbound_tokens: UnboundTokens,
     /// The LDAP directory with further users.
-    pub directory: Option<Place>,
+    pub directory: Option<LdapConfig>,
     /// The identity provider that knows the users.
     pub oidc: Option<Rules>,
     /// The policy service that must agree as well.
@@ -46,6 +49,7 @@ impl PartialEq for AuthSettings {
             (clients, admin, console, token_ttl_s, token_cache, keys)
         };
         of(self) == of(other)
+            && self.unbound_tokens == other.unbound_tokens
             && self.directory == other.directory
             && self.oidc == other.oidc
             && self.ext_authz == other.ext_authz
@@ -72,10 +76,12 @@ impl AuthSettings {
             console,
             token_ttl_s,
             token_cache,
+            unbound_tokens: self.unbound_tokens,
             directory,
             oidc,
             ext_authz: self.ext_authz.clone(),
             keys,
+            known_passwords: Arc::default(),
         }
     }
 }
@@ -106,7 +112,12 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         console,
         token_ttl_s: reader.whole(&keys::TOKEN_TTL),
         token_cache: reader.flag(&keys::TOKEN_CACHE),
-        directory: if kind == Kind::Ldap { directory(reader) } else { None },
+        unbound_tokens: match reader.text(&keys::UNBOUND_TOKENS).0.to_ascii_lowercase().as_str() {
+            "accept" => UnboundTokens::Accept,
+            "reject" => UnboundTokens::Reject,
+            _ => UnboundTokens::UntilReset,
+        },
+        directory: (kind == Kind::Ldap).then(|| ldap::read(reader)),
         oidc: if kind == Kind::Oidc { oidc::read(reader) } else { None },
         ext_authz: super::ext_authz::read(reader).map(Arc::new),
         signer: signer(reader, clients || admin || console),
@@ -142,27 +153,6 @@ fn kind(reader: &mut Reader<'_>) -> Kind {
     }
 }
 
-/// The settings of the LDAP directory.
-fn directory(reader: &mut Reader<'_>) -> Option<Place> {
-    let (url, origin) = reader.text(&keys::LDAP_URL);
-    let Some((host, port, is_tls)) = host_of(&url) else {
-        let why = "allowed: one address such as ldap://localhost:389 or ldaps://localhost:636";
-        reader.refuse(&keys::LDAP_URL, &url, origin, why.to_owned());
-        return None;
-    };
-    Some(Place {
-        host,
-        port,
-        trust: if is_tls { trust(reader, &keys::LDAP_AUTHORITIES) } else { None },
-        base: reader.text(&keys::LDAP_BASE).0,
-        reader: reader.text(&keys::LDAP_READER).0,
-        password: reader.text(&keys::LDAP_PASSWORD).0,
-        attribute: reader.text(&keys::LDAP_ATTRIBUTE).0,
-        case_sensitive: reader.flag(&keys::LDAP_CASE),
-        timeout_ms: reader.whole(&keys::LDAP_TIMEOUT) as u32,
-    })
-}
-
 /// The certificate authorities for a server over TLS: those in the file that `key` names, or the
 /// machine's. If there are none, the start fails.
 pub(super) fn trust(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
@@ -195,25 +185,6 @@ pub(super) fn authorities<T>(
             None
         }
     }
-}
-
-/// Splits `ldap://host:port` or `ldaps://host:port` into host, port, and whether it is `ldaps`. An
-/// IPv6 address must be in brackets.
-fn host_of(url: &str) -> Option<(String, u16, bool)> {
-    const PORT: u16 = 389;
-    const TLS_PORT: u16 = 636;
-    let (rest, is_tls) = match url.strip_prefix("ldaps://") {
-        Some(rest) => (rest, true),
-        None => (url.strip_prefix("ldap://")?, false),
-    };
-    let rest = rest.strip_suffix('/').unwrap_or(rest);
-    let (host, port) = match rest.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')) {
-        Some((host, port)) => (host, port.parse().ok()?),
-        None => (rest, if is_tls { TLS_PORT } else { PORT }),
-    };
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let is_odd = |character: char| character.is_whitespace() || matches!(character, '/' | '@');
-    (!host.is_empty() && !host.contains(is_odd)).then(|| (host.to_owned(), port, is_tls))
 }
 
 /// Whether a value in the file would be used.
@@ -288,24 +259,4 @@ pub(super) fn warning(settings: &Settings) -> Option<String> {
         "nacos.core.auth.enabled=false: whoever reaches {} may read and change everything",
         address.ip()
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn where_a_directory_is() {
-        let at = |host: &str, port| Some((host.to_owned(), port, false));
-        let sealed = |host: &str, port| Some((host.to_owned(), port, true));
-        assert_eq!(host_of("ldap://localhost:389"), at("localhost", 389));
-        assert_eq!(host_of("ldap://10.0.0.7/"), at("10.0.0.7", 389));
-        assert_eq!(host_of("ldap://[::1]:1389"), at("::1", 1389));
-        assert_eq!(host_of("ldap://[::1]"), at("::1", 389));
-        assert_eq!(host_of("ldaps://ldap.example.org"), sealed("ldap.example.org", 636));
-        assert_eq!(host_of("ldaps://[::1]:1636/"), sealed("::1", 1636));
-        for bad in ["", "localhost", "ldaps://", "ldap://", "ldap://x:y", "ldap://a:1 ldap://b:2"] {
-            assert_eq!(host_of(bad), None, "{bad}");
-        }
-    }
 }

@@ -186,9 +186,18 @@ keys! {
     AUTH_TYPE = "nacos.core.auth.system.type", ["NACOS_AUTH_SYSTEM_TYPE"],
         Shape::Text("nacos, ldap or oidc"), "nacos",
         "Who knows the users: this server; an LDAP directory beside; an OpenID provider.";
+    UNBOUND_TOKENS = "nacre.auth.unbound-tokens", [],
+        Shape::OneOf(&["until-reset", "accept", "reject"]), "until-reset",
+        "Whether tokens of Nacos and earlier releases are valid: until their user's first password \
+         reset or deletion, always, or never.";
     LDAP_URL = "nacos.core.auth.ldap.url", [],
-        Shape::Text("ldap://host:port or ldaps://host:port"), "ldap://localhost:389",
-        "Where the directory is. With ldaps over TLS: its certificate must be for this host.";
+        Shape::Text("ldap:// or ldaps:// URLs"), "ldap://localhost:389",
+        "The LDAP servers, in failover order, separated by spaces or commas.";
+    LDAP_START_TLS = "nacre.auth.ldap.start-tls", [], Shape::Flag, "false",
+        "Whether connections to ldap:// servers must be upgraded with StartTLS.";
+    LDAP_REFERRALS = "nacre.auth.ldap.referral-urls", [],
+        Shape::Text("ldap:// or ldaps:// URLs"), "",
+        "The LDAP servers that referrals may lead to, always over TLS. Others are ignored.";
     LDAP_AUTHORITIES = "nacre.auth.ldap.ca-file", [],
         Shape::Text("a PEM file"), "",
         "Who may vouch for a directory over TLS. Whom this machine trusts when absent.";
@@ -198,6 +207,9 @@ keys! {
     LDAP_READER = "nacos.core.auth.ldap.userDn", [],
         Shape::Text("a distinguished name"), "",
         "Who searches it. When absent nobody in particular.";
+    LDAP_TEMPLATE = "nacos.core.auth.ldap.userdn", [],
+        Shape::Text("a distinguished name with {0}"), "",
+        "The DN of a user, as in Nacos 2.0. Replaces the search unless userDn or basedc is set.";
     LDAP_PASSWORD = "nacos.core.auth.ldap.password", [],
         Shape::Text("a password"), "",
         "The password of who searches.";
@@ -616,16 +628,13 @@ pub enum Known {
     Unknown,
 }
 
-/// A template that only older versions of Nacos read. Its name differs from that of [`LDAP_READER`]
-/// only in case, and it comes after that key in the file that Nacos ships.
-const LDAP_TEMPLATE: &str = "nacos.core.auth.ldap.userdn";
-
 /// Looks up a name with Spring's relaxed rules: case, dots, dashes and underscores are ignored, so
 /// `NACOS_SERVER_MAIN_PORT` and `nacos.server.main-port` mean `nacos.server.main.port`. Invisible
 /// characters are ignored as well.
 pub fn known(name: &str) -> Known {
-    if name == LDAP_TEMPLATE {
-        return Known::Tolerated(None);
+    // It differs from `LDAP_READER` only in case, so it has no relaxed spelling.
+    if name == LDAP_TEMPLATE.name {
+        return Known::Used { key: &LDAP_TEMPLATE, rank: 0 };
     }
     let asked = relaxed(name);
     let is = |known: &&str| relaxed(known) == asked;

@@ -152,8 +152,9 @@ fn switches_and_keys_of_authentication() {
     let ldap = "nacos.core.auth.system.type=ldap\nnacos.core.auth.ldap.password=hidden\n";
     let set = "nacos.core.auth.ldap.userDn=cn=a,dc=x\nnacos.core.auth.ldap.userdn=cn={0},dc=x";
     let place = read(&format!("{ldap}{set}")).unwrap().auth.directory.expect("a directory");
-    assert_eq!((&*place.host, place.port, &*place.attribute), ("localhost", 389, "uid"));
-    assert_eq!((&*place.reader, &*place.password), ("cn=a,dc=x", "hidden"));
+    assert_eq!(place.servers[0].to_string(), "ldap://localhost:389");
+    assert_eq!((&*place.bind_dn, &*place.bind_password.0), ("cn=a,dc=x", "hidden"));
+    assert_eq!((&*place.attribute, &place.template), ("uid", &None));
     assert!(read("").unwrap().auth.directory.is_none());
     assert!(place.trust.is_none(), "over plain TCP nobody vouches");
     let text = refused(&format!("{ldap}nacos.core.auth.ldap.url=x:636"));

@@ -47,6 +47,7 @@ pub(super) fn what_has_no_effect(
     warnings.extend(modules(reader));
     warnings.extend(alone(reader, settings));
     warnings.extend(auth::ignored_key(reader, settings));
+    warnings.extend(super::ldap::ignored_template(reader, settings));
     warnings.extend(plugins::unknown_control(reader));
     warnings
 }

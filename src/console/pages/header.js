@@ -4,7 +4,7 @@
 import { token } from "./api.js";
 import { listAt } from "./address.js";
 import { button, h, say } from "./dom.js";
-import { isAdministrator, loadMe, markRights, namespaces, seeAs, whoSees } from "./me.js";
+import { isAdministrator, knownPasswords, loadMe, markRights, namespaces, seeAs, whoSees } from "./me.js";
 import { openSearch } from "./search.js";
 import { leave } from "./session.js";
 import { changeLanguage, language, t } from "./texts.js";
@@ -21,7 +21,9 @@ export function drawBand() {
   const { silentSince, isOpenToAll } = state;
   const text = silentSince ? t("no_answer", { since: silentSince.toLocaleTimeString() }) : isOpenToAll ? t("open_door") : null;
   const seenAs = whoSees() && h("div", { class: "band" }, t("seen_as", { name: whoSees() }), " ", button(t("end"), () => seeAs(null)));
-  band.replaceChildren(...[text && h("div", { class: "band" }, text), seenAs].filter(Boolean));
+  const names = knownPasswords().join(", ");
+  const passwords = names && h("div", { class: "band" }, t("known_passwords", { names }), " ", h("a", { href: "#/people" }, t("people")));
+  band.replaceChildren(...[text && h("div", { class: "band" }, text), passwords, seenAs].filter(Boolean));
 }
 
 /** @param isLive whether the page follows changes by itself */
@@ -80,7 +82,9 @@ function drawChinese() {
 /** Namespaces may have come and gone, and so may rights. */
 export async function refresh(isLive) {
   const before = JSON.stringify([namespaces(), isAdministrator()]);
+  const passwords = knownPasswords().join();
   await loadMe().catch(() => {});
+  if (knownPasswords().join() !== passwords) drawBand();
   if (JSON.stringify([namespaces(), isAdministrator()]) !== before) drawHeader(where, isLive);
 }
 

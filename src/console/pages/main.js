@@ -136,6 +136,7 @@ let asked = null;
 async function askForLogin() {
   await logIn();
   await loadMe().catch(() => {});
+  drawBand();
   if (shown.where) drawHeader(shown.where, shown.view.live);
 }
 
@@ -173,7 +174,7 @@ onLogin(() => (asked ??= askForLogin().finally(() => (asked = null))));
 if (!isKnown) await join();
 const hasComeBack = await comeBack();
 drawBand();
-if (!isKnown || hasComeBack) await loadMe().catch(() => {});
+if (!isKnown || hasComeBack) await loadMe().catch(() => {}).then(drawBand);
 await show();
 if (!["localhost", "127.0.0.1", "[::1]"].includes(location.hostname)) {
   const server = await get("console/server/state").catch(() => ({}));

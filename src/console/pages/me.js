@@ -24,6 +24,9 @@ export async function seeAs(username) {
 
 export const isAdministrator = () => me.administrator;
 
+/** Users with a well-known password. The server names them to administrators only. */
+export const knownPasswords = () => me.knownPasswords ?? [];
+
 /** The namespaces in which something may be read or written. */
 export const namespaces = () => me.namespaces;
 

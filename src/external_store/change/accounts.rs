@@ -107,7 +107,11 @@ fn write_user(
 ) -> Result<(), Failure> {
     let hash = |user: &User| (&*user.hash).into();
     match (old, new) {
-        (None, Some(new)) => _ = session.write(sql::ADD_USER, &[name.into(), hash(new)])?,
+        (None, Some(new)) => {
+            // Nacos deletes a user but not its roles, which the new user must not inherit.
+            session.write(sql::DROP_ROLES_OF_USER, &[name.into()])?;
+            session.write(sql::ADD_USER, &[name.into(), hash(new)])?;
+        }
         (Some(old), Some(new)) if old.hash != new.hash => {
             session.write_if_unchanged(sql::SET_PASSWORD, &[hash(new), name.into(), hash(old)])?;
         }

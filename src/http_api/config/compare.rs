@@ -100,7 +100,9 @@ impl Comparison {
                 (Some(here), None) => (Ordering::Less, here),
                 (None, Some(there)) => (Ordering::Greater, there),
             };
-            if compared == COMPARED_MAX || rows.len() == self.rows_max {
+            // The cursor is a name, so it must be one that the user may read.
+            let is_full = compared >= COMPARED_MAX || rows.len() == self.rows_max;
+            if is_full && self.reader.may_read_config(key) {
                 next = Some(<[&str; 2]>::from(parts(key)).join("/"));
                 break;
             }

@@ -20,6 +20,7 @@ use nacre_shards::key::ConfigKey;
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::{Call, Name};
 use serde_json::{Value, json};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Names compared for one answer: some hundredths of a second.
@@ -127,47 +128,51 @@ impl Search {
         let start = from.map_or(all.start, |[namespace, group, data_id]| {
             names.beginning(&namespace, &group, &data_id).start.clamp(all.start, all.end)
         });
-        let (mut scan, mut searched, mut bytes) = (names.scan(start), 0, 0);
+        // Names and counts of configs that the user may not read stay hidden, also in the cursor.
+        let readable = |range: Range<usize>| {
+            let mut scan = names.scan(range.start);
+            range
+                .map_while(move |_| scan.step().map(|name| name.key()))
+                .filter(|key| self.may_read(key))
+        };
+        let count = |range: Range<usize>| match self.reads_all() {
+            true => range.len(),
+            false => readable(range).count(),
+        };
+        let (mut searched, mut bytes) = (0, 0);
         let (mut rows, mut next) = (Vec::new(), None);
-        while start + searched < all.end
-            && let Some(name) = scan.step()
-        {
-            let is_full = searched == NAMES_MAX || bytes >= CONTENTS_BYTES_MAX;
-            if is_full || rows.len() == self.rows_max {
-                let key = name.key();
-                let name = key.name();
+        for key in readable(start..all.end) {
+            let name = key.name();
+            if searched == NAMES_MAX || bytes >= CONTENTS_BYTES_MAX || rows.len() == self.rows_max {
                 next = Some([name.namespace, name.group, name.data_id].join("/"));
                 break;
             }
             searched += 1;
             if self.in_contents {
-                rows.extend(self.in_text(&name.key(), &mut bytes));
-            } else if holds(name.data_id(), self.text.as_bytes()) {
-                rows.extend(self.by_name(&name.key()));
+                rows.extend(self.in_text(&key, &mut bytes));
+            } else if holds(name.data_id.as_bytes(), self.text.as_bytes()) {
+                rows.push(named(&key));
             }
         }
         json!({
             "configs": rows,
             "next": next,
-            "searched": start - all.start + searched,
-            "total": all.len(),
+            "searched": count(all.start..start) + searched,
+            "total": count(all.clone()),
         })
     }
 
-    fn may_read(&self, key: &ConfigKey) -> bool {
-        let name = key.name();
-        self.reader.may_read(Kind::Config, [name.namespace, name.group, name.data_id])
+    /// Whether the user may read every config that is searched.
+    fn reads_all(&self) -> bool {
+        self.reader.may_read(Kind::Config, [self.within.as_deref().unwrap_or("*"), "", ""])
     }
 
-    fn by_name(&self, key: &ConfigKey) -> Option<Value> {
-        self.may_read(key).then(|| named(key))
+    fn may_read(&self, key: &ConfigKey) -> bool {
+        self.reader.may_read_config(key)
     }
 
     /// The first place of the text in a config, and the number of all.
     fn in_text(&self, key: &ConfigKey, bytes: &mut usize) -> Option<Value> {
-        if !self.may_read(key) {
-            return None;
-        }
         let entry = self.tables.get(key.name())?;
         let content = encryption::readable(key.name().data_id, entry.formal.as_ref()?);
         *bytes += content.len();

@@ -1,5 +1,6 @@
 //! History of configs: `/v1|v2|v3/…/cs/history` (`http-api.md` 2.4, 5, 7.2).
 
+use super::reader::Reader;
 use super::search::{self, paged, paging};
 use super::{Answered, Fail, Parts, required, shown};
 use crate::http_api::input::Input;
@@ -57,6 +58,8 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
     };
     match ask(api, StateQuery::Recent { namespace, deleted, size }).await? {
         StateReply::Page { mut rows, .. } => {
+            let reader = Reader::of(api, input);
+            rows.retain(|row| reader.may_read_config(&row.key));
             if deleted {
                 // A database also has rows of configs that were created again.
                 let mut seen = HashSet::new();

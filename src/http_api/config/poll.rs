@@ -13,6 +13,8 @@ use crate::http1::{StatusCode, form, pause, reply};
 use crate::plugins::encryption;
 use crate::telemetry::counter::Gauge;
 use crate::telemetry::health::State;
+use futures_lite::future;
+use futures_util::FutureExt;
 use nacre_proto::probe;
 use nacre_shards::accept::poll::{hold_ms, wants};
 use nacre_shards::auth::resource::of_config;
@@ -75,7 +77,10 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> Answered {
         hold_ms,
     };
     let call = Call::Config(ConfigCall::Poll(Box::new(poll)));
-    let mut changed = match api.shard_client.ask_held(call, Call::Config(ConfigCall::Leave)).await {
+    let revoked = api.authenticator.revoked(input.who.as_ref().map(|who| &who.user));
+    let revoked = revoked.map(|denial| Answer::Refused(identity::of_denial(denial)));
+    let held = api.shard_client.ask_held(call, Call::Config(ConfigCall::Leave));
+    let mut changed = match future::or(held, revoked).await {
         Answer::Changed(changed) => changed,
         Answer::Refused(refused) => return Err(refused.into()),
         other => return Err(super::super::unexpected(&other).into()),

@@ -5,6 +5,7 @@ use crate::auth::ext_authz::Reach;
 use crate::http_api::Api;
 use crate::http_api::input::Input;
 use nacre_shards::auth::{Action, Granted, Kind, Resource};
+use nacre_shards::key::ConfigKey;
 
 pub struct Reader {
     /// `None`: logins are off, and everybody may read everything.
@@ -23,6 +24,11 @@ impl Reader {
     pub fn reads_in(&self, namespace: &str) -> bool {
         self.reach.reads_in(namespace)
             && self.granted.as_ref().is_none_or(|granted| granted.reads_in(namespace))
+    }
+
+    pub fn may_read_config(&self, key: &ConfigKey) -> bool {
+        let name = key.name();
+        self.may_read(Kind::Config, [name.namespace, name.group, name.data_id])
     }
 
     /// `name`: namespace, group, and the name in it.

@@ -10,6 +10,7 @@
 //!
 //! Rights are checked for each row that is selected by id.
 
+use super::reader::Reader;
 use super::write::remove_this;
 use super::{Answered, Fail, Parts, by_many, required, shown};
 use crate::http_api::input::Input;
@@ -222,13 +223,16 @@ pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
     input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
 
-/// All configs of a namespace, without contents: `history/configs`.
+/// The readable configs of a namespace, without contents: `history/configs`.
 pub async fn of_namespace(api: &Api, input: &Input<'_>) -> Answered {
     let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
     let wanted = required(input, name, input.either("namespaceId", "tenant"))?.trim();
     let wanted = if wanted.is_empty() { PUBLIC } else { wanted };
     let filter = Filter { namespace: wanted.to_owned(), ..Filter::default() };
-    let all = walk(api, move |entry| filter.matches(entry)).await?;
+    let reader = Reader::of(api, input);
+    let is_listed =
+        move |entry: &Entry| filter.matches(entry) && reader.may_read_config(&entry.key);
+    let all = walk(api, is_listed).await?;
     let item = |entry: &Arc<Entry>| {
         let (name, formal) = shown::formal(entry)?;
         Some(match input.version {

@@ -3,7 +3,7 @@
 
 use super::{Api, Refused};
 use crate::http_api::input::Input;
-use crate::http_api::unexpected;
+use crate::http_api::{identity, unexpected};
 use crate::http1::pause;
 use futures_lite::future;
 use nacre_shards::message::answer::Answer;
@@ -32,7 +32,11 @@ pub async fn of_service(api: &Api, input: &Input<'_>) -> Result<Value, Refused> 
         pause(Duration::from_secs(HELD_SECONDS.into())).await;
         None
     };
-    match future::or(changed, unchanged).await {
+    let revoked = async {
+        let denial = api.authenticator.revoked(input.who.as_ref().map(|who| &who.user)).await;
+        Some(Answer::Refused(identity::of_denial(denial)))
+    };
+    match future::or(revoked, future::or(changed, unchanged)).await {
         Some(Answer::View(view)) => Ok(json!({ "since": view.revision })),
         Some(Answer::Refused(refused)) => Err(refused),
         Some(other) => Err(unexpected(&other)),

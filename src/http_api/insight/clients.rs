@@ -85,8 +85,8 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     Ok(json!({ "rows": found, "next": next, "silent": silent }))
 }
 
-/// Whoever is no administrator sees the clients of namespaces that he may read. Clients of services
-/// name none; he finds them at their services.
+/// Other users than administrators see the clients of a namespace if they may read all its configs.
+/// Naming clients have no namespace; they are listed with their services.
 fn may_see(api: &Api, input: &Input<'_>, row: &Value) -> bool {
     let tenant = row["namespaceId"].as_str().unwrap_or_default();
     if !tenant.is_empty() && !input.reach.reads_in(tenant) {
@@ -94,7 +94,8 @@ fn may_see(api: &Api, input: &Input<'_>, row: &Value) -> bool {
     }
     let Some(who) = &input.who else { return true };
     let granted = api.authenticator.identities().now().granted(&who.user);
-    granted.is_administrator() || !tenant.is_empty() && granted.reads_in(tenant)
+    let whole = Resource::Item { namespace: tenant, group: "", kind: Kind::Config, name: "" };
+    granted.is_administrator() || !tenant.is_empty() && granted.decide(Action::Read, &whole).is_ok()
 }
 
 /// Clients of this node, from a core and a connection on.

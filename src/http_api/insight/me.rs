@@ -44,8 +44,13 @@ pub async fn of(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
             namespaces.push(right);
         }
     }
+    let known_passwords = match own.is_some_and(|own| identities.is_administrator(own)) {
+        true => api.authenticator.policy().known_passwords.users(&identities),
+        false => Vec::new(),
+    };
     Ok(json!({
         "username": user,
+        "knownPasswords": known_passwords,
         "administrator": granted.as_ref().is_none_or(Granted::is_administrator),
         "loginsOn": api.authenticator.guards(Scope::Console),
         "namespaces": namespaces,

@@ -2,7 +2,7 @@
 
 use super::Secret;
 use super::event::Event;
-use crate::auth::ldap::{Line, Trust};
+use crate::auth::tls::{Line, Trust};
 use http::Uri;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};

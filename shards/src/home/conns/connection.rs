@@ -71,6 +71,8 @@ pub struct Connection {
     pub congested: bool,
     /// Its label `module` makes it a naming client.
     pub naming: bool,
+    /// A registration or subscription was rejected for its token, and a reconnect is scheduled.
+    pub is_rejected: bool,
 }
 
 const _: () =
@@ -116,6 +118,7 @@ impl Connection {
             waiting: Waiting::Nothing,
             congested: false,
             naming: false,
+            is_rejected: false,
         }
     }
 

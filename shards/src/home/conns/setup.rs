@@ -107,6 +107,7 @@ impl HomeState {
             CloseReason::Starting => &mut closes.starting,
             CloseReason::TooSlow => &mut closes.too_slow,
             CloseReason::Redirected => &mut closes.redirected,
+            CloseReason::Revoked => &mut closes.revoked,
             CloseReason::Stopping => &mut closes.stopping,
         } += 1;
         self.release(conn, turn);

@@ -65,6 +65,7 @@ impl HomeState {
         if std::mem::replace(&mut self.connection_users.epoch, epoch) == epoch {
             return;
         }
+        self.start_revocation_sweep();
         self.look_at_withheld::<Services>();
         self.look_at_withheld::<Configs>();
     }

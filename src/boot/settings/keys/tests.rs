@@ -4,7 +4,10 @@ use std::collections::HashSet;
 #[test]
 fn no_two_keys_share_a_relaxed_name() {
     let mut seen = HashSet::new();
-    let used = USED.iter().flat_map(|key| std::iter::once(&key.name).chain(key.others));
+    let used = USED
+        .iter()
+        .filter(|key| key.name != LDAP_TEMPLATE.name)
+        .flat_map(|key| std::iter::once(&key.name).chain(key.others));
     let others = TOLERATED.iter().chain(LACKING).map(|(name, _)| name);
     for name in used.chain(NEWER.iter().map(|(name, _)| name)).chain(others) {
         assert!(seen.insert(relaxed(name)), "{name} is there twice");
@@ -37,7 +40,7 @@ fn relaxed_names() {
         assert!(matches!(known(name), Known::Used { key, .. } if key.name == TLS.name), "{name}");
     }
     assert!(matches!(known("notifyConnectTimeout"), Known::Tolerated(Some(_))));
-    assert!(matches!(known(LDAP_TEMPLATE), Known::Tolerated(None)));
+    assert!(matches!(known(LDAP_TEMPLATE.name), Known::Used { key, .. } if *key == LDAP_TEMPLATE));
     assert!(matches!(known("nacos.core.auth.ldap.userDn"), Known::Used { .. }));
     assert!(matches!(known("nacos.istio.debounce.max"), Known::Tolerated(None)));
     for name in ["nacos.server.main.prot", "nacre.port", "PATH", ""] {

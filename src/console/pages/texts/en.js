@@ -3,6 +3,7 @@ export default {
   has_services: "{name} still has services: {count}. It can be deleted when they are gone.",
   clear: "Clear the filter", not_there: "{name} is not there, or not any more.", go_on: "Go on", loading_long: "Still waiting for the server…", no_answer_yet: "The server does not answer. Nothing is lost; it is asked again by itself.",
   only_unhealthy: "Only unhealthy", pause: "Pause", paused: "stands still since {since}", rows_gone: "{count} gone", rows_new: "{count} new",
+  known_passwords: "These users have a well-known password. Change it now: {names}.",
   wrong_password: "This name and password do not fit.",
   // The latest change, and the way back.
   is_published: "This is the published text.", never_there: "There is no configuration of this name, and none that was deleted.",

@@ -3,6 +3,7 @@ export default {
   has_services: "{name} 中还有 {count} 个服务，全部消失后才能删除。",
   clear: "清除筛选", not_there: "{name} 不存在，或已经消失。", go_on: "继续", loading_long: "仍在等待服务器…", no_answer_yet: "服务器没有响应。内容不会丢失，正在自动重试。",
   only_unhealthy: "仅显示不健康", pause: "暂停", paused: "自 {since} 起已暂停", rows_gone: "已消失 {count} 条", rows_new: "新增 {count} 条",
+  known_passwords: "以下用户正在使用公开的弱密码，请立即修改：{names}。",
   wrong_password: "用户名或密码不正确。",
   // The latest change, and the way back.
   is_published: "这就是已发布的文本。", never_there: "没有此名称的配置，也没有已删除的同名配置。",

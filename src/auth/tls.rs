@@ -1,21 +1,26 @@
-//! A blocking connection to an LDAP directory or a webhook: TCP, optionally with TLS.
+//! TLS to external services: an LDAP directory, the policy service or a webhook.
 //!
 //! With TLS, no credentials are sent before the server has presented a certificate for the
 //! configured host, signed by a trusted authority (RFC 4513 3.1.3, RFC 6125). No setting turns this
 //! off; a private authority is trusted by configuring its file.
 
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{
+    ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore, SignatureScheme,
+    StreamOwned,
+};
 use std::fmt;
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
+use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 
 /// The trusted certificate authorities; cheap to clone.
 #[derive(Clone)]
-pub struct Trust(Arc<ClientConfig>);
+pub struct Trust(Arc<ClientConfig>, Arc<WebPkiServerVerifier>);
 
 impl fmt::Debug for Trust {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -60,12 +65,29 @@ impl Trust {
         if roots.is_empty() {
             return Err("there is no CA certificate".to_owned());
         }
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let provider = Arc::new(ring::default_provider());
+        let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
+        let verifier = verifier.build().map_err(|error| error.to_string())?;
+        let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
-            .with_root_certificates(roots)
+            .with_webpki_verifier(verifier.clone())
             .with_no_client_auth();
-        Ok(Self(Arc::new(config)))
+        Ok(Self(Arc::new(config), verifier))
+    }
+
+    /// The configuration for a library that makes the connection itself.
+    pub(super) fn config(&self) -> Arc<ClientConfig> {
+        self.0.clone()
+    }
+
+    /// Like [`Trust::config`], but the certificate must be valid for `address`, whatever name the
+    /// library passes.
+    pub(super) fn config_for_address(&self, address: IpAddr) -> Arc<ClientConfig> {
+        let mut config = (*self.0).clone();
+        let verifier = AddressVerifier { address, inner: self.1.clone() };
+        config.dangerous().set_certificate_verifier(Arc::new(verifier));
+        Arc::new(config)
     }
 
     /// Starts TLS on a connection to `host`. The handshake takes place with the first message.
@@ -88,21 +110,53 @@ impl Trust {
     }
 }
 
-/// The byte stream of one connection. Timeouts are set on the socket.
+/// The standard verification, against a fixed address.
+#[derive(Debug)]
+struct AddressVerifier {
+    address: IpAddr,
+    inner: Arc<WebPkiServerVerifier>,
+}
+
+impl ServerCertVerifier for AddressVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        self.inner.verify_server_cert(certificate, intermediates, &self.address.into(), ocsp, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.inner.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.inner.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.inner.supported_verify_schemes()
+    }
+}
+
+/// The byte stream of one blocking connection. Timeouts are set on the socket.
 #[derive(Debug)]
 pub enum Line {
     Plain(TcpStream),
     Tls(Box<StreamOwned<ClientConnection, TcpStream>>),
-}
-
-impl Line {
-    /// Sends the TLS close notification; errors do not matter any more.
-    pub(super) fn close(&mut self) {
-        if let Line::Tls(stream) = self {
-            stream.conn.send_close_notify();
-            let _ = stream.conn.write_tls(&mut stream.sock);
-        }
-    }
 }
 
 impl Read for Line {

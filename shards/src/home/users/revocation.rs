@@ -1,0 +1,83 @@
+//! Closes the connections of users who were deleted or got a new password.
+//!
+//! Pushes to them stop with the change itself, since a revoked subject has no permission. Closing
+//! also removes their instances, and makes SDKs repeat their requests: otherwise an idle SDK would
+//! never learn that it must log in again.
+
+use super::ConnectionUsers;
+use crate::auth::subject::Subject;
+use crate::containers::slab::END;
+use crate::home::HomeState;
+use crate::home::turn::Turn;
+use crate::key::ConnKey;
+use crate::limits::{PUSHES_PER_TURN_MAX, REJECTED_RECONNECT_MS, VISITS_PER_TURN_MAX};
+use crate::message::effect::CloseReason;
+use crate::wheel::Timer;
+use nacre_proto::request::Kind;
+
+impl ConnectionUsers {
+    pub(crate) fn is_sweeping(&self) -> bool {
+        self.unchecked_slots > 0
+    }
+}
+
+impl HomeState {
+    /// Records the user of a registration, unless the connection has one.
+    pub(crate) fn set_publisher(&mut self, conn: ConnKey, user: &Subject) {
+        if self.table.get(conn).is_some_and(|connection| connection.user == END) {
+            self.known(conn, user);
+        }
+    }
+
+    /// Schedules a reconnect. The Go and Rust SDKs repeat their registrations and subscriptions
+    /// only once per connection, so they would not recover after their next login.
+    pub(crate) fn token_rejected(&mut self, conn: ConnKey, kind: Kind, turn: &Turn<'_>) {
+        let Some(connection) = self.table.get_mut(conn) else { return };
+        let is_redo = matches!(kind, Kind::Instance | Kind::BatchInstance | Kind::SubscribeService);
+        if is_redo
+            && connection.user == END
+            && !std::mem::replace(&mut connection.is_rejected, true)
+        {
+            self.wheel.insert(turn.lived_ms + REJECTED_RECONNECT_MS, Timer::Rejected(conn.slot));
+        }
+    }
+
+    /// Closes the connection, unless it has registered or subscribed meanwhile.
+    pub(crate) fn rejected_due(&mut self, slot: u32, turn: &mut Turn<'_>) {
+        let connection = self.table.at(slot).filter(|it| it.is_rejected && it.user == END);
+        if let Some(conn) = connection.map(|connection| self.table.key_of(slot, connection)) {
+            self.close(conn, CloseReason::Revoked, turn);
+        }
+    }
+
+    /// Schedules a check of all connections if any of their users is revoked.
+    pub(super) fn start_revocation_sweep(&mut self) {
+        let all = self.config_tables.identities().now();
+        if self.connection_users.users.values().any(|user| all.is_revoked(user)) {
+            self.connection_users.unchecked_slots = self.table.slots();
+        }
+    }
+
+    /// Checks a bounded number of connections.
+    pub(crate) fn close_revoked(&mut self, turn: &mut Turn<'_>) {
+        if !self.connection_users.is_sweeping() {
+            return;
+        }
+        let all = self.config_tables.identities().kept();
+        let mut closed = 0;
+        for slot in (0..self.connection_users.unchecked_slots).rev().take(VISITS_PER_TURN_MAX) {
+            self.connection_users.unchecked_slots = slot;
+            let Some(connection) = self.table.at(slot) else { continue };
+            let users = &self.connection_users.users;
+            if connection.user == END || !all.is_revoked(users.get(connection.user)) {
+                continue;
+            }
+            self.counters.withheld += u64::from(connection.subscriptions.count);
+            self.close(self.table.key_of(slot, connection), CloseReason::Revoked, turn);
+            closed += 1;
+            if closed == PUSHES_PER_TURN_MAX {
+                return;
+            }
+        }
+    }
+}

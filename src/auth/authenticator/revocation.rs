@@ -1,0 +1,117 @@
+//! Ends what outlives its authentication: tokens without a credential claim, streams and long
+//! polls.
+
+use super::Authenticator;
+use crate::auth::baselines::{Baselines, UnboundTokens};
+use crate::auth::token::Claims;
+use nacre_shards::auth::{Denial, Fingerprint, Identities, Subject};
+use nacre_shards::containers::slab::Slab;
+use std::cell::{Cell, RefCell};
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+/// The tasks of one core that wait for a change of users, roles or permissions.
+#[derive(Default)]
+pub(super) struct Watchers {
+    wakers: RefCell<Slab<Waker>>,
+    /// The epoch of the identity table when they were last woken.
+    epoch: Cell<u64>,
+}
+
+impl Authenticator {
+    /// Rejects a revoked token, and binds one without a credential claim to its user's current
+    /// credential.
+    pub(super) fn bind(&self, mut claims: Claims, all: &Identities) -> Result<Claims, Denial> {
+        let policy = self.policy();
+        if policy.oidc.is_some() && claims.is_of_provider() {
+            return Ok(claims);
+        }
+        let Subject { name, credential, .. } = &mut claims.user;
+        let current = all.fingerprint(name);
+        let is_first = || Baselines::load(&self.0.tables).is_first(name, current);
+        let is_valid = match (credential.replace(current), policy.unbound_tokens) {
+            (Some(claimed), _) if claimed == current => true,
+            (None, UnboundTokens::Reject) => return Err(Denial::Invalid),
+            // Nacos' response for a user who never existed here.
+            _ if current == Fingerprint::ABSENT && is_first() => return Err(Denial::Forbidden),
+            (Some(_), _) => false,
+            (None, UnboundTokens::Accept) => current != Fingerprint::ABSENT,
+            (None, UnboundTokens::UntilReset) => is_first(),
+        };
+        if is_valid { Ok(claims) } else { Err(Denial::Revoked) }
+    }
+
+    /// Checks that an authenticated user has not been deleted or given a new password since.
+    ///
+    /// # Errors
+    /// [`Denial::Revoked`].
+    pub fn check_current(&self, user: &Subject) -> Result<(), Denial> {
+        if self.identities().now().is_revoked(user) { Err(Denial::Revoked) } else { Ok(()) }
+    }
+
+    /// Completes when the user is revoked; never without a user.
+    pub async fn revoked(&self, user: Option<&Subject>) -> Denial {
+        let Some(user) = user else { return std::future::pending().await };
+        loop {
+            let epoch = self.identities().now().epoch();
+            if let Err(denial) = self.check_current(user) {
+                return denial;
+            }
+            self.identities_changed(epoch).await;
+        }
+    }
+
+    /// Completes when the identity table no longer has this epoch.
+    pub fn identities_changed(&self, epoch: u64) -> IdentitiesChanged<'_> {
+        IdentitiesChanged { authenticator: self, epoch, index: None }
+    }
+
+    /// Wakes the watchers if the table has changed, and returns their number. Every core has a turn
+    /// after each change, because its shard is notified.
+    pub(super) fn wake_watchers(&self) -> usize {
+        let Watchers { wakers, epoch } = &self.0.watchers;
+        let wakers = wakers.borrow();
+        if wakers.is_empty() {
+            return 0;
+        }
+        let current = self.identities().now().epoch();
+        if epoch.replace(current) == current {
+            return 0;
+        }
+        wakers.iter().for_each(|(_, waker)| waker.wake_by_ref());
+        wakers.len()
+    }
+}
+
+/// The future of [`Authenticator::identities_changed`].
+pub struct IdentitiesChanged<'a> {
+    authenticator: &'a Authenticator,
+    epoch: u64,
+    /// Of its waker.
+    index: Option<u32>,
+}
+
+impl Future for IdentitiesChanged<'_> {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let authenticator = self.authenticator;
+        if authenticator.identities().now().epoch() != self.epoch {
+            return Poll::Ready(());
+        }
+        let mut wakers = authenticator.0.watchers.wakers.borrow_mut();
+        match self.index.and_then(|index| wakers.get_mut(index)) {
+            Some(waker) => waker.clone_from(cx.waker()),
+            None => self.index = Some(wakers.insert(cx.waker().clone())),
+        }
+        Poll::Pending
+    }
+}
+
+impl Drop for IdentitiesChanged<'_> {
+    fn drop(&mut self) {
+        if let Some(index) = self.index {
+            self.authenticator.0.watchers.wakers.borrow_mut().remove(index);
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Credential baselines: revocation of tokens that have no credential claim (`auth.md` 4.1).
+//!
+//! Nacos and earlier releases issue such tokens. One is valid while its user still has the first
+//! credential that this cluster saw under that name: the baseline. Baselines outlive their users,
+//! so that a new user of the same name does not inherit the tokens.
+//!
+//! An entry only moves from absent to a fingerprint to [`REVOKED`]. So every node can merge what it
+//! has seen into the replicated record, in any order.
+
+use super::Authenticator;
+use super::limits::{BASELINES_MAX, BASELINES_RETRY};
+use crate::executor::within;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use bytes::Bytes;
+use nacre_shards::auth::{Fingerprint, Identities};
+use nacre_shards::config::table::Tables;
+use nacre_shards::durable::command::Command;
+use nacre_shards::naming::switches::{BASELINES_ENTRY, SWITCH_VALUE_BYTES_MAX};
+use std::collections::BTreeMap;
+
+const FORMAT: &str = "baselines-1:";
+const ENTRY_BYTES: usize = 8;
+
+/// The baseline of a name that has had more than one credential.
+const REVOKED: u32 = 0;
+
+const _: () =
+    assert!(FORMAT.len() + (BASELINES_MAX * ENTRY_BYTES * 4).div_ceil(3) <= SWITCH_VALUE_BYTES_MAX);
+
+/// Which tokens without a credential claim are accepted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum UnboundTokens {
+    /// Until their user's first password reset or deletion.
+    #[default]
+    UntilReset,
+    /// Whenever a user of that name exists.
+    Accept,
+    Reject,
+}
+
+/// Truncated fingerprints of credentials, by truncated fingerprints of user names. A collision of
+/// two names revokes the unbound tokens of both.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Baselines(BTreeMap<u32, u32>);
+
+fn truncated(fingerprint: Fingerprint) -> u32 {
+    ((fingerprint.0 >> 32) as u32).max(REVOKED + 1)
+}
+
+impl Baselines {
+    /// The replicated record. Any other value of the switch entry counts as an empty one.
+    pub fn load(tables: &Tables) -> Self {
+        Self::decode(tables.switches().now().baselines())
+    }
+
+    fn decode(text: &str) -> Self {
+        let bytes = text.strip_prefix(FORMAT).and_then(|text| STANDARD_NO_PAD.decode(text).ok());
+        let bytes = bytes.unwrap_or_default();
+        let entries = bytes.as_chunks::<ENTRY_BYTES>().0.iter().map(|it| u64::from_be_bytes(*it));
+        Self(entries.map(|entry| ((entry >> 32) as u32, entry as u32)).collect())
+    }
+
+    fn encode(&self) -> String {
+        let entries = self.0.iter().flat_map(|(name, baseline)| [name, baseline]);
+        let bytes: Vec<u8> = entries.flat_map(|number| number.to_be_bytes()).collect();
+        format!("{FORMAT}{}", STANDARD_NO_PAD.encode(bytes))
+    }
+
+    /// Whether this is the first credential of a name. A name without an entry is new, unless the
+    /// record is full.
+    pub fn is_first(&self, name: &str, credential: Fingerprint) -> bool {
+        match self.0.get(&truncated(Fingerprint::new(name))) {
+            Some(baseline) => *baseline == truncated(credential),
+            None => !self.is_full(),
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.0.len() >= BASELINES_MAX
+    }
+
+    fn merge(&mut self, entries: impl IntoIterator<Item = (u32, u32)>) {
+        for (name, credential) in entries {
+            let is_full = self.is_full();
+            match self.0.get_mut(&name) {
+                Some(baseline) if *baseline != credential => *baseline = REVOKED,
+                None if !is_full => _ = self.0.insert(name, credential),
+                _ => {}
+            }
+        }
+    }
+
+    fn observe(&mut self, all: &Identities) {
+        let entries =
+            all.users().map(|(name, user)| (Fingerprint::new(name), user.hash.fingerprint()));
+        self.merge(entries.map(|(name, credential)| (truncated(name), truncated(credential))));
+    }
+}
+
+/// Keeps the replicated record up to date for as long as the node runs. `propose` commits a
+/// command.
+pub async fn maintain(
+    authenticator: &Authenticator,
+    tables: &Tables,
+    propose: impl AsyncFn(Bytes) -> Result<(), String>,
+) {
+    let mut seen = Baselines::default();
+    let mut observed_epoch = None;
+    loop {
+        let (all, replicated) = (tables.identities().kept(), Baselines::load(tables));
+        let (epoch, was_full) = (all.epoch(), seen.is_full());
+        // The replicated entries come first, so that nodes agree on the contents of a full record.
+        let earlier = std::mem::replace(&mut seen, replicated.clone());
+        seen.merge(earlier.0);
+        if observed_epoch.replace(epoch) != Some(epoch) {
+            seen.observe(&all);
+        }
+        drop(all);
+        if seen.is_full() && !was_full {
+            tracing::warn!(
+                target: "nacre::auth",
+                limit = BASELINES_MAX,
+                "too many user names to track; tokens that Nacos or an earlier release issues to \
+                 further users are rejected unless nacre.auth.unbound-tokens=accept"
+            );
+        }
+        if seen != replicated {
+            let command = Command::SetSwitch { entry: BASELINES_ENTRY, value: &seen.encode() };
+            if let Err(error) = propose(command.encode()).await {
+                tracing::debug!(
+                    target: "nacre::auth",
+                    error,
+                    "failed to store credential baselines"
+                );
+            }
+        }
+        within(BASELINES_RETRY, authenticator.identities_changed(epoch)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(name: &str, hash: &str) -> [(u32, u32); 1] {
+        [(truncated(Fingerprint::new(name)), truncated(Fingerprint::new(hash)))]
+    }
+
+    #[test]
+    fn a_second_credential_revokes_the_name_for_good() {
+        let mut baselines = Baselines::default();
+        baselines.merge(entry("bob", "one"));
+        assert!(baselines.is_first("bob", Fingerprint::new("one")));
+        assert!(!baselines.is_first("bob", Fingerprint::new("two")));
+        assert!(baselines.is_first("eve", Fingerprint::new("two")));
+        baselines.merge(entry("bob", "two"));
+        baselines.merge(entry("bob", "one"));
+        assert!(!baselines.is_first("bob", Fingerprint::new("one")));
+    }
+
+    #[test]
+    fn a_full_record_rejects_further_names() {
+        let mut baselines = Baselines::default();
+        (0..BASELINES_MAX + 9).for_each(|at| baselines.merge(entry(&at.to_string(), "hash")));
+        assert!(baselines.encode().len() <= SWITCH_VALUE_BYTES_MAX);
+        assert!(baselines.is_first("0", Fingerprint::new("hash")));
+        assert!(!baselines.is_first(&BASELINES_MAX.to_string(), Fingerprint::new("hash")));
+    }
+
+    #[test]
+    fn the_encoding_is_the_released_one() {
+        const FIXTURE: &str = "baselines-1:gbY32HaSw60";
+        let mut baselines = Baselines::default();
+        baselines.merge(entry("bob", "one"));
+        assert_eq!((baselines.encode(), Baselines::decode(FIXTURE)), (FIXTURE.into(), baselines));
+        for other in ["", "true", "baselines-1:!"] {
+            assert_eq!(Baselines::decode(other), Baselines::default());
+        }
+    }
+}

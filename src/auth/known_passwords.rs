@@ -1,0 +1,75 @@
+//! Detects well-known passwords, such as `nacos`/`nacos` from Nacos' database schema.
+//!
+//! bcrypt is slow, so the check has its own thread, and each stored hash is checked once.
+
+use super::limits::KNOWN_PASSWORD_USERS_MAX;
+use super::{Policy, password};
+use arc_swap::ArcSwap;
+use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
+use nacre_shards::auth::{Identities, Subject, User};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// Tried for each administrator and for the user `nacos`, after the user's own name.
+const GUESSES: [&str; 3] = ["nacos", "123456", "admin"];
+
+/// The hash of `nacos` in Nacos' schema. Comparing with it is cheap, so all users are checked.
+const PUBLISHED_HASH: &str = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";
+
+/// The users of a node who have a well-known password.
+#[derive(Debug, Default)]
+pub struct KnownPasswords(ArcSwap<Vec<Subject>>);
+
+impl KnownPasswords {
+    /// Their names. A user is left out as soon as the password has changed.
+    pub fn users(&self, all: &Identities) -> Vec<String> {
+        let found = self.0.load();
+        found.iter().filter(|it| !all.is_revoked(it)).map(|it| it.name.to_string()).collect()
+    }
+}
+
+/// The state of the checking thread.
+#[derive(Debug, Default)]
+pub struct Checker {
+    epoch: Option<u64>,
+    /// Whether the password is well known, for the credentials of the last check.
+    results: HashMap<Subject, bool>,
+}
+
+impl Checker {
+    /// Checks the credentials that are new in this table, and logs and publishes the findings.
+    pub fn check(&mut self, all: &Identities, policy: &Policy) {
+        if self.epoch.replace(all.epoch()) == Some(all.epoch()) || !policy.has_local_users() {
+            return;
+        }
+        let local = || all.users().filter(|(name, _)| !policy.is_external(name));
+        let privileged = local()
+            .filter(|(name, user)| user.is_administrator() || *name == FIRST_ADMINISTRATOR)
+            .take(KNOWN_PASSWORD_USERS_MAX);
+        let published = local().filter(|(_, user)| *user.hash == *PUBLISHED_HASH);
+        let earlier = std::mem::take(&mut self.results);
+        for (name, user) in privileged.chain(published) {
+            self.results.entry(all.subject(name)).or_insert_with_key(|subject| {
+                earlier.get(subject).copied().unwrap_or_else(|| check_and_log(name, user))
+            });
+        }
+        let found = self.results.iter().filter(|(_, is_known)| **is_known);
+        let mut found: Vec<Subject> = found.map(|(subject, _)| subject.clone()).collect();
+        found.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        policy.known_passwords.0.store(Arc::new(found));
+    }
+}
+
+fn check_and_log(name: &str, user: &User) -> bool {
+    let mut guesses = [name].into_iter().chain(GUESSES.into_iter().filter(|it| *it != name));
+    let is_known = *user.hash == *PUBLISHED_HASH
+        || guesses.any(|guess| password::matches(guess, Some(&user.hash)));
+    if is_known {
+        tracing::warn!(
+            target: "nacre::auth",
+            user = name,
+            "user has a well-known password; change it with `nacre user password`"
+        );
+    }
+    is_known
+}

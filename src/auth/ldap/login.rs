@@ -1,0 +1,197 @@
+//! The protocol steps of one login: connect, search, follow referrals, bind.
+//!
+//! A referral comes from the directory's data, so it is followed only to a server that the operator
+//! has listed, and only over TLS.
+
+use super::code::{self, DirectoryError, REFERRAL};
+use super::{LdapConfig, Server};
+use crate::auth::limits::{DIRECTORY_ANSWERS_MAX, DIRECTORY_REFERRALS_MAX};
+use ldap3::{
+    DerefAliases, Ldap, LdapConnAsync, LdapConnSettings, Scope, SearchEntry, SearchOptions,
+    StdStream, dn_escape, ldap_escape, parse_refs,
+};
+use percent_encoding::percent_decode_str;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use tokio::net::TcpStream;
+
+/// Requests no attributes in a search (RFC 4511, 4.5.1.8).
+const NO_ATTRIBUTES: [&str; 1] = ["1.1"];
+
+pub struct Login<'a> {
+    config: &'a LdapConfig,
+    name: &'a str,
+    password: &'a str,
+}
+
+/// The result of a search on one server.
+#[derive(Default)]
+struct Matches {
+    entries: Vec<String>,
+    /// The alternative URLs of each referral.
+    referrals: Vec<Vec<String>>,
+}
+
+impl<'a> Login<'a> {
+    pub fn new(config: &'a LdapConfig, name: &'a str, password: &'a str) -> Self {
+        Self { config, name, password }
+    }
+
+    /// Whether the directory accepts the password.
+    ///
+    /// # Errors
+    /// This server did not decide.
+    pub async fn run(&self, server: &Server) -> Result<bool, DirectoryError> {
+        let config = self.config;
+        let mut ldap = self.step(self.connect(server, config.start_tls)).await?;
+        if let Some(template) = &config.template {
+            let entry = template.replace("{0}", &dn_escape(self.name));
+            return self.verify(ldap, &entry).await;
+        }
+        let Matches { entries, mut referrals } = self.search(&mut ldap, &config.base).await?;
+        let mut found: Vec<_> = entries.into_iter().map(|entry| (ldap.clone(), entry)).collect();
+        let mut visited = vec![(server, config.base.clone())];
+        while let Some(urls) = referrals.pop() {
+            let Some(target) = urls.iter().find_map(|url| self.allowed_target(url)) else {
+                tracing::debug!(
+                    target: "nacre::auth",
+                    ?urls,
+                    "ignored an LDAP referral to an unlisted server"
+                );
+                continue;
+            };
+            if visited.contains(&target) {
+                continue;
+            }
+            if visited.len() > DIRECTORY_REFERRALS_MAX {
+                let error = format!("more than {DIRECTORY_REFERRALS_MAX} referrals");
+                return Err(DirectoryError::Unclear(io::Error::other(error)));
+            }
+            let (ldap, more) = self.follow(target.0, &target.1).await?;
+            found.extend(more.entries.into_iter().map(|entry| (ldap.clone(), entry)));
+            referrals.extend(more.referrals);
+            visited.push(target);
+        }
+        match found.pop() {
+            // An empty DN would make the bind anonymous.
+            Some((ldap, entry)) if found.is_empty() && !entry.is_empty() => {
+                self.verify(ldap, &entry).await
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// The server and the search base of a referral, if the operator has listed that server.
+    fn allowed_target(&self, url: &str) -> Option<(&'a Server, String)> {
+        let host_start = url.find("://")? + "://".len();
+        let path_start = url[host_start..].find('/').map_or(url.len(), |at| host_start + at);
+        let server = Server::parse(&url[..path_start])?;
+        let server = self.config.referral_servers.iter().find(|listed| **listed == server)?;
+        let base = url[path_start..].trim_start_matches('/').split('?').next()?;
+        match percent_decode_str(base).decode_utf8().ok()? {
+            base if base.is_empty() => Some((server, self.config.base.clone())),
+            base => Some((server, base.into_owned())),
+        }
+    }
+
+    /// Searches a referral's target. Its failure does not mark the referring server as down.
+    async fn follow(&self, server: &Server, base: &str) -> Result<(Ldap, Matches), DirectoryError> {
+        let searched = async {
+            let mut ldap = self.step(self.connect(server, true)).await?;
+            let matches = self.search(&mut ldap, base).await?;
+            Ok((ldap, matches))
+        };
+        searched.await.map_err(|(DirectoryError::Down(error) | DirectoryError::Unclear(error))| {
+            DirectoryError::Unclear(io::Error::other(format!("referral to {server}: {error}")))
+        })
+    }
+
+    /// Applies the timeout to one step.
+    async fn step<T>(
+        &self,
+        step: impl Future<Output = Result<T, DirectoryError>>,
+    ) -> Result<T, DirectoryError> {
+        let result = tokio::time::timeout(self.config.timeout, step).await;
+        result.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
+    }
+
+    /// Fails if StartTLS is requested and the server does not support it.
+    async fn connect(&self, server: &Server, start_tls: bool) -> Result<Ldap, DirectoryError> {
+        let stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
+        stream.set_nodelay(true)?;
+        let stream = StdStream::Tcp(stream.into_std()?);
+        let mut settings = LdapConnSettings::new().set_starttls(start_tls).set_std_stream(stream);
+        let mut named = server.clone();
+        if let Some(trust) = &self.config.trust {
+            settings = settings.set_config(match server.host.parse::<Ipv6Addr>() {
+                // `ldap3` cannot verify a certificate for an IPv6 address in its URL.
+                Ok(address) => {
+                    named.host = Ipv4Addr::UNSPECIFIED.to_string();
+                    trust.config_for_address(address.into())
+                }
+                Err(_) => trust.config(),
+            });
+        }
+        let (connection, ldap) = LdapConnAsync::with_settings(settings, &named.to_string()).await?;
+        // The task ends with the login's runtime, and its error fails the pending operation.
+        tokio::spawn(connection.drive());
+        Ok(ldap)
+    }
+
+    async fn bind(
+        &self,
+        ldap: &mut Ldap,
+        dn: &str,
+        password: &str,
+    ) -> Result<bool, DirectoryError> {
+        self.step(async { code::is_bound(ldap.simple_bind(dn, password).await?.rc) }).await
+    }
+
+    /// Binds as the user, and ends the session.
+    async fn verify(&self, mut ldap: Ldap, entry: &str) -> Result<bool, DirectoryError> {
+        let is_right = self.bind(&mut ldap, entry, self.password).await?;
+        // The outcome is decided, so a failed unbind does not matter.
+        let _ = self.step(async { Ok(ldap.unbind().await?) }).await;
+        Ok(is_right)
+    }
+
+    async fn search(&self, ldap: &mut Ldap, base: &str) -> Result<Matches, DirectoryError> {
+        let LdapConfig { bind_dn, bind_password, .. } = self.config;
+        if !bind_dn.is_empty() && !self.bind(ldap, bind_dn, &bind_password.0).await? {
+            // An outage: repeating the bind at each login might lock the search account.
+            return Err(io::Error::other("invalid credentials of the search account").into());
+        }
+        self.step(self.read_matches(ldap, base)).await
+    }
+
+    async fn read_matches(&self, ldap: &mut Ldap, base: &str) -> Result<Matches, DirectoryError> {
+        let filter = format!("({}={})", self.config.attribute, ldap_escape(self.name));
+        let seconds = self.config.timeout.as_secs_f32().ceil() as i32;
+        // Two entries are enough to see that the name is not unique.
+        let options = SearchOptions::new().deref(DerefAliases::Always).sizelimit(2);
+        let ldap = ldap.with_search_options(options.timelimit(seconds));
+        let mut stream =
+            ldap.streaming_search(base, Scope::Subtree, &filter, NO_ATTRIBUTES).await?;
+        let mut matches = Matches::default();
+        for _ in 0..DIRECTORY_ANSWERS_MAX {
+            match stream.next().await? {
+                Some(item) if item.is_ref() => matches.referrals.push(parse_refs(item.0)),
+                Some(item) if item.is_intermediate() => {}
+                Some(item) => matches.entries.push(SearchEntry::construct(item).dn),
+                None => {
+                    let result = stream.finish().await;
+                    let is_listed = |url: &String| self.allowed_target(url).is_some();
+                    if result.rc == REFERRAL && result.refs.iter().any(is_listed) {
+                        matches.referrals.push(result.refs);
+                    } else if !code::is_found(result.rc)? && !matches.entries.is_empty() {
+                        // There may be more entries, so the name is not known to be unique.
+                        matches.entries.push(String::new());
+                    }
+                    return Ok(matches);
+                }
+            }
+        }
+        let error = format!("a search returned {DIRECTORY_ANSWERS_MAX} or more messages");
+        Err(DirectoryError::Unclear(io::Error::other(error)))
+    }
+}

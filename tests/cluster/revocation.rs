@@ -1,0 +1,50 @@
+//! A password reset on one node revokes tokens and closes connections on all of them.
+
+use crate::nodes::{Nodes, WAIT, ask};
+use crate::wait::until;
+use serde_json::{Value, json};
+
+#[test]
+fn a_reset_revokes_on_every_node() {
+    let nodes = Nodes::start_with(3, &["nacos.core.auth.enabled=true"]);
+    let send = |node: usize, method: &str, target: &str, token: &str| {
+        let lines = format!("accessToken: {token}\r\n");
+        let response =
+            ask(nodes.nodes[node].http_port(), method, &format!("/nacos{target}"), &lines)?;
+        let body = response.strip_prefix("HTTP/1.1 200")?.split_once("\r\n\r\n")?.1;
+        serde_json::from_str::<Value>(body).ok()
+    };
+    let login = |password: &str| {
+        let target = format!("/v1/auth/login?username=nacos&password={password}");
+        let mut response = None;
+        until("a login", || {
+            response = send(0, "POST", &target, "");
+            response.is_some()
+        });
+        response.expect("a response")["accessToken"].as_str().expect("a token").to_owned()
+    };
+    let renews = |node, token: &str| send(node, "POST", "/v1/auth/login", token).is_some();
+    until("an administrator", || {
+        send(0, "POST", "/v3/auth/user/admin?password=one-1", "").is_some()
+    });
+    let old = login("one-1");
+    let clients = [0, 1, 2].map(|node| {
+        until("the node accepts the token", || renews(node, &old));
+        let client = nodes.client(node);
+        let context = json!({"group": "g", "dataId": "d", "md5": ""});
+        let listen = json!({"listen": true, "configListenContexts": [context]}).to_string();
+        let headers = [("accessToken", &*old)];
+        let response = client.call_raw("ConfigBatchListenRequest", listen.as_bytes(), &headers);
+        assert_eq!(response.expect("a response").json().expect("JSON")["resultCode"], 200);
+        client
+    });
+    until("the reset", || {
+        send(1, "PUT", "/v3/auth/user?username=nacos&newPassword=two-2", &old);
+        !renews(1, &old)
+    });
+    let new = login("two-2");
+    for (node, client) in clients.iter().enumerate() {
+        client.wait_closed(WAIT).expect("the node closes the connection");
+        assert!(!renews(node, &old) && renews(node, &new), "node {node}");
+    }
+}

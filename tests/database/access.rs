@@ -1,0 +1,47 @@
+//! Revocation, isolation between groups and well-known passwords with users in the database.
+
+use crate::engine::Engine;
+use crate::every_store::revocation::{self, Sessions, is_accepted, is_revoked, metric};
+use crate::every_store::{Node, PASSWORD, matrix, unbound_token};
+use crate::support::until;
+
+/// The hash of `nacos` in Nacos' schema.
+const PUBLISHED_HASH: &str = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";
+
+pub fn tokens_and_streams_are_revoked(engine: &mut Engine) {
+    let mut node = Node::start(&engine.settings());
+    revocation::resets_and_deletions_revoke(&mut node);
+    revocation::a_lost_permission_ends_typed_streams(&node);
+    revocation::well_known_passwords_are_reported(&mut node);
+}
+
+pub fn a_reader_of_one_group_sees_no_other(engine: &mut Engine) {
+    matrix::a_reader_of_one_group_sees_no_other(&Node::start(&engine.settings()));
+}
+
+pub fn sql_changes_revoke_tokens(engine: &mut Engine) {
+    let mut node = Node::start(&engine.settings());
+    let names = ["reset", "offline", "deleted"];
+    let tokens = names.map(|name| [node.user(name, "dev:*:*", "rw"), unbound_token(name)]);
+    let reset = |name: &str| {
+        engine.sql(&format!(
+            "UPDATE users SET password = '{PUBLISHED_HASH}' WHERE username = '{name}'"
+        ));
+    };
+    let sessions = Sessions::open(&node, &tokens[0][0]);
+    reset("reset");
+    sessions.assert_ended(&node);
+    until("the published hash is reported", || metric(&node, "nacre_known_passwords") == 1.0);
+
+    // Nacos leaves the roles of a deleted user in their table.
+    node.server.kill();
+    reset("offline");
+    engine.sql("DELETE FROM users WHERE username = 'deleted'");
+    node.server.start_again();
+    node.must("POST", &format!("/v3/auth/user?username=deleted&password={PASSWORD}"));
+    assert_eq!(engine.sql("SELECT role FROM roles WHERE username = 'deleted'"), [""; 0]);
+    for (name, tokens) in names.iter().zip(&tokens) {
+        assert!(tokens.iter().all(|token| is_revoked(&node, name, token)), "{name}");
+    }
+    assert!(is_accepted(&node, &node.login("offline", "nacos")));
+}

@@ -1,0 +1,119 @@
+//! An LDAP server, identity provider or policy service that hangs or panics affects only the
+//! requests that need it.
+
+use crate::auth::{Town, logged_in, post, send};
+use crate::auth_directory::{LOGIN, settings};
+use crate::http_client::Http;
+use crate::server::{Directory, Server, free_port};
+use crate::support::*;
+use std::net::{TcpListener, TcpStream};
+
+/// A port that accepts connections and never responds.
+pub fn hung_service() -> (TcpListener, u16) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    listener.set_nonblocking(true).expect("a socket option");
+    let port = listener.local_addr().expect("its address").port();
+    (listener, port)
+}
+
+fn accept(listener: &TcpListener) -> TcpStream {
+    let mut accepted = None;
+    until("the node connects", || {
+        accepted = listener.accept().ok();
+        accepted.is_some()
+    });
+    accepted.expect("a connection").0
+}
+
+pub fn arguments(settings: &[String]) -> Vec<&str> {
+    settings.iter().flat_map(|setting| ["-D", setting]).collect()
+}
+
+fn oidc_settings(port: u16) -> Vec<String> {
+    vec![
+        "nacos.core.auth.system.type=oidc".to_owned(),
+        format!("nacos.core.auth.plugin.oidc.issuer-uri=http://127.0.0.1:{port}"),
+        "nacos.core.auth.plugin.oidc.client-id=nacre".to_owned(),
+        "nacre.auth.oidc.local-users=true".to_owned(),
+    ]
+}
+
+/// A token with the header `{"alg":"RS256"}`, which needs the provider's keys.
+const PROVIDER_TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.e30.AAAA";
+const READ: &str = "/nacos/v1/cs/configs?tenant=shop&group=g&dataId=d";
+
+/// A node with authentication whose first operation of `component` panics.
+pub fn panicking(component: &str, settings: &[String]) -> Server {
+    let arguments = [arguments(settings), vec!["-D", "nacos.core.auth.enabled=true"]].concat();
+    let environment = [("NACRE_FAILPOINT_PANIC", component)];
+    let server = Server::start_in(Directory::new("server"), &arguments, &environment);
+    assert_eq!(post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "").status, 200);
+    server
+}
+
+#[test]
+fn a_hung_directory_does_not_hold_local_logins() {
+    let (listener, port) = hung_service();
+    let mut settings = settings(&format!("ldap://127.0.0.1:{port}"));
+    settings.push("nacos.core.auth.ldap.timeout=60000".to_owned());
+    let town = Town::guarded_with(&arguments(&settings));
+    let begin = |number| {
+        let mut http = Http::connect(&town.server);
+        http.begin("POST", &format!("{LOGIN}?username=u{number}&password=x"), "", b"");
+        (http, accept(&listener))
+    };
+    // All of them wait for the directory at the same time.
+    let pending: Vec<_> = (0..4).map(begin).collect();
+    town.user("local", "dev:*:*", "r");
+    for (mut http, connection) in pending {
+        drop(connection);
+        assert_eq!(http.answer().expect("a response").status, 503);
+    }
+}
+
+#[test]
+fn local_passwords_are_throttled_while_the_directory_is_down() {
+    let town =
+        Town::guarded_with(&arguments(&settings(&format!("ldap://127.0.0.1:{}", free_port()))));
+    let guess = || post(&town.server, LOGIN, "username=nacos&password=guess", "");
+    // Each 503 is delayed by a second, so the guesses are concurrent.
+    until("guessing is throttled", || {
+        std::thread::scope(|scope| {
+            let guesses = [(); 16].map(|()| scope.spawn(guess));
+            let responses = guesses.map(|guess| guess.join().expect("a response"));
+            responses.iter().any(|response| response.text().contains("too many failed logins"))
+        })
+    });
+}
+
+#[test]
+fn a_hung_provider_times_out_and_local_logins_work() {
+    let (listener, port) = hung_service();
+    let town = Town::guarded_with(&arguments(&oidc_settings(port)));
+    let _request = accept(&listener);
+    town.user("local", "dev:*:*", "r");
+    assert_eq!(town.send("GET", READ, "", PROVIDER_TOKEN).status, 503);
+}
+
+#[test]
+fn a_panic_in_the_provider_client_fails_one_request() {
+    let (listener, port) = hung_service();
+    let server = panicking("oidc", &oidc_settings(port));
+    until("the panic is logged", || server.log_tail().contains("internal error in oidc"));
+    logged_in(&server, "nacos", "first-secret");
+    accept(&listener);
+}
+
+#[test]
+fn a_panic_in_the_policy_client_denies_the_request() {
+    let (listener, port) = hung_service();
+    let address = format!("nacre.auth.ext-authz.address=http://127.0.0.1:{port}");
+    let server = panicking("policy", &[address, "nacre.auth.ext-authz.namespaces=shop".to_owned()]);
+    let admin = logged_in(&server, "nacos", "first-secret");
+    assert_eq!(send(&server, "GET", READ, "", &admin).status, 503);
+    assert!(server.log_tail().contains("internal error in policy"));
+    until("a later request reaches the service", || {
+        assert_eq!(send(&server, "GET", READ, "", &admin).status, 503);
+        listener.accept().is_ok()
+    });
+}
