@@ -30,8 +30,9 @@ use crate::reactor::shard_client::ShardClient;
 use crate::reactor::task_calls::{Call, Client, Handler, Reply, Said};
 use crate::telemetry::health::{Readiness, State};
 use crate::telemetry::metrics;
-use access::Caller;
+use access::{Caller, Grant};
 pub use feeds::Feeds;
+use futures_lite::future;
 pub use lists::Lists;
 use nacre_proto::standard::Message;
 use nacre_shards::config::rules::Rules;
@@ -101,6 +102,11 @@ const METHODS: &[(&str, Op, Kind)] = &[
     ("/nacre.config.v1.ConfigService/WatchConfig", Op::Watch, Kind::Bidi),
     ("/nacre.events.v1.EventService/WatchEvents", Op::Events, Kind::Bidi),
 ];
+
+/// The paths of all methods.
+pub fn paths() -> impl Iterator<Item = &'static str> {
+    METHODS.iter().map(|(path, ..)| *path)
+}
 
 /// The API of one core.
 pub struct TypedApi {
@@ -193,10 +199,15 @@ fn serve(
             let (status, text) = (Status::ResourceExhausted, over.to_string());
             return call.client.end(Said::Fail { status, text, details: Vec::new() });
         }
-        let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer };
+        let is_stream = call.method.kind == Kind::Bidi;
+        let grant =
+            (is_stream && api.authenticator.guards(Scope::Clients)).then(Box::<Grant>::default);
+        let grant = grant.as_deref();
+        let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer, grant };
         let audited = audit::request(op, call.peer);
-        let answered =
-            scope(audited.clone(), pin!(work(&caller, &call.message, &call.client))).await;
+        // The check comes first, so that a revoked stream sends nothing more.
+        let work = future::or(caller.until_revoked(), work(&caller, &call.message, &call.client));
+        let answered = scope(audited.clone(), pin!(work)).await;
         audited.inspect(|audited| audit::finish(audited, &answered));
         call.client.end(said(answered));
     }

@@ -24,8 +24,8 @@ use std::rc::Rc;
 pub enum Unary<'a> {
     /// The shard handles the request.
     Message(Message<'a>),
-    /// The same for a request that creates a long-lived subscription. The shard must first be told
-    /// the authenticated user of the connection.
+    /// The same for a request that creates a subscription or registers ephemeral instances. The
+    /// shard must first be told the authenticated user of the connection: see [`user_message`].
     Subscription(Rc<Claims>, Message<'a>),
     /// Refused or answered without the shard.
     Answer(Body),
@@ -113,7 +113,8 @@ fn request<'a>(
                 if let Some(claims) = claims.as_ref().filter(|_| is_durable_write(request)) {
                     author = Some(claims.user.name.clone());
                 }
-                who = claims.filter(|_| requests::creates_subscription(request));
+                who = claims
+                    .filter(|_| is_registration(kind) || requests::creates_subscription(request));
             }
             Err(Undecided::Denied(denial)) => {
                 return Unary::Message(Message::Denied { conn, stream, kind, denial });
@@ -127,6 +128,20 @@ fn request<'a>(
     match who {
         Some(who) => Unary::Subscription(who, call),
         None => Unary::Message(call),
+    }
+}
+
+fn is_registration(kind: Kind) -> bool {
+    matches!(kind, Kind::Instance | Kind::BatchInstance)
+}
+
+/// The message that precedes the call of a [`Unary::Subscription`].
+pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
+    let user = &claims.user;
+    if is_registration(kind) {
+        Message::Publisher { conn, user }
+    } else {
+        Message::Known { conn, user }
     }
 }
 

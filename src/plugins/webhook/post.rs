@@ -2,7 +2,7 @@
 
 use super::Secret;
 use super::event::Event;
-use crate::auth::ldap::{Line, Trust};
+use crate::auth::tls::{Line, Trust};
 use crate::executor::{resolve_blocking, with_socket_deadline};
 use crate::panic;
 use http::Uri;
