@@ -17,6 +17,7 @@ pub(super) fn request(request: &Request, peer: UCred) -> Option<Rc<AuditRequest>
             | UserChange::Remove { name },
         ) => ("user", format!("user/{name}")),
         Request::Member(_) => ("cluster", String::new()),
+        Request::ConfirmKubernetesDeletions => ("kubernetes", String::new()),
         Request::Status
         | Request::Store
         | Request::Services(_)

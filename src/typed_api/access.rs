@@ -8,7 +8,7 @@ use crate::auth::token::Claims;
 use crate::reactor::task_calls::Metadata;
 use nacre_shards::accept::call::key_of;
 use nacre_shards::auth::resource::of_service;
-use nacre_shards::auth::{Action, Denial, Resource};
+use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::message::call::Name;
 use std::cell::OnceCell;
 use std::net::IpAddr;
