@@ -225,7 +225,7 @@ fn what_a_provider_must_publish() {
     let methods = json!({ "token_endpoint_auth_methods_supported": ["client_secret_post"] });
     assert_eq!(read(methods, keys()), Ok(true));
     for (changes, keys, why) in [
-        (json!({ "issuer": "https://elsewhere" }), keys(), "it has issuer"),
+        (json!({ "issuer": "https://elsewhere" }), keys(), "has issuer"),
         (json!({ "jwks_uri": "http://id.example.org/keys" }), keys(), "expected an https URL"),
         (json!({ "token_endpoint": null }), keys(), "lacks token_endpoint"),
         (json!({}), json!([]), "not a JSON Web Key Set"),
