@@ -1,27 +1,29 @@
-//! The `nacre` command. The work is done in `boot`; see `nacre --help`.
+//! The `nacre` command. See `nacre --help`.
 
 use clap::Parser;
-use nacre::boot::command::Command;
-use nacre::boot::start;
-use nacre::boot::{offline, run, source};
-use nacre::heap::Counting;
-use nacre::process::allocator::Allocator;
-use nacre::process::failure::Failure;
-use nacre::process::names;
+use nacre::cli::command::Command;
+use nacre::cli::offline;
+use nacre::settings::source;
+use nacre::startup::prepare;
+use nacre::startup::run;
+use nacre_runtime::heap::Counting;
+use nacre_runtime::process::allocator::Allocator;
+use nacre_runtime::process::failure::Failure;
+use nacre_runtime::process::names;
 use std::process::ExitCode;
 
 #[global_allocator]
 static ALLOCATOR: Counting<Allocator> = Counting(Allocator);
 
 fn main() -> ExitCode {
-    nacre::panic::abort_unless_isolated();
+    nacre_runtime::panic::abort_unless_isolated();
     if cfg!(target_feature = "crt-static") {
         names::use_built_in();
     }
     match serve() {
         Ok(code) => code,
         Err(failure) => {
-            eprintln!("nacre: {}", nacre::escape::output(&failure.text));
+            eprintln!("nacre: {}", nacre_runtime::escape::output(&failure.text));
             ExitCode::from(failure.exit)
         }
     }
@@ -33,7 +35,7 @@ fn serve() -> Result<ExitCode, Failure> {
     if let Some(instead) = &command.instead {
         return offline::run(instead, &command, environment);
     }
-    let settings = start::settings_to_serve(&command, environment)?;
-    run::run(start::prepare(settings)?)?;
+    let settings = prepare::settings_to_serve(&command, environment)?;
+    run::run(prepare::prepare(settings)?)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -5,12 +5,7 @@ mod mutator;
 
 use bytes::Bytes;
 use mutator::fuzz;
-use nacre::cluster::hello::{Hello, View};
-use nacre::external_store::target::{Password, Platform, Target};
-use nacre::http1::form::{self, Form};
-use nacre::raft::encoding;
-use nacre::raft::messages::{Request, Response};
-use nacre::raft::network::Lane;
+use nacre_node::cluster::hello::{Hello, View};
 use nacre_shards::config::table::Tables;
 use nacre_shards::distro::control::Control;
 use nacre_shards::distro::item::{self, Origin, Run};
@@ -22,11 +17,16 @@ use nacre_shards::health::policy::Network;
 use nacre_shards::health::probe::Probe;
 use nacre_shards::home::config::watch::parse_group_key;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::order::{CheckedCall, Place};
+use nacre_shards::message::checked_call::{CheckedCall, Place};
 use nacre_shards::naming::fuzzy::{Pattern, parse_key};
 use nacre_shards::naming::host::{Beats, Host, Publication};
 use nacre_shards::naming::replicated::Checker;
 use nacre_shards::owner::handover;
+use nacre_sql::target::{Password, Platform, Target};
+use nacre_storage::raft::encoding;
+use nacre_storage::raft::messages::{Request, Response};
+use nacre_storage::raft::network::Lane;
+use nacre_transport::http1::form::{self, Form};
 use std::cell::RefCell;
 use std::sync::Arc;
 
@@ -42,14 +42,15 @@ fn peer_messages() -> Vec<Vec<u8>> {
     let origin = Origin { core: 1, slot: 2, generation: 3 };
     let batch = Publication::Batch([host.clone(), host.clone()].into());
     let put = Bytes::from(item::put(&service, origin, 9, &batch));
-    let held = Control::Held { run: Run { node: 1, life: 2 }, left_ms: 3, item: put.clone() };
+    let held =
+        Control::Held { run: Run { node: 1, incarnation: 2 }, left_ms: 3, item: put.clone() };
     let packed = item::pack(&vec![(7, put.clone()), (8, item::gone(&service, origin).into())]);
     let address = Place { ip: "10.0.0.1".into(), port: 80, cluster: "c".into() };
     let register = Some((host, Beats::DEFAULT));
     let hello = Hello {
         version: 2,
         address: "a:1".to_owned(),
-        life: 1,
+        incarnation: 1,
         list: 2,
         identity: None,
         is_settled: true,
@@ -166,9 +167,9 @@ fn fuzz_text_formats() {
     fuzz(corpus.map(Vec::from).into(), &tokens, |input| {
         let _ = (Form::default().add(input), form::decode_path(input));
         let _ = form::parts(&Bytes::copy_from_slice(input), "b");
-        let _ = nacre::grpc::timeout::parse(input);
+        let _ = nacre_transport::grpc::timeout::parse(input);
         let text = &*String::from_utf8_lossy(input);
-        let _ = (form::boundary(text), nacre_proto::probe::read(text), Network::parse(text));
+        let _ = (form::boundary(text), nacre_proto::long_poll::read(text), Network::parse(text));
         let (key, _) = (parse_key(text), parse_group_key(text));
         let key = key.unwrap_or_else(|| ServiceKey::new("public", text, text).unwrap());
         let _ = Pattern::parse(text).map(|pattern| pattern.matches(&key));

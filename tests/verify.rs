@@ -1,9 +1,9 @@
 //! Tests of `nacre verify` and `nacre inspect`: the real process on the files of a stopped node.
 
 use bytes::Bytes;
-use nacre::raft::runtime::CoreRuntime;
-use nacre::raft::{Disk, FOLDER, Folder, Group, Machine, Settings};
 use nacre_shards::durable::{Record, Table};
+use nacre_storage::raft::runtime::CoreRuntime;
+use nacre_storage::raft::{Disk, FOLDER, Folder, Group, Machine, Settings};
 use openraft::AsyncRuntime;
 use std::fs;
 use std::path::PathBuf;
@@ -143,7 +143,7 @@ fn what_cannot_be_looked_at() {
     fs::create_dir_all(&data.0).unwrap();
     assert_eq!(data.tool(&["verify"]).status.code(), Some(2), "no files");
     data.run_node();
-    let held = nacre::boot::data::DataDirectory::open(&data.0).unwrap();
+    let held = nacre::startup::data::DataDirectory::open(&data.0).unwrap();
     let refused = data.tool(&["inspect"]);
     assert_eq!(refused.status.code(), Some(2));
     assert!(text(&refused).contains("in use"), "{}", text(&refused));

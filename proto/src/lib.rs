@@ -13,6 +13,7 @@
 //! * [`code`]: all error codes of the protocol.
 //! * [`client`]: the same messages as owned serde structs, for load generators and tests.
 
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![forbid(unsafe_code)]
 
 pub mod client;
@@ -24,10 +25,10 @@ mod form;
 pub mod health;
 pub mod json;
 pub mod link;
+pub mod long_poll;
 pub mod naming;
 pub mod open_api;
 pub mod payload;
-pub mod probe;
 pub mod request;
 mod scan;
 pub mod services;

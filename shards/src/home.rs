@@ -10,6 +10,7 @@
 //!   it is answered. So a connection can end at any time, and everything it holds is withdrawn.
 //! * A response is written before any push of a later state.
 
+mod api;
 pub mod call;
 pub mod config;
 pub mod conns;
@@ -17,7 +18,6 @@ pub mod conns;
 pub(crate) mod fixture;
 pub mod lanes;
 pub mod liveness;
-mod open;
 pub mod push;
 pub mod requests;
 pub mod turn;

@@ -1,7 +1,8 @@
 //! The state of one core and how it changes: plain functions from (time, message) to effects.
+
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![forbid(unsafe_code)]
 
-pub mod accept;
 pub mod auth;
 pub mod budget;
 pub mod codec;
@@ -13,9 +14,9 @@ pub mod distro;
 pub mod durable;
 pub mod health;
 pub mod home;
+pub mod inspect;
 pub mod key;
 pub mod limits;
-pub mod look;
 pub mod message;
 pub mod naming;
 pub mod owner;
@@ -25,4 +26,5 @@ pub mod shard;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
 pub mod time;
+pub mod validate;
 pub mod wheel;

@@ -17,9 +17,9 @@ use super::policy::{Policy, Scope};
 use super::token::{Claims, Signer};
 use super::tokens::{Known, Tokens};
 use super::worker::{Attempt, Counter, Done, PasswordClient, Work};
-use crate::clock::{Clock, Epoch};
-use crate::mesh::CoreWaker;
 use nacre_proto::request::Request;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::clock::{Clock, Epoch};
 use nacre_shards::auth::identities::SigningKey;
 use nacre_shards::auth::{self, Action, Denial, Fingerprint, Identities, Resource, Subject};
 use nacre_shards::config::table::Tables;
@@ -52,7 +52,7 @@ struct Inner {
 
 struct State {
     clock: Clock,
-    signs: Signs,
+    signs: ActiveKey,
     /// Version of the configured key and epoch of the identity table that `signs` was chosen by;
     /// `None` before the first request.
     signs_since: Option<(u64, u64)>,
@@ -77,7 +77,7 @@ pub struct Counts {
 }
 
 /// The key that signs tokens.
-enum Signs {
+enum ActiveKey {
     Nothing,
     /// The key from the settings.
     Named(Arc<Signer>),
@@ -85,12 +85,12 @@ enum Signs {
     Shared(SigningKey, Box<Signer>),
 }
 
-impl Signs {
+impl ActiveKey {
     fn signer(&self) -> Option<&Signer> {
         match self {
-            Signs::Nothing => None,
-            Signs::Named(signer) => Some(signer),
-            Signs::Shared(_, signer) => Some(signer),
+            ActiveKey::Nothing => None,
+            ActiveKey::Named(signer) => Some(signer),
+            ActiveKey::Shared(_, signer) => Some(signer),
         }
     }
 }
@@ -158,7 +158,7 @@ impl Authenticator {
     ) -> Self {
         let state = State {
             clock: Clock::new(epoch),
-            signs: Signs::Nothing,
+            signs: ActiveKey::Nothing,
             signs_since: None,
             tokens: Tokens::default(),
             passwords: PasswordCache::default(),
@@ -440,19 +440,19 @@ impl Authenticator {
         let another_setting = before.is_none_or(|(version, _)| version != keys.version());
         let shared = || {
             let key = all.signing_key()?;
-            Some(Signs::Shared(key.clone(), Signer::new(&key.0)?.into()))
+            Some(ActiveKey::Shared(key.clone(), Signer::new(&key.0)?.into()))
         };
         let same = match &state.signs {
-            Signs::Nothing => false,
-            Signs::Named(_) => !another_setting,
-            Signs::Shared(key, _) => {
+            ActiveKey::Nothing => false,
+            ActiveKey::Named(_) => !another_setting,
+            ActiveKey::Shared(key, _) => {
                 !another_setting && !keys.is_named() && Some(key) == all.signing_key()
             }
         };
         if !same {
             state.tokens.clear();
-            let named = keys.named().map(Signs::Named);
-            state.signs = named.or_else(shared).unwrap_or(Signs::Nothing);
+            let named = keys.named().map(ActiveKey::Named);
+            state.signs = named.or_else(shared).unwrap_or(ActiveKey::Nothing);
         }
     }
 

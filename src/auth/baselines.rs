@@ -9,10 +9,10 @@
 
 use super::Authenticator;
 use super::limits::{BASELINES_MAX, BASELINES_RETRY};
-use crate::executor::within;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use bytes::Bytes;
+use nacre_runtime::executor::within;
 use nacre_shards::auth::{Fingerprint, Identities};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::command::Command;

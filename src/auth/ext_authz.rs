@@ -12,10 +12,10 @@ pub use place::Place;
 pub use question::{Asker, Question, Via};
 
 use super::limits::{POLICY_QUESTIONS_AT_ONCE, POLICY_QUESTIONS_MAX};
-use crate::executor::{now, spawn};
 use answers::Answers;
 use conversation::Conversation;
 use nacre_proto::services::Message;
+use nacre_runtime::executor::{now, spawn};
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_shards::key::PUBLIC;
 use std::cell::{Cell, RefCell};

@@ -13,10 +13,10 @@ pub use config::{LdapConfig, Server};
 use super::limits::{
     DIRECTORY_DEADLINE_TIMEOUTS, DIRECTORY_LOGINS_MAX, DIRECTORY_REST_MS, DIRECTORY_TEXT_BYTES_MAX,
 };
-use crate::clock::Epoch;
-use crate::panic;
 use code::DirectoryError;
 use login::Login;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::panic;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 

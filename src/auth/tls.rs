@@ -94,8 +94,8 @@ impl Trust {
     ///
     /// # Errors
     /// The host has no valid name.
-    pub fn line(&self, host: &str, stream: TcpStream) -> io::Result<Line> {
-        Ok(Line::Tls(Box::new(StreamOwned::new(self.session(host, &[])?, stream))))
+    pub fn line(&self, host: &str, stream: TcpStream) -> io::Result<MaybeTlsStream> {
+        Ok(MaybeTlsStream::Tls(Box::new(StreamOwned::new(self.session(host, &[])?, stream))))
     }
 
     /// TLS of one connection to `host`, for callers with sockets of their own. `protocols` are
@@ -154,32 +154,32 @@ impl ServerCertVerifier for AddressVerifier {
 
 /// The byte stream of one blocking connection. Timeouts are set on the socket.
 #[derive(Debug)]
-pub enum Line {
+pub enum MaybeTlsStream {
     Plain(TcpStream),
     Tls(Box<StreamOwned<ClientConnection, TcpStream>>),
 }
 
-impl Read for Line {
+impl Read for MaybeTlsStream {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         match self {
-            Line::Plain(stream) => stream.read(bytes),
-            Line::Tls(stream) => stream.read(bytes),
+            MaybeTlsStream::Plain(stream) => stream.read(bytes),
+            MaybeTlsStream::Tls(stream) => stream.read(bytes),
         }
     }
 }
 
-impl Write for Line {
+impl Write for MaybeTlsStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            Line::Plain(stream) => stream.write(bytes),
-            Line::Tls(stream) => stream.write(bytes),
+            MaybeTlsStream::Plain(stream) => stream.write(bytes),
+            MaybeTlsStream::Tls(stream) => stream.write(bytes),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match self {
-            Line::Plain(stream) => stream.flush(),
-            Line::Tls(stream) => stream.flush(),
+            MaybeTlsStream::Plain(stream) => stream.flush(),
+            MaybeTlsStream::Tls(stream) => stream.flush(),
         }
     }
 }

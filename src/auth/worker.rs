@@ -12,7 +12,7 @@ use super::oidc::client::{Client, Exchange};
 use super::password::{self, Password};
 use super::throttle::Throttle;
 use super::token::Claims;
-use crate::mesh::CoreWaker;
+use nacre_runtime::channels::CoreWaker;
 use nacre_shards::auth::Denial;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -297,7 +297,7 @@ mod tests {
 
     fn client() -> (PasswordClient, Inbox) {
         let (counter, inbox) = pair();
-        let core_waker = Arc::new(CoreWaker::new(crate::engine::event_fd().unwrap()));
+        let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         (PasswordClient::new(counter, core_waker), inbox)
     }
 

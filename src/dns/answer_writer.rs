@@ -200,7 +200,7 @@ pub fn pointer(at: usize) -> [u8; 2] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::message;
+    use crate::message;
 
     const QUERY: &[u8] = b"\x12\x34\x01\0\0\x01\0\0\0\0\0\x01\x01s\x05nacos\0\0\x01\0\x01\
                            \0\0\x29\x10\0\0\0\0\0\0\0";

@@ -4,8 +4,8 @@ use super::answer_writer::{Answer, NO_UPSTREAM};
 use super::limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX, UPSTREAM_PATIENCE};
 use super::message::{self, Query};
 use super::{Dns, Over, tcp};
-use crate::executor::{Pollable, connect, within};
-use crate::telemetry::counter::Counter;
+use nacre_node::telemetry::counter::Counter;
+use nacre_runtime::executor::{Pollable, connect, within};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 

@@ -10,13 +10,13 @@ use super::limits::{
 };
 use super::records::Records;
 use super::zone::Label;
-use crate::clock::Epoch;
-use crate::executor::{Task, run_blocking, sleep, spawn, within};
-use crate::reactor::shard_client::ShardClient;
-use crate::telemetry::counter::{Counter, Gauge};
-use crate::telemetry::metrics::Core as Metrics;
 use ahash::RandomState;
 use futures_lite::future;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::counter::{Counter, Gauge};
+use nacre_node::telemetry::metrics::Core as Metrics;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::executor::{Task, run_blocking, sleep, spawn, within};
 use nacre_shards::containers::slab::Slab;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::answer::Answer;
@@ -271,7 +271,7 @@ impl Known {
         }
         self.logged_ms.set(now_ms.max(1));
         let keys: Vec<_> = keys.iter().map(ServiceKey::text).collect();
-        tracing::warn!(services = ?keys, "DNS name collision; responding with SERVFAIL");
+        tracing::warn!(target: "nacre::dns::known", services = ?keys, "DNS name collision; responding with SERVFAIL");
     }
 }
 
@@ -320,5 +320,5 @@ async fn read(view: Arc<View>) -> Option<Records> {
         true => Records::read(&list, revision),
         false => run_blocking(move || Records::read(&list, revision)).await,
     };
-    read.inspect_err(|error| tracing::error!(%error, "failed to parse an instance list")).ok()
+    read.inspect_err(|error| tracing::error!(target: "nacre::dns::known", %error, "failed to parse an instance list")).ok()
 }

@@ -28,7 +28,7 @@ pub const QUERIES_PER_CONNECTION_MAX: usize = 10_000;
 pub const IDLE: Duration = Duration::from_secs(10);
 
 /// Names that a core knows. A further one takes the place of one that was not asked for lately.
-/// Each occupies a call of the shard ([`crate::reactor::limits::CALLS_UNDER_WAY_MAX`]).
+/// Each occupies a call of the shard ([`nacre_node::reactor::limits::CALLS_UNDER_WAY_MAX`]).
 pub const NAMES_MAX: usize = 4_096;
 
 /// Places looked at to find one that can be given up.

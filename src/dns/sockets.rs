@@ -1,7 +1,7 @@
 //! The sockets of the port: for each address one over UDP and one over TCP on every core.
 
 use super::{Dns, tcp, udp};
-use crate::executor::spawn;
+use nacre_runtime::executor::spawn;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, listen, socket_with, sockopt};
 use std::cell::Cell;
@@ -61,7 +61,7 @@ impl Sockets {
 
 fn log(ended: io::Result<()>) {
     if let Err(error) = ended {
-        tracing::error!("a core cannot wait for DNS queries: {error}");
+        tracing::error!(target: "nacre::dns::sockets", "a core cannot wait for DNS queries: {error}");
     }
 }
 

@@ -4,8 +4,8 @@ use super::limits::{
     CONNECTIONS_MAX, IDLE, QUERIES_PER_CONNECTION_MAX, QUERY_BYTES_MAX, STREAM_BYTES_MAX,
 };
 use super::{Dns, Over, Step, forward};
-use crate::executor::{Pollable, sleep, spawn, within, yield_now};
-use crate::telemetry::counter::Counter;
+use nacre_node::telemetry::counter::Counter;
+use nacre_runtime::executor::{Pollable, sleep, spawn, within, yield_now};
 use std::cell::Cell;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, TcpListener, TcpStream};

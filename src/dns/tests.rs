@@ -3,10 +3,10 @@
 use super::answer_writer::{KIND_A, KIND_AAAA, KIND_NS, KIND_SOA};
 use super::limits::{NAMES_MAX, REFUSED_A_SECOND_MAX};
 use super::*;
-use crate::engine::event_fd;
-use crate::executor::{run, sleep, spawn};
-use crate::mesh::CoreWaker;
-use crate::telemetry::metrics::{Metrics, Shape};
+use nacre_node::telemetry::metrics::{Metrics, Shape};
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::engine::event_fd;
+use nacre_runtime::executor::{run, sleep, spawn};
 use nacre_shards::message;
 use nacre_shards::message::answer;
 use proptest::prelude::*;

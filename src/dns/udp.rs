@@ -2,7 +2,7 @@
 
 use super::limits::{DATAGRAM_BYTES_MAX, DATAGRAMS_IN_A_ROW_MAX, QUERY_BYTES_MAX};
 use super::{Dns, Over, Step, forward};
-use crate::executor::{Pollable, spawn};
+use nacre_runtime::executor::{Pollable, spawn};
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::rc::Rc;

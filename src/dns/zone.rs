@@ -226,7 +226,7 @@ pub fn write_address(ip: IpAddr, mut push: impl FnMut(u8)) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::message;
+    use crate::message;
     use proptest::prelude::*;
 
     fn name(text: &str) -> Name {

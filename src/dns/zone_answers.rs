@@ -10,7 +10,7 @@ use super::message::{Code, Query};
 use super::records::{Records, Server, Target, Weighted};
 use super::zone::{Label, Meaning, Service, write_address};
 use super::{Dns, Over, Step};
-use crate::telemetry::counter::Counter;
+use nacre_node::telemetry::counter::Counter;
 use std::net::IpAddr;
 
 /// The offset of the question's name in every answer.

@@ -1,7 +1,7 @@
 //! The error of a request to the API server.
 
 use super::limits::MESSAGE_CHARACTERS_MAX;
-use crate::panic::Panicked;
+use nacre_runtime::panic::Panicked;
 use serde_json::Value;
 use std::error::Error;
 use std::fmt;

@@ -7,13 +7,13 @@ use super::credentials::ClientCache;
 use super::limits::{
     REQUEST_TIMEOUT, RESPONSE_BYTES_MAX, RETRY_AFTER_SECONDS_MAX, WATCH_START_TIMEOUT,
 };
-use crate::clock::Epoch;
-use crate::panic::isolate_future;
 use bytes::Bytes;
 use http::header::RETRY_AFTER;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use kube::client::Body;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::panic::isolate_future;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::Mutex;

@@ -1,7 +1,7 @@
 //! Counters for the metrics.
 
 use super::problems::Problems;
-use crate::telemetry::tally::{GaugeFamily, Tallied, Tally};
+use nacre_node::telemetry::tally::{GaugeFamily, Tallied, Tally};
 
 #[derive(Debug)]
 pub struct Counts {

@@ -4,7 +4,6 @@ use super::access::Access;
 use super::api_error::{ApiError, with_causes};
 use super::exec_plugin::{self, Credential};
 use super::limits::{CONNECT_TIMEOUT, EXEC_RENEWAL_MS, RELOAD_INTERVAL_MS};
-use crate::clock::Epoch;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::HeaderValue;
@@ -12,6 +11,7 @@ use http::header::USER_AGENT;
 use kube::client::RustlsTlsError;
 use kube::config::{AuthInfo, ExecConfig};
 use kube::{Client, Config};
+use nacre_runtime::clock::Epoch;
 use serde_json::{Value, json};
 use std::fs;
 

@@ -184,7 +184,7 @@ impl ExportedSlice {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kubernetes::objects::{Kind, Object};
+    use crate::objects::{Kind, Object};
 
     #[test]
     fn names_fit_kubernetes() {

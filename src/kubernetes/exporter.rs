@@ -9,18 +9,18 @@ use super::connection::COMPONENT;
 use super::counts::Counts;
 use super::deletion_guard::DeletionGuard;
 use super::export::{self, Export, SERVICE};
-use super::known::{Known, Scope};
+use super::known::{InformerCache, Scope};
 use super::limits::{EVENTS_MAX, IDLE, LOOK_EVERY, LOOK_SHARE, SERVICES_AT_ONCE, backoff_ms};
 use super::objects::{Kind, Metadata, Service};
 use super::problems::{Job, Problem};
 use super::publication;
 use super::shard_calls::{ShardCalls, Stopped};
-use super::turn::Turn;
+use super::turn::LeaderTerm;
 use super::watch_event::WatchEvent;
-use crate::clock::Epoch;
-use crate::clock::redo::Redo;
-use crate::panic::isolate;
 use nacre_proto::client::{Instance, ServiceInfo};
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::panic::isolate;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::answer::Answer;
@@ -48,10 +48,10 @@ pub struct Exporter {
     pub shards: ShardCalls,
     pub epoch: Epoch,
     pub redo: Redo,
-    pub turn: Arc<Turn>,
+    pub turn: Arc<LeaderTerm>,
     pub counts: Arc<Counts>,
     pub scopes: Vec<Scope>,
-    pub known: Known,
+    pub known: InformerCache,
     pub here: Here,
 }
 
@@ -187,6 +187,7 @@ impl Exporter {
         let paused = self.here.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
         if paused > 0 {
             tracing::warn!(
+                target: "nacre::kubernetes::exporter",
                 services = paused,
                 "too many published services were deleted; keeping their Kubernetes Services until `nacre kubernetes confirm-deletions`"
             );
@@ -200,7 +201,7 @@ impl Exporter {
         if (is_certain || times >= CONFLICTS_MAX)
             && (self.here.failing.insert(object.clone()) || is_new)
         {
-            tracing::warn!(service = %object, %error, "failed to publish a service to Kubernetes");
+            tracing::warn!(target: "nacre::kubernetes::exporter", service = %object, %error, "failed to publish a service to Kubernetes");
         }
         self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
     }
@@ -346,7 +347,7 @@ impl Exporter {
                 }
             };
             let endpoints = wanted.endpoints.len();
-            tracing::info!(service = %object, slice = %slice_name, endpoints, "wrote an EndpointSlice");
+            tracing::info!(target: "nacre::kubernetes::exporter", service = %object, slice = %slice_name, endpoints, "wrote an EndpointSlice");
         }
         for (_, slice) in there.iter().filter(|(name, _)| !export.slices.contains_key(*name)) {
             match may_shrink {
@@ -401,7 +402,7 @@ impl Exporter {
                 api.replace(Kind::Service, namespace, &export.renewed(there))?
             }
         };
-        tracing::info!(namespace, name, source = %export.of, port = export.port, "wrote a Service");
+        tracing::info!(target: "nacre::kubernetes::exporter", namespace, name, source = %export.of, port = export.port, "wrote a Service");
         let service = Service::deserialize(&written);
         service.map(Some).map_err(|error| ExportError::Failed(format!("invalid response: {error}")))
     }
@@ -436,6 +437,6 @@ impl Exporter {
 
 fn delete(api: &Api, kind: Kind, metadata: &Metadata) -> Result<(), ApiError> {
     api.delete(kind, metadata)?;
-    tracing::info!(kind = kind.name(), object = %metadata.key(), "deleted a published object");
+    tracing::info!(target: "nacre::kubernetes::exporter", kind = kind.name(), object = %metadata.key(), "deleted a published object");
     Ok(())
 }

@@ -4,17 +4,17 @@ use super::api::Api;
 use super::api_error::ApiError;
 use super::counts::Counts;
 use super::deletion_guard::DeletionGuard;
-use super::known::{Known, Scope};
+use super::known::{InformerCache, Scope};
 use super::limits::{DRIFT_CHECK_MS, EVENTS_MAX, IDLE, SERVICES_AT_ONCE, STEPS_MAX, backoff_ms};
 use super::objects::{Discovery, Kind, Metadata, Service};
 use super::problems::{Job, Problem};
 use super::publication::{self, Mark, Publication, Rules};
 use super::shard_calls::{ShardCalls, Stopped};
 use super::steps::{self, BY_CLIENTS, Step};
-use super::turn::Turn;
+use super::turn::LeaderTerm;
 use super::watch_event::WatchEvent;
-use crate::clock::Epoch;
 use nacre_proto::code::Code;
+use nacre_runtime::clock::Epoch;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::key::{SLOTS, ServiceKey};
@@ -32,10 +32,10 @@ pub struct Importer {
     pub tables: Arc<Tables>,
     pub shards: ShardCalls,
     pub epoch: Epoch,
-    pub turn: Arc<Turn>,
+    pub turn: Arc<LeaderTerm>,
     pub counts: Arc<Counts>,
     pub scopes: Vec<Scope>,
-    pub known: Known,
+    pub known: InformerCache,
     /// Where instances of a service of Kubernetes are here, or may be.
     pub placed: BTreeMap<String, BTreeSet<ServiceKey>>,
     /// The version of the service tables at the last check for changes made in nacre.
@@ -152,6 +152,7 @@ impl Importer {
         let paused = self.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
         if paused > 0 {
             tracing::warn!(
+                target: "nacre::kubernetes::importer",
                 services = paused,
                 "too many Kubernetes Services were deleted; keeping their instances until `nacre kubernetes confirm-deletions`"
             );
@@ -181,7 +182,7 @@ impl Importer {
             let exists = matches!(&answer, Answer::Proposed(Ok(Decision::Refused(refused)))
                 if refused.code == Code::NamespaceAlreadyExist);
             if let Some(error) = refusal(&answer, false).filter(|_| !exists) {
-                tracing::warn!(namespace = %id, %error, "failed to create the namespace of a Kubernetes service");
+                tracing::warn!(target: "nacre::kubernetes::importer", namespace = %id, %error, "failed to create the namespace of a Kubernetes service");
                 self.namespaces.remove(&*id);
                 break;
             }
@@ -304,7 +305,7 @@ impl Importer {
         self.counts.not_imported.inc();
         let (times, is_new) = self.known.refuse(&object, why);
         if is_new {
-            tracing::warn!(service = %object, error = %why, "failed to import a Kubernetes service");
+            tracing::warn!(target: "nacre::kubernetes::importer", service = %object, error = %why, "failed to import a Kubernetes service");
         }
         self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));
     }
@@ -322,7 +323,7 @@ fn log_changes(object: &str, calls: &[Call]) {
         }
     }
     if registered > 0 || !deregistered.is_empty() {
-        tracing::info!(service = %object, registered, ?deregistered, "updating imported instances");
+        tracing::info!(target: "nacre::kubernetes::importer", service = %object, registered, ?deregistered, "updating imported instances");
     }
 }
 

@@ -1,7 +1,7 @@
 //! A reconciler's cache of Kubernetes objects in one leader term, and its work queue.
 
 use super::objects::Kind;
-use super::turn::Turn;
+use super::turn::LeaderTerm;
 use super::watch_event::{Change, WatchEvent};
 use super::world::World;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub type Scope = (Kind, Option<String>);
 
 #[derive(Debug, Default)]
-pub struct Known {
+pub struct InformerCache {
     term: u64,
     pub world: World,
     /// The namespaces of the scopes that have no complete list yet, by index. Their objects are not
@@ -24,12 +24,12 @@ pub struct Known {
     pub refused: BTreeMap<String, (u32, String)>,
 }
 
-impl Known {
+impl InformerCache {
     pub fn term(&self) -> u64 {
         self.term
     }
 
-    pub fn is_active(&self, turn: &Turn) -> bool {
+    pub fn is_active(&self, turn: &LeaderTerm) -> bool {
         self.term > 0 && turn.now() == self.term
     }
 
@@ -39,7 +39,7 @@ impl Known {
     }
 
     /// Applies a watch event and queues the affected objects. Returns whether it starts a term.
-    pub fn apply(&mut self, event: WatchEvent, turn: &Turn, scopes: &[Scope]) -> bool {
+    pub fn apply(&mut self, event: WatchEvent, turn: &LeaderTerm, scopes: &[Scope]) -> bool {
         // A leader can lose its quorum and regain it in the same term, unnoticed by its watches.
         // Their events are not sent again, so they count while it is inactive.
         if event.term < turn.now().max(self.term) {
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_namespace_is_reconciled_once_it_was_listed_in_this_term() {
-        let (mut known, turn) = (Known::default(), Turn::default());
+        let (mut known, turn) = (InformerCache::default(), LeaderTerm::default());
         let scopes = ["a", "b"].map(|name| (Kind::Service, Some(name.to_owned())));
         turn.set(Some(2));
         assert!(!known.apply(listed(1, 1), &turn, &scopes), "an old term");
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn what_is_due_is_taken_once() {
         let due = [("a", 0), ("b", 5), ("c", 0)].map(|(of, at)| (of.to_owned(), at)).into();
-        let mut known = Known { due, ..Known::default() };
+        let mut known = InformerCache { due, ..InformerCache::default() };
         assert_eq!(known.take_due(4, 1), ["a"]);
         assert_eq!(known.take_due(4, 9), ["c"]);
         assert_eq!(known.next_due_ms(), Some(5));

@@ -1,4 +1,4 @@
-//! What to do with each key of a `DynamicConfiguration`: the decision of [`crate::reconcile`], the
+//! What to do with each key of a `DynamicConfiguration`: the decision of [`nacre_reconcile`], the
 //! resource's strategy, the mass-deletion guard and the operator's resolutions. No I/O.
 
 use super::baseline::Record;
@@ -6,7 +6,7 @@ use super::configs::Place;
 use super::configurations::md5;
 use super::limits::DELETIONS_MAX;
 use super::objects::Strategy;
-use crate::reconcile::{self, Conflict, Decision, Observation, Replica};
+use nacre_reconcile::{Conflict, Decision, Observation, Replica};
 use std::collections::BTreeMap;
 
 /// Annotations by which an operator picks the winning side. Their value is a [`token`].
@@ -54,7 +54,7 @@ impl Item {
             // a rollback.
             baseline.local_revision = baseline.local_revision.and_then(|ms| ms.checked_sub(1));
         }
-        let action = match reconcile::decide(baseline.as_ref(), &seen) {
+        let action = match nacre_reconcile::decide(baseline.as_ref(), &seen) {
             Decision::InSync => Action::InSync,
             Decision::Delete { .. } if !strategy.sync_deletion => Action::Keep,
             Decision::Copy { to: target } | Decision::Delete { from: target } => {
@@ -147,7 +147,7 @@ pub fn apply_resolutions(items: &mut [Item], annotations: &BTreeMap<String, Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::reconcile::{ClusterId, Version};
+    use nacre_reconcile::{ClusterId, Version};
 
     const CLUSTER: ClusterId = ClusterId(1);
 

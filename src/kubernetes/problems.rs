@@ -2,9 +2,9 @@
 
 use super::limits::{ALERT_OBJECTS_MAX, PROBLEM_SERIES_MAX};
 use super::objects::Kind;
-use super::turn::Turn;
-use crate::telemetry::tally::GaugeFamily;
+use super::turn::LeaderTerm;
 use arc_swap::ArcSwap;
+use nacre_node::telemetry::tally::GaugeFamily;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -41,7 +41,7 @@ impl Problem {
 #[derive(Debug, Default)]
 pub struct Problems {
     /// Reports count only in the term in which they were made.
-    pub turn: Arc<Turn>,
+    pub turn: Arc<LeaderTerm>,
     reports: [ArcSwap<(u64, BTreeSet<Problem>)>; JOBS.len()],
     /// The errors of the watches that are failing, by their ids. Only their thread writes them.
     watch_errors: ArcSwap<BTreeMap<usize, String>>,

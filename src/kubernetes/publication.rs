@@ -167,7 +167,7 @@ impl Own {
 fn common(metadata: &Metadata, protocol: &str) -> Pairs {
     let meta = metadata.annotations.get(META).map(String::as_str).unwrap_or("{}");
     let meta: BTreeMap<String, String> = serde_json::from_str(meta).unwrap_or_else(|error| {
-        tracing::warn!(service = %metadata.key(), annotation = META, %error, "ignoring an annotation: expected a JSON object of strings");
+        tracing::warn!(target: "nacre::kubernetes::publication", service = %metadata.key(), annotation = META, %error, "ignoring an annotation: expected a JSON object of strings");
         BTreeMap::new()
     });
     let protocol = match protocol.rsplit('/').next() {
@@ -202,7 +202,7 @@ fn fitting<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kubernetes::objects::{Kind, Object};
+    use crate::objects::{Kind, Object};
 
     fn rules() -> Rules {
         let namespaces = Namespaces::parse("shop=prod").unwrap();

@@ -8,7 +8,7 @@ use super::limits::backoff_ms;
 use super::objects::{Discovery, DiscoveryStatus, Kind, Metadata, Object, ServiceStatus};
 use super::problems::Problem;
 use super::publication;
-use crate::http1::date::iso_date;
+use nacre_transport::http1::date::iso_date;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ impl Importer {
             }
             if let Err(error) = written {
                 if has_failed && discovered.errors.get(&key) != Some(&error) {
-                    tracing::warn!(resource = %key, %error, "failed to update the status of a ServiceDiscovery");
+                    tracing::warn!(target: "nacre::kubernetes::reporter", resource = %key, %error, "failed to update the status of a ServiceDiscovery");
                 }
                 errors.insert(key, error);
             }
@@ -60,7 +60,7 @@ impl Importer {
         }
         put_status(api, Kind::Discovery, metadata, json!(status))?;
         if !status.message.is_empty() {
-            tracing::warn!(resource = %metadata.key(), error = %status.message, "invalid ServiceDiscovery");
+            tracing::warn!(target: "nacre::kubernetes::reporter", resource = %metadata.key(), error = %status.message, "invalid ServiceDiscovery");
         }
         Ok(())
     }
@@ -127,7 +127,7 @@ pub fn finish(api: &Api, kind: Kind, metadata: &Metadata, finalizer: &str) -> Re
     }
     match api.replace(kind, &metadata.namespace, &object) {
         Ok(_) => {
-            tracing::info!(kind = kind.name(), object = %metadata.key(), finalizer, "removed a finalizer")
+            tracing::info!(target: "nacre::kubernetes::reporter", kind = kind.name(), object = %metadata.key(), finalizer, "removed a finalizer")
         }
         Err(error) if error.status == 404 => {}
         Err(error) => return Err(error),

@@ -4,7 +4,7 @@
 use super::counts::Counts;
 use super::limits::{LEADER_POLL_INTERVAL, backoff};
 use super::watch::Watch;
-use crate::panic::isolate;
+use nacre_runtime::panic::isolate;
 use std::sync::Arc;
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;

@@ -2,9 +2,9 @@
 //! job together.
 
 use super::limits::CALLS_MAX;
-use crate::executor::{self, Pollable};
-use crate::mesh::CoreWaker;
-use crate::reactor::shard_client::ShardClient;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::executor::{self, Pollable};
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use std::io;
@@ -38,7 +38,7 @@ pub struct Stopped;
 /// # Errors
 /// There is no free descriptor.
 pub fn shard_calls() -> io::Result<(ShardCalls, CoreEnd)> {
-    let core_waker = Arc::new(CoreWaker::new(crate::engine::event_fd()?));
+    let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
     // The thread waits for each job, so there is never a second one.
     let (jobs, taken) = sync_channel(1);
     Ok((ShardCalls { jobs, core_waker: core_waker.clone() }, CoreEnd { jobs: taken, core_waker }))
@@ -60,7 +60,7 @@ impl ShardCalls {
         self.run(vec![call])?.pop().ok_or(Stopped)
     }
 
-    /// Waits until the Raft core has updated the `Turn`, which it does for an empty job.
+    /// Waits until the Raft core has updated the `LeaderTerm`, which it does for an empty job.
     pub fn refresh_turn(&self) -> Result<(), Stopped> {
         self.run(Vec::new()).map(drop)
     }

@@ -6,14 +6,14 @@ use super::connection::Connection;
 use super::deletion_guard::DeletionGuard;
 use super::exporter::{Exporter, Here};
 use super::importer::{Discovered, Importer};
-use super::known::{Known, Scope};
+use super::known::{InformerCache, Scope};
 use super::limits::EVENTS_MAX;
 use super::namespaces::Namespaces;
 use super::objects::{Kind, SERVICE_NAME};
 use super::publication::{BY_DISCOVERY, OWNER, Rules};
 use super::shard_calls::{CoreEnd, ShardCalls, shard_calls};
 use super::syncer::Syncer;
-use super::turn::Turn;
+use super::turn::LeaderTerm;
 use super::watch::Watch;
 use super::watch_event::WatchEvent;
 use super::{CoreSide, Export, Settings, SyncContext, runtime};
@@ -78,7 +78,7 @@ fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<Scope> {
 struct Starter<'a> {
     api: Api,
     context: &'a SyncContext,
-    turn: Arc<Turn>,
+    turn: Arc<LeaderTerm>,
     core_ends: Vec<CoreEnd>,
     watches: Vec<Arc<Watch>>,
 }
@@ -132,7 +132,7 @@ impl Starter<'_> {
             turn: self.turn.clone(),
             counts: self.context.counts.clone(),
             scopes,
-            known: Known::default(),
+            known: InformerCache::default(),
             placed: BTreeMap::new(),
             services_version: 0,
             namespaces: BTreeSet::new(),
@@ -163,7 +163,7 @@ impl Starter<'_> {
             turn: self.turn.clone(),
             counts: self.context.counts.clone(),
             scopes,
-            known: Known::default(),
+            known: InformerCache::default(),
             here: Here::default(),
         };
         let run = move || exporter.run(&inbox);
@@ -184,7 +184,7 @@ impl Starter<'_> {
             epoch: self.context.epoch,
             turn: self.turn.clone(),
             scopes,
-            known: Known::default(),
+            known: InformerCache::default(),
             configs: Configs::new(self.context.tables.clone(), own),
             next_look_ms: 0,
             counts: self.context.counts.clone(),

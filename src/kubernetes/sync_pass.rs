@@ -12,10 +12,10 @@ use super::importer::refusal;
 use super::objects::{Configuration, Data, Kind, Object, is_encoded};
 use super::plan::{self, Action, Item};
 use super::shard_calls::{ShardCalls, Stopped};
-use super::turn::{Position, Turn};
+use super::turn::{LeaderTerm, Position};
 use super::world::World;
-use crate::plugins::encryption::is_meant as is_encrypted;
-use crate::reconcile::{Observation, Replica, Version};
+use nacre_node::hooks::encryption::is_meant as is_encrypted;
+use nacre_reconcile::{Observation, Replica, Version};
 use nacre_shards::durable::answer::Uncommitted;
 use nacre_shards::message::answer::Answer;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +43,7 @@ pub struct Pass<'a> {
     pub world: &'a World,
     pub configs: &'a Configs,
     pub shards: &'a ShardCalls,
-    pub turn: &'a Turn,
+    pub turn: &'a LeaderTerm,
     /// The term in which `world` was listed.
     pub term: u64,
     pub unix_ms: u64,
@@ -328,6 +328,7 @@ impl Pass<'_> {
                 let is_deletion = item.deletes_from().is_some();
                 self.deletions += usize::from(is_deletion && !forced);
                 tracing::info!(
+                    target: "nacre::kubernetes::sync_pass",
                     resource = %self.resource.metadata.key(),
                     group = %item.place.0,
                     key = %item.place.1,

@@ -4,8 +4,8 @@ use super::configurations::{FAILED, SUCCEED, SyncStatus};
 use super::limits::MESSAGE_KEYS_MAX;
 use super::objects::{Configuration, ConfigurationStatus};
 use super::plan::{Action, Item, USE_KUBERNETES, USE_NACRE, token};
-use crate::http1::date::iso_date;
-use crate::reconcile::Replica;
+use nacre_reconcile::Replica;
+use nacre_transport::http1::date::iso_date;
 
 /// The status after a pass.
 pub fn from_items(resource: &Configuration, items: &[Item]) -> ConfigurationStatus {

@@ -7,7 +7,7 @@ use super::configs::Configs;
 use super::configurations::{SUCCEED, object_of};
 use super::connection::COMPONENT;
 use super::counts::Counts;
-use super::known::{Known, Scope};
+use super::known::{InformerCache, Scope};
 use super::limits::{
     CONFIGS_EVERY, DELETIONS_WINDOW_MS, EVENTS_MAX, IDLE, SERVICES_AT_ONCE, backoff_ms,
 };
@@ -19,10 +19,10 @@ use super::reporter::{finish, put_status};
 use super::shard_calls::{ShardCalls, Stopped};
 use super::sync_pass::{Pass, PassError};
 use super::sync_status;
-use super::turn::Turn;
+use super::turn::LeaderTerm;
 use super::watch_event::WatchEvent;
-use crate::clock::Epoch;
-use crate::panic::isolate;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::panic::isolate;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,9 +38,9 @@ pub struct Syncer {
     pub namespaces: Namespaces,
     pub shards: ShardCalls,
     pub epoch: Epoch,
-    pub turn: Arc<Turn>,
+    pub turn: Arc<LeaderTerm>,
     pub scopes: Vec<Scope>,
-    pub known: Known,
+    pub known: InformerCache,
     pub configs: Configs,
     pub next_look_ms: u64,
     pub counts: Arc<Counts>,
@@ -111,7 +111,7 @@ impl Syncer {
                     let (times, is_new) = self.known.refuse(&key, &error.to_string());
                     // A version conflict is resolved by the retry.
                     if is_new && error.status != 409 {
-                        tracing::warn!(resource = %key, error = %error, "DynamicConfiguration is not in sync");
+                        tracing::warn!(target: "nacre::kubernetes::syncer", resource = %key, error = %error, "DynamicConfiguration is not in sync");
                     }
                     if error.status != 409 && state.problems.is_empty() {
                         state.problems.insert(Problem::error(Kind::Configuration, &key));

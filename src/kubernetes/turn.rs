@@ -1,8 +1,8 @@
 //! Which node of the cluster is the active one: the leader of the Raft group. The Raft core says
 //! so; the threads that talk to Kubernetes read it.
 
-use crate::reconcile::ClusterId;
 use arc_swap::ArcSwap;
+use nacre_reconcile::ClusterId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -24,13 +24,13 @@ impl Position {
 }
 
 #[derive(Debug, Default)]
-pub struct Turn {
+pub struct LeaderTerm {
     /// The term in which this node is the active one; 0 while it is not.
     term: AtomicU64,
     position: ArcSwap<Position>,
 }
 
-impl Turn {
+impl LeaderTerm {
     pub fn set_position(&self, position: Position) {
         self.position.store(Arc::new(position));
     }

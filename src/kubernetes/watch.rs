@@ -13,7 +13,6 @@ use super::limits::{
 };
 use super::objects::{Kind, Object};
 use super::watch_event::{Change, WatchEvent};
-use crate::panic::isolate_future;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use http::{Request, Response};
@@ -21,6 +20,7 @@ use http_body_util::Limited;
 use kube::api::DynamicObject;
 use kube::client::Body;
 use kube::runtime::watcher::{self, Event};
+use nacre_runtime::panic::isolate_future;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError};
 use std::time::Duration;
@@ -112,14 +112,14 @@ impl Watch {
         let error = format!("{error}{hint}");
         let message = format!("{kind} in namespace {namespace}: {error}");
         if self.counts.problems.set_watch_error(self.id, Some(message)) {
-            tracing::warn!(kind, namespace, %error, "Kubernetes watch failed; keeping the last state and retrying");
+            tracing::warn!(target: "nacre::kubernetes::watch", kind, namespace, %error, "Kubernetes watch failed; keeping the last state and retrying");
         }
     }
 
     fn report_established(&self) {
         if self.counts.problems.set_watch_error(self.id, None) {
             let (kind, namespace) = (self.kind.name(), self.namespace.as_deref().unwrap_or("*"));
-            tracing::info!(kind, namespace, "Kubernetes watch has recovered");
+            tracing::info!(target: "nacre::kubernetes::watch", kind, namespace, "Kubernetes watch has recovered");
         }
     }
 

@@ -134,7 +134,7 @@ impl World {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kubernetes::objects::SERVICE_NAME;
+    use crate::objects::SERVICE_NAME;
 
     fn service(namespace: &str, name: &str) -> Object {
         let mut service = Service::default();

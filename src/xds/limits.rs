@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Services that all streams of a core follow. A stream that needs more ends with
 /// RESOURCE_EXHAUSTED.
-pub const SERVICES_PER_CORE_MAX: usize = crate::reactor::limits::PROXIED_SERVICES_MAX;
+pub const SERVICES_PER_CORE_MAX: usize = nacre_node::reactor::limits::PROXIED_SERVICES_MAX;
 
 /// Resources that one stream follows, of all types together. Answered in the same way.
 pub const RESOURCES_PER_STREAM_MAX: usize = 65_536;

@@ -1,8 +1,8 @@
 //! Tells when the names of services have changed on some core.
 
 use super::limits::AGAIN;
-use crate::executor::sleep;
-use crate::reactor::shard_client::ShardClient;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_runtime::executor::sleep;
 use nacre_shards::key::Core;
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
@@ -14,12 +14,12 @@ use std::task::Poll;
 pub struct ListChanges {
     shard_client: ShardClient,
     /// By core.
-    places: Vec<Place>,
+    places: Vec<Cursor>,
 }
 
 /// How far the changes of one core are known.
 #[derive(Default)]
-struct Place {
+struct Cursor {
     /// Number of the latest change.
     latest: Option<u64>,
     /// The request that waits for the next one.
@@ -28,7 +28,7 @@ struct Place {
 
 impl ListChanges {
     pub fn new(shard_client: ShardClient, cores: u16) -> Self {
-        Self { shard_client, places: (0..cores).map(|_| Place::default()).collect() }
+        Self { shard_client, places: (0..cores).map(|_| Cursor::default()).collect() }
     }
 
     /// Counts from now on.
@@ -42,7 +42,7 @@ impl ListChanges {
     pub async fn next(&mut self) {
         let is_answered = poll_fn(|cx| {
             let (mut has_ended, mut is_answered) = (false, true);
-            for (core, Place { latest, asked }) in self.places.iter_mut().enumerate() {
+            for (core, Cursor { latest, asked }) in self.places.iter_mut().enumerate() {
                 let asking = asked.get_or_insert_with(|| {
                     Box::pin(ask(self.shard_client.clone(), Core(core as u16), *latest))
                 });

@@ -8,8 +8,8 @@ use super::limits::RULES_EVERY;
 use super::names::Names;
 use super::rules::{self, Rules};
 use super::signal::Signal;
-use crate::executor::{Task, sleep, spawn};
 use arc_swap::ArcSwap;
+use nacre_runtime::executor::{Task, sleep, spawn};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::table::{Slot, Tables};
 use nacre_shards::key::{ConfigKey, PUBLIC, SLOTS, ServiceKey};
@@ -155,7 +155,7 @@ fn read_slot(configs: &mut Configs, number: u32, slot: &Slot) -> bool {
             Err(error) => {
                 let earlier = LAST_VALID.load().get(key).cloned();
                 let keeps_last_valid = earlier.is_some();
-                tracing::warn!(config = ?key, %error, keeps_last_valid, "ignoring invalid route rules");
+                tracing::warn!(target: "nacre::xds::rule_book", config = ?key, %error, keeps_last_valid, "ignoring invalid route rules");
                 earlier
             }
         };

@@ -6,8 +6,8 @@ use super::list_changes::ListChanges;
 use super::names::Names;
 use super::service_entry;
 use super::signal::Signal;
-use crate::executor::{Task, now, sleep, spawn};
-use crate::reactor::shard_client::ShardClient;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_runtime::executor::{Task, now, sleep, spawn};
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::answer::Answer;
@@ -62,7 +62,7 @@ impl List {
             for key in displaced.difference(&self.displaced_before) {
                 let host = service_entry::host(&names.host(key)).unwrap_or_default();
                 let host = service_entry::unique_host(&host, key);
-                tracing::warn!(service = key.text(), %host, "ServiceEntry host collision; adding a hash to the host");
+                tracing::warn!(target: "nacre::xds::service_names", service = key.text(), %host, "ServiceEntry host collision; adding a hash to the host");
             }
             displaced
         };

@@ -5,9 +5,9 @@ use super::limits::{AGAIN, SERVICES_PER_CORE_MAX};
 use super::names::Names;
 use super::service_state::ServiceState;
 use super::signal::Signal;
-use crate::executor::{Task, sleep, spawn};
-use crate::reactor::shard_client::ShardClient;
 use ahash::RandomState;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_runtime::executor::{Task, sleep, spawn};
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::{Call, Name};
@@ -187,9 +187,9 @@ async fn follow(shard_client: ShardClient, names: Names, service: Weak<Service>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::event_fd;
-    use crate::executor;
-    use crate::mesh::CoreWaker;
+    use nacre_runtime::channels::CoreWaker;
+    use nacre_runtime::engine::event_fd;
+    use nacre_runtime::executor;
     use std::sync::Arc;
 
     #[test]

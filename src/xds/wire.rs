@@ -5,15 +5,15 @@ use super::limits::TYPES_PER_STREAM_MAX;
 use super::resource::Version;
 use super::session::Session;
 use super::watch::{Kind, Protocol, Watch};
-use crate::grpc::Status;
-use crate::telemetry::counter::Counter;
-use crate::typed_api::{Refusal, read};
+use nacre_api::typed_api::{Refusal, read};
+use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
 use nacre_proto::xds;
 use nacre_proto::xds::discovery::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse,
 };
 use nacre_proto::xds::istio::{RequestResources, Resources};
+use nacre_transport::grpc::Status;
 use std::collections::HashSet;
 use std::rc::Rc;
 
@@ -79,7 +79,7 @@ impl Session {
         if let Some(error) = error {
             self.xds.metrics.inc(Counter::XdsRefused);
             let (type_url, error) = (&self.watches[at].url, error.message);
-            tracing::warn!(%type_url, ?error, "xDS client rejected a response");
+            tracing::warn!(target: "nacre::xds::wire", %type_url, ?error, "xDS client rejected a response");
         }
     }
 

@@ -4,12 +4,12 @@ use crate::nodes::{Nodes, WAIT};
 use crate::server::{Server, binary, http_get};
 use crate::wait::until;
 use bytes::Bytes;
-use nacre::raft::encoding::{Stored, pack};
-use nacre::raft::store::redb_file::Identity;
-use nacre::raft::store::{LogFile, Shared, StateFile};
-use nacre::raft::types::{Payload, log_id};
-use nacre::raft::{FOLDER, Folder};
 use nacre_shards::durable::Table;
+use nacre_storage::raft::encoding::{Stored, pack};
+use nacre_storage::raft::store::redb_file::Identity;
+use nacre_storage::raft::store::{LogFile, Shared, StateFile};
+use nacre_storage::raft::types::{Payload, log_id};
+use nacre_storage::raft::{FOLDER, Folder};
 use std::fs;
 use std::process::Command;
 use std::sync::Arc;
@@ -127,7 +127,7 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
         let last = file.open(ANY, true).expect("open the log").entries.last().map(|it| it.index);
         let batch = Payload::Normal(pack(&[Bytes::from_static(b"\x01\x7f")]));
         let entry = Stored::new(&log_id(term, last.expect("an entry") + 1), &batch);
-        file.save_vote(&nacre::raft::types::Vote::new(term, 1)).expect("save the term");
+        file.save_vote(&nacre_storage::raft::types::Vote::new(term, 1)).expect("save the term");
         file.append(&[entry]).expect("append");
         file.close().expect("close");
     }

@@ -5,7 +5,7 @@ use crate::clients::{Clients, Place, is_whole};
 use crate::nodes::Nodes;
 use crate::server::{Server, binary, http_get};
 use crate::wait::until;
-use nacre::cluster::hello::VERSION;
+use nacre_node::cluster::hello::VERSION;
 use std::time::Instant;
 
 /// Names the binary of the older version.

@@ -221,7 +221,7 @@ impl Engine {
 
     /// Runs a file for this kind of database that users run; `""` is the one with all tables.
     pub fn run_file(&self, version: &str) {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/external_store/schema");
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/sql/schema");
         let file = folder.join(format!("{}{version}.sql", self.platform()));
         self.sql(&fs::read_to_string(file).expect("read the schema"));
     }

@@ -2,8 +2,8 @@
 //! takes little memory.
 
 use super::support::*;
-use nacre::grpc::Reason;
-use nacre::http2::hpack;
+use nacre_transport::grpc::Reason;
+use nacre_transport::http2::hpack;
 
 /// Heap limit of an attacker's connection.
 const HEAP_BYTES_MAX: usize = 64 * 1024;
@@ -268,7 +268,7 @@ fn texts_of_clients_have_a_bound_per_core_and_known_ones_go_on() {
     let bad = [good.clone(), indexed(&[("x", &long)])].concat();
     let error = wire.try_send(frame(HEADERS, END_HEADERS, 3, &bad)).unwrap_err();
     assert_eq!(error.reason, Reason::AtomsFull);
-    let mut other = nacre::grpc::Connection::new(wire.now_ms);
+    let mut other = nacre_transport::grpc::Connection::new(wire.now_ms);
     let hello = [
         PREFACE,
         &frame(SETTINGS, 0, 0, &[]),

@@ -1,7 +1,7 @@
 //! gRPC calls as frames on the wire.
 
 use super::support::*;
-use nacre::grpc::{Outcome, Status};
+use nacre_transport::grpc::{Outcome, Status};
 
 const OK_HEAD: &str = ":status=200 content-type=application/grpc grpc-encoding=identity \
                        grpc-accept-encoding=gzip";

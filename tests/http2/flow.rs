@@ -2,7 +2,7 @@
 
 use super::support::*;
 use bytes::Bytes;
-use nacre::grpc::{Message, Outcome, Reason};
+use nacre_transport::grpc::{Message, Outcome, Reason};
 
 fn shared(wire: &mut Wire, stream: u32, body: &Bytes, last: bool) -> Outcome {
     let message = Message { head: b"<", shared: Some(body), tail: b">" };
@@ -126,7 +126,7 @@ fn more_than_a_connection_or_its_core_may_hold_ends_it() {
     }
 }
 
-fn assert_ended_by_holding_10_000_bytes(limits: nacre::grpc::Limits) {
+fn assert_ended_by_holding_10_000_bytes(limits: nacre_transport::grpc::Limits) {
     let mut wire = Wire::with(limits);
     wire.send([setting(4, 0), call(1, "/bidi")].concat());
     let body = Bytes::from(vec![b'b'; 4_000]);

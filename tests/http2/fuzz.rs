@@ -3,8 +3,9 @@
 //! Each target runs for NACRE_FUZZ_SECONDS (default 2) and prints its seed; NACRE_FUZZ_SEED replays
 //! one.
 
-use nacre::grpc::{Codec, Connection, Kind, Limits, Message};
-use nacre::http2::hpack::{self, Atoms, Head, Table, decode::Strings, huffman};
+use nacre_transport::grpc::{Codec, Connection, Kind, Limits, Message};
+use nacre_transport::http2::hpack::decode::Strings;
+use nacre_transport::http2::hpack::{self, Atoms, Head, Table, huffman};
 
 use super::oracle::Seeded;
 use super::support::*;
@@ -111,7 +112,7 @@ fn serve(pieces: &[&[u8]], answer_seed: u64) -> (Vec<u8>, Vec<String>, Option<&'
             (Kind::Unary, 0..=2) => connection.reply(stream, Message::whole(&text), codec, out),
             (Kind::Bidi, 0..=1) => connection.push(stream, Message::whole(&text), codec, out),
             (Kind::Bidi, 2) => connection.finish(stream, codec, out),
-            _ => connection.fail(stream, nacre::grpc::Status::Aborted, "x", codec, out),
+            _ => connection.fail(stream, nacre_transport::grpc::Status::Aborted, "x", codec, out),
         };
     }
     if end.is_none() && random.below(2) == 0 {

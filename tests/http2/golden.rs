@@ -5,7 +5,7 @@
 //! byte. Only the moment at which a stream's first HEADERS frame is sent may differ.
 
 use super::support::Noted;
-use nacre::grpc::{Codec, Connection, Message, Outcome};
+use nacre_transport::grpc::{Codec, Connection, Message, Outcome};
 
 fn bytes(hex: &str) -> Vec<u8> {
     hex.as_bytes()

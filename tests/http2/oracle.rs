@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use h2::client;
 use http::{HeaderName, HeaderValue, Request};
-use nacre::grpc::{Codec, Connection, Kind, Message};
-use nacre::http2::hpack::{Block, encode};
-use nacre::http2::{self, Event};
+use nacre_transport::grpc::{Codec, Connection, Kind, Message};
+use nacre_transport::http2::hpack::{Block, encode};
+use nacre_transport::http2::{self, Event};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 use super::support::{Noted, limits, message};

@@ -1,8 +1,8 @@
 //! Memory of an idle connection.
 
 use super::support::{END_HEADERS, HEADERS, Noted, frame, last_message};
-use nacre::grpc::{Codec, Connection, Kind, Message};
-use nacre::http2::hpack::encode;
+use nacre_transport::grpc::{Codec, Connection, Kind, Message};
+use nacre_transport::http2::hpack::encode;
 
 /// Bytes of one idle connection with an open stream: the struct and its heap. Java's connection
 /// takes 320; Go's has seven more deadlines in its HPACK table.

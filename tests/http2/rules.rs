@@ -1,7 +1,7 @@
 //! Rules of RFC 9113: frames of a client, and the last frame that the server must answer with.
 
 use super::support::*;
-use nacre::grpc::Reason;
+use nacre_transport::grpc::Reason;
 
 fn literal_head(stream: u32, fields: &[(&str, &str)]) -> Vec<u8> {
     frame(HEADERS, END_HEADERS | END_STREAM, stream, &block(fields))

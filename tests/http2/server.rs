@@ -7,7 +7,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use nacre::grpc::{Codec, Connection, Limits, PlainPath};
+use nacre_transport::grpc::{Codec, Connection, Limits, PlainPath};
 use test_service::TestService;
 
 /// How often deadlines are looked at while nothing arrives.

@@ -2,10 +2,11 @@
 
 use std::fmt::Write;
 
-use nacre::grpc::{
+use nacre_transport::grpc::{
     Closed, Codec, Connection, Kind, Limits, Message, Method, PlainPath, Progress, Service,
 };
-use nacre::http2::hpack::{self, Atoms, Head, Table, decode::Strings};
+use nacre_transport::http2::hpack::decode::Strings;
+use nacre_transport::http2::hpack::{self, Atoms, Head, Table};
 
 pub const DATA: u8 = 0;
 pub const HEADERS: u8 = 1;
@@ -210,12 +211,12 @@ impl Wire {
         connection.check(*now_ms, codec, out, service)
     }
 
-    pub fn reply(&mut self, stream: u32, text: &[u8]) -> nacre::grpc::Outcome {
+    pub fn reply(&mut self, stream: u32, text: &[u8]) -> nacre_transport::grpc::Outcome {
         let message = Message::whole(text);
         self.connection.reply(stream, message, &mut self.codec, &mut self.out)
     }
 
-    pub fn push(&mut self, stream: u32, text: &[u8]) -> nacre::grpc::Outcome {
+    pub fn push(&mut self, stream: u32, text: &[u8]) -> nacre_transport::grpc::Outcome {
         let message = Message::whole(text);
         self.connection.push(stream, message, &mut self.codec, &mut self.out)
     }

@@ -1,7 +1,7 @@
 //! Generates `docs/settings.md` from the key table and checks that the committed page is current.
 
 use super::root;
-use nacre::boot::settings::keys::{Key, NEWER, USED};
+use nacre::settings::keys::{Key, NEWER, USED};
 use std::fs;
 
 const UPDATE_COMMAND: &str = "NACRE_BLESS=1 cargo test --workspace --test tidy settings";
@@ -71,7 +71,7 @@ fn page() -> String {
         "# Settings reference\n\n\
          Every key that has an effect. [Settings](operations.md#settings) describes files, \
          environment variables,\nprecedence and reloading.\n\n\
-         Generated from `src/boot/settings/keys.rs` by `{UPDATE_COMMAND}`.\n"
+         Generated from `src/settings/keys.rs` by `{UPDATE_COMMAND}`.\n"
     );
     for (title, _) in SECTIONS {
         page += &format!("\n## {title}\n\n");

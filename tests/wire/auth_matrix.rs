@@ -8,8 +8,8 @@
 use crate::auth::{Town, grpc};
 use crate::http_client::{Answer, Http};
 use crate::support::*;
-use nacre::http_api::route::{Action, Label, Route};
-use nacre::http_api::rows;
+use nacre_api::http_api::route::{Action, Label, Route};
+use nacre_api::http_api::rows;
 use nacre_client::Profile;
 use nacre_proto::request::Kind;
 use serde_json::{Value, json};

@@ -5,8 +5,8 @@ use crate::server::Server;
 use crate::support::*;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use nacre::http_api::route::{Label, Route};
-use nacre::http_api::rows;
+use nacre_api::http_api::route::{Label, Route};
+use nacre_api::http_api::rows;
 use std::io::Write;
 
 /// One byte more than any body may have, except one with a config's content.

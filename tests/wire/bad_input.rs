@@ -8,9 +8,9 @@ use crate::bad_heads::{Raw, walk_bodies};
 use crate::http_client::{Answer, Http, must};
 use crate::server::Server;
 use crate::support::*;
-use nacre::http_api::Endpoint;
-use nacre::http_api::route::{Label, Route, Verb, Version};
-use nacre::http_api::rows;
+use nacre_api::http_api::Endpoint;
+use nacre_api::http_api::route::{Label, Route, Verb, Version};
+use nacre_api::http_api::rows;
 use nacre_client::{Client, instance};
 use serde_json::Value;
 

@@ -11,7 +11,7 @@ use std::io::{Error, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Streams a client may have open (`src/http2/limits.rs`).
+/// Streams a client may have open (`src/transport/http2/limits.rs`).
 const STREAMS_MAX: u32 = 256;
 /// Subscriptions and publications of one connection (`shards/src/limits.rs`).
 const PER_CONNECTION_MAX: usize = 50_000;

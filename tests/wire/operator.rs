@@ -370,7 +370,7 @@ fn every_command_on_every_kind_of_directory() {
     }
     assert!(!missing.exists(), "looking makes nothing");
     // Another process holds the directory, and no socket answers.
-    let held = nacre::boot::data::DataDirectory::open(&stopped).expect("held");
+    let held = nacre::startup::data::DataDirectory::open(&stopped).expect("held");
     for arguments in [&["inspect"][..], &["verify"], &["user", "list"], &["inspect", "configs"]] {
         tool(&stopped, arguments).says(2, "in use by process");
     }

@@ -3,9 +3,9 @@
 
 use crate::server::{Server, http_get};
 use crate::support::*;
-use nacre::grpc_api::unary::{self, Gate, Unary};
 use nacre_client::envelope;
 use nacre_client::{Client, ClientError, Profile};
+use nacre_node::grpc_api::unary::{self, Gate, Unary};
 use nacre_proto::link::ConnectionSetupRequest;
 use nacre_shards::auth::Denial;
 use nacre_shards::key::{ConnKey, Core, Home, Map};

@@ -1,7 +1,7 @@
 //! Shared helpers: servers, clients, metrics, and waits with a bound.
 
 use crate::server::{Server, http_get};
-use nacre::http_api::route::Verb;
+use nacre_api::http_api::route::Verb;
 use nacre_client::{Answer, Client, ClientError, Profile, ServiceName};
 use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError, Weak};

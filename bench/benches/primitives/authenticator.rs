@@ -1,13 +1,13 @@
 //! The cost of authentication per gRPC request: checking a known token, and the user's right to
 //! read the requested config. For comparison, the same check with authentication off.
 
-use nacre::auth::token::Signer;
-use nacre::auth::{Authenticator, Policy, worker};
-use nacre::clock::Epoch;
-use nacre::engine::event_fd;
-use nacre::mesh::CoreWaker;
+use nacre_auth::token::Signer;
+use nacre_auth::{Authenticator, Policy, worker};
 use nacre_bench::gauge::Gauge;
 use nacre_proto::request::{Kind, Request};
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::engine::event_fd;
 use nacre_shards::auth::identities::{Rights, Secret};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::command::Command;

@@ -2,16 +2,16 @@
 //! the answer, without the system calls. It must allocate nothing.
 
 use ahash::RandomState;
-use nacre::clock::Epoch;
-use nacre::clock::redo::Redo;
-use nacre::dns::{Dns, Over, Settings, Step, Zone};
-use nacre::engine::event_fd;
-use nacre::executor;
-use nacre::mesh::CoreWaker;
-use nacre::reactor::shard_client::ShardClient;
-use nacre::telemetry::metrics::{Metrics, Shape};
 use nacre_bench::gauge::Gauge;
+use nacre_dns::{Dns, Over, Settings, Step, Zone};
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::metrics::{Metrics, Shape};
 use nacre_proto::naming::Instance;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::engine::event_fd;
+use nacre_runtime::executor;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;

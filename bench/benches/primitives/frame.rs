@@ -1,7 +1,7 @@
 //! Parsing the frame heads of a call: HEADERS and DATA, with a WINDOW_UPDATE in between.
 
-use nacre::http2::frame::{END_HEADERS, END_STREAM, Frame, HEAD_BYTES, Kind, write_head};
 use nacre_bench::gauge::Gauge;
+use nacre_transport::http2::frame::{END_HEADERS, END_STREAM, Frame, HEAD_BYTES, Kind, write_head};
 use std::hint::black_box;
 
 /// Heads are parsed for every frame of every client, with a few loads each.

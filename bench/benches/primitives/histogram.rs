@@ -2,8 +2,8 @@
 //! histogram.
 
 use hdrhistogram::Histogram;
-use nacre::telemetry::metrics::Metrics;
 use nacre_bench::gauge::Gauge;
+use nacre_node::telemetry::metrics::Metrics;
 use nacre_proto::request::Kind;
 use std::hint::black_box;
 

@@ -1,9 +1,9 @@
 //! Decoding header blocks of a grpc-java client: the first has literals, every later one has one
 //! byte per field.
 
-use nacre::http2::hpack::decode::Strings;
-use nacre::http2::hpack::{Atoms, Head, Table, decode};
 use nacre_bench::gauge::Gauge;
+use nacre_transport::http2::hpack::decode::Strings;
+use nacre_transport::http2::hpack::{Atoms, Head, Table, decode};
 use std::hint::black_box;
 
 /// The first block creates a table of six entries, whose text is all interned already.

@@ -2,9 +2,9 @@
 //! receiver if it sleeps, and take it. Both ends are on this thread, so the kernel's time to wake a
 //! sleeping core (40 to 50 µs) is not included.
 
-use nacre::engine::event_fd;
-use nacre::mesh::{CoreWaker, LaneSizes, ports};
 use nacre_bench::gauge::Gauge;
+use nacre_runtime::channels::{CoreWaker, LaneSizes, ports};
+use nacre_runtime::engine::event_fd;
 use nacre_shards::key::Core;
 use std::hint::black_box;
 use std::sync::Arc;

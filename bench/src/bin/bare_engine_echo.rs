@@ -10,11 +10,13 @@
 //! standard input it prints the number of responses, CPU time and resident memory. It ends at the
 //! end of the input.
 
-use nacre::clock::{Clock, Epoch};
-use nacre::engine::{CloseWhy, Config, Engine, Handler, Sends, Socket, check_free, event_fd};
-use nacre::mesh::CoreWaker;
-use nacre::process::cores::spawn_core;
-use nacre::reactor::parker::Parker;
+use nacre_node::reactor::parker::Parker;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::clock::{Clock, Epoch};
+use nacre_runtime::engine::{
+    CloseWhy, Config, Engine, Handler, Sends, Socket, check_free, event_fd,
+};
+use nacre_runtime::process::cores::spawn_core;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -5,16 +5,16 @@
 
 use nacre_bench::alloc::{Counting, live_bytes};
 use nacre_proto::naming::Instance;
-use nacre_shards::accept::call::{CallContext, accept};
 use nacre_shards::key::{Core, Home, Map, ServiceKey};
 use nacre_shards::message::CoreRequest;
 use nacre_shards::message::call::{Call, Name};
-use nacre_shards::message::order::{CheckedCall, Place};
+use nacre_shards::message::checked_call::{CheckedCall, Place};
 use nacre_shards::message::waiter::Waiter;
 use nacre_shards::naming::host::Ids;
 use nacre_shards::naming::rules::Rules;
 use nacre_shards::owner::OwnerState;
 use nacre_shards::time::Now;
+use nacre_shards::validate::call::{CallContext, accept};
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;

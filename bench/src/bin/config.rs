@@ -7,8 +7,6 @@
 
 use nacre_bench::alloc::{Counting, live_bytes};
 use nacre_proto::request::{Kind, Request};
-use nacre_shards::accept;
-use nacre_shards::accept::config::Caller;
 use nacre_shards::config::rules::Rules;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::state::State;
@@ -18,6 +16,8 @@ use nacre_shards::message::effect::{Effect, Effects};
 use nacre_shards::settings::Settings;
 use nacre_shards::shard::Shard;
 use nacre_shards::time::Now;
+use nacre_shards::validate;
+use nacre_shards::validate::config::Caller;
 use std::hint::black_box;
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ fn command(at: usize, version: usize) -> bytes::Bytes {
     let request = Request::parse(Kind::ConfigPublish, json.as_bytes());
     let Ok(Some(Request::ConfigPublish(request))) = request else { panic!("{request:?}") };
     let asker = Caller { client_ip: "10.0.0.1", user: "", now: NOW };
-    accept::config::publish(&request, &Rules::default(), asker).expect("a good publish")
+    validate::config::publish(&request, &Rules::default(), asker).expect("a good publish")
 }
 
 /// CPU time of this thread in microseconds.

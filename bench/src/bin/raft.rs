@@ -8,9 +8,9 @@
 
 use bytes::Bytes;
 use hdrhistogram::Histogram;
-use nacre::executor;
-use nacre::raft::{Disk, Folder, Group, Machine, Settings};
+use nacre_runtime::executor;
 use nacre_shards::durable::{Record, Table};
+use nacre_storage::raft::{Disk, Folder, Group, Machine, Settings};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::fs::{self, File};

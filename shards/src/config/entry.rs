@@ -8,7 +8,7 @@ use crate::config::gray::{Labels, Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::key::ConfigKey;
 use bytes::Bytes;
-use nacre_proto::{json, probe};
+use nacre_proto::{json, long_poll};
 use std::borrow::Cow;
 
 /// One config with its gray variants. Referenced by the Raft core and by the tables that every core
@@ -179,7 +179,7 @@ pub(crate) fn sort(grays: &mut [Gray]) {
 /// URL-encodes a tag, as answers contain it.
 pub fn encoded(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    probe::write_encoded(&mut out, text);
+    long_poll::write_encoded(&mut out, text);
     out
 }
 

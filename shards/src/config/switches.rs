@@ -65,7 +65,7 @@ impl Switches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::accept::poll::hold_ms;
+    use crate::validate::poll::hold_ms;
 
     #[test]
     fn lines_switch_and_nonsense_does_not() {

@@ -116,13 +116,13 @@ impl Control {
 fn put_head(bytes: &mut Vec<u8>, kind: u8, run: Run, left_ms: u32) {
     bytes.put_u8(kind);
     bytes.put_u64_le(run.node);
-    bytes.put_u64_le(run.life);
+    bytes.put_u64_le(run.incarnation);
     bytes.put_u32_le(left_ms);
 }
 
 fn take_head(item: &mut Bytes) -> Option<(Run, u32)> {
-    let (node, life) = (item.try_get_u64_le().ok()?, item.try_get_u64_le().ok()?);
-    Some((Run { node, life }, item.try_get_u32_le().ok()?))
+    let (node, incarnation) = (item.try_get_u64_le().ok()?, item.try_get_u64_le().ok()?);
+    Some((Run { node, incarnation }, item.try_get_u32_le().ok()?))
 }
 
 #[cfg(test)]
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn the_encoding_is_stable_and_is_no_publication() {
-        let run = Run { node: 7, life: 8 };
+        let run = Run { node: 7, incarnation: 8 };
         let head = |kind: u8, rest: &[u8]| {
             [&[kind, 7, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0], rest].concat()
         };

@@ -45,7 +45,7 @@ impl Origin {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Run {
     pub node: u64,
-    pub life: u64,
+    pub incarnation: u64,
 }
 
 /// A decoded item.

@@ -2,7 +2,7 @@
 //! those that have sent something.
 //!
 //! Like a shard, plain functions from (time, event) to what is to be done, here as [`Act`]s.
-//! `src/cluster` carries them out over TLS, the simulation over links that lose and delay.
+//! `src/node/cluster` carries them out over TLS, the simulation over links that lose and delay.
 //!
 //! * Changes are encoded once and queued for each node. A node that does not answer has no queue:
 //!   comparing digests shows afterwards what it lacks, and only those slots are sent again.
@@ -17,7 +17,7 @@ mod retention;
 mod sender;
 mod take_over;
 
-pub use feed::Met;
+pub use feed::PeerIdentity;
 
 use super::control::Control;
 use super::item::{self, Items, Run};
@@ -28,7 +28,7 @@ use crate::limits::PEERS_MAX;
 use crate::settings::PlantedBug;
 use bytes::{Buf, Bytes};
 use feed::Feed;
-use job::{Job, What};
+use job::{Job, JobKind};
 use queue::Waiting;
 use sender::Sender;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -133,7 +133,7 @@ impl Peers {
     pub fn start(&mut self, own: u64) {
         self.own = own;
         for core in (0..self.map.cores).map(Core) {
-            self.begin(What::Gather, [(core, Request::Changes)]);
+            self.begin(JobKind::Gather, [(core, Request::Changes)]);
         }
     }
 
@@ -197,7 +197,7 @@ impl Peers {
     }
 
     /// The answer to an [`Act::Greet`]; `None` if there was none.
-    pub fn greeted(&mut self, now_ms: u64, feed: u32, met: Option<Met>) {
+    pub fn greeted(&mut self, now_ms: u64, feed: u32, met: Option<PeerIdentity>) {
         self.notice_stall(now_ms);
         let Some(of) = self.feed(feed) else { return };
         match met {
@@ -215,8 +215,8 @@ impl Peers {
     pub fn sent(&mut self, now_ms: u64, feed: u32, answer: Option<(Bytes, u64)>) {
         self.notice_stall(now_ms);
         let Some(of) = self.feed(feed) else { return };
-        let met = of.met.map(|met| met.run.life);
-        match answer.filter(|(_, life)| met == Some(*life)) {
+        let met = of.met.map(|met| met.run.incarnation);
+        match answer.filter(|(_, incarnation)| met == Some(*incarnation)) {
             Some((answer, _)) => {
                 let answer = Differences::decode(answer);
                 of.answered();
@@ -236,7 +236,7 @@ impl Peers {
 
     /// The answer to an [`Act::Call`]; `None` if there was none.
     pub fn called(&mut self, core: Core, call: u32, answer: Option<Bytes>) {
-        self.begin(What::Tell, [(core, Request::Answered { call, answer })]);
+        self.begin(JobKind::Tell, [(core, Request::Answered { call, answer })]);
     }
 
     /// A message of another node. Answered by an [`Act::Answer`] with this number.
@@ -251,14 +251,14 @@ impl Peers {
         for (core, items, digests) in message::split(self.map, items, digests.as_ref()) {
             steps.push_back((core, Request::Take { peer, items, digests }));
         }
-        self.begin(What::Take { number, peer, digests, differ: Vec::new() }, steps);
+        self.begin(JobKind::Take { number, peer, digests, differ: Vec::new() }, steps);
     }
 
     /// A call that another node hands over. Answered by an [`Act::Answer`] with this number.
     pub fn carry(&mut self, from: u64, number: u64, mut call: Bytes) {
         let slot = u32::from(call.try_get_u16_le().unwrap_or(0)).min(SLOTS - 1);
         let step = (self.map.core_of_slot(slot), Request::Carry { from, call });
-        self.begin(What::Carry { number }, [step]);
+        self.begin(JobKind::Carry { number }, [step]);
     }
 
     /// A connection on which another node sent messages has ended. It may be back soon.
@@ -315,7 +315,7 @@ impl Peers {
     }
 
     /// A node answers. If it has started since, its last run is gone.
-    fn meet(&mut self, number: u32, met: Met) {
+    fn meet(&mut self, number: u32, met: PeerIdentity) {
         let Some(feed) = self.feed(number) else { return };
         feed.met = Some(met);
         let is_told = feed.told == Some(met.run);
@@ -367,7 +367,7 @@ impl Peers {
             Some(job) => job.steps.extend(steps),
             None => {
                 let steps: Vec<_> = steps.collect();
-                self.telling = Some(self.begin(What::Tell, steps));
+                self.telling = Some(self.begin(JobKind::Tell, steps));
             }
         }
     }
@@ -407,7 +407,7 @@ impl Peers {
                 steps.push((core, Request::Slots { slots, after: 0 }));
             }
         }
-        self.begin(What::Repair { feed: number, slots }, steps);
+        self.begin(JobKind::Repair { feed: number, slots }, steps);
     }
 
     fn slots_of(&self, core: Core, slots: &[u16]) -> Vec<u16> {
@@ -465,7 +465,7 @@ impl Peers {
     }
 
     /// Begins to ask cores, one after the other.
-    fn begin(&mut self, what: What, steps: impl IntoIterator<Item = (Core, Request)>) -> u32 {
+    fn begin(&mut self, what: JobKind, steps: impl IntoIterator<Item = (Core, Request)>) -> u32 {
         let number = self.next_number();
         self.jobs.insert(number, Job { what, steps: steps.into_iter().collect() });
         self.next_step(self.ticked_ms, number);
@@ -488,15 +488,17 @@ impl Peers {
         let Some(mut job) = self.jobs.remove(&number) else { return };
         let mut waits = false;
         match (&mut job.what, reply) {
-            (What::Gather, reply) => {
+            (JobKind::Gather, reply) => {
                 self.gathered(core, reply);
                 job.steps.push_back((core, Request::Changes));
             }
-            (What::Take { differ, .. }, Reply::Taken { differ: of_core }) => differ.extend(of_core),
-            (What::Carry { number }, Reply::Carried { answer }) => {
+            (JobKind::Take { differ, .. }, Reply::Taken { differ: of_core }) => {
+                differ.extend(of_core)
+            }
+            (JobKind::Carry { number }, Reply::Carried { answer }) => {
                 self.acts.push_back(Act::Answer { number: *number, answer });
             }
-            (What::Introduce { introduction, of, left_ms }, Reply::Slots { items, next }) => {
+            (JobKind::Introduce { introduction, of, left_ms }, Reply::Slots { items, next }) => {
                 let wrap = |(slot, item): (u16, Bytes)| {
                     Control::Held { run: of.1, left_ms: *left_ms, item }.to_item(slot)
                 };
@@ -504,13 +506,13 @@ impl Peers {
                 let rest = next.map(|from| (core, Request::Held { peer: of.0, from }));
                 waits = self.send_more(introduction.feed, &items, rest, &mut job.steps, number);
             }
-            (What::Repair { feed, slots }, Reply::Slots { items, next }) => {
+            (JobKind::Repair { feed, slots }, Reply::Slots { items, next }) => {
                 let slots = self.slots_of(core, slots);
                 let rest = next.map(|after| (core, Request::Slots { slots, after }));
                 waits = self.send_more(*feed, &items, rest, &mut job.steps, number);
             }
             (
-                What::Forget { peer, part, halved, kept },
+                JobKind::Forget { peer, part, halved, kept },
                 Reply::Forgotten { next, halved: more_halved, kept: more_kept },
             ) => {
                 *halved += more_halved;
@@ -585,18 +587,18 @@ impl Peers {
     }
 
     /// All cores have replied.
-    fn finish(&mut self, now_ms: u64, what: What) {
+    fn finish(&mut self, now_ms: u64, what: JobKind) {
         match what {
-            What::Gather | What::Tell | What::Carry { .. } => {}
-            What::Take { number, peer, digests, differ } => {
+            JobKind::Gather | JobKind::Tell | JobKind::Carry { .. } => {}
+            JobKind::Take { number, peer, digests, differ } => {
                 if let (Some(digests), Some(of)) = (&digests, self.senders.get_mut(&peer)) {
                     of.compared(digests, &differ);
                 }
                 let answer = Differences { has_compared: digests.is_some(), slots: differ };
                 self.acts.push_back(Act::Answer { number, answer: answer.encode() });
             }
-            What::Introduce { introduction, .. } => self.introduce(introduction),
-            What::Repair { feed, slots } => {
+            JobKind::Introduce { introduction, .. } => self.introduce(introduction),
+            JobKind::Repair { feed, slots } => {
                 if self.feed(feed).is_some_and(|feed| !feed.end_repair(now_ms)) {
                     return;
                 }
@@ -605,7 +607,7 @@ impl Peers {
                 let cores: BTreeSet<u16> = slots.iter().map(of_slot).collect();
                 self.tell_some(cores.into_iter().map(|core| (Core(core), Request::Compare)));
             }
-            What::Forget { peer, part, halved, kept } => {
+            JobKind::Forget { peer, part, halved, kept } => {
                 self.forgotten(now_ms, (peer, part), halved, kept);
             }
         }

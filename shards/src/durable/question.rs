@@ -256,7 +256,6 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::accept::config::{Caller, publish};
     use crate::config::rules::Rules;
     use crate::durable::command::{Command, NamespaceDraft};
     use crate::durable::{Record, Table};
@@ -264,6 +263,7 @@ mod tests {
     use crate::key::ConfigName;
     use crate::settings::Settings;
     use crate::time::Now;
+    use crate::validate::config::{Caller, publish};
     use nacre_proto::request::{Kind, Request};
 
     fn key() -> ConfigKey {

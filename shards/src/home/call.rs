@@ -12,7 +12,7 @@ use crate::key::{Owner, ServiceKey};
 use crate::limits::REFUSED_DELAY_MS;
 use crate::message::answer::Answer;
 use crate::message::body::Body;
-use crate::message::order::CheckedCall;
+use crate::message::checked_call::CheckedCall;
 use crate::message::waiter::Waiter;
 use crate::message::{CoreRequest, ResponseWriter};
 use crate::response;

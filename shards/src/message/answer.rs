@@ -3,8 +3,8 @@
 use crate::budget::Rejection;
 use crate::durable::question::StateReply;
 use crate::key::{NameError, ServiceKey};
+use crate::message::checked_call::{Approved, Place};
 use crate::message::inspection::InspectionReply;
-use crate::message::order::{Approved, Place};
 use crate::naming::detail::ServiceDetail;
 use crate::naming::host::Host;
 use crate::naming::view::{Filter, View};

@@ -1,4 +1,4 @@
-//! The output of a shard. Carried out in order by `src/reactor`, or by the simulation.
+//! The output of a shard. Carried out in order by `src/node/reactor`, or by the simulation.
 
 use crate::durable::question::StateQuery;
 use crate::health::check::Check;

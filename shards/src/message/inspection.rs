@@ -7,8 +7,8 @@ use crate::config::md5::Md5;
 use crate::counts::Counts;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::limits::INSPECTION_ROWS_MAX;
+use crate::message::checked_call::Place;
 use crate::message::event::{EventPage, EventRead};
-use crate::message::order::Place;
 use crate::naming::host::Host;
 
 /// An inspection query to one core.

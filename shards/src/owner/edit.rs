@@ -4,7 +4,7 @@
 use crate::durable::naming::{Change, EditDraft, Flip, Flips, Mode, Named, PlaceDraft, Places};
 use crate::key::ServiceKey;
 use crate::message::answer::{Answer, Reason, Refused};
-use crate::message::order::Place;
+use crate::message::checked_call::Place;
 use crate::naming::host::{Edit, Host};
 use crate::naming::replicated::{Checker, pairs_json};
 use crate::owner::OwnerState;

@@ -6,7 +6,7 @@ use crate::distro::registration::Registration;
 use crate::distro::{Digests, Handover, Item, Members, Peer, QUESTION, REPLY_BYTES, Reply, item};
 use crate::key::{ClientKey, Core, Map, ServiceKey};
 use crate::limits::{DISTRO_CHANGES_MAX, DISTRO_COMPARE_MS, HANDOVERS_MAX};
-use crate::message::order::CheckedCall;
+use crate::message::checked_call::CheckedCall;
 use crate::message::waiter::Waiter;
 use crate::naming::services::Services;
 use crate::naming::version;

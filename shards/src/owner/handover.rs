@@ -7,7 +7,7 @@
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::key::{NameError, ServiceKey};
 use crate::message::answer::{Answer, Reason, Refused};
-use crate::message::order::{CheckedCall, Place};
+use crate::message::checked_call::{CheckedCall, Place};
 use crate::naming::host::{Beats, Host};
 use nacre_proto::code::Code;
 

@@ -3,17 +3,17 @@
 //!
 //! The owner core checks what clients publish; then the Raft log decides.
 
-use crate::accept::replicated::texts;
 use crate::durable::command::Command;
 use crate::durable::naming::{Change, Named};
 use crate::key::ServiceKey;
 use crate::message::answer::{Answer, Reason, Refused};
-use crate::message::order::{Approved, Check};
+use crate::message::checked_call::{Approved, Check};
 use crate::message::waiter::Purpose;
 use crate::naming::detail::ServiceDetail;
 use crate::naming::services::ServiceSettings;
 use crate::owner::OwnerState;
 use crate::time::Now;
+use crate::validate::replicated::texts;
 use nacre_proto::code::Code;
 
 type Outcome = Result<Answer, Refused>;

@@ -1,7 +1,7 @@
 //! Identifies the user of a denied request, for the audit log.
 
 use super::Authenticator;
-use crate::auth::Credentials;
+use crate::Credentials;
 use nacre_shards::auth::Denial;
 
 impl Authenticator {

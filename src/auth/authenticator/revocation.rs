@@ -2,8 +2,8 @@
 //! polls.
 
 use super::Authenticator;
-use crate::auth::baselines::{Baselines, UnboundTokens};
-use crate::auth::token::Claims;
+use crate::baselines::{Baselines, UnboundTokens};
+use crate::token::Claims;
 use nacre_shards::auth::{Denial, Fingerprint, Identities, Subject};
 use nacre_shards::containers::slab::Slab;
 use std::cell::{Cell, RefCell};

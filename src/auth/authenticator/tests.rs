@@ -1,6 +1,6 @@
 use super::*;
-use crate::auth::oidc::Oidc;
-use crate::auth::{ext_authz, oidc, worker};
+use crate::oidc::Oidc;
+use crate::{ext_authz, oidc, worker};
 use nacre_proto::request::Kind;
 use nacre_shards::auth::identities::{Rights, Secret};
 use nacre_shards::durable::command::Command;
@@ -41,7 +41,7 @@ fn town_of(oidc: Option<Arc<Oidc>>) -> Fixture {
     tables.set_ready();
     let policy = Policy { clients: true, admin: true, token_ttl_s: 60, oidc, ..Policy::default() };
     let (counter, inbox) = worker::pair();
-    let core_waker = Arc::new(CoreWaker::new(crate::engine::event_fd().unwrap()));
+    let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let authenticator =
         Authenticator::new(Arc::new(policy), tables, counter, core_waker, Epoch::now());
     Fixture { authenticator, state, _inbox: inbox }
@@ -74,7 +74,7 @@ impl Fixture {
 #[test]
 fn who_comes_while_the_node_starts_is_told_to_come_again() {
     let policy = Arc::new(Policy { clients: true, ..Policy::default() });
-    let core_waker = Arc::new(CoreWaker::new(crate::engine::event_fd().unwrap()));
+    let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let (counter, _inbox) = worker::pair();
     let authenticator =
         Authenticator::new(policy, Arc::default(), counter, core_waker, Epoch::now());
@@ -276,7 +276,7 @@ fn a_listen_keeps_its_own_namespace_only() {
 fn an_open_door_looks_at_nothing() {
     let town = town();
     let (counter, _inbox) = worker::pair();
-    let core_waker = Arc::new(CoreWaker::new(crate::engine::event_fd().unwrap()));
+    let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let policy = Arc::new(Policy::default());
     let open = Authenticator::new(
         policy,
@@ -295,7 +295,7 @@ fn an_open_door_looks_at_nothing() {
 fn a_policy_service_is_asked_about_its_namespaces() {
     let town = town();
     let (counter, _inbox) = worker::pair();
-    let core_waker = Arc::new(CoreWaker::new(crate::engine::event_fd().unwrap()));
+    let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let rules = ext_authz::Rules {
         place: ext_authz::Place::Unix("/nowhere/policy.sock".into()),
         namespaces: vec!["dev".to_owned()],

@@ -3,7 +3,7 @@
 //! A client asks the same every few seconds: heartbeats, long polls, and each config that it
 //! listens to and then reads.
 
-use crate::auth::limits::POLICY_ANSWERS_MAX;
+use crate::limits::POLICY_ANSWERS_MAX;
 use std::collections::HashMap;
 use std::time::Instant;
 
@@ -52,7 +52,7 @@ impl Answers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::executor::now;
+    use nacre_runtime::executor::now;
     use std::time::Duration;
 
     #[test]

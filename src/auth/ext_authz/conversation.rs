@@ -2,13 +2,13 @@
 //! drives it while there are questions, and some time longer.
 
 use super::place::{Place, tcp, unix};
-use crate::auth::limits::{POLICY_ANSWER_BYTES_MAX, POLICY_IDLE_MS, POLICY_REST_MS};
-use crate::executor::{Pollable, now, sleep, spawn, within};
-use crate::grpc::client::{Answer, Client, Manner};
-use crate::panic::isolate_future;
+use crate::limits::{POLICY_ANSWER_BYTES_MAX, POLICY_IDLE_MS, POLICY_REST_MS};
 use futures_lite::future;
 use nacre_proto::services::Message;
 use nacre_proto::services::authorization::{CHECK, CheckResponse};
+use nacre_runtime::executor::{Pollable, now, sleep, spawn, within};
+use nacre_runtime::panic::isolate_future;
+use nacre_transport::grpc::client::{Answer, CallOptions, Client};
 use rustls::ClientConnection;
 use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
@@ -227,14 +227,14 @@ where
 {
     /// Lasts until the service has ended the connection in order, or nobody has asked for a while.
     async fn converse(mut self, shared: &Shared) -> io::Result<()> {
-        let manner = Manner {
+        let options = CallOptions {
             scheme: if self.tls.is_some() { "https" } else { "http" },
             authority: shared.place.authority().into(),
             agent: "nacre",
             answer_bytes_max: POLICY_ANSWER_BYTES_MAX,
         };
         let (mut out, mut input, mut done) = (Vec::new(), Vec::new(), Vec::new());
-        let mut client = Client::new(manner, &mut out);
+        let mut client = Client::new(options, &mut out);
         let mut tickets: HashMap<u32, u64, ahash::RandomState> = HashMap::default();
         loop {
             {

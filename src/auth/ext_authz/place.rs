@@ -1,8 +1,8 @@
 //! Where the policy service is.
 
-use crate::auth::tls::Trust;
-use crate::executor::{self, Pollable};
+use crate::tls::Trust;
 use http::Uri;
+use nacre_runtime::executor::{self, Pollable};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
 use std::io;
 use std::net::{IpAddr, TcpStream};

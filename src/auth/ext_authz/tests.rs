@@ -59,7 +59,7 @@ fn what_was_not_asked_is_closed() {
 
 #[test]
 fn silence_is_a_refusal_and_questions_are_limited() {
-    let ended = crate::executor::run(async {
+    let ended = nacre_runtime::executor::run(async {
         let service = ExtAuthz::new(rules());
         let who = Rc::default();
         let from = IpAddr::from([127, 0, 0, 1]);

@@ -1,8 +1,8 @@
 //! The settings of the LDAP directory.
 
 use super::PREFIX;
-use crate::auth::password::Password;
-use crate::auth::tls::Trust;
+use crate::password::Password;
+use crate::tls::Trust;
 use std::fmt;
 use std::time::Duration;
 

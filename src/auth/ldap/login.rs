@@ -5,7 +5,7 @@
 
 use super::code::{self, DirectoryError, REFERRAL};
 use super::{LdapConfig, Server};
-use crate::auth::limits::{DIRECTORY_ANSWERS_MAX, DIRECTORY_REFERRALS_MAX};
+use crate::limits::{DIRECTORY_ANSWERS_MAX, DIRECTORY_REFERRALS_MAX};
 use ldap3::{
     DerefAliases, Ldap, LdapConnAsync, LdapConnSettings, Scope, SearchEntry, SearchOptions,
     StdStream, dn_escape, ldap_escape, parse_refs,

@@ -1,7 +1,7 @@
 //! Misbehaving servers and limits. `tests/wire/auth_directory*.rs` use a real `slapd`.
 
 use super::*;
-use crate::auth::password::Password;
+use crate::password::Password;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::thread;

@@ -2,8 +2,8 @@
 
 use super::published::Payload;
 use super::{PREFIX, Rules};
-use crate::auth::limits::{PROVIDER_NAME_BYTES_MAX, PROVIDER_ROLES_BYTES_MAX};
-use crate::auth::token::Claims;
+use crate::limits::{PROVIDER_NAME_BYTES_MAX, PROVIDER_ROLES_BYTES_MAX};
+use crate::token::Claims;
 use nacre_shards::auth::identities::ROLE_ADMIN;
 use nacre_shards::auth::{Denial, Subject};
 use serde_json::Value;

@@ -3,15 +3,15 @@
 
 use super::published::{Payload, Published};
 use super::{Oidc, Unverified, claims, encoded};
-use crate::auth::keys::Keys;
-use crate::auth::limits::{
+use crate::keys::Keys;
+use crate::limits::{
     PROVIDER_ANSWER_BYTES_MAX, PROVIDER_REST_MS, PROVIDER_TIMEOUT_MS, PROVIDER_WORD_BYTES_MAX,
 };
-use crate::auth::token::Claims;
-use crate::clock::{Clock, Epoch};
-use crate::panic::isolate;
+use crate::token::Claims;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use nacre_runtime::clock::{Clock, Epoch};
+use nacre_runtime::panic::isolate;
 use nacre_shards::auth::Denial;
 use serde_json::Value;
 use std::fmt;

@@ -1,6 +1,6 @@
 //! The public keys of a provider (RFC 7517).
 
-use crate::auth::limits::PROVIDER_KEYS_MAX;
+use crate::limits::PROVIDER_KEYS_MAX;
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey};
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use super::keys::{self, Key};
 use super::{Rules, Unverified};
-use crate::auth::limits::PROVIDER_TOKEN_BYTES_MAX;
+use crate::limits::PROVIDER_TOKEN_BYTES_MAX;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, crypto};

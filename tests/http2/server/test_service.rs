@@ -5,11 +5,11 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use nacre::grpc::connection::Block;
-use nacre::grpc::message::Prefix;
-use nacre::grpc::{Codec, Connection, Kind, Method, Service, Status, status};
-use nacre::http2::hpack::encode;
-use nacre::http2::{Body, End};
+use nacre_transport::grpc::connection::Block;
+use nacre_transport::grpc::message::Prefix;
+use nacre_transport::grpc::{Codec, Connection, Kind, Method, Service, Status, status};
+use nacre_transport::http2::hpack::encode;
+use nacre_transport::http2::{Body, End};
 use prost::{DecodeError, Message};
 
 use super::messages::*;

@@ -6,8 +6,8 @@
 use super::{Node, call};
 use crate::http_client::Http;
 use crate::wait::WAIT;
-use nacre::http_api::route::Verb;
-use nacre::http_api::rows;
+use nacre_api::http_api::route::Verb;
+use nacre_api::http_api::rows;
 use nacre_client::Client;
 use nacre_client::messages::Messages;
 use nacre_proto::request::Kind;
@@ -168,7 +168,7 @@ fn grpc_requests(node: &Node, reader: &str, revoked: &str) {
 }
 
 fn typed_methods(node: &Node, reader: &str, revoked: &str) {
-    for path in nacre::typed_api::paths() {
+    for path in nacre_api::typed_api::paths() {
         let status =
             |target, token| node.typed(path, target, token).status(WAIT).expect("a status");
         for token in ["", revoked] {

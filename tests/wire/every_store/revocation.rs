@@ -92,7 +92,8 @@ impl Sessions {
 /// Opens these streams, and reads the first message of each.
 fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<Messages<()>> {
     let open = |method: &&str| {
-        let path = nacre::typed_api::paths().find(|path| path.ends_with(method)).expect("a method");
+        let path =
+            nacre_api::typed_api::paths().find(|path| path.ends_with(method)).expect("a method");
         let mut stream = node.typed(path, ("g", "held"), token);
         stream.next(WAIT).unwrap_or_else(|error| panic!("{method}: {error}"));
         stream

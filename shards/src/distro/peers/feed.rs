@@ -2,7 +2,7 @@
 
 use crate::distro::item::Run;
 use crate::distro::message::Differences;
-use crate::distro::peers::queue::{Compares, Queue, Waiting};
+use crate::distro::peers::queue::{DigestSlots, Queue, Waiting};
 use crate::key::SLOTS;
 use crate::limits::{DISTRO_COMPARE_MS, FEED_BYTES_MAX, GREET_AGAIN_MS, REPAIRS_AT_ONCE_MAX};
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Who answers at an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Met {
+pub struct PeerIdentity {
     pub run: Run,
     /// It runs long enough to know the instances of all its clients.
     pub is_settled: bool,
@@ -38,9 +38,9 @@ pub struct Feed {
     link: Link,
     queue: Queue,
     /// What the message compares that was sent and not answered yet.
-    compares: Option<Compares>,
+    compares: Option<DigestSlots>,
     /// Who answers there; `None` while nobody does.
-    pub met: Option<Met>,
+    pub met: Option<PeerIdentity>,
     /// The run that was told what this node holds of others that are gone.
     pub told: Option<Run>,
     /// Slots are being sent again.

@@ -8,13 +8,13 @@ use std::collections::VecDeque;
 
 #[derive(Debug)]
 pub struct Job {
-    pub what: What,
+    pub what: JobKind,
     pub steps: VecDeque<(Core, Request)>,
 }
 
 /// What the replies are for.
 #[derive(Debug)]
-pub enum What {
+pub enum JobKind {
     /// Take the changes of a core, again and again.
     Gather,
     /// Nothing comes of them.

@@ -36,12 +36,12 @@ impl Waiting {
 #[derive(Debug)]
 pub struct Message {
     pub bytes: Bytes,
-    pub compares: Option<Compares>,
+    pub compares: Option<DigestSlots>,
 }
 
 /// The slots whose digests a message has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Compares {
+pub struct DigestSlots {
     pub first: u16,
     pub end: u16,
     /// Rises with what was queued before.
@@ -78,7 +78,7 @@ impl Queue {
     }
 
     /// Whether slots were queued as a whole after these digests. They may be what was missing.
-    pub fn is_outdated(&self, compares: Compares) -> bool {
+    pub fn is_outdated(&self, compares: DigestSlots) -> bool {
         compares.number < self.last_page
     }
 
@@ -123,7 +123,7 @@ impl Queue {
     }
 
     /// Leaves those digests whose slots follow each other. The others wait for the next message.
-    fn keep_apart(&mut self, digests: &mut Vec<(Core, u64, Encoded)>) -> Option<Compares> {
+    fn keep_apart(&mut self, digests: &mut Vec<(Core, u64, Encoded)>) -> Option<DigestSlots> {
         digests.sort_unstable_by_key(|of| of.2.first);
         let pairs = digests.windows(2).take_while(|pair| pair[0].2.end() == pair[1].2.first);
         let together = digests.len().min(pairs.count() + 1);
@@ -135,7 +135,7 @@ impl Queue {
         }
         let (first, end) = (digests.first()?.2.first, digests.last()?.2.end());
         let number = digests.iter().map(|of| of.1).min()?;
-        Some(Compares { first, end, number })
+        Some(DigestSlots { first, end, number })
     }
 }
 

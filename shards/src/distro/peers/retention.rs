@@ -5,7 +5,7 @@
 //! and any client that has left another node. So nothing expires while a member is unreachable,
 //! until that has lasted for the retention time and this node is in contact with a quorum.
 
-use super::job::What;
+use super::job::JobKind;
 use super::sender::Sender;
 use super::{Act, Peers};
 use crate::distro::control::Stage;
@@ -107,7 +107,7 @@ impl Peers {
     pub(super) fn forget(&mut self, peer: Peer, part: Part) {
         let step = |core| (Core(core), Request::Forget { peer, from: 0, part });
         let steps: Vec<_> = (0..self.map.cores).map(step).collect();
-        self.begin(What::Forget { peer, part, halved: 0, kept: 0 }, steps);
+        self.begin(JobKind::Forget { peer, part, halved: 0, kept: 0 }, steps);
     }
 
     /// All cores have dropped a part. `services` lose too much at once; `kept` publications remain.

@@ -19,7 +19,7 @@ struct Node {
 }
 
 fn run(node: u64) -> Run {
-    Run { node, life: 1 }
+    Run { node, incarnation: 1 }
 }
 
 impl Node {
@@ -40,7 +40,7 @@ impl Node {
     }
 
     fn deliver(&mut self, run: Run, items: &Items, digests: &[Encoded]) {
-        let from = Caller { run, address: run.node.to_string(), connection: run.life };
+        let from = Caller { run, address: run.node.to_string(), connection: run.incarnation };
         let message = message::encode(vec![item::pack(items).into()], digests);
         self.peers.delivered(self.now_ms, &from, 0, message);
         self.execute();
@@ -71,7 +71,8 @@ impl Node {
                         self.peers.refused(feed);
                     }
                     let run = self.heard.iter().find(|run| run.node == node);
-                    let met = run.map(|run| Met { run: *run, is_settled: true, serves: true });
+                    let met =
+                        run.map(|run| PeerIdentity { run: *run, is_settled: true, serves: true });
                     self.peers.greeted(self.now_ms, feed, met);
                 }
                 Act::Dropped { node, .. } => _ = self.dropped_ms.entry(node).or_insert(self.now_ms),
@@ -108,7 +109,7 @@ fn a_member_that_is_down_expires_early() {
         |node| node.refusing.push(3),
         |node| node.deliver(run(3), &vec![Control::Shutdown.to_item(0)], &[]),
         |node| node.peers.send_to(node.now_ms, &["2".to_owned()]),
-        |node| node.heard.push(Run { node: 3, life: 2 }),
+        |node| node.heard.push(Run { node: 3, incarnation: 2 }),
     ];
     for (number, reason) in reasons.into_iter().enumerate() {
         let mut node = Node::serving();

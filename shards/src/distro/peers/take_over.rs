@@ -4,7 +4,7 @@
 //! sends nothing, the starting node requests that member's publications from the other peers.
 
 use super::feed::Feed;
-use super::job::What;
+use super::job::JobKind;
 use super::queue::Waiting;
 use super::sender::Sender;
 use super::{Instances, Peers};
@@ -127,7 +127,7 @@ impl Peers {
                 (0..self.map.cores).map(|core| (Core(core), Request::Held { peer, from: 0 }));
             let steps: Vec<_> = steps.collect();
             let (of, left_ms) = ((peer, run), expiry.left_ms);
-            self.begin(What::Introduce { introduction, of, left_ms }, steps);
+            self.begin(JobKind::Introduce { introduction, of, left_ms }, steps);
             return;
         }
         let end = HeldEnd { is_complete: self.is_complete, is_relay };

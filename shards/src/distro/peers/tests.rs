@@ -5,8 +5,9 @@ use crate::limits::{GREET_AGAIN_MS, UNREACHABLE_RETENTION_MS};
 const MAP: Map = Map { cores: 1 };
 
 /// Hands over an empty message. Returns whether it was taken.
-fn is_taken(peers: &mut Peers, life: u64, connection: u64) -> bool {
-    let from = Caller { run: Run { node: 2, life }, address: "other".to_owned(), connection };
+fn is_taken(peers: &mut Peers, incarnation: u64, connection: u64) -> bool {
+    let from =
+        Caller { run: Run { node: 2, incarnation }, address: "other".to_owned(), connection };
     let message = encode(vec![item::pack(&Vec::new()).into()], &[]);
     peers.delivered(0, &from, 9, message);
     let mut answers = std::iter::from_fn(|| peers.next_act()).filter_map(|act| match act {
@@ -37,7 +38,7 @@ fn after_a_stall_all_nodes_are_met_again() {
         acts.find_map(|act| if let Act::Greet { feed, .. } = act { Some(feed) } else { None })
     };
     let first = greeted(&mut peers).expect("a greeting");
-    let met = Met { run: Run { node: 2, life: 1 }, is_settled: true, serves: true };
+    let met = PeerIdentity { run: Run { node: 2, incarnation: 1 }, is_settled: true, serves: true };
     let late_ms = 10 * STALL_MS;
     peers.greeted(late_ms, first, Some(met));
     assert_eq!(greeted(&mut peers), None);

@@ -1,7 +1,6 @@
 //! A test node with configs: the home side of core 0 of two. Core 1 is the Raft core; its state
 //! machine is part of the fixture, so tests apply commands themselves.
 
-use crate::accept;
 use crate::config::table::Tables;
 use crate::durable::answer::Answer;
 use crate::durable::state::State;
@@ -11,6 +10,7 @@ use crate::message::body::Body;
 use crate::message::effect::Effect;
 use crate::message::{CoreReply, CoreRequest, Message};
 use crate::settings::Settings;
+use crate::validate;
 use nacre_proto::request::{Kind, Request};
 use serde_json::Value;
 use std::sync::Arc;
@@ -125,14 +125,14 @@ impl ConfigFixture {
     }
 
     fn propose(&mut self, kind: Kind, json: &str) -> Vec<Effect> {
-        use crate::accept::config::Caller;
         use crate::time::Now;
+        use crate::validate::config::Caller;
         let now = Now { tick_ms: 1, unix_ms: 1_795_264_950_755 };
         let asker = Caller { client_ip: "192.0.2.9", user: "", now };
         let rules = &self.bench.home.settings.config;
         let command = match Request::parse(kind, json.as_bytes()).unwrap().unwrap() {
-            Request::ConfigPublish(request) => accept::config::publish(&request, rules, asker),
-            Request::ConfigRemove(request) => accept::config::remove(&request, rules, asker),
+            Request::ConfigPublish(request) => validate::config::publish(&request, rules, asker),
+            Request::ConfigRemove(request) => validate::config::remove(&request, rules, asker),
             other => panic!("{other:?}"),
         };
         let answer = self.state.apply(1, &command.unwrap(), &mut Vec::new());

@@ -1,8 +1,6 @@
 //! Writes and long polls of the HTTP API (`http-api.md` 2, 5, 6), with the same rules as gRPC; and the
 //! listeners of this core.
 
-use crate::accept;
-use crate::accept::config::Caller;
 use crate::config::md5::md5_of;
 use crate::durable::command::{CapacityDraft, Command, NamespaceDraft};
 use crate::home::HomeState;
@@ -17,6 +15,8 @@ use crate::message::answer::{Answer, Refused};
 use crate::message::config::{Call, ListenerFilter};
 use crate::message::waiter::{Purpose, Waiter};
 use crate::response::config::group_key;
+use crate::validate;
+use crate::validate::config::Caller;
 use bytes::Bytes;
 
 impl HomeState {
@@ -30,13 +30,13 @@ impl HomeState {
         match call {
             Call::Publish { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let command = accept::config::publish(&request, &self.settings.config, asker)?;
+                let command = validate::config::publish(&request, &self.settings.config, asker)?;
                 self.counters.configs.publishes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::Remove { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let command = accept::config::remove(&request, &self.settings.config, asker)?;
+                let command = validate::config::remove(&request, &self.settings.config, asker)?;
                 self.counters.configs.removes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }

@@ -1,7 +1,7 @@
 use crate::home::fixture::{Fixture, OWNER, key, requests};
 use crate::key::Owner;
 use crate::limits::LaneLimits;
-use crate::message::order::CheckedCall;
+use crate::message::checked_call::CheckedCall;
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, CoreRequest};
 use crate::settings::Settings;

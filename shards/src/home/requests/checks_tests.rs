@@ -8,7 +8,7 @@ use super::subscribe_service::check as subscribe;
 use crate::key::Core;
 use crate::limits::{CLUSTERS_BYTES_MAX, FUZZY_PATTERN_BYTES_MAX};
 use crate::message::body::Body;
-use crate::message::order::CheckedCall;
+use crate::message::checked_call::CheckedCall;
 use crate::naming::check::is_blank;
 use crate::naming::host::{FIELD_BYTES_MAX, Ids, Publication};
 use crate::naming::rules::Rules;

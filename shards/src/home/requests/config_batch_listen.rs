@@ -9,7 +9,7 @@ use crate::home::HomeState;
 use crate::home::config::notify::Listener;
 use crate::home::turn::Turn;
 use crate::key::ConfigKey;
-use crate::{accept, response};
+use crate::{response, validate};
 use nacre_proto::config::{ConfigBatchListenRequest, ListenContext};
 use nacre_proto::request::Request;
 
@@ -25,11 +25,11 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, _: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        let tag = accept::config::listen_tag(call.tag)?;
+        let tag = validate::config::listen_tag(call.tag)?;
         let contexts = self.contexts.as_deref().unwrap_or_default();
         let mut names = Vec::with_capacity(contexts.len());
         for context in contexts {
-            names.push(accept::config::context(context, &home.settings.config)?);
+            names.push(validate::config::context(context, &home.settings.config)?);
         }
         home.counters.configs.listens += 1;
         if !self.listen {
@@ -50,7 +50,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
                 changed.push(context);
             }
             let key = entry.map_or_else(|| ConfigKey::from_valid(name), |entry| entry.key.clone());
-            let blank_tenant = accept::config::is_blank_tenant(&context.tenant);
+            let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
             drop(slot);
             let listener = Listener { md5: Md5::parse(given), blank_tenant, tries: 0 };
             home.listen(waiter.conn, &key, listener);

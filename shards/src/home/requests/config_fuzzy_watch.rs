@@ -1,11 +1,11 @@
 //! `ConfigFuzzyWatchRequest`: watches the names of configs that match a pattern, or ends that.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::accept;
 use crate::auth::request::{text, watched};
 use crate::auth::resource::{Action, Kind, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
+use crate::validate;
 use nacre_proto::config::ConfigFuzzyWatchRequest;
 
 impl UnaryRequest for ConfigFuzzyWatchRequest<'_> {
@@ -18,7 +18,7 @@ impl UnaryRequest for ConfigFuzzyWatchRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let op = accept::config::fuzzy(self, &home.settings.config)?;
+        let op = validate::config::fuzzy(self, &home.settings.config)?;
         home.config_fuzzy(call.waiter, op, turn)
     }
 }

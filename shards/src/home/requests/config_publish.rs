@@ -1,13 +1,13 @@
 //! `ConfigPublishRequest` and `ConfigRemoveRequest`: commands for the Raft core.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::accept;
-use crate::accept::config::Caller;
 use crate::auth::request::config;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::message::waiter::Purpose;
+use crate::validate;
+use crate::validate::config::Caller;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 
 impl UnaryRequest for ConfigPublishRequest<'_> {
@@ -22,7 +22,7 @@ impl UnaryRequest for ConfigPublishRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.client_ip(call.waiter);
         let asker = Caller { client_ip: &ip, user: call.author, now: turn.now };
-        let command = accept::config::publish(self, &home.settings.config, asker)?;
+        let command = validate::config::publish(self, &home.settings.config, asker)?;
         home.counters.configs.publishes += 1;
         home.propose(call.waiter, Purpose::Publish, command, turn)
     }
@@ -40,7 +40,7 @@ impl UnaryRequest for ConfigRemoveRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.client_ip(call.waiter);
         let asker = Caller { client_ip: &ip, user: call.author, now: turn.now };
-        let command = accept::config::remove(self, &home.settings.config, asker)?;
+        let command = validate::config::remove(self, &home.settings.config, asker)?;
         home.counters.configs.removes += 1;
         home.propose(call.waiter, Purpose::Remove, command, turn)
     }

@@ -7,7 +7,7 @@ use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ConfigKey;
-use crate::{accept, response};
+use crate::{response, validate};
 use nacre_proto::config::ConfigQueryRequest;
 
 impl UnaryRequest for ConfigQueryRequest<'_> {
@@ -21,7 +21,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, _: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        let op = accept::config::query(self, &home.settings.config)?;
+        let op = validate::config::query(self, &home.settings.config)?;
         home.counters.configs.queries += 1;
         let listens = home.listens(waiter.conn);
         let slot = home.config_tables.slot(op.name.slot());

@@ -2,15 +2,13 @@
 //! and `BatchInstanceRequest`.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::accept::naming::{Name, check_fields, check_params, missing};
-use crate::accept::replicated;
 use crate::auth::request::naming;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ServiceKey;
 use crate::limits::PUBLISHED_PER_CONNECTION_MAX;
-use crate::message::order::CheckedCall;
+use crate::message::checked_call::CheckedCall;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::message::{CoreRequest, Retain};
 use crate::naming::check;
@@ -19,6 +17,8 @@ use crate::naming::host::{Beats, Host, Ids, Publication};
 use crate::naming::rules::Rules;
 use crate::response::naming::{Refusal, over_limit};
 use crate::time::Now;
+use crate::validate::naming::{Name, check_fields, check_params, missing};
+use crate::validate::replicated;
 use nacre_proto::naming::{BatchInstanceRequest, Instance, InstanceRequest};
 use nacre_proto::request::Kind;
 

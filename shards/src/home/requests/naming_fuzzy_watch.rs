@@ -1,7 +1,6 @@
 //! `NamingFuzzyWatchRequest`: watches the names of services that match a pattern, or ends that.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::accept::naming::check_params;
 use crate::auth::request::{text, watched};
 use crate::auth::resource::{Action, Kind, Resource};
 use crate::home::HomeState;
@@ -14,6 +13,7 @@ use crate::naming::check::Params;
 use crate::naming::fuzzy::{Pattern, Watch};
 use crate::naming::rules::Rules;
 use crate::response::naming::Refusal;
+use crate::validate::naming::check_params;
 use nacre_proto::naming::FuzzyWatchRequest;
 
 /// The operation, with the namespace whose directory core handles it.

@@ -1,7 +1,6 @@
 //! `ServiceListRequest`: a page of the service names of a group.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::accept::naming::{Name, check_params};
 use crate::auth::request::naming;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
@@ -9,10 +8,11 @@ use crate::home::turn::Turn;
 use crate::key::ServiceKey;
 use crate::message::answer::Answer;
 use crate::message::body::Body;
-use crate::message::order::CheckedCall;
+use crate::message::checked_call::CheckedCall;
 use crate::naming::rules::Rules;
 use crate::response;
 use crate::response::naming::Refusal;
+use crate::validate::naming::{Name, check_params};
 use nacre_proto::naming::ServiceListRequest;
 use nacre_proto::request::Kind;
 

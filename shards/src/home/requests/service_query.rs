@@ -1,7 +1,6 @@
 //! `ServiceQueryRequest`: the instances of a service.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::accept::naming::{Name, check_clusters, check_params};
 use crate::auth::request::naming;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
@@ -13,6 +12,7 @@ use crate::naming::check::Params;
 use crate::naming::rules::Rules;
 use crate::naming::view::Filter;
 use crate::response::naming::Refusal;
+use crate::validate::naming::{Name, check_clusters, check_params};
 use nacre_proto::naming::ServiceQueryRequest;
 
 impl UnaryRequest for ServiceQueryRequest<'_> {

@@ -1,5 +1,4 @@
 use super::*;
-use crate::accept::replicated::{register_persistent, texts};
 use crate::config::table::Tables;
 use crate::durable::answer::Answer as Decision;
 use crate::durable::command::Command;
@@ -7,8 +6,8 @@ use crate::durable::naming::{Change, Mode, Named};
 use crate::durable::state::State;
 use crate::key::{Core, Map};
 use crate::limits::LOOKS_PER_TURN_MAX;
+use crate::message::checked_call::{Approved, Check};
 use crate::message::effect::Effect;
-use crate::message::order::{Approved, Check};
 use crate::message::waiter::{Purpose, Waiter};
 use crate::message::{CoreReply, CoreRequest};
 use crate::naming::host::{Edit, Ids};
@@ -17,6 +16,7 @@ use crate::naming::services::ServiceSettings;
 use crate::owner::Room;
 use crate::owner::checker::HealthFlip;
 use crate::owner::checks::CheckChange;
+use crate::validate::replicated::{register_persistent, texts};
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use serde_json::Value;
@@ -471,7 +471,7 @@ fn a_persistent_instance_is_shown_until_it_is_deregistered() {
 }
 
 fn open_deregister_persistent(ip: &str) -> CheckedCall {
-    crate::accept::replicated::deregister_persistent(key(), ip, 80, Purpose::Open)
+    crate::validate::replicated::deregister_persistent(key(), ip, 80, Purpose::Open)
 }
 
 #[test]

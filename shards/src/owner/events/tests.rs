@@ -1,5 +1,4 @@
 use super::*;
-use crate::accept::replicated::register_persistent;
 use crate::config::details::Details;
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
@@ -9,12 +8,13 @@ use crate::durable::naming::{Flip, Flips, Named};
 use crate::durable::state::State;
 use crate::key::{ConfigName, ConnKey, Map, ServiceKey};
 use crate::message::CoreRequest;
+use crate::message::checked_call::CheckedCall;
 use crate::message::event::{EventFilter, EventRead, Position};
-use crate::message::order::CheckedCall;
 use crate::message::waiter::Purpose;
 use crate::naming::host::{Ids, Publication};
 use crate::naming::rules::Rules;
 use crate::owner::Room;
+use crate::validate::replicated::register_persistent;
 use nacre_proto::naming::Instance;
 use std::sync::Arc;
 

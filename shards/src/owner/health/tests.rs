@@ -1,5 +1,4 @@
 use super::*;
-use crate::accept::replicated::register_persistent;
 use crate::config::table::Tables;
 use crate::durable::command::Command;
 use crate::durable::naming::{Change, ClusterDraft, Named};
@@ -7,11 +6,12 @@ use crate::durable::state::State;
 use crate::health::check::Check;
 use crate::key::{Core, Map};
 use crate::message::CoreRequest;
-use crate::message::order::CheckedCall;
+use crate::message::checked_call::CheckedCall;
 use crate::message::waiter::Purpose;
 use crate::naming::host::{Host, Ids};
 use crate::naming::rules::Rules;
 use crate::owner::Room;
+use crate::validate::replicated::register_persistent;
 use nacre_proto::naming::Instance;
 use std::sync::Arc;
 

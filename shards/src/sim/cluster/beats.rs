@@ -134,7 +134,7 @@ impl World {
         self.note(|_| format!("beater {beater} asks node {host} in {late_ms} ms: {call:?}"));
         self.summary.beats += 1;
         let Some(node) = &self.hosts[host].node else { return };
-        let at = Life { host, life: node.run.life };
+        let at = Life { host, incarnation: node.run.incarnation };
         self.clock.at(now_ms + late_ms, Event::Call { at, beater, number, call });
     }
 

@@ -167,7 +167,7 @@ impl World {
         }
         let host = self.random.pick(&serving);
         let Some(node) = &mut self.hosts[host].node else { return };
-        let at = Life { host, life: node.run.life };
+        let at = Life { host, incarnation: node.run.incarnation };
         let core = Core(self.random.below(u64::from(node.map.cores)) as u16);
         let conn = node.servers[usize::from(core.0)].accept(client);
         self.sessions += 1;

@@ -1,7 +1,7 @@
 //! What happens in a simulated cluster.
 
 use crate::distro::item::Run;
-use crate::distro::peers::{Caller, Met};
+use crate::distro::peers::{Caller, PeerIdentity};
 use crate::key::Core;
 use crate::message::call::Call;
 use crate::sim::client::Wire;
@@ -56,7 +56,7 @@ pub enum Event {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Life {
     pub host: usize,
-    pub life: u64,
+    pub incarnation: u64,
 }
 
 /// A request of one node to another.
@@ -70,7 +70,7 @@ pub enum Letter {
 /// Its answer.
 #[derive(Debug)]
 pub enum Reply {
-    Met(Met),
+    PeerIdentity(PeerIdentity),
     /// And the life that has given it.
     Changes(Bytes, u64),
     Call(Bytes),

@@ -39,9 +39,9 @@ impl Host {
         format!("host-{number}")
     }
 
-    /// Starts a node. `life` differs each time.
-    pub fn start(&mut self, life: u64, now_ms: u64, bug: Option<PlantedBug>) -> &mut Node {
-        let run = Run { node: self.id, life };
+    /// Starts a node. `incarnation` differs each time.
+    pub fn start(&mut self, incarnation: u64, now_ms: u64, bug: Option<PlantedBug>) -> &mut Node {
+        let run = Run { node: self.id, incarnation };
         let node = Node::new(run, self.cores, now_ms, self.ahead_ms, self.revision, bug);
         self.node.insert(node)
     }

@@ -12,7 +12,7 @@ pub struct Link {
     /// The connection in use; 0 if there is none.
     pub connection: u64,
     /// The run of the other node that has accepted it.
-    life: u64,
+    incarnation: u64,
     /// Nothing arrives until this time.
     pub cut_until_ms: u64,
     /// When the last message arrives that is on its way.
@@ -30,10 +30,10 @@ pub enum Fate {
 
 impl Link {
     /// Uses the connection to this run of the other node, or makes one.
-    pub fn connect(&mut self, life: u64, connections: &mut u64) -> u64 {
-        if self.connection == 0 || self.life != life {
+    pub fn connect(&mut self, incarnation: u64, connections: &mut u64) -> u64 {
+        if self.connection == 0 || self.incarnation != incarnation {
             *connections += 1;
-            (self.connection, self.life) = (*connections, life);
+            (self.connection, self.incarnation) = (*connections, incarnation);
         }
         self.connection
     }

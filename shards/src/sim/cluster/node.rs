@@ -100,7 +100,7 @@ impl Node {
         let mut peers = Peers::new(map, 0, UNREACHABLE_RETENTION_MS);
         peers.planted = planted;
         let server = |core| {
-            let shard = Shard::new(Core(core), map, settings.clone(), run.life);
+            let shard = Shard::new(Core(core), map, settings.clone(), run.incarnation);
             Server::new(Core(core), shard.with_revisions_above(revision))
         };
         Self {

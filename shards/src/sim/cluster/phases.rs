@@ -163,7 +163,7 @@ impl World {
         let Some(node) = self.hosts[host].end(&mut self.random) else { return };
         self.summary.crashes += 1;
         self.hosts[host].stalled_until_ms = now_ms;
-        let (run, at) = (node.run, Life { host, life: node.run.life });
+        let (run, at) = (node.run, Life { host, incarnation: node.run.incarnation });
         // What the others do not know yet is lost, and what they have instead is kept alive.
         let lost = self.beaters.iter_mut().filter(|beater| now_ms < beater.known_ms);
         lost.for_each(|beater| beater.is_there = false);
@@ -184,9 +184,9 @@ impl World {
         }
         for other in 0..self.hosts.len() {
             let ended = self.links[host][other].end(now_ms);
-            let life = self.node(other).map(|node| node.run.life);
-            if let Some(((connection, at_ms), life)) = ended.zip(life) {
-                let at = Life { host: other, life };
+            let incarnation = self.node(other).map(|node| node.run.incarnation);
+            if let Some(((connection, at_ms), incarnation)) = ended.zip(incarnation) {
+                let at = Life { host: other, incarnation };
                 self.clock.at(at_ms, Event::Left { at, run, connection });
             }
         }
@@ -205,7 +205,7 @@ impl World {
         for core in (0..node.map.cores).map(Core) {
             node.put(core, Input::Stopping, now_ms);
         }
-        let at = Life { host, life: node.run.life };
+        let at = Life { host, incarnation: node.run.incarnation };
         self.summary.stops += 1;
         self.clock.at(now_ms + DRAIN_MS, Event::End { at });
         self.carry_on(host);

@@ -3,7 +3,7 @@
 use crate::distro::control::Control;
 use crate::distro::item::{self, Change};
 use crate::distro::message;
-use crate::distro::peers::{Caller, Met};
+use crate::distro::peers::{Caller, PeerIdentity};
 use crate::naming::host::Host;
 use crate::sim::cluster::events::{Event, Letter, Life, Reply, Wanted};
 use crate::sim::cluster::host::Host as SimHost;
@@ -25,12 +25,12 @@ impl World {
         let Some(run) = self.node(host).map(|node| node.run) else { return };
         let to = (0..self.hosts.len()).find(|other| SimHost::address(*other) == to);
         let Some(to) = to else { return };
-        let from = Life { host, life: run.life };
+        let from = Life { host, incarnation: run.incarnation };
         self.last_call += 1;
         let call = self.last_call;
         self.calls.insert(call, Pending { from, to, wanted });
         self.summary.messages += 1;
-        let Some(life) = self.node(to).map(|node| node.run.life) else {
+        let Some(incarnation) = self.node(to).map(|node| node.run.incarnation) else {
             let is_cut = self.links[host][to].is_cut(now_ms) || self.links[to][host].is_cut(now_ms);
             if let (Wanted::Greet { feed }, Some(node), false) = (wanted, self.node(host), is_cut) {
                 node.peers.refused(feed);
@@ -42,8 +42,8 @@ impl World {
         let delay_ms = self.random.between(0, self.faults.link_ms_max);
         let is_lost = self.random.below(10_000) < self.faults.loss_per_myriad;
         let link = &mut self.links[host][to];
-        let connection = link.connect(life, &mut self.connections);
-        let (at, address) = (Life { host: to, life }, SimHost::address(host));
+        let connection = link.connect(incarnation, &mut self.connections);
+        let (at, address) = (Life { host: to, incarnation }, SimHost::address(host));
         let from = Caller { run, address, connection };
         match link.send(now_ms, delay_ms, is_lost, &mut self.random) {
             Fate::Arrives { at_ms } => {
@@ -78,7 +78,7 @@ impl World {
                     "node {} hears {}, life {}, on {}: {}",
                     at.host,
                     from.address,
-                    from.run.life,
+                    from.run.incarnation,
                     from.connection,
                     shown(message)
                 )
@@ -105,10 +105,10 @@ impl World {
         }
         let Some(node) = self.node(host) else { return };
         let is_settled = node.tick_ms(now_ms) >= SETTLED_MS;
-        let met = Met { run: node.run, is_settled, serves: node.serves() };
+        let met = PeerIdentity { run: node.run, is_settled, serves: node.serves() };
         let answer = match wanted {
-            Wanted::Greet { .. } => Reply::Met(met),
-            Wanted::Changes { .. } => Reply::Changes(answer, met.run.life),
+            Wanted::Greet { .. } => Reply::PeerIdentity(met),
+            Wanted::Changes { .. } => Reply::Changes(answer, met.run.incarnation),
             Wanted::Call { .. } => Reply::Call(answer),
         };
         let at_ms = now_ms + self.random.between(0, self.faults.link_ms_max);
@@ -122,12 +122,12 @@ impl World {
         let Some(node) = self.node(at.host) else { return };
         let tick_ms = node.tick_ms(now_ms);
         match (pending.wanted, answer) {
-            (Wanted::Greet { feed }, Some(Reply::Met(met))) => {
+            (Wanted::Greet { feed }, Some(Reply::PeerIdentity(met))) => {
                 node.peers.greeted(tick_ms, feed, Some(met));
             }
             (Wanted::Greet { feed }, _) => node.peers.greeted(tick_ms, feed, None),
-            (Wanted::Changes { feed }, Some(Reply::Changes(answer, life))) => {
-                node.peers.sent(tick_ms, feed, Some((answer, life)));
+            (Wanted::Changes { feed }, Some(Reply::Changes(answer, incarnation))) => {
+                node.peers.sent(tick_ms, feed, Some((answer, incarnation)));
             }
             (Wanted::Changes { feed }, _) => node.peers.sent(tick_ms, feed, None),
             (Wanted::Call { core, call }, Some(Reply::Call(answer))) => {

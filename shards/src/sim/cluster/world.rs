@@ -125,7 +125,7 @@ impl World {
         let now_ms = self.clock.now_ms;
         if let Some(at) = event.at() {
             let host = &self.hosts[at.host];
-            if host.node.as_ref().is_none_or(|node| node.run.life != at.life) {
+            if host.node.as_ref().is_none_or(|node| node.run.incarnation != at.incarnation) {
                 if let Event::Arrive { call, .. } = event {
                     self.give_up(call, now_ms + 1);
                 }
@@ -193,7 +193,7 @@ impl World {
     pub(super) fn plan(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[host].node else { return };
-        let at = Life { host, life: node.run.life };
+        let at = Life { host, incarnation: node.run.incarnation };
         for (core, at_ms) in std::mem::take(&mut node.wakes) {
             let server = &mut node.servers[usize::from(core.0)];
             let at_ms = at_ms.max(now_ms);
@@ -250,7 +250,7 @@ impl World {
         let Some(service) = service else { return Ok(()) };
         self.summary.lists += 1;
         let (now_ms, is_calm) = (self.clock.now_ms, self.faults.is_calm);
-        let line = (at.life, conn);
+        let line = (at.incarnation, conn);
         self.truth.judge((at.host, line), service, &list, now_ms, is_calm)
     }
 
@@ -342,13 +342,13 @@ impl World {
             return;
         }
         self.lives += 1;
-        let (life, now_ms, bug) = (self.lives, self.clock.now_ms, self.bug);
+        let (incarnation, now_ms, bug) = (self.lives, self.clock.now_ms, self.bug);
         let of = &mut self.hosts[host];
         let file = of.file.clone();
-        let node = of.start(life, now_ms, bug);
+        let node = of.start(incarnation, now_ms, bug);
         let loads = node.load(file, now_ms);
-        self.note(|_| format!("node {host} starts, life {life}"));
-        let at = Life { host, life };
+        self.note(|_| format!("node {host} starts, life {incarnation}"));
+        let at = Life { host, incarnation };
         self.clock.at(now_ms + SAVE_MS, Event::Save { at });
         if !loads {
             self.take_over(host);
@@ -366,7 +366,7 @@ impl World {
         node.phase = Phase::TakesOver { since_ms };
         node.peers.start(node.run.node);
         node.peers.send_to(since_ms, &others);
-        let at = Life { host, life: node.run.life };
+        let at = Life { host, incarnation: node.run.incarnation };
         self.clock.at(now_ms + TICK_MS, Event::Tick { at });
         self.carry_on(host);
     }

@@ -1,7 +1,5 @@
 //! Compares long polls with the tables, and answers them.
 
-use crate::accept;
-use crate::accept::read::serving;
 use crate::config::gray::Labels;
 use crate::home::HomeState;
 use crate::home::turn::{Phase, Turn};
@@ -9,6 +7,8 @@ use crate::limits::{POLLS_PER_TURN_MAX, VISITS_PER_TURN_MAX};
 use crate::message::answer::{Answer, Refused};
 use crate::message::config::{Changed, Poll, PollItem};
 use crate::time::expand_deadline;
+use crate::validate;
+use crate::validate::read::serving;
 use crate::wheel::{Tick, Timer};
 
 impl HomeState {
@@ -20,7 +20,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
         serving(&self.config_tables)?;
-        let tag = accept::config::listen_tag(poll.tag.as_deref());
+        let tag = validate::config::listen_tag(poll.tag.as_deref());
         let tag = tag.map_err(|refusal| Refused::invalid(refusal.message))?;
         self.counters.configs.polls += 1;
         let labels = Labels { client_ip: &poll.client_ip, tag };

@@ -1,5 +1,4 @@
 use super::*;
-use crate::accept::poll::{hold_ms, wants};
 use crate::config::rules::Rules;
 use crate::config::switches::Switches;
 use crate::home::config::fixture::ConfigFixture;
@@ -11,6 +10,7 @@ use crate::message::call::Call;
 use crate::message::config::{Call as ConfigCall, ListenerFilter};
 use crate::message::effect::Effect;
 use crate::settings::Settings;
+use crate::validate::poll::{hold_ms, wants};
 
 const MD5_OF_ONE: &str = "f97c5d29941bfb1b2fdab0874906ab82";
 

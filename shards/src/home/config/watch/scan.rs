@@ -1,6 +1,5 @@
 //! Starts, continues and answers scans.
 
-use crate::accept::config::FuzzyOp;
 use crate::auth::Kind;
 use crate::home::HomeState;
 use crate::home::config::watch::{Scan, exists, parse_group_key};
@@ -17,6 +16,7 @@ use crate::naming::fuzzy::{NameChange, Pattern, Watch};
 use crate::response;
 use crate::response::naming::{FuzzySync, Refusal};
 use crate::settings::Settings;
+use crate::validate::config::FuzzyOp;
 use crate::wheel::Timer;
 use nacre_proto::code::{Code, RESULT_FAIL};
 use std::collections::BTreeSet;

@@ -1,0 +1,467 @@
+//! Queries about clients: what they publish and subscribe to, and the publishers and subscribers of
+//! a service. Used by the client queries of the HTTP API (`naming.md` 2.1, `http-api.md` 5, 7.3).
+//!
+//! The home core knows the connection; the owner cores know what it publishes. A client that sends
+//! heartbeats or polls has no connection and is identified by its address, on the owner cores of
+//! its services. So the caller needs two queries for most questions, and combines the results.
+
+use crate::containers::slab::END;
+use crate::home::HomeState;
+use crate::home::conns::connection::{Connection, Stage};
+use crate::inspect::Clock;
+use crate::key::{ClientKey, ConnKey, ServiceKey};
+use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, LOOK_FINDS_MAX};
+use crate::message::inspection::InspectionReply;
+use crate::message::inspection::clients::{
+    Address, AddressRow, Client, ConnectionRow, Cursor, FollowerFilter, FollowerRow, PublisherRow,
+    Role,
+};
+use crate::naming::host::{Host, Publication};
+use crate::owner::OwnerState;
+use crate::owner::beat::HeartbeatTable;
+
+/// Shown as application of clients that sent none.
+const NO_APP: &str = "unknown";
+
+impl HomeState {
+    /// Connections, starting at a slot, or the one with this id.
+    pub(crate) fn look_at_connections(
+        &self,
+        clock: Clock,
+        id: Option<&str>,
+        from: u32,
+    ) -> InspectionReply {
+        // The id begins with `id_ms`, which the record contains. Comparing it first avoids
+        // formatting an id for every connection.
+        let id_ms = |id: &str| id.split('_').next().and_then(|ms| ms.parse::<u64>().ok());
+        let (id_ms, visits) = match id {
+            Some(id) => match id_ms(id) {
+                Some(id_ms) => (Some(id_ms), LOOK_FINDS_MAX),
+                None => return InspectionReply::Connections { rows: Vec::new(), next: None },
+            },
+            None => (None, INSPECTION_VISITS_MAX),
+        };
+        let end = self.table.slots();
+        let last = from.saturating_add(visits as u32).min(end);
+        let (mut rows, mut slot) = (Vec::new(), from);
+        while slot < last && rows.len() < INSPECTION_ROWS_MAX {
+            let connection = self.table.at(slot).filter(|connection| {
+                connection.stage == Stage::Registered
+                    && id_ms.is_none_or(|id_ms| connection.id_ms == id_ms)
+                    && id.is_none_or(|id| connection.id() == id)
+            });
+            if let Some(connection) = connection {
+                rows.extend(self.connection_row(clock, slot, connection));
+                if id.is_some() {
+                    return InspectionReply::Connections { rows, next: None };
+                }
+            }
+            slot += 1;
+        }
+        InspectionReply::Connections { rows, next: (slot < end).then_some(slot) }
+    }
+
+    fn connection_row(
+        &self,
+        clock: Clock,
+        slot: u32,
+        connection: &Connection,
+    ) -> Option<ConnectionRow> {
+        let profile = self.profile_of(connection)?;
+        Some(ConnectionRow {
+            conn: self.table.key_of(slot, connection),
+            id: connection.id(),
+            client_ip: connection.client_ip_text(),
+            remote_ip: connection.peer_ip().to_string(),
+            remote_port: connection.peer_port(),
+            version: profile.client_version.clone(),
+            app: profile.app.clone(),
+            tenant: profile.tenant.clone(),
+            source: profile.source,
+            naming: connection.naming,
+            labels: profile.labels.clone(),
+            abilities: profile.abilities.clone(),
+            created_ms: connection.id_ms,
+            active_ms: clock.unix_at(connection.last_active_ms),
+            congested: connection.congested,
+        })
+    }
+
+    pub(crate) fn look_at_ids(&self, clock: Clock, conns: &[ConnKey]) -> InspectionReply {
+        let of = |conn: &ConnKey| {
+            let connection = self.table.get(*conn);
+            let row = |it: &Connection| (it.id(), clock.unix_at(it.last_active_ms));
+            connection.map(row).unwrap_or_default()
+        };
+        InspectionReply::Ids(conns.iter().take(INSPECTION_ROWS_MAX).map(of).collect())
+    }
+
+    pub(crate) fn look_at_published(&self, conn: ConnKey, from: u32) -> InspectionReply {
+        let links = self.table.get(conn).and_then(|connection| connection.links.as_deref());
+        let Some(links) = links else {
+            return InspectionReply::Published { services: Vec::new(), next: None };
+        };
+        let services = links.published.slice(from as usize, INSPECTION_ROWS_MAX).to_vec();
+        let end = from as usize + services.len();
+        let next = (end < links.published.len() && !services.is_empty()).then_some(end as u32);
+        InspectionReply::Published { services, next }
+    }
+
+    pub(crate) fn look_at_subscribed(&self, conn: ConnKey, from: Option<u32>) -> InspectionReply {
+        let mut rows = Vec::new();
+        let first = self.table.get(conn).map_or(END, |connection| connection.subscriptions.first);
+        let mut index = from.unwrap_or(first);
+        while index != END {
+            if rows.len() >= INSPECTION_ROWS_MAX {
+                let next = Some(Cursor { slot: index, ..Cursor::default() });
+                return InspectionReply::Followers { rows, next };
+            }
+            // The subscription may have ended since the last query, and another client may use its
+            // record.
+            let record = self.subscriptions.records.get(index);
+            let Some(record) = record.filter(|record| record.conn == conn.slot) else { break };
+            rows.extend(self.follower_row(index));
+            index = record.next;
+        }
+        InspectionReply::Followers { rows, next: None }
+    }
+
+    pub(crate) fn look_at_listened(&self, conn: ConnKey, from: Option<u32>) -> InspectionReply {
+        let mut rows = Vec::new();
+        let links = self.table.get(conn).and_then(|connection| connection.links.as_deref());
+        let mut index = from.unwrap_or(links.map_or(END, |links| links.listeners.first));
+        while index != END && rows.len() < INSPECTION_ROWS_MAX {
+            // As for subscriptions: the record may be another client's by now.
+            let record = self.listeners.records.get(index);
+            let Some(record) = record.filter(|record| record.conn == conn.slot) else {
+                return InspectionReply::Listened { rows, next: None };
+            };
+            rows.push((self.listeners.topic_of(index).key.clone(), record.client.md5));
+            index = record.next;
+        }
+        InspectionReply::Listened { rows, next: (index != END).then_some(index) }
+    }
+
+    fn follower_row(&self, index: u32) -> Option<FollowerRow> {
+        let record = self.subscriptions.records.get(index)?;
+        let connection = self.table.at(record.conn)?;
+        let profile = self.profile_of(connection)?;
+        let filter = self.filters.get(record.client);
+        let app = if &*profile.app == "-" { NO_APP.into() } else { profile.app.clone() };
+        Some(FollowerRow {
+            service: self.subscriptions.topics.get(record.topic)?.key.clone(),
+            id: connection.id(),
+            ip: connection.client_ip_text(),
+            port: 0,
+            agent: profile.client_version.clone(),
+            app,
+            clusters: filter.clusters.clone().unwrap_or_default(),
+        })
+    }
+
+    /// The subscribers of the service with this number, if it matches.
+    fn followers_of(&self, which: &FollowerFilter, number: u32) -> Option<&[u32]> {
+        let service = self.subscriptions.topics.get(number)?;
+        which.is_it(&service.key).then_some(&service.subscribers[..])
+    }
+
+    /// The range of service numbers to visit.
+    fn followed_range(&self, which: &FollowerFilter) -> (u32, u32) {
+        match which {
+            FollowerFilter::One(key) => {
+                self.subscriptions.topic(key).map_or((0, 0), |at| (at, at + 1))
+            }
+            FollowerFilter::Like { .. } => (0, self.subscriptions.topics.end()),
+        }
+    }
+}
+
+impl OwnerState {
+    /// What a connection publishes for these services.
+    pub(crate) fn look_at_publications(
+        &self,
+        conn: ConnKey,
+        services: &[ServiceKey],
+        mut at: Cursor,
+    ) -> InspectionReply {
+        let mut rows = Vec::new();
+        while let Some(key) = services.get(at.slot as usize) {
+            let publication =
+                self.service(key).and_then(|service| service.publishers.get(conn.into()));
+            let hosts = publication.map_or(&[][..], Publication::hosts);
+            if !take_hosts(&mut rows, &mut at, key, Client::Connection(conn), hosts) {
+                return InspectionReply::Publishers { rows, next: Some(at) };
+            }
+            at.slot += 1;
+        }
+        InspectionReply::Publishers { rows, next: None }
+    }
+
+    /// The publishers of a service: clients in the order in which they registered, then persistent
+    /// instances.
+    pub(crate) fn look_at_publishers(&self, key: &ServiceKey, mut at: Cursor) -> InspectionReply {
+        let mut rows = Vec::new();
+        let nobody = InspectionReply::Publishers { rows: Vec::new(), next: None };
+        let Some(service) = self.service(key) else { return nobody };
+        if at.part == 0 {
+            for (slot, publisher, publication) in service.publishers.from(at.slot) {
+                if slot != at.slot {
+                    (at.slot, at.place) = (slot, 0);
+                }
+                let client = match publisher {
+                    // Its connection is on another node, where it can be looked at.
+                    ClientKey::Heartbeats { .. } | ClientKey::Remote { .. } => Client::Beats,
+                    ClientKey::Connection { home, slot, generation } => {
+                        Client::Connection(ConnKey { home, slot, generation })
+                    }
+                };
+                if !take_hosts(&mut rows, &mut at, key, client, publication.hosts()) {
+                    return InspectionReply::Publishers { rows, next: Some(at) };
+                }
+            }
+            at.next_part();
+        }
+        let kept = service.entry().map_or(&[][..], |entry| &entry.instances[..]);
+        for kept in kept.get(at.slot as usize..).unwrap_or_default() {
+            if rows.len() >= INSPECTION_ROWS_MAX {
+                return InspectionReply::Publishers { rows, next: Some(at) };
+            }
+            rows.push(publisher_row(key, Client::Logged, &kept.host));
+            at.slot += 1;
+        }
+        InspectionReply::Publishers { rows, next: None }
+    }
+
+    /// Clients that send heartbeats, then those that poll; all, or those with one address.
+    pub(crate) fn look_at_addresses(
+        &self,
+        clock: Clock,
+        of: Option<&Address>,
+        mut at: Cursor,
+    ) -> InspectionReply {
+        let mut rows = Vec::new();
+        let mut visits = if of.is_some() { LOOK_FINDS_MAX } else { INSPECTION_VISITS_MAX };
+        let heartbeats = self.heartbeats();
+        while at.part == 0 {
+            if rows.len() >= INSPECTION_ROWS_MAX || visits == 0 {
+                return InspectionReply::Addresses { rows, next: Some(at) };
+            }
+            if at.slot >= heartbeats.end() {
+                at.next_part();
+                break;
+            }
+            rows.extend(self.beating_row(clock, heartbeats, of, at.slot));
+            (at.slot, visits) = (at.slot + 1, visits - 1);
+        }
+        let pollers = self.pollers();
+        while at.slot < pollers.end() {
+            if rows.len() >= INSPECTION_ROWS_MAX || visits == 0 {
+                return InspectionReply::Addresses { rows, next: Some(at) };
+            }
+            rows.extend(self.polling_row(clock, of, at.slot));
+            (at.slot, visits) = (at.slot + 1, visits - 1);
+        }
+        InspectionReply::Addresses { rows, next: None }
+    }
+
+    fn beating_row(
+        &self,
+        clock: Clock,
+        heartbeats: &HeartbeatTable,
+        of: Option<&Address>,
+        at: u32,
+    ) -> Option<AddressRow> {
+        let instance = heartbeats.at(at)?;
+        let is_wanted = |of: &Address| of.port == instance.port && *of.ip == *instance.ip;
+        if !of.is_none_or(is_wanted) {
+            return None;
+        }
+        let service = self.service_of(instance.service)?;
+        let publication = service.publishers.get(heartbeats.publisher(at))?;
+        let cluster = publication.hosts().first()?.cluster().into();
+        Some(AddressRow {
+            service: service.key.clone(),
+            address: Address { ip: instance.ip.into(), port: instance.port },
+            role: Role::Publishes { cluster },
+            active_ms: clock.unix_at(instance.last_ms),
+        })
+    }
+
+    fn polling_row(&self, clock: Clock, of: Option<&Address>, at: u32) -> Option<AddressRow> {
+        let poller = self.pollers().at(at)?;
+        let port = i32::from(poller.to.port());
+        if of.is_some_and(|of| of.port != port) {
+            return None;
+        }
+        let ip = poller.to.ip().to_string();
+        if of.is_some_and(|of| *of.ip != *ip) {
+            return None;
+        }
+        Some(AddressRow {
+            service: self.service_of(poller.service)?.key.clone(),
+            address: Address { ip: ip.into(), port },
+            role: Role::Polls { agent: poller.agent.into() },
+            active_ms: clock.unix_at(poller.seen_ms),
+        })
+    }
+
+    fn poller_row(&self, at: u32) -> Option<FollowerRow> {
+        let poller = self.pollers().at(at)?;
+        Some(FollowerRow {
+            service: self.service_of(poller.service)?.key.clone(),
+            id: format!("{}#true", poller.to),
+            ip: poller.to.ip().to_string(),
+            port: poller.to.port(),
+            agent: poller.agent.into(),
+            app: NO_APP.into(),
+            clusters: poller.clusters.into(),
+        })
+    }
+
+    /// The pollers of the service in this slot, if it matches.
+    fn pollers_of(&self, which: &FollowerFilter, slot: u32) -> Option<&[u32]> {
+        let service = self.service_at(slot).filter(|service| which.is_it(&service.key))?;
+        Some(&service.pollers.as_ref()?.0)
+    }
+
+    /// The range of service slots to visit.
+    fn polled_range(&self, which: &FollowerFilter) -> (u32, u32) {
+        match which {
+            FollowerFilter::One(key) => self.slot_of(key).map_or((0, 0), |at| (at, at + 1)),
+            FollowerFilter::Like { .. } => (0, self.service_slots()),
+        }
+    }
+}
+
+/// Adds the instances of one publication, starting at the cursor. Returns false if the response is
+/// full.
+fn take_hosts(
+    rows: &mut Vec<PublisherRow>,
+    at: &mut Cursor,
+    service: &ServiceKey,
+    client: Client,
+    hosts: &[Host],
+) -> bool {
+    for host in hosts.get(at.place as usize..).unwrap_or_default() {
+        if rows.len() >= INSPECTION_ROWS_MAX {
+            return false;
+        }
+        rows.push(publisher_row(service, client, host));
+        at.place += 1;
+    }
+    at.place = 0;
+    true
+}
+
+fn publisher_row(service: &ServiceKey, client: Client, host: &Host) -> PublisherRow {
+    PublisherRow {
+        service: service.clone(),
+        client,
+        ip: host.ip().into(),
+        port: host.port(),
+        cluster: host.cluster().into(),
+    }
+}
+
+/// Subscribers from a cursor on: connections, then pollers.
+pub(crate) fn followers(
+    home: &HomeState,
+    owner: &OwnerState,
+    which: &FollowerFilter,
+    mut at: Cursor,
+    rows_max: usize,
+) -> InspectionReply {
+    let mut taken =
+        RowPage { rows: Vec::new(), rows_max: rows_max.min(INSPECTION_ROWS_MAX), visits: 0 };
+    if at.part == 0 {
+        let range = home.followed_range(which);
+        let lists = |slot| home.followers_of(which, slot);
+        if !taken.take(&mut at, range, lists, |index| home.follower_row(index)) {
+            return InspectionReply::Followers { rows: taken.rows, next: Some(at) };
+        }
+        at.next_part();
+    }
+    let range = owner.polled_range(which);
+    let lists = |slot| owner.pollers_of(which, slot);
+    let done = taken.take(&mut at, range, lists, |at| owner.poller_row(at));
+    InspectionReply::Followers { rows: taken.rows, next: (!done).then_some(at) }
+}
+
+/// Rows collected for one response.
+struct RowPage {
+    rows: Vec<FollowerRow>,
+    rows_max: usize,
+    visits: usize,
+}
+
+impl RowPage {
+    /// Collects rows from the lists of a range of slots. Returns false if the response is full.
+    fn take<'a>(
+        &mut self,
+        at: &mut Cursor,
+        (first, end): (u32, u32),
+        list_of: impl Fn(u32) -> Option<&'a [u32]>,
+        row_of: impl Fn(u32) -> Option<FollowerRow>,
+    ) -> bool {
+        at.slot = at.slot.max(first);
+        while at.slot < end {
+            if self.visits >= INSPECTION_VISITS_MAX || self.rows.len() >= self.rows_max {
+                return false;
+            }
+            self.visits += 1;
+            let list = list_of(at.slot).unwrap_or_default();
+            let passed = at.skip.min((list.len() as u32).saturating_sub(at.place));
+            (at.skip, at.place) = (at.skip - passed, at.place + passed);
+            let rest = list.get(at.place as usize..).unwrap_or_default();
+            for index in rest.iter().take(self.rows_max - self.rows.len()) {
+                self.rows.extend(row_of(*index));
+                at.place += 1;
+            }
+            if at.place as usize >= list.len() {
+                (at.slot, at.place) = (at.slot + 1, 0);
+            }
+        }
+        true
+    }
+}
+
+/// Counts subscribers, starting at a cursor.
+pub(crate) fn count(
+    home: &HomeState,
+    owner: &OwnerState,
+    which: &FollowerFilter,
+    mut at: Cursor,
+) -> InspectionReply {
+    let (mut count, mut visits) = (0, INSPECTION_VISITS_MAX);
+    if at.part == 0 {
+        let range = home.followed_range(which);
+        let lists = |slot| home.followers_of(which, slot);
+        if !add_up(&mut count, &mut visits, &mut at, range, lists) {
+            return InspectionReply::Count { count, next: Some(at) };
+        }
+        at.next_part();
+    }
+    let range = owner.polled_range(which);
+    let lists = |slot| owner.pollers_of(which, slot);
+    let done = add_up(&mut count, &mut visits, &mut at, range, lists);
+    InspectionReply::Count { count, next: (!done).then_some(at) }
+}
+
+fn add_up<'a>(
+    count: &mut u64,
+    visits: &mut usize,
+    at: &mut Cursor,
+    (first, end): (u32, u32),
+    list_of: impl Fn(u32) -> Option<&'a [u32]>,
+) -> bool {
+    at.slot = at.slot.max(first);
+    while at.slot < end {
+        if *visits == 0 {
+            return false;
+        }
+        *visits -= 1;
+        *count += list_of(at.slot).map_or(0, |list| list.len() as u64);
+        at.slot += 1;
+    }
+    true
+}

@@ -1,0 +1,333 @@
+//! The naming calls of the HTTP API (`http-api.md` 3, 5, 6), and their checks before the owner core
+//! gets them. Pure functions on the home core.
+//!
+//! The order is that of Nacos: parameter check (its error is plain text in every API version), then
+//! the handler's own checks, whose error format depends on the version.
+
+use crate::durable::naming::{Change, Mode, Named};
+use crate::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
+use crate::limits::{CLUSTERS_BYTES_MAX, SERVICE_TEXT_BYTES_MAX};
+use crate::message::answer::{Reason, Refused};
+use crate::message::call::{Address, Call, Name, Settings};
+use crate::message::checked_call::{Approved, Check, CheckedCall, Place};
+use crate::message::waiter::Purpose;
+use crate::naming::check;
+use crate::naming::check::{Params, is_blank};
+use crate::naming::host::{Beats, Edit, FIELD_BYTES_MAX, Host, Ids, cluster_or_default};
+use crate::naming::rules::Rules;
+use crate::naming::services::{NO_SELECTOR, ServiceSettings};
+use crate::naming::view::Filter;
+use crate::time::Now;
+use crate::validate::replicated::{clustered, deregister_persistent, register_persistent, texts};
+use nacre_proto::code::Code;
+use nacre_proto::naming::Instance;
+
+/// What [`accept`] needs besides the call.
+#[derive(Debug)]
+pub struct CallContext<'a> {
+    pub rules: &'a Rules,
+    pub now: Now,
+    /// The home core's source of snowflake ids.
+    pub ids: &'a mut Ids,
+}
+
+/// Checks a call and makes the request for the owner core.
+///
+/// # Errors
+/// Nacos' error.
+pub fn accept(call: Call, means: &mut CallContext<'_>) -> Result<CheckedCall, Refused> {
+    let rules = means.rules;
+    match call {
+        Call::Register { name, instance } => {
+            check_instance(&name, &instance, rules)?;
+            let service = name.key_of_named()?;
+            check_fields(&instance)?;
+            if !instance.ephemeral {
+                let (host, _) = publishable(&service, instance, means)?;
+                return Ok(register_persistent(service, &host, Purpose::Open));
+            }
+            let (host, beats) = publishable(&service, instance, means)?;
+            Ok(CheckedCall::Register { service, host, beats })
+        }
+        Call::Deregister { name, address, ephemeral } => {
+            let (service, address) = addressed(&name, address, rules)?;
+            if !ephemeral {
+                let Place { ip, port, .. } = address;
+                return Ok(deregister_persistent(service, &ip, port, Purpose::Open));
+            }
+            Ok(CheckedCall::Deregister { service, address })
+        }
+        Call::Edit { name, address, edit, mode } => edited(&name, address, edit, mode, rules),
+        Call::Detail { name, mut address } => {
+            address.cluster = cluster_or_default(&address.cluster).to_owned();
+            let (service, address) = addressed(&name, address, rules)?;
+            Ok(CheckedCall::Detail { service, address })
+        }
+        Call::Beat { name, address, instance } => {
+            let (service, address) = addressed(&name, address, rules)?;
+            let register = instance.map(|instance| {
+                check_instance(&name, &instance, rules)?;
+                check_fields(&instance)?;
+                publishable(&service, instance, means)
+            });
+            Ok(CheckedCall::Beat { service, address, register: register.transpose()? })
+        }
+        call => of_service(call, rules),
+    }
+}
+
+/// Calls about a whole service, several instances, or names.
+fn of_service(call: Call, rules: &Rules) -> Result<CheckedCall, Refused> {
+    match call {
+        Call::EditMany { name, places, mut edit, mode } => {
+            edit.weight = edit.weight.map(weight).transpose()?;
+            check(&Params { metadata: edit.metadata.as_ref(), ..name.params() }, rules)?;
+            Ok(CheckedCall::EditMany { service: name.key_of_named()?, places, edit, mode })
+        }
+        Call::Places { name, wanted, ephemeral } => {
+            check(&name.params(), rules)?;
+            Ok(CheckedCall::Places { service: name.key_of_named()?, wanted, ephemeral })
+        }
+        Call::SetHealth { name, mut address, healthy } => {
+            address.cluster = cluster_or_default(&address.cluster).to_owned();
+            let (service, address) = addressed(&name, address, rules)?;
+            Ok(CheckedCall::SetHealth { service, address, healthy })
+        }
+        Call::SetCluster { name, cluster } => clustered(&name, &cluster, rules),
+        Call::List { name, clusters, healthy_only, needs, poller } => {
+            check(&Params { clusters: Some(&clusters), ..name.params() }, rules)?;
+            if clusters.len() > CLUSTERS_BYTES_MAX {
+                return Err(Refused::param(check::too_long("cluster", CLUSTERS_BYTES_MAX)));
+            }
+            let filter = Filter { clusters: Some(clusters.into()), healthy_only };
+            Ok(CheckedCall::List { service: name.key_of_named()?, filter, needs, poller })
+        }
+        Call::Names { name, page_no, page_size } => {
+            check(&name.params(), rules)?;
+            let key = name.key()?;
+            let (namespace, group) = (key.namespace().into(), key.group().into());
+            Ok(CheckedCall::Names { namespace, group, page_no, page_size })
+        }
+        Call::Search { name, page_no, page_size } => {
+            let namespace = if is_blank(&name.namespace) { PUBLIC } else { &name.namespace };
+            let params = Params { namespace: Some(namespace), ..Params::default() };
+            check(&params, rules)?;
+            let namespace = namespace.into();
+            Ok(CheckedCall::Search { namespace, name, page_no, page_size })
+        }
+        Call::Alike { name } => {
+            let namespace = name.namespace.as_str().into();
+            Ok(CheckedCall::Alike { namespace, name })
+        }
+        Call::Create { name, settings, ephemeral } => {
+            let (service, settings) = settled(&name, settings, rules)?;
+            Ok(CheckedCall::Create { service, settings, persistent: !ephemeral })
+        }
+        Call::Change { name, settings } => {
+            let (service, settings) = settled(&name, settings, rules)?;
+            let texts = texts(&settings);
+            let change = Change::Update { service: Named::of(&service), texts };
+            let approved = Approved::of(change, Purpose::Open);
+            Ok(CheckedCall::Approve { service, check: Check::Known, approved })
+        }
+        Call::Delete { name } => {
+            check(&name.params(), rules)?;
+            Ok(CheckedCall::Delete { service: name.key_of_named()? })
+        }
+        Call::Service { name, with_instances } => {
+            check(&name.params(), rules)?;
+            Ok(CheckedCall::Service { service: name.key_of_named()?, with_instances })
+        }
+        other => unreachable!("{other:?} is handled before"),
+    }
+}
+
+impl Name {
+    pub(crate) fn params(&self) -> Params<'_> {
+        Params {
+            namespace: Some(&self.namespace),
+            service: Some(&self.service),
+            group: Some(&self.group),
+            ..Params::default()
+        }
+    }
+
+    fn key(&self) -> Result<ServiceKey, Refused> {
+        let or = |text: &'_ str, default: &'static str| -> String {
+            if is_blank(text) { default.to_owned() } else { text.to_owned() }
+        };
+        let namespace = or(&self.namespace, PUBLIC);
+        let group = or(&self.group, DEFAULT_GROUP);
+        let parts = [("namespaceId/tenant", &namespace), ("group", &group)];
+        let parts = parts.into_iter().chain([("serviceName", &self.service)]);
+        for (name, text) in parts {
+            if text.len() > FIELD_BYTES_MAX {
+                return Err(Refused::param(check::too_long(name, FIELD_BYTES_MAX)));
+            }
+        }
+        Ok(ServiceKey::from_valid(&namespace, &group, &self.service))
+    }
+
+    pub(crate) fn key_of_named(&self) -> Result<ServiceKey, Refused> {
+        if is_blank(&self.service) {
+            return Err(Refused::new(
+                Reason::Invalid,
+                Code::ParameterMissing,
+                "Param 'serviceName' is required.",
+            ));
+        }
+        self.key()
+    }
+}
+
+/// The key of an unchecked name, for calls that do not become a [`CheckedCall`].
+///
+/// # Errors
+/// Those of every call that names a service.
+pub fn key_of(name: &Name, param_check: bool) -> Result<ServiceKey, Refused> {
+    if param_check {
+        check(&name.params(), &Rules::default())?;
+    }
+    name.key_of_named()
+}
+
+pub(super) fn check(params: &Params<'_>, rules: &Rules) -> Result<(), Refused> {
+    if !rules.param_check {
+        return Ok(());
+    }
+    check::params(params, rules.metadata_units_max).map_err(Refused::param)
+}
+
+fn check_instance(name: &Name, instance: &Instance<'_>, rules: &Rules) -> Result<(), Refused> {
+    let params = Params {
+        ip: instance.ip.as_deref(),
+        port: Some(instance.port),
+        cluster: instance.cluster_name.as_deref(),
+        metadata: Some(&instance.metadata),
+        ..name.params()
+    };
+    check(&params, rules)
+}
+
+/// Limits that apply even with the parameter check off, because the instance is stored.
+fn check_fields(instance: &Instance<'_>) -> Result<(), Refused> {
+    let fields = [("ip", &instance.ip), ("cluster", &instance.cluster_name)];
+    for (name, text) in fields {
+        if text.as_ref().is_some_and(|text| text.len() > FIELD_BYTES_MAX) {
+            return Err(Refused::param(check::too_long(name, FIELD_BYTES_MAX)));
+        }
+    }
+    if i32::try_from(instance.port).is_err() {
+        return Err(Refused::param(check::BAD_PORT.to_owned()));
+    }
+    Ok(())
+}
+
+/// The largest weight that Nacos accepts.
+const WEIGHT_MAX: f64 = 10_000.0;
+/// Smaller weights above 0 are raised to this.
+const WEIGHT_LEAST: f64 = 0.01;
+
+fn weight(given: f64) -> Result<f64, Refused> {
+    if !(0.0..=WEIGHT_MAX).contains(&given) {
+        let text = "instance format invalid: The weights range from 0.0 to 10000.0";
+        return Err(Refused::new(Reason::Invalid, Code::WeightError, text));
+    }
+    Ok(if given > 0.0 && given < WEIGHT_LEAST { WEIGHT_LEAST } else { given })
+}
+
+/// Checks a registration, and makes the instance as it is stored.
+fn publishable(
+    service: &ServiceKey,
+    mut instance: Instance<'static>,
+    means: &mut CallContext<'_>,
+) -> Result<(Host, Beats), Refused> {
+    instance.weight = weight(instance.weight)?;
+    let beats = Beats::of(&instance.metadata);
+    let cluster = cluster_or_default(instance.cluster_name.as_deref().unwrap_or("")).to_owned();
+    check::registration(beats, &cluster).map_err(Refused::invalid)?;
+    instance.cluster_name = Some(cluster.into());
+    Ok((Host::new(&instance, service, means.ids, means.now), beats))
+}
+
+fn addressed(name: &Name, address: Address, rules: &Rules) -> Result<(ServiceKey, Place), Refused> {
+    let params = Params {
+        ip: Some(&address.ip),
+        port: Some(address.port),
+        cluster: Some(&address.cluster),
+        ..name.params()
+    };
+    check(&params, rules)?;
+    let service = name.key_of_named()?;
+    let port =
+        i32::try_from(address.port).map_err(|_| Refused::param(check::BAD_PORT.to_owned()))?;
+    let place = Place { ip: address.ip.into(), port, cluster: address.cluster.into() };
+    Ok((service, place))
+}
+
+fn edited(
+    name: &Name,
+    mut address: Address,
+    mut edit: Edit,
+    mode: Mode,
+    rules: &Rules,
+) -> Result<CheckedCall, Refused> {
+    check(&Params { metadata: edit.metadata.as_ref(), ..Params::default() }, rules)?;
+    edit.weight = edit.weight.map(weight).transpose()?;
+    address.cluster = cluster_or_default(&address.cluster).to_owned();
+    let (service, address) = addressed(name, address, rules)?;
+    Ok(CheckedCall::Edit { service, address, edit, mode })
+}
+
+fn settled(
+    name: &Name,
+    settings: Settings,
+    rules: &Rules,
+) -> Result<(ServiceKey, ServiceSettings), Refused> {
+    check(&name.params(), rules)?;
+    let service = name.key_of_named()?;
+    if settings.metadata.len() + settings.selector.len() > SERVICE_TEXT_BYTES_MAX {
+        let text = format!("metadata and selector exceed {SERVICE_TEXT_BYTES_MAX} bytes");
+        return Err(Refused::invalid(text));
+    }
+    if !settings.protect_threshold.is_finite() {
+        return Err(Refused::invalid("Param 'protectThreshold' is illegal, no finite number"));
+    }
+    let or = |text: String, default: &str| if is_blank(&text) { default.to_owned() } else { text };
+    let settings = ServiceSettings {
+        protect_threshold: settings.protect_threshold,
+        metadata: or(settings.metadata, "{}").into(),
+        selector: or(settings.selector, NO_SELECTOR).into(),
+    };
+    Ok((service, settings))
+}
+
+/// Whether a client with this agent accepts datagrams (`http-api.md` 3.5): its software is listed
+/// here, and its version is not older.
+pub fn takes_datagrams(agent: &str) -> bool {
+    const CLIENTS: [(&str, [u32; 3]); 6] = [
+        ("Nacos-Java-Client:v", [0, 1, 0]),
+        ("Nacos-DNS:v", [0, 4, 3]),
+        ("Nacos-C-Client:v", [1, 0, 12]),
+        ("vip-client4cpp:v", [1, 0, 12]),
+        ("Nacos-Go-Client:v", [0, 1, 0]),
+        ("Nacos-CSharp-Client:v", [0, 9, 0]),
+    ];
+    let known = CLIENTS
+        .iter()
+        .find_map(|(prefix, least)| agent.strip_prefix(prefix).map(|version| (version, least)));
+    known.is_some_and(|(version, least)| numbers(version) >= *least)
+}
+
+/// The first three numbers of a version; a missing or non-numeric part is 0.
+fn numbers(version: &str) -> [u32; 3] {
+    let mut numbers = [0; 3];
+    for (number, part) in numbers.iter_mut().zip(version.split('.')) {
+        let digits = part.bytes().take_while(u8::is_ascii_digit).count();
+        *number = part[..digits].parse().unwrap_or(0);
+    }
+    numbers
+}
+
+#[cfg(test)]
+mod tests;

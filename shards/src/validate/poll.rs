@@ -1,0 +1,32 @@
+//! Long polls of 1.x clients, as they are sent (`http-api.md` 2.3).
+
+use crate::config::rules::Rules;
+use crate::config::switches::Switches;
+use crate::key::ConfigKey;
+use crate::limits::POLL_MS_MAX;
+use crate::message::answer::Refused;
+use crate::message::config::PollItem;
+use crate::validate;
+use nacre_proto::long_poll;
+
+/// Parses the decoded parameter `Listening-Configs`.
+///
+/// # Errors
+/// If the text is malformed or a name is illegal.
+pub fn wants(text: &str, rules: &Rules) -> Result<Vec<PollItem>, Refused> {
+    let probes = long_poll::read(text).ok_or_else(|| Refused::invalid("invalid probeModify"))?;
+    let want = |probe: long_poll::Probe<'_>| {
+        let parts = [Some(probe.data_id), Some(probe.group), Some(probe.tenant)];
+        let name = validate::config::listened(parts, rules)?;
+        let with_tenant = !probe.tenant.trim().is_empty();
+        Ok(PollItem { key: ConfigKey::from_valid(name), md5: probe.md5.into(), with_tenant })
+    };
+    probes.into_iter().map(want).collect()
+}
+
+/// For how many milliseconds a poll is held, given the timeout that the client sent.
+pub fn hold_ms(said: i64, switches: Switches) -> u32 {
+    let Switches { early_ms, hold_ms_min, fixed_ms } = switches;
+    let hold = fixed_ms.unwrap_or_else(|| said.saturating_sub(early_ms)).max(hold_ms_min);
+    hold.clamp(0, i64::from(POLL_MS_MAX)) as u32
+}

@@ -1,0 +1,114 @@
+//! Reads of configs by the HTTP API and the typed gRPC API (`http-api.md` 2, 5, 6): plain functions
+//! over the tables, which run on any core.
+
+use crate::config::entry::{Entry, Gray, Variant};
+use crate::config::gray::Labels;
+use crate::config::rules::Rules;
+use crate::config::table::Tables;
+use crate::message::answer::{Reason, Refused};
+use crate::naming::check::is_blank;
+use crate::validate;
+use crate::validate::config::Part;
+use nacre_proto::code::Code;
+use std::sync::Arc;
+
+/// Parameters of a read; blank ones count as missing.
+#[derive(Debug, Clone, Copy)]
+pub struct ReadParams<'a> {
+    /// dataId, group, tenant.
+    pub parts: [Part<'a>; 3],
+    /// Requests the variant of this tag and no other.
+    pub tag: Part<'a>,
+    /// The client's tag label: selects the variant of this tag if there is one.
+    pub auto_tag: Part<'a>,
+    pub client_ip: &'a str,
+}
+
+/// The result of a read.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Found {
+    Formal(Arc<Entry>),
+    /// The gray variant at this index.
+    Gray(Arc<Entry>, usize),
+    Nothing,
+    /// A tag was requested that has no variant.
+    NoSuchTag,
+}
+
+impl Found {
+    /// The variant to answer with.
+    pub fn variant(&self) -> Option<&Variant> {
+        match self {
+            Found::Formal(entry) => entry.formal.as_ref(),
+            Found::Gray(entry, at) => entry.grays.get(*at).map(|gray| &gray.variant),
+            Found::Nothing | Found::NoSuchTag => None,
+        }
+    }
+
+    /// The gray variant, if the result is one.
+    pub fn gray(&self) -> Option<&Gray> {
+        match self {
+            Found::Gray(entry, at) => entry.grays.get(*at),
+            _ => None,
+        }
+    }
+}
+
+/// Reads one config as this client receives it, on any core.
+///
+/// # Errors
+/// If the name is illegal or the log was not replayed yet.
+pub fn find(tables: &Tables, rules: &Rules, question: &ReadParams<'_>) -> Result<Found, Refused> {
+    let given = |part: Part<'_>| part.is_some_and(|part| !is_blank(part));
+    let asked = question.tag.filter(|_| given(question.tag));
+    let label = question.auto_tag.filter(|_| given(question.auto_tag));
+    validate::config::tag(asked)?;
+    let Some(entry) = entry(tables, rules, question.parts)? else {
+        return Ok(if asked.is_some() { Found::NoSuchTag } else { Found::Nothing });
+    };
+    let labels = Labels { client_ip: question.client_ip, tag: asked.or(label) };
+    let gray = entry.grays.iter().position(|gray| gray.rule().matches(labels));
+    Ok(match gray {
+        Some(at) => Found::Gray(entry, at),
+        None if asked.is_some() => Found::NoSuchTag,
+        None if entry.formal.is_some() => Found::Formal(entry),
+        None => Found::Nothing,
+    })
+}
+
+/// Reads one config with all its variants.
+///
+/// # Errors
+/// As [`find`].
+pub fn entry(
+    tables: &Tables,
+    rules: &Rules,
+    parts: [Part<'_>; 3],
+) -> Result<Option<Arc<Entry>>, Refused> {
+    let name = validate::config::named(parts, rules)?;
+    serving(tables)?;
+    Ok(tables.get(name))
+}
+
+/// Checks that the log was replayed. Before that, the answer "no such config" would be wrong and
+/// make clients delete their copies.
+///
+/// # Errors
+/// 503 until then.
+pub fn serving(tables: &Tables) -> Result<(), Refused> {
+    match tables.is_ready() {
+        true => Ok(()),
+        false => Err(Refused::busy("server is STARTING now, please try again later!")),
+    }
+}
+
+/// Maps an error from the replicated state to the kind of error that Nacos reports.
+pub fn refused(refused: crate::durable::answer::Refused) -> Refused {
+    let reason = match refused.code {
+        Code::GrayOverMaxVersion | Code::NamespaceAlreadyExist => Reason::Invalid,
+        Code::NamespaceNotExist => Reason::NotFound,
+        // A conflict, and all other exceptions of Nacos' storage.
+        _ => Reason::Failed,
+    };
+    Refused::new(reason, refused.code, refused.text)
+}

@@ -1,0 +1,165 @@
+//! The web console's pages. They are packed into the binary when it is built (`console/pack.rs`),
+//! and use the HTTP API like any other client.
+
+use bytes::Bytes;
+use flate2::read::GzDecoder;
+use nacre_transport::http1::StatusCode;
+use nacre_transport::http1::header::{self, HeaderName};
+use nacre_transport::http1::reply::{self, Reply};
+use std::io::Read;
+
+include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+
+/// What the pages may do: run our own scripts, talk to this server, and nothing else.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'; trusted-types 'none'";
+
+/// The names of the first page.
+const BEGINNINGS: [&str; 2] = ["", "index.html"];
+
+/// Folders of Nacos' other consoles. Bookmarks of them lead to the first page, since addresses in
+/// it are relative.
+const OTHERS: [&str; 2] = ["next", "legacy"];
+
+/// What a request tells about the browser.
+#[derive(Debug, Clone, Copy)]
+pub struct Browser<'a> {
+    pub accepts_gzip: bool,
+    /// `If-None-Match`.
+    pub known: Option<&'a str>,
+}
+
+/// The page at a path, for a port whose paths begin with `context_path`; `None` if it has none
+/// there.
+pub fn page(path: &str, context_path: &str, browser: Browser<'_>) -> Option<Reply> {
+    if path == "/" && !context_path.is_empty() || path == context_path && !path.is_empty() {
+        let folder = context_path.rsplit('/').next().unwrap_or_default();
+        return Some(moved(&format!("{folder}/")));
+    }
+    let rest = path.strip_prefix(context_path)?.strip_prefix('/')?;
+    if let Some(below) = OTHERS.iter().find_map(|other| rest.strip_prefix(other))
+        && matches!(below, "" | "/" | "/index.html")
+    {
+        return Some(moved(if below.is_empty() { "./" } else { "../" }));
+    }
+    if BEGINNINGS.contains(&rest) {
+        if browser.known == Some(TAG) {
+            return Some(kept(reply::text(StatusCode::NOT_MODIFIED, ""), "no-cache"));
+        }
+        let reply = and(file("index.html", browser)?, header::ETAG, TAG);
+        return Some(kept(reply, "no-cache"));
+    }
+    let name = rest.strip_prefix("ui/")?.strip_prefix(VERSION)?.strip_prefix('/')?;
+    Some(kept(file(name, browser)?, "public, max-age=31536000, immutable"))
+}
+
+/// A relative address, since a proxy may have put this server below another folder.
+fn moved(to: &str) -> Reply {
+    let mut reply = reply::text(StatusCode::FOUND, "");
+    if let Ok(to) = to.parse() {
+        reply.headers_mut().insert(header::LOCATION, to);
+    }
+    reply
+}
+
+fn file(name: &str, browser: Browser<'_>) -> Option<Reply> {
+    let (_, kind, packed) = PAGES.iter().find(|(known, ..)| *known == name)?;
+    if browser.accepts_gzip {
+        let reply = reply::with_type(StatusCode::OK, kind, Bytes::from_static(packed));
+        return Some(and(reply, header::CONTENT_ENCODING, "gzip"));
+    }
+    let mut plain = Vec::new();
+    GzDecoder::new(*packed).read_to_end(&mut plain).ok()?;
+    Some(reply::with_type(StatusCode::OK, kind, plain))
+}
+
+fn kept(reply: Reply, how: &'static str) -> Reply {
+    let reply = and(reply, header::CACHE_CONTROL, how);
+    let reply = and(reply, header::CONTENT_SECURITY_POLICY, POLICY);
+    let reply = and(reply, header::REFERRER_POLICY, "no-referrer");
+    let reply = and(reply, header::VARY, "accept-encoding");
+    and(reply, HeaderName::from_static("cross-origin-opener-policy"), "same-origin")
+}
+
+fn and(reply: Reply, name: HeaderName, value: &'static str) -> Reply {
+    reply::and(reply, name, value)
+}
+
+#[cfg(test)]
+mod join;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BROWSER: Browser<'_> = Browser { accepts_gzip: true, known: None };
+
+    fn header<'r>(reply: &'r Reply, name: &str) -> &'r str {
+        reply.headers().get(name).map_or("", |value| value.to_str().expect("a text"))
+    }
+
+    #[test]
+    fn where_the_pages_are() {
+        for (path, context_path, to) in [
+            ("/", "/nacos", "nacos/"),
+            ("/nacos", "/nacos", "nacos/"),
+            ("/a/b", "/a/b", "b/"),
+            ("/nacos/next", "/nacos", "./"),
+            ("/nacos/next/", "/nacos", "../"),
+            ("/next/index.html", "", "../"),
+            ("/legacy/", "", "../"),
+        ] {
+            let moved = page(path, context_path, BROWSER).expect(path);
+            assert_eq!((moved.status().as_u16(), header(&moved, "location")), (302, to), "{path}");
+        }
+        for (path, context_path) in
+            [("/nacos/", "/nacos"), ("/nacos/index.html", "/nacos"), ("/", "")]
+        {
+            let first = page(path, context_path, BROWSER).expect(path);
+            assert!(header(&first, "content-type").starts_with("text/html"), "{path}");
+            assert_eq!(header(&first, "content-encoding"), "gzip");
+        }
+        for path in [
+            "/nacos/v1/ns/instance",
+            "/nacos/serverlist",
+            "/nacos/nextdoor",
+            "/nacos/next/x",
+            "/nacos/ui/0/main.js",
+            "/x",
+            "",
+        ] {
+            assert!(page(path, "/nacos", BROWSER).is_none(), "{path}");
+        }
+    }
+
+    #[test]
+    fn what_a_browser_fetches_is_small() {
+        let fetched = ["index.html", "style.css", "console.js", "icon.svg"];
+        let is_fetched = |name: &str| fetched.contains(&name);
+        let sizes = PAGES.iter().filter(|(name, ..)| is_fetched(name)).map(|(.., it)| it.len());
+        assert_eq!(sizes.clone().count(), fetched.len());
+        let bytes: usize = sizes.sum();
+        assert!(bytes <= 80 * 1024, "{bytes} bytes, packed");
+    }
+
+    #[test]
+    fn every_file_that_the_first_page_names_is_there() {
+        let plain = Browser { accepts_gzip: false, ..BROWSER };
+        let first = file("index.html", plain).expect("the first page");
+        let text = String::from_utf8(first.body().bytes().to_vec()).expect("a text");
+        let named: Vec<&str> = text.split('"').filter(|part| part.starts_with("ui/")).collect();
+        assert_eq!(named.len(), 3, "{named:?}");
+        for name in named {
+            let found = page(&format!("/{name}"), "", BROWSER).expect(name);
+            assert!(header(&found, "cache-control").contains("immutable"), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_browser_that_knows_the_page_gets_no_copy() {
+        let again = Browser { known: Some(TAG), ..BROWSER };
+        let reply = page("/", "", again).expect("an answer");
+        assert_eq!(reply.status(), StatusCode::NOT_MODIFIED);
+    }
+}

@@ -1,0 +1,765 @@
+//! The HTTP API (`http-api.md`). Each request is matched to a route, authorized, and turned into a
+//! call to the core's shard; the response has the format of the API version.
+//!
+//! Order: path and method, compatibility switch, authorization, parameters, handler. The rules for
+//! services and instances are in `nacre_shards`, not here.
+
+mod address;
+mod audit;
+mod catalog;
+mod client;
+mod cluster;
+mod config;
+mod console_api;
+mod delivery;
+mod describe;
+mod domains;
+mod encoding;
+mod facts;
+mod identity;
+mod input;
+mod instance;
+mod loader;
+mod namespace;
+mod node;
+mod operator;
+pub mod ops;
+mod points;
+mod response;
+mod rights;
+pub mod route;
+mod service;
+mod service_detail;
+mod single_sign_on;
+mod sites;
+mod table;
+mod targets;
+
+use crate::console::{self, Browser};
+use bytes::Bytes;
+pub use config::archive;
+pub use console_api::Kept;
+pub use facts::{Facts, Ports, Switches};
+use http::request::Parts;
+use input::Input;
+use nacre_auth::Authenticator;
+use nacre_auth::ext_authz::Reach;
+use nacre_auth::token::Claims;
+use nacre_node::audit::{Request as AuditRequest, scope};
+use nacre_node::reactor::core_query::CoreQuery;
+use nacre_node::reactor::read_barrier::ReadBarrier;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::counter::Counter;
+use nacre_node::telemetry::health::{Probe, Shape};
+use nacre_node::telemetry::metrics;
+use nacre_proto::code::Code;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::heap;
+use nacre_shards::auth::{Action, Resource};
+use nacre_shards::config::table::Tables;
+use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::durable::naming::Mode;
+use nacre_shards::key::Core;
+use nacre_shards::limits::REFUSED_DELAY_MS;
+use nacre_shards::message::answer::{Answer, Reason, Refused};
+use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::inspection::{Inspection, InspectionReply};
+use nacre_shards::naming::view::{Filter, View};
+use nacre_transport::http1::body::{self, BodyRefusal, Room};
+use nacre_transport::http1::form::{self, Form};
+use nacre_transport::http1::reply::{self, Reply};
+use nacre_transport::http1::{Ends, Incoming, Method, Request, StatusCode, header, limits, pause};
+use route::{Found, Label, Route, Routes};
+use service_detail::ServiceForm;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Bytes of a request body. Plenty for names and metadata; Nacos' own limit.
+const FORM_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+/// Bytes of a body with a config's content: enough for the longest content in ASCII with every byte
+/// form-encoded, and the other parameters.
+const CONTENT_BYTES_MAX: usize = 33 * 1024 * 1024;
+
+/// Bytes of a long poll's body: 10,000 config names of typical length, form-encoded.
+const POLL_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// Seconds that the response to a long poll may take after the poll's own timeout.
+const POLL_SECONDS_BEYOND: u16 = 10;
+
+/// Delay of refusals after which some clients would retry at once.
+const REFUSED_DELAY: Duration = Duration::from_millis(REFUSED_DELAY_MS as u64);
+
+const X_FORWARDED_FOR: header::HeaderName = header::HeaderName::from_static("x-forwarded-for");
+const X_REAL_IP: header::HeaderName = header::HeaderName::from_static("x-real-ip");
+
+/// Headers which show that a proxy has forwarded the request.
+static FORWARDED: [header::HeaderName; 3] = [X_FORWARDED_FOR, X_REAL_IP, header::FORWARDED];
+
+/// The operation that a route leads to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Endpoint {
+    Health(Probe, Shape),
+    State,
+    /// Like `State`, without an envelope.
+    BareState,
+    Metrics,
+    /// Servers of the default product: this node, unless a list was set.
+    ServerList,
+    /// Servers of a product.
+    ProductList,
+    /// The same, for administrators of the list.
+    ProductServers,
+    ProductPut,
+    ProductTake,
+    /// Instances as Prometheus discovers them.
+    Targets(targets::Whose),
+    NamingHealth,
+    NamingMetrics,
+    InstanceRegister,
+    InstanceDeregister,
+    InstanceUpdate,
+    InstancePatch,
+    InstanceDetail,
+    InstanceList,
+    InstanceBeat,
+    /// v3: changes metadata if given; absent weight and enabled are set to their defaults.
+    InstancePartial,
+    /// Adds metadata keys to many instances, or removes them.
+    MetadataAdd,
+    MetadataRemove,
+    InstanceHealth,
+    HealthCheckers,
+    ClusterUpdate,
+    /// v3 client: register, or send a heartbeat without instance data.
+    InstanceClient,
+    /// v3 client: the hosts only.
+    HostList,
+    /// v3 administrator: includes disabled instances.
+    AllHosts,
+    ServiceCreate,
+    ServiceUpdate,
+    ServiceDelete,
+    ServiceDetail,
+    ServiceList,
+    CatalogServices,
+    CatalogService,
+    CatalogInstances,
+    /// v3's console: one page of a service's instances.
+    InstancePage,
+    SelectorTypes,
+    /// All service names, by namespace.
+    ServiceNames,
+    /// The same for nacos-coredns-plugin, and what it asks about each.
+    DomainNames,
+    DomainInstances,
+    Subscribers,
+    /// Which subscribers have the newest state.
+    Delivery,
+    /// All instances of a service with their health.
+    InstanceStatuses,
+    Client(client::Op),
+    Namespace(namespace::Op),
+    Config(config::Op),
+    ConsoleApi(console_api::Op),
+    Cluster(cluster::Op),
+    Loader(loader::Op),
+    Ops(ops::Op),
+    Switches,
+    SetSwitch,
+    Login,
+    SignOn(single_sign_on::Op),
+    FirstAdministrator,
+    Users,
+    UserList,
+    UserSearch,
+    Roles,
+    RoleList,
+    RoleSearch,
+    Permissions,
+    PermissionList,
+    /// The OpenAPI document.
+    OpenApi,
+    /// Not supported: a Nacos module that is off, or a path of another process.
+    Off(&'static str),
+}
+
+impl Endpoint {
+    /// Maximum size of a request body.
+    fn body_bytes_max(self) -> usize {
+        match self {
+            Endpoint::Config(op) if op.has_content() => CONTENT_BYTES_MAX,
+            Endpoint::Config(config::Op::Poll) => POLL_BYTES_MAX,
+            _ => FORM_BYTES_MAX,
+        }
+    }
+}
+
+/// Every route of the API, with the right it requires.
+pub fn rows() -> &'static [Route] {
+    table::ROWS
+}
+
+/// The index of a route in the table, which is one array.
+fn number_of(route: &'static Route) -> usize {
+    let bytes = std::ptr::from_ref(route).addr() - table::ROWS.as_ptr().addr();
+    bytes / size_of::<Route>()
+}
+
+/// The HTTP API of one core; cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Api {
+    facts: Arc<Facts>,
+    /// The tables that all cores read.
+    tables: Arc<Tables>,
+    routes: Rc<Routes>,
+    shard_client: ShardClient,
+    authenticator: Authenticator,
+    /// `None` on a standalone node.
+    read_barrier: Option<ReadBarrier>,
+    room: Room,
+    searches: config::Permits,
+    exports: config::Permits,
+    imports: config::Permits,
+    /// Whether it serves the console's own port.
+    is_console: bool,
+    /// What every path on its port starts with.
+    context_path: Rc<str>,
+    core_query: CoreQuery,
+    /// The metrics block that counts responses, and the clock that times them.
+    counted: (metrics::Core, Epoch),
+}
+
+impl Api {
+    /// Creates the API of one core, with that core's `shard_client` and `authenticator`.
+    ///
+    /// `counted` is the core's metrics block and clock.
+    pub fn new(
+        facts: Arc<Facts>,
+        tables: Arc<Tables>,
+        (shard_client, authenticator): (ShardClient, Authenticator),
+        counted: (metrics::Core, Epoch),
+    ) -> Self {
+        let routes = Rc::new(Routes::new(table::ROWS, &facts.context_path));
+        let core_query = CoreQuery::new(shard_client.clone(), facts.cores);
+        let context_path = (*facts.context_path).into();
+        Self {
+            facts,
+            tables,
+            routes,
+            shard_client,
+            authenticator,
+            read_barrier: None,
+            room: Room::new(limits::BODY_BYTES_CORE_MAX),
+            searches: config::Permits::of_searches(counted.0.clone()),
+            exports: config::Permits::of_exports(counted.0.clone()),
+            imports: config::Permits::of_imports(counted.0.clone()),
+            is_console: false,
+            context_path,
+            core_query,
+            counted,
+        }
+    }
+
+    /// Makes config reads wait for this barrier.
+    pub fn with_read_barrier(self, read_barrier: Option<ReadBarrier>) -> Self {
+        Self { read_barrier, ..self }
+    }
+
+    /// Answers a question that another node of the cluster asks. Empty: it is not understood.
+    pub async fn answer_node(&self, question: &[u8]) -> Bytes {
+        console_api::nodes::answer(self, question).await
+    }
+
+    /// Bytes of request bodies held now.
+    pub fn body_bytes(&self) -> usize {
+        self.room.taken()
+    }
+
+    /// Exports that are still being sent.
+    pub fn exports(&self) -> usize {
+        self.exports.taken()
+    }
+
+    /// Handles one request.
+    pub async fn answer(self: Rc<Self>, ends: Ends, request: Request) -> Reply {
+        let (counted, epoch) = &self.counted;
+        let begun_us = epoch.elapsed_us();
+        let (head, body) = request.into_parts();
+        let path = head.uri.path();
+        if let Err(reason) = sites::check(&head, self.facts.hosts.as_deref()) {
+            audit::deny_site(&self, &head, ends.peer.ip(), reason);
+            return response::secured(response::error(StatusCode::FORBIDDEN, reason, path), false);
+        }
+        if let Some(page) = self.page(&head) {
+            return page;
+        }
+        let mut number = usize::MAX;
+        let reply = match self.routes.find(&head.method, path) {
+            Found::Route(route) => {
+                number = number_of(route);
+                let reply = self.serve(route, ends, &head, body).await;
+                within_budget(reply, &head.method, route)
+            }
+            Found::OtherMethods(rows, at) => self.other_method(&head.method, path, rows, &at),
+            Found::Nothing => self.nothing_there(&head.method, path),
+        };
+        let reply = response::secured(reply, self.is_console);
+        let reply = reply::compressed(reply, text_of(&head, header::ACCEPT_ENCODING));
+        let took_us = epoch.elapsed_us().saturating_sub(begun_us);
+        counted.path(number, head.method.as_str(), reply.status().as_u16(), took_us);
+        reply
+    }
+
+    /// The console's page at this path, if there is one and the pages are on.
+    fn page(&self, head: &Parts) -> Option<Reply> {
+        if !self.facts.pages || ![Method::GET, Method::HEAD].contains(&head.method) {
+            return None;
+        }
+        let text = |name| text_of(head, name).unwrap_or_default();
+        let browser = Browser {
+            accepts_gzip: text(header::ACCEPT_ENCODING).contains("gzip"),
+            known: text_of(head, header::IF_NONE_MATCH),
+        };
+        console::page(head.uri.path(), &self.context_path, browser)
+    }
+
+    /// A copy for the console's own port: only the console's routes, below their own context path.
+    pub fn of_console(&self, context_path: &str) -> Self {
+        let routes = Rc::new(Routes::of_console(table::ROWS, context_path));
+        Self { routes, is_console: true, context_path: context_path.into(), ..self.clone() }
+    }
+
+    /// A response that the operator's switches impose on v1 paths.
+    fn revised(&self, head: &Parts) -> Option<Reply> {
+        if !self.is_naming_v1(head.uri.path()) {
+            return None;
+        }
+        let agent = text_of(head, header::USER_AGENT).unwrap_or_default();
+        let asked = (&head.method, head.uri.path(), head.uri.query());
+        operator::revised(&self.tables.switches().now(), asked, agent)
+    }
+
+    async fn serve(
+        &self,
+        route: &'static Route,
+        ends: Ends,
+        head: &Parts,
+        incoming: Incoming,
+    ) -> Reply {
+        if let Some(revised) = self.revised(head) {
+            return revised;
+        }
+        if let Some(gone) = self.switched_off(route, head.uri.path()) {
+            return gone;
+        }
+        if let Some(limited) = points::limited(self, route.endpoint).await {
+            return limited;
+        }
+        let version = route.version();
+        let bytes_max = route.endpoint.body_bytes_max();
+        let kept = match body::read_within(incoming, bytes_max, &self.room).await {
+            Ok(kept) => kept,
+            Err(refusal) => return response::refused(&of_body(refusal, bytes_max), version),
+        };
+        let content_type = text_of(head, header::CONTENT_TYPE).unwrap_or_default();
+        let mut files = Vec::new();
+        let body = encoding::unmarked_body(kept.bytes());
+        let parsed = parameters(head, route, content_type, &body, &mut files);
+        let form = match parsed {
+            Ok(form) => form,
+            Err(malformed) => {
+                return response::refused(&Refused::invalid(malformed.to_string()), version);
+            }
+        };
+        let mut input = Input {
+            form,
+            files,
+            body: &body,
+            version,
+            path: head.uri.path(),
+            patience: Some(&ends.patience),
+            source: source(ends.peer.ip().to_canonical(), head, &self.facts.trusted_proxies),
+            agent: text_of(head, header::USER_AGENT)
+                .or_else(|| head.headers.get("client-version")?.to_str().ok())
+                .unwrap_or_default(),
+            local: ends.local,
+            accept: text_of(head, header::ACCEPT),
+            method: head.method.clone(),
+            headers: &head.headers,
+            forwarded: FORWARDED.iter().any(|name| head.headers.contains_key(name)),
+            who: None,
+            reach: Reach::default(),
+        };
+        let mut allowed = rights::allowed(self, route, &input).await.map(|who| input.who = who);
+        if allowed.is_ok() && self.authenticator.ext_authz().is_some() {
+            let reach = Box::pin(rights::reach(self, route, &input)).await;
+            allowed = reach.map(|reach| input.reach = reach);
+        }
+        let audited = audit::request(self, (route, &input), ends.peer.ip(), allowed.err());
+        if let Err(denial) = allowed {
+            audited.inspect(|audited| audited.finish(denial.status()));
+            let is_poll = matches!(route.endpoint, Endpoint::Config(config::Op::Poll));
+            if is_poll || denial.status() == 503 {
+                // Some clients poll again at once (`http-api.md` 15.2).
+                pause(REFUSED_DELAY).await;
+            }
+            let denied = identity::denied(denial, head.uri.path());
+            self.watch(&input, &denied);
+            return denied;
+        }
+        self.carry_out(route, &input, audited).await
+    }
+
+    /// Handles a request that is allowed.
+    async fn carry_out(
+        &self,
+        route: &Route,
+        input: &Input<'_>,
+        audited: Option<Rc<AuditRequest>>,
+    ) -> Reply {
+        let reply = match scope(audited.clone(), pin!(self.call(route.endpoint, input))).await {
+            Ok(reply) => reply,
+            Err(refused) => {
+                if refused.reason == Reason::Busy {
+                    // As over gRPC: slows down clients that retry at once.
+                    pause(REFUSED_DELAY).await;
+                }
+                response::refused(&refused, input.version)
+            }
+        };
+        self.watch(input, &reply);
+        audited.inspect(|audited| audited.finish(reply.status().as_u16()));
+        reply
+    }
+
+    /// Writes a line to the log if the operator watches this client.
+    fn watch(&self, input: &Input<'_>, reply: &Reply) {
+        let watched = &self.facts.limits.watched;
+        if watched.has(|| Some(input.source)) {
+            let (what, named) =
+                (format_args!("{} {}", input.method, input.path), input.form.iter());
+            let now_ms = self.authenticator.now().unix_ms;
+            watched.request(input.source, what, named, reply.status().as_u16(), now_ms);
+        }
+    }
+
+    /// Handles frequent endpoints directly. The others are boxed, so that their state does not
+    /// enlarge every request's future, which is moved, and kept for as long as a poll is held.
+    async fn call(&self, endpoint: Endpoint, input: &Input<'_>) -> Result<Reply, Refused> {
+        match endpoint {
+            Endpoint::InstanceList => instance::list(self, input).await,
+            Endpoint::HostList => instance::hosts(self, input).await,
+            Endpoint::InstanceBeat => instance::beat(self, input).await,
+            Endpoint::Config(op) => config::answer(self, op, input).await,
+            rarer => input.tenant().scope(Box::pin(self.call_rarer(rarer, input)).as_mut()).await,
+        }
+    }
+
+    async fn call_rarer(&self, endpoint: Endpoint, input: &Input<'_>) -> Result<Reply, Refused> {
+        match endpoint {
+            Endpoint::Health(probe, shape) => Ok(node::health(&self.facts, probe, shape)),
+            Endpoint::State => Ok(node::state(&self.facts, &self.authenticator)),
+            Endpoint::BareState => Ok(node::bare_state(&self.facts, &self.authenticator)),
+            Endpoint::Metrics => Ok(node::metrics(&self.facts, input)),
+            Endpoint::ServerList => address::own(self, input).await,
+            Endpoint::ProductList => address::list(self, input).await,
+            Endpoint::ProductServers => address::shown(self, input).await,
+            Endpoint::ProductPut => address::put(self, input).await,
+            Endpoint::ProductTake => address::take_away(self, input).await,
+            Endpoint::Targets(whose) => targets::list(self, whose, input).await,
+            Endpoint::NamingHealth => Ok(node::naming_health(&self.facts)),
+            Endpoint::NamingMetrics => node::naming_metrics(self, input).await,
+            Endpoint::InstanceRegister => instance::register(self, input).await,
+            Endpoint::InstanceDeregister => instance::deregister(self, input).await,
+            Endpoint::InstanceUpdate => instance::update(self, input).await,
+            Endpoint::InstancePatch => instance::patch(self, input).await,
+            Endpoint::InstanceDetail => instance::detail(self, input).await,
+            Endpoint::InstanceList => instance::list(self, input).await,
+            Endpoint::InstanceBeat => instance::beat(self, input).await,
+            Endpoint::InstancePartial => instance::partial(self, input).await,
+            Endpoint::MetadataAdd => instance::change_many(self, input, Mode::Merge).await,
+            Endpoint::MetadataRemove => instance::change_many(self, input, Mode::Without).await,
+            Endpoint::InstanceHealth => instance::health(self, input).await,
+            Endpoint::HealthCheckers => Ok(service::checkers(input)),
+            Endpoint::ClusterUpdate => service::cluster(self, input).await,
+            Endpoint::InstanceClient => instance::client(self, input).await,
+            Endpoint::HostList => instance::hosts(self, input).await,
+            Endpoint::AllHosts => instance::all_hosts(self, input).await,
+            Endpoint::ServiceCreate => service::create(self, input).await,
+            Endpoint::ServiceUpdate => service::update(self, input).await,
+            Endpoint::ServiceDelete => service::delete(self, input).await,
+            Endpoint::ServiceDetail => service::detail(self, input).await,
+            Endpoint::ServiceList => service::list(self, input).await,
+            Endpoint::CatalogServices => catalog::services(self, input).await,
+            Endpoint::CatalogService => catalog::service(self, input).await,
+            Endpoint::CatalogInstances => catalog::instances(self, input).await,
+            Endpoint::InstancePage => catalog::instance_page(self, input).await,
+            Endpoint::SelectorTypes => Ok(service::selector_types(input)),
+            Endpoint::ServiceNames => client::names(self, input).await,
+            Endpoint::DomainNames => domains::names(self, input).await,
+            Endpoint::DomainInstances => domains::instances(self, input).await,
+            Endpoint::Subscribers => client::subscribers(self, input).await,
+            Endpoint::Delivery => delivery::of_service(self, input).await,
+            Endpoint::InstanceStatuses => client::statuses(self, input).await,
+            Endpoint::Client(op) => client::answer(self, op, input).await,
+            Endpoint::Namespace(op) => namespace::answer(self, op, input).await,
+            Endpoint::Config(op) => Box::pin(config::answer(self, op, input)).await,
+            Endpoint::ConsoleApi(op) => console_api::answer(self, op, input).await,
+            Endpoint::Cluster(op) => cluster::answer(self, op, input),
+            Endpoint::Loader(op) => loader::answer(self, op, input).await,
+            Endpoint::Ops(op) => ops::answer(self, op, input).await,
+            Endpoint::Switches => operator::switches(self, input),
+            Endpoint::SetSwitch => operator::set_switch(self, input).await,
+            Endpoint::Login => identity::login(self, input).await,
+            Endpoint::SignOn(op) => single_sign_on::answer(self, op, input).await,
+            Endpoint::FirstAdministrator => identity::first_administrator(self, input).await,
+            Endpoint::Users => identity::users(self, input).await,
+            Endpoint::UserList => identity::user_list(self, input),
+            Endpoint::UserSearch => identity::user_search(self, input),
+            Endpoint::Roles => identity::roles(self, input).await,
+            Endpoint::RoleList => identity::role_list(self, input),
+            Endpoint::RoleSearch => identity::role_search(self, input),
+            Endpoint::Permissions => identity::permissions(self, input).await,
+            Endpoint::PermissionList => identity::permission_list(self, input),
+            Endpoint::OpenApi => Ok(describe::answer(self)),
+            Endpoint::Off(why) => Err(off(why)),
+        }
+    }
+
+    /// Sends a call to this core's shard, which forwards it to the owner if necessary.
+    ///
+    /// Not an `async fn`: its future would hold the call until it is first polled.
+    fn ask(&self, call: Call) -> impl Future<Output = Result<Answer, Refused>> {
+        let asked = self.shard_client.ask(call);
+        async {
+            match asked.await {
+                Answer::Refused(refused) => Err(refused),
+                answer => Ok(answer),
+            }
+        }
+    }
+
+    /// The instances of a service: its state, and which of them the caller sees.
+    async fn instances(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), Refused> {
+        match self.ask(call).await? {
+            Answer::Instances { view, filter } => Ok((view, filter)),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// A service in one of its forms.
+    async fn service(&self, name: Name, form: ServiceForm) -> Result<Vec<u8>, Refused> {
+        match self.ask(Call::Service { name, with_instances: form.has_hosts() }).await? {
+            Answer::Service(service) => Ok(form.write(&service)),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Whether the sender of a request has a right to something that it does not name.
+    fn may(&self, input: &Input<'_>, action: Action, resource: &Resource<'_>) -> bool {
+        let has_right =
+            |who: &Rc<Claims>| self.authenticator.decide(&who.user, action, resource).is_ok();
+        input.reach.allows(action, resource) && input.who.as_ref().is_none_or(has_right)
+    }
+
+    /// Counts a response that was refused because the list is too long.
+    fn note_limit(&self) {
+        self.counted.0.inc(Counter::LimitListed);
+    }
+
+    /// Runs a read-only query on one core.
+    async fn look(&self, core: Core, look: Inspection) -> Result<InspectionReply, Refused> {
+        let seen = self.core_query.look(core, look).await;
+        seen.ok_or_else(|| Refused::busy("A core of this node does not answer."))
+    }
+
+    /// Sends a call that may have to be decided by the replicated log.
+    async fn decide(&self, call: Call) -> Result<(), Refused> {
+        match self.ask(call).await? {
+            Answer::Done | Answer::Proposed(Ok(Decision::Done { .. })) => Ok(()),
+            Answer::Proposed(Ok(Decision::Refused(refused))) => {
+                let is_full = refused.code == Code::OverThreshold;
+                let reason = if is_full { Reason::Busy } else { Reason::Invalid };
+                Err(Refused::new(reason, refused.code, refused.text))
+            }
+            Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence())),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn switched_off(&self, route: &Route, path: &str) -> Option<Reply> {
+        if matches!(route.endpoint, Endpoint::Targets(_)) && !self.facts.discovery {
+            // As in Nacos when that module is not loaded.
+            return Some(self.nothing_there(&Method::GET, path));
+        }
+        self.gone(route.label, path)
+    }
+
+    /// The response if the compatibility switch of this label is off.
+    fn gone(&self, label: Label, path: &str) -> Option<Reply> {
+        let on = match label {
+            Label::None => true,
+            Label::Open => self.facts.switches.client,
+            Label::Admin => self.facts.switches.admin,
+            Label::Console => self.facts.switches.console,
+            // Only nodes of older Nacos versions use these; a cluster has none.
+            Label::Inner => false,
+        };
+        const MESSAGE: &str = r#"{"code":40000,"message":"Current API will be deprecated, please use API(s) under /v3","data":null}"#;
+        (!on).then(|| response::error(StatusCode::GONE, MESSAGE, path))
+    }
+
+    fn is_naming_v1(&self, path: &str) -> bool {
+        let below = path.strip_prefix(&*self.facts.context_path);
+        !self.is_console && below.is_some_and(|below| below.starts_with("/v1/ns/"))
+    }
+
+    fn other_method(&self, method: &Method, path: &str, rows: &[Route], at: &[usize]) -> Reply {
+        let allow = route::allow(rows, at);
+        let allow = header::HeaderValue::from_str(&allow).expect("made of method names");
+        let mut reply = if method == Method::OPTIONS {
+            reply::text(StatusCode::OK, "")
+        } else if self.is_naming_v1(path) {
+            no_such_api(method, path)
+        } else {
+            let message = format!("Request method '{method}' is not supported.");
+            response::error(StatusCode::METHOD_NOT_ALLOWED, &message, path)
+        };
+        reply.headers_mut().insert(header::ALLOW, allow);
+        reply
+    }
+
+    fn nothing_there(&self, method: &Method, path: &str) -> Reply {
+        if self.is_naming_v1(path) {
+            return no_such_api(method, path);
+        }
+        if self.is_console {
+            let message = format!(
+                "there is no such path on the console's port, which has /v3/console and /v3/auth; \
+                 clients and administrators use port {}",
+                self.facts.ports.http
+            );
+            return response::error(StatusCode::NOT_FOUND, &message, path);
+        }
+        let message = format!(
+            "there is no such path; the HTTP API starts with {}/v1, /v2 or /v3, clients of 2.x and \
+             later use gRPC on port {}",
+            self.facts.context_path, self.facts.ports.grpc
+        );
+        response::error(StatusCode::NOT_FOUND, &message, path)
+    }
+}
+
+/// Nacos' text for unknown paths below `/v1/ns`.
+fn no_such_api(method: &Method, path: &str) -> Reply {
+    let text = format!("no such api:{method}:{}", response::echoed(path));
+    reply::text(StatusCode::NOT_IMPLEMENTED, text)
+}
+
+/// The result of a handler.
+type Outcome = Result<Reply, Refused>;
+
+/// The shard's answer has the wrong type for its call.
+fn unexpected(answer: &Answer) -> Refused {
+    debug_assert!(false, "{answer:?} is not an answer to this call");
+    Refused::new(Reason::Failed, Code::ServerError, "internal error: wrong type of answer")
+}
+
+/// The answer of another core has the wrong type for its query.
+fn strange() -> Refused {
+    Refused::new(Reason::Failed, Code::ServerError, "internal error: wrong type of answer")
+}
+
+fn off(why: &'static str) -> Refused {
+    Refused::new(Reason::NotOffered, Code::ApiFunctionDisabled, why)
+}
+
+/// A large response stays in memory until the client has read it.
+fn within_budget(reply: Reply, method: &Method, route: &Route) -> Reply {
+    let is_large = method == Method::GET && reply.body().bytes().len() > heap::UNCHECKED_BYTES;
+    if !is_large || matches!(route.endpoint, Endpoint::Metrics) || heap::admit(0) {
+        return reply;
+    }
+    let refused = Refused::busy("not enough memory for the response; retry later");
+    response::refused(&refused, route.version())
+}
+
+fn of_body(refusal: BodyRefusal, bytes_max: usize) -> Refused {
+    match refusal {
+        BodyRefusal::TooLong => {
+            let text = format!("the body is longer than {bytes_max} bytes");
+            Refused::new(Reason::TooLarge, Code::ParameterValidateError, text)
+        }
+        BodyRefusal::Broken => Refused::invalid("the body ended early"),
+        BodyRefusal::NoRoom => Refused::busy(
+            "not enough memory for the request body: too many bodies at once, or the memory budget is exhausted",
+        ),
+    }
+}
+
+fn text_of(head: &Parts, name: header::HeaderName) -> Option<&str> {
+    head.headers.get(name)?.to_str().ok()
+}
+
+/// Collects parameters from the path, then the query, then a urlencoded or multipart body. A
+/// declared charset is ignored: real clients send UTF-8 whatever they declare (`http-api.md` 1.6).
+fn parameters<'a>(
+    head: &'a Parts,
+    route: &Route,
+    content_type: &str,
+    body: &'a bytes::Bytes,
+    files: &mut Vec<form::Part>,
+) -> Result<Form<'a>, form::Malformed> {
+    let mut form = Form::default();
+    for (name, text) in route.named(head.uri.path()) {
+        let text = form::decode_path(text.as_bytes());
+        form.push(name.into(), text.map_err(|fault| form::Malformed::of(name, fault))?)?;
+    }
+    form.add(head.uri.query().unwrap_or_default().as_bytes())?;
+    let kind = content_type.split(';').next().unwrap_or_default().trim();
+    if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
+        // A form saved in a file ends with a line break, which is removed. In a config's content it
+        // may belong to the text, so it stays.
+        let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
+        let end = match route.endpoint {
+            Endpoint::Config(op) if op.has_content() => body.len(),
+            _ => body.iter().rposition(|byte| !line_end(byte)).map_or(0, |last| last + 1),
+        };
+        form.add(&body[..end])?;
+    } else if let Some(boundary) = form::boundary(content_type) {
+        for part in form::parts(body, boundary)? {
+            if part.file_name.is_some() {
+                files.push(part);
+                continue;
+            }
+            let text = form::plain(&part.content);
+            let text = text.map_err(|fault| form::Malformed::of(&part.name, fault))?.to_owned();
+            form.push(part.name.into(), text.into())?;
+        }
+    }
+    Ok(form)
+}
+
+/// The client's address. Forwarded addresses are only accepted from trusted proxies, each of which
+/// confirms the one before it: the client is the last address that is not a trusted proxy.
+fn source(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAddr {
+    if !trusted.contains(&peer) {
+        return peer;
+    }
+    let forwarded = head.headers.get_all(X_FORWARDED_FOR).iter();
+    let forwarded: Vec<IpAddr> = forwarded
+        .filter_map(|value| value.to_str().ok())
+        .flat_map(|value| value.split(','))
+        .map_while(|address| address.trim().parse().ok())
+        .collect();
+    let stranger = forwarded.iter().rev().find(|address| !trusted.contains(address));
+    let real = || head.headers.get(X_REAL_IP)?.to_str().ok()?.trim().parse().ok();
+    stranger.copied().or_else(real).unwrap_or(peer)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,323 @@
+//! The address server (`http-api.md` 10.3): the servers of a product as text, one `ip:port` per
+//! line. In Nacos it is a separate process; here every node serves it from the registry. A list is
+//! the persistent service `nacos.as.<product>`, and the list's clusters are the service's clusters.
+//!
+//! Reading needs no right, because clients fetch the list before they log in; changing it does.
+//! `/serverlist` returns this node if no list was set. Below the context path, an unknown list
+//! gives the same 404 as any unknown path, as on a Nacos server without that module.
+
+use super::input::Input;
+use super::{Api, Outcome, Refused, cluster, response};
+use nacre_proto::code::Code;
+use nacre_proto::naming::Instance;
+use nacre_proto::text::Pairs;
+use nacre_shards::key::PUBLIC;
+use nacre_shards::message::answer::Reason;
+use nacre_shards::message::call::{Address, Call, Cluster, Name, Needs, Settings};
+use nacre_transport::http1::StatusCode;
+use nacre_transport::http1::reply::{self, Reply};
+use serde::Deserialize;
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+/// The default product, and its service.
+const PRODUCT: &str = "nacos";
+const PRODUCT_SERVICE: &str = "nacos.as.default";
+
+/// The default cluster.
+const CLUSTER: &str = "serverlist";
+
+/// The port of an address without one.
+const PORT: u16 = 8_848;
+
+/// Addresses that one request may add or remove: more than any list has. Each is written to disk
+/// before the next.
+const ADDRESSES_MAX: usize = 256;
+
+/// The servers in a list are not health-checked.
+const UNCHECKED: &str = r#"{"type":"NONE"}"#;
+
+/// The port for health checks, which are off here: Nacos' default.
+const CHECK_PORT: i64 = 80;
+
+/// The list that a request concerns.
+#[derive(Debug, Clone, Copy)]
+struct Place<'a> {
+    product: &'a str,
+    cluster: &'a str,
+}
+
+impl<'a> Place<'a> {
+    fn of(input: &'a Input<'_>) -> Self {
+        Self {
+            product: input.get("product").unwrap_or(PRODUCT),
+            cluster: input.get("cluster").unwrap_or(CLUSTER),
+        }
+    }
+
+    /// The service that stores the list.
+    fn service(self) -> Name {
+        let service = match self.product {
+            PRODUCT => PRODUCT_SERVICE.to_owned(),
+            product => format!("nacos.as.{product}"),
+        };
+        Name { namespace: String::new(), group: String::new(), service }
+    }
+
+    fn no_product(self) -> Refused {
+        let text = format!("product={} not found.", response::echoed(self.product));
+        Refused::new(Reason::NotFound, Code::ResourceNotFound, text)
+    }
+
+    /// The servers as text, or an error if there are none.
+    fn shown(self, found: Found) -> Outcome {
+        match found {
+            Found::Servers(servers) => Ok(reply::text(StatusCode::OK, servers)),
+            Found::NoProduct => Err(self.no_product()),
+            Found::NoCluster => {
+                let (product, cluster) =
+                    (response::echoed(self.product), response::echoed(self.cluster));
+                let text = format!("product={product},cluster={cluster} not found.");
+                Err(Refused::new(Reason::NotFound, Code::ResourceNotFound, text))
+            }
+        }
+    }
+}
+
+/// Result of looking up a list.
+#[derive(Debug, PartialEq, Eq)]
+enum Found {
+    /// One line per server; empty if all were removed.
+    Servers(String),
+    NoProduct,
+    NoCluster,
+}
+
+/// The name does not exist, or is not a valid name.
+fn is_unknown(refused: &Refused) -> bool {
+    matches!(refused.reason, Reason::Invalid | Reason::NotFound)
+}
+
+/// The fields of an instance that are needed.
+#[derive(Debug, Deserialize)]
+struct Server<'a> {
+    #[serde(borrow)]
+    ip: Cow<'a, str>,
+    port: u16,
+}
+
+/// `/{product}/{cluster}`, any method.
+pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
+    let place = Place::of(input);
+    match listed(api, place).await? {
+        Found::NoProduct if is_below(api, input) => {
+            Ok(api.nothing_there(&input.method, input.path))
+        }
+        found => place.shown(found),
+    }
+}
+
+/// Whether the product is the context path, below which there are other paths.
+fn is_below(api: &Api, input: &Input<'_>) -> bool {
+    let below = input.path.strip_prefix(&*api.facts.context_path);
+    !api.facts.context_path.is_empty() && below.is_some_and(|below| below.starts_with('/'))
+}
+
+/// `/serverlist`: the list of the default product and cluster, or else the members of this node's
+/// cluster.
+pub(super) async fn own(api: &Api, input: &Input<'_>) -> Outcome {
+    let servers = match listed(api, Place { product: PRODUCT, cluster: CLUSTER }).await? {
+        Found::Servers(servers) if !servers.is_empty() => servers,
+        _ => cluster::addresses(api, input).into_iter().map(|address| address + "\n").collect(),
+    };
+    Ok(reply::text(StatusCode::OK, servers))
+}
+
+/// GET of `/v1/as/nodes`, which Nacos does not have: the current list, for administrators.
+pub(super) async fn shown(api: &Api, input: &Input<'_>) -> Outcome {
+    let place = Place::of(input);
+    place.shown(listed(api, place).await?)
+}
+
+/// Looks up a list. Invalid names count as unknown.
+async fn listed(api: &Api, place: Place<'_>) -> Result<Found, Refused> {
+    let (name, clusters) = (place.service(), place.cluster.to_owned());
+    let (needs, poller) = (Needs::Cluster, None);
+    let call = Call::List { name, clusters, healthy_only: false, needs, poller };
+    // A comma would separate several clusters.
+    let asked = match place.cluster.contains(',') {
+        true => Err(Refused::invalid("not a valid cluster name")),
+        false => api.instances(call).await,
+    };
+    let json = match asked {
+        Ok((view, filter)) => view.hosts_body(&filter, false),
+        Err(refused) if !is_unknown(&refused) => return Err(refused),
+        Err(_) if is_there(api, place).await? => return Ok(Found::NoCluster),
+        Err(_) => return Ok(Found::NoProduct),
+    };
+    let servers: Vec<Server<'_>> = serde_json::from_slice(&json).map_err(|_| {
+        Refused::new(Reason::Failed, Code::ServerError, "an instance has no address")
+    })?;
+    let line = |Server { ip, port }: &Server<'_>| match ip.contains(':') && !ip.starts_with('[') {
+        true => format!("[{ip}]:{port}\n"),
+        false => format!("{ip}:{port}\n"),
+    };
+    Ok(Found::Servers(servers.iter().map(line).collect()))
+}
+
+/// Whether a list was ever set for this product.
+async fn is_there(api: &Api, place: Place<'_>) -> Result<bool, Refused> {
+    let call = Call::Service { name: place.service(), with_instances: false };
+    match api.ask(call).await {
+        Ok(_) => Ok(true),
+        Err(refused) if is_unknown(&refused) => Ok(false),
+        Err(refused) => Err(refused),
+    }
+}
+
+/// POST of `/v1/as/nodes`.
+pub(super) async fn put(api: &Api, input: &Input<'_>) -> Outcome {
+    let place = Place::of(input);
+    let addresses = match addresses(input)? {
+        Ok(addresses) => addresses,
+        Err(reply) => return Ok(reply),
+    };
+    // Checked before the service is created: no instance could have this cluster name.
+    if !place.cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+        let cluster = response::echoed(place.cluster);
+        let text = format!(
+            "Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: {cluster})"
+        );
+        return Err(Refused::invalid(text));
+    }
+    if !matches!(listed(api, place).await?, Found::Servers(_)) {
+        prepare(api, place).await?;
+    }
+    for (ip, port) in &addresses {
+        let texts = [("app", place.product), ("tenant", PUBLIC)];
+        let texts = texts.map(|(key, text)| (key.into(), text.to_owned().into()));
+        let instance = Instance {
+            ip: Some(ip.to_string().into()),
+            port: i64::from(*port),
+            weight: 1.0,
+            healthy: true,
+            enabled: true,
+            ephemeral: false,
+            cluster_name: Some(place.cluster.to_owned().into()),
+            metadata: Pairs(texts.into()),
+            ..Instance::default()
+        };
+        api.decide(Call::Register { name: place.service(), instance }).await?;
+    }
+    let Place { product, cluster } = place;
+    let size = addresses.len();
+    let text = format!("product={product},cluster={cluster}; put success with size={size}");
+    Ok(reply::text(StatusCode::OK, text))
+}
+
+/// Creates the service of a list and its cluster, without health checks.
+async fn prepare(api: &Api, place: Place<'_>) -> Result<(), Refused> {
+    let (name, settings) = (place.service(), Settings::default());
+    match api.decide(Call::Create { name, settings, ephemeral: false }).await {
+        Err(refused) if refused.code != Code::ServiceAlreadyExist => return Err(refused),
+        _ => {}
+    }
+    let cluster = Cluster {
+        name: place.cluster.to_owned(),
+        check_port: CHECK_PORT,
+        use_instance_port: true,
+        checker: UNCHECKED.to_owned(),
+        metadata: String::new(),
+    };
+    api.decide(Call::SetCluster { name: place.service(), cluster }).await
+}
+
+/// DELETE of `/v1/as/nodes`.
+pub(super) async fn take_away(api: &Api, input: &Input<'_>) -> Outcome {
+    let place = Place::of(input);
+    if input.form.get("ips").is_some() && !is_there(api, place).await? {
+        return Err(place.no_product());
+    }
+    let addresses = match addresses(input)? {
+        Ok(addresses) => addresses,
+        Err(reply) => return Ok(reply),
+    };
+    for (ip, port) in addresses {
+        let (ip, port, cluster) = (ip.to_string(), i64::from(port), place.cluster.to_owned());
+        let address = Address { ip, port, cluster };
+        api.decide(Call::Deregister { name: place.service(), address, ephemeral: false }).await?;
+    }
+    let Place { product, cluster } = place;
+    let text = format!("product={product}, cluster={cluster} delete success.");
+    Ok(reply::text(StatusCode::OK, text))
+}
+
+/// Parses `ips`. If it is blank, Nacos creates an empty list on POST and refuses a DELETE; here
+/// both are refused.
+///
+/// # Errors
+/// It is blank, too long, or contains something that is not an address. If the parameter is
+/// missing, the inner error is the response of Nacos' web framework.
+fn addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, Refused> {
+    let Some(text) = input.form.get("ips") else {
+        const MESSAGE: &str =
+            "Required request parameter 'ips' for method parameter type String is not present";
+        return Ok(Err(response::error(StatusCode::BAD_REQUEST, MESSAGE, input.path)));
+    };
+    if text.trim().is_empty() {
+        return Err(Refused::invalid("ips must not be empty."));
+    }
+    if text.split(',').count() > ADDRESSES_MAX {
+        return Err(Refused::invalid(format!("more than {ADDRESSES_MAX} ips")));
+    }
+    let (mut addresses, mut illegal) = (Vec::new(), Vec::new());
+    for text in text.split(',') {
+        match address(text.trim()) {
+            Some(address) => addresses.push(address),
+            None => illegal.push(text),
+        }
+    }
+    if illegal.is_empty() {
+        return Ok(Ok(addresses));
+    }
+    let illegal = illegal.join(",");
+    Err(Refused::invalid(format!("illegal ip: {}", response::echoed(&illegal))))
+}
+
+/// Parses an address with or without a port; IPv6 with a port needs brackets.
+fn address(text: &str) -> Option<(IpAddr, u16)> {
+    let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
+    if let Ok(ip) = bare.parse() {
+        return Some((ip, PORT));
+    }
+    let address: std::net::SocketAddr = text.parse().ok()?;
+    (address.port() > 0).then(|| (address.ip(), address.port()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_have_ports_or_take_the_usual_one() {
+        for (text, shown) in [
+            ("10.0.0.1", Some("10.0.0.1:8848")),
+            ("10.0.0.1:1", Some("10.0.0.1:1")),
+            ("fe80::1", Some("[fe80::1]:8848")),
+            ("[fe80::1]", Some("[fe80::1]:8848")),
+            ("[fe80::1]:80", Some("[fe80::1]:80")),
+            ("", None),
+            ("10.0.0.1:", None),
+            ("10.0.0.1:0", None),
+            ("10.0.0.1:65536", None),
+            ("10.0.0.256", None),
+            ("10.0.0", None),
+            ("[10.0.0.1", None),
+            ("shop.example", None),
+            ("10.0.0.1 10.0.0.2", None),
+        ] {
+            let address = address(text).map(|(ip, port)| std::net::SocketAddr::new(ip, port));
+            assert_eq!(address.map(|address| address.to_string()).as_deref(), shown, "{text}");
+        }
+    }
+}

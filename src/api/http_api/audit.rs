@@ -1,0 +1,101 @@
+//! Audit records of HTTP requests that write.
+
+use super::config::Op;
+use super::input::Input;
+use super::route::{Action, Found, Route};
+use super::{Api, Endpoint, X_FORWARDED_FOR, X_REAL_IP, loader, rights};
+use http::request::Parts;
+use nacre_node::audit::{self, Request, Source};
+use nacre_shards::auth::Denial;
+use nacre_transport::http1::Method;
+use nacre_transport::http1::header::HeaderMap;
+use std::net::IpAddr;
+use std::rc::Rc;
+
+/// What a request may change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Effect {
+    Read,
+    /// Never submits a command.
+    Heartbeat,
+    /// Usually changes nothing durable: a registration, or a login that may create its user.
+    MaybeDurable,
+    Durable,
+}
+
+fn effect(route: &Route, method: &Method) -> Effect {
+    use loader::Op::{ReloadClient, ReloadCurrent, SmartReload};
+    match route.endpoint {
+        Endpoint::InstanceBeat => Effect::Heartbeat,
+        Endpoint::InstanceRegister | Endpoint::InstanceDeregister | Endpoint::InstanceClient => {
+            Effect::MaybeDurable
+        }
+        Endpoint::Login | Endpoint::SignOn(_) => Effect::MaybeDurable,
+        // The v2 routes use GET.
+        Endpoint::Loader(ReloadClient | ReloadCurrent | SmartReload) => Effect::Durable,
+        Endpoint::FirstAdministrator => Effect::Durable,
+        Endpoint::Config(Op::Poll | Op::Review) => Effect::Read,
+        _ if [Method::GET, Method::HEAD].contains(method)
+            || matches!(route.access, Some((Action::Read, _)))
+            || rights::is_free(route, method) =>
+        {
+            Effect::Read
+        }
+        _ => Effect::Durable,
+    }
+}
+
+/// The audited request, after authorization. `None` if there is nothing to record.
+pub(super) fn request(
+    api: &Api,
+    (route, input): (&Route, &Input<'_>),
+    peer: IpAddr,
+    denial: Option<Denial>,
+) -> Option<Rc<Request>> {
+    let effect = audit::is_on().then(|| effect(route, &input.method))?;
+    if effect == Effect::Read || effect == Effect::Heartbeat && denial.is_none() {
+        return None;
+    }
+    let user = match (&input.who, denial) {
+        (Some(claims), _) => claims.user.name.to_string(),
+        (None, Some(denial)) => api.authenticator.denied_user(&input.credentials(), denial),
+        (None, None) => String::new(),
+    };
+    let request = Request::new(
+        source(api, route, (&input.method, input.headers), peer, input.source),
+        effect == Effect::Durable,
+    );
+    request.set_named(audit::shown(input.form.iter()));
+    request.set_authorization(&user, &rights::resource(route, input), denial);
+    Some(request)
+}
+
+/// Records a write that is denied before it is routed, because of its host or origin.
+pub(super) fn deny_site(api: &Api, head: &Parts, peer: IpAddr, reason: &str) {
+    if audit::is_on()
+        && let Found::Route(route) = api.routes.find(&head.method, head.uri.path())
+        && effect(route, &head.method) != Effect::Read
+    {
+        let from = super::source(peer.to_canonical(), head, &api.facts.trusted_proxies);
+        let source = source(api, route, (&head.method, &head.headers), peer, from);
+        Request::new(source, true).finish_with_reason(403, reason);
+    }
+}
+
+fn source(
+    api: &Api,
+    route: &Route,
+    (method, headers): (&Method, &HeaderMap),
+    peer: IpAddr,
+    from: IpAddr,
+) -> Source {
+    let claimed = headers.get(X_FORWARDED_FOR).or_else(|| headers.get(X_REAL_IP));
+    let claimed = claimed.map(|value| String::from_utf8_lossy(value.as_bytes()));
+    Source {
+        api: if api.is_console { "console" } else { "http" },
+        what: format!("{method} {}", route.path),
+        peer: peer.to_canonical().to_string(),
+        from: from.to_string(),
+        client_ip: claimed.unwrap_or_default().into_owned(),
+    }
+}

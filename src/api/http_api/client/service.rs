@@ -1,0 +1,260 @@
+//! Clients of a service, and lists of service names.
+
+use super::find::{self, address_text};
+use super::{Refused, within};
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{Api, Outcome, identity, strange};
+use nacre_proto::json;
+use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::key::{Core, DEFAULT_GROUP, PUBLIC, ServiceKey};
+use nacre_shards::limits::INSPECTION_ROWS_MAX;
+use nacre_shards::message::answer::Reason;
+use nacre_shards::message::call::{Call, Name, Needs};
+use nacre_shards::message::inspection::clients::{
+    Client, Cursor, FollowerFilter, FollowerRow, PublisherRow,
+};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, Wanted};
+use nacre_shards::validate::call::key_of;
+use nacre_transport::http1::{StatusCode, reply};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The filter of `publishers` and `followers`.
+struct Narrow<'a> {
+    ip: Option<&'a str>,
+    port: Option<i64>,
+}
+
+impl<'a> Narrow<'a> {
+    fn of(input: &'a Input<'_>) -> Result<Self, Refused> {
+        let port = input.get("port").map(|_| input.required_whole("port")).transpose()?;
+        // Only validated: the service name already decides the kind.
+        input.flag("ephemeral")?;
+        Ok(Self { ip: input.get("ip").map(str::trim), port })
+    }
+
+    fn is_it(&self, ip: &str, port: i64) -> bool {
+        self.ip.is_none_or(|wanted| wanted == ip) && self.port.is_none_or(|wanted| wanted == port)
+    }
+}
+
+pub(super) fn key(api: &Api, input: &Input<'_>) -> Result<ServiceKey, Refused> {
+    key_of(&input.name()?, api.facts.config.param_check)
+}
+
+pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+    let (key, narrow) = (key(api, input)?, Narrow::of(input)?);
+    let core = api.core_query.map().owner(&key).0;
+    let mut rows: Vec<PublisherRow> = Vec::new();
+    let mut at = Some(Cursor::default());
+    while let Some(cursor) = at {
+        let look = Inspection::Publishers { service: key.clone(), at: cursor };
+        let InspectionReply::Publishers { rows: more, next } = api.look(core, look).await? else {
+            return Err(strange());
+        };
+        rows.extend(more.into_iter().filter(|row| narrow.is_it(&row.ip, row.port.into())));
+        within(api, rows.len())?;
+        at = next;
+    }
+    let mut conns: Vec<_> = rows
+        .iter()
+        .filter_map(|row| match row.client {
+            Client::Connection(conn) => Some(conn),
+            Client::Beats | Client::Logged => None,
+        })
+        .collect();
+    conns.dedup();
+    let ids = find::ids(api, &conns).await?;
+    let row = |row: &PublisherRow| {
+        let id = match row.client {
+            Client::Connection(conn) => {
+                ids.get(&conn).map(|(id, _)| id.clone()).unwrap_or_default()
+            }
+            Client::Beats => format!("{}:{}#true", row.ip, row.port),
+            Client::Logged => format!("{}:{}#false", row.ip, row.port),
+        };
+        let cluster = if input.version == Version::V3 { "clusterName" } else { "cluster" };
+        // Blank if the connection closed between the two queries.
+        let here = !id.is_empty();
+        here.then(
+            || json!({ "clientId": id, "ip": row.ip, "port": row.port, cluster: row.cluster }),
+        )
+    };
+    Ok(rows.iter().filter_map(row).collect())
+}
+
+pub async fn followers(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+    let (key, narrow) = (key(api, input)?, Narrow::of(input)?);
+    let mut all = Vec::new();
+    for core in api.core_query.cores() {
+        let mut at = Some(Cursor::default());
+        while let Some(cursor) = at {
+            let which = FollowerFilter::One(key.clone());
+            let (rows, next) = look_at(api, core, which, cursor, INSPECTION_ROWS_MAX).await?;
+            let wanted = rows.into_iter().filter(|row| narrow.is_it(&row.ip, row.port.into()));
+            all.extend(wanted.map(|row| match input.version {
+                Version::V3 => json!({
+                    "clientId": row.id,
+                    "appName": row.app,
+                    "agent": row.agent,
+                    "address": address_text(&row),
+                }),
+                Version::V1 | Version::V2 => {
+                    json!({ "clientId": row.id, "ip": row.ip, "port": row.port })
+                }
+            }));
+            within(api, all.len())?;
+            at = next;
+        }
+    }
+    Ok(all.into())
+}
+
+pub(super) async fn look_at(
+    api: &Api,
+    core: Core,
+    which: FollowerFilter,
+    at: Cursor,
+    rows: usize,
+) -> Result<(Vec<FollowerRow>, Option<Cursor>), Refused> {
+    match api.look(core, Inspection::Followers { which, at, rows }).await? {
+        InspectionReply::Followers { rows, next } => Ok((rows, next)),
+        _ => Err(strange()),
+    }
+}
+
+/// `service/names`: the listed services of one or all namespaces whose grouped name matches.
+pub async fn names(api: &Api, input: &Input<'_>) -> Outcome {
+    let found = readable_services(api, input, input.get("expr").unwrap_or_default()).await?;
+    let count: usize = found.values().map(Vec::len).sum();
+    let grouped = |keys: &Vec<ServiceKey>| -> Vec<String> {
+        keys.iter().map(|key| key.grouped().to_owned()).collect()
+    };
+    let mut found: BTreeMap<&str, Vec<String>> =
+        found.iter().map(|(namespace, keys)| (&**namespace, grouped(keys))).collect();
+    if let Some(namespace) = input.get("namespaceId") {
+        found.entry(namespace).or_default();
+    }
+    let shown = json!({ "META-INF/services": found, "count": count });
+    Ok(reply::json(StatusCode::OK, shown.to_string()))
+}
+
+/// The services that the user may read and that an expression matches, by namespace; those of the
+/// parameter `namespaceId`, if it is there.
+pub async fn readable_services(
+    api: &Api,
+    input: &Input<'_>,
+    expression: &str,
+) -> Result<BTreeMap<String, Vec<ServiceKey>>, Refused> {
+    let _walking = api.searches.enter()?;
+    let namespace = input.get("namespaceId");
+    let mut found: BTreeMap<String, Vec<ServiceKey>> = BTreeMap::new();
+    let mut count = 0;
+    for core in api.core_query.cores() {
+        let mut from = Some(0);
+        while let Some(slot) = from {
+            let namespace = namespace.map(str::to_owned);
+            let wanted = Wanted { namespace, rows: INSPECTION_ROWS_MAX, ..Wanted::default() };
+            let look = Inspection::Services { from: slot, wanted };
+            let InspectionReply::Services { rows, next } = api.look(core, look).await? else {
+                return Err(strange());
+            };
+            for row in rows.iter().filter(|row| row.listed) {
+                let key = &row.service;
+                if matches(expression, key.grouped())
+                    && may_read(api, input, (key.namespace(), key.group(), key.service()))
+                {
+                    let names = found.entry(row.service.namespace().to_owned()).or_default();
+                    names.push(row.service.clone());
+                    count += 1;
+                }
+            }
+            within(api, count)?;
+            from = next;
+        }
+    }
+    found.values_mut().for_each(|names| names.sort_unstable());
+    Ok(found)
+}
+
+/// Whether the user may read a service; a blank part stands for all.
+pub(super) fn may_read(
+    api: &Api,
+    input: &Input<'_>,
+    (namespace, group, name): (&str, &str, &str),
+) -> bool {
+    api.may(input, Action::Read, &Resource::Item { namespace, group, kind: Kind::Naming, name })
+}
+
+/// Whether a name contains the parts of an expression, separated by `.*`, in this order. Nacos
+/// compiles a regular expression here, with which a client could cause any amount of work.
+fn matches(expression: &str, name: &str) -> bool {
+    let mut rest = name;
+    for piece in expression.split(".*").filter(|piece| !piece.is_empty()) {
+        let Some(at) = rest.find(piece) else { return false };
+        rest = &rest[at + piece.len()..];
+    }
+    true
+}
+
+/// `instance/statuses`: all instances of a service with their health, as `ip:port_true`.
+pub async fn statuses(api: &Api, input: &Input<'_>) -> Outcome {
+    let key = input.required("key")?;
+    let (namespace, grouped) = key.split_once("##").unwrap_or((PUBLIC, key));
+    let (group, service) = grouped.split_once("@@").unwrap_or(("", grouped));
+    let judged = if group.is_empty() { DEFAULT_GROUP } else { group };
+    // The route's own check uses other parameters, which this path does not have.
+    if !may_read(api, input, (namespace, judged, service)) {
+        return Ok(identity::denied(Denial::Forbidden, input.path));
+    }
+    let name = Name {
+        namespace: namespace.to_owned(),
+        group: group.to_owned(),
+        service: service.to_owned(),
+    };
+    let call = Call::List {
+        name,
+        clusters: String::new(),
+        healthy_only: false,
+        needs: Needs::Service,
+        poller: None,
+    };
+    let hosts = match api.instances(call).await {
+        Ok((view, filter)) => view.hosts_body(&filter, false),
+        // An unknown service has no instances.
+        Err(refused) if refused.reason == Reason::NotFound => bytes::Bytes::from_static(b"[]"),
+        Err(refused) => return Err(refused),
+    };
+    let hosts: Vec<Value> = serde_json::from_slice(&hosts).map_err(|_| strange())?;
+    let mut out = b"{\"ips\":[".to_vec();
+    for (at, host) in hosts.iter().enumerate() {
+        if at > 0 {
+            out.push(b',');
+        }
+        let ip = host["ip"].as_str().unwrap_or_default();
+        json::write_string(&mut out, &format!("{ip}:{}_{}", host["port"], host["healthy"]));
+    }
+    out.extend_from_slice(b"]}");
+    Ok(reply::json(StatusCode::OK, out))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expressions_are_pieces_in_their_order() {
+        for (expression, name, is_match) in [
+            ("", "G@@a", true),
+            ("a", "G@@bar", true),
+            ("x", "G@@bar", false),
+            ("b.*r", "G@@bar", true),
+            ("r.*b", "G@@bar", false),
+            (".*bar.*", "G@@bar", true),
+            ("G@@.*bar", "G@@foobar", true),
+        ] {
+            assert_eq!(matches(expression, name), is_match, "{expression} {name}");
+        }
+    }
+}

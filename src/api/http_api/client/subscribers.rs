@@ -1,0 +1,231 @@
+//! The subscribers of a service in pages: `service/subscribers`. Each node knows its own.
+
+use super::find::address_text;
+use super::service::{key, look_at, may_read};
+use crate::http_api::console_api::nodes::{Name, Question, ask_one};
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{Api, Outcome, Refused, response, strange};
+use nacre_node::telemetry::members::Standing;
+use nacre_shards::key::{Core, ServiceKey};
+use nacre_shards::limits::INSPECTION_ROWS_MAX;
+use nacre_shards::message::inspection::clients::{Cursor, FollowerFilter, FollowerRow};
+use nacre_shards::message::inspection::{Inspection, InspectionReply};
+use nacre_transport::http1::{StatusCode, reply};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::HashSet;
+
+/// Maximum subscribers of one page; also v1's default.
+const PAGE_SIZE_MAX: i64 = 1_000;
+
+/// Subscribers that are merged before a page is shown, which takes some tens of milliseconds. With
+/// more of them, connections of the same client are listed separately.
+const MERGED_MAX: u64 = 100_000;
+
+/// Whose subscribers are asked for.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Search {
+    name: Name,
+    /// Of all services of the namespace whose group and name contain these texts.
+    is_like: bool,
+    /// Connections of one client count as one.
+    are_merged: bool,
+}
+
+impl Search {
+    fn filter(&self) -> Result<FollowerFilter, Refused> {
+        let (namespace, group, service) = &self.name;
+        Ok(match self.is_like {
+            true => FollowerFilter::Like {
+                namespace: namespace.as_str().into(),
+                group: group.as_str().into(),
+                service: service.as_str().into(),
+            },
+            false => FollowerFilter::One(ServiceKey::new(namespace, group, service)?),
+        })
+    }
+}
+
+/// Some subscribers, and the number of all.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Page {
+    count: u64,
+    rows: Vec<Subscriber>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Subscriber {
+    /// Namespace, grouped name, group and name.
+    service: [String; 4],
+    address: String,
+    ip: String,
+    port: u16,
+    agent: String,
+    app: String,
+    clusters: String,
+}
+
+impl Subscriber {
+    fn new(row: FollowerRow) -> Self {
+        let of = &row.service;
+        let service = [of.namespace(), of.grouped(), of.group(), of.service()];
+        Self {
+            service: service.map(str::to_owned),
+            address: address_text(&row),
+            ip: row.ip,
+            port: row.port,
+            agent: row.agent.into(),
+            app: row.app.into(),
+            clusters: row.clusters.into(),
+        }
+    }
+
+    fn shown(&self, version: Version) -> Value {
+        let [namespace, grouped, group, name] = &self.service;
+        match version {
+            Version::V1 => json!({
+                "addrStr": self.address,
+                "agent": self.agent,
+                "app": self.app,
+                "ip": self.ip,
+                "port": self.port,
+                "namespaceId": namespace,
+                "serviceName": grouped,
+                "cluster": self.clusters,
+            }),
+            Version::V2 | Version::V3 => json!({
+                "namespaceId": namespace,
+                "groupName": group,
+                "serviceName": name,
+                "ip": self.ip,
+                "port": self.port,
+                "agent": self.agent,
+                "appName": self.app,
+            }),
+        }
+    }
+}
+
+/// One page of a service's subscribers. In v1, of all services whose group and name contain the
+/// given texts.
+pub async fn subscribers(api: &Api, input: &Input<'_>) -> Outcome {
+    let _walking = api.searches.enter()?;
+    let key = key(api, input)?;
+    let is_everywhere = input.flag("aggregation")?.unwrap_or(true);
+    let default_size = if input.version == Version::V1 { PAGE_SIZE_MAX } else { 100 };
+    let (page_no, page_size) = input.page(default_size, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = (page_no.max(1), page_size.max(1));
+    let search = Search {
+        // Without the right to read the whole namespace, only the named service is searched.
+        is_like: input.version == Version::V1 && may_read(api, input, (key.namespace(), "", "")),
+        // The console's users look for single connections.
+        are_merged: !input.path.contains("/v3/console/"),
+        name: (key.namespace().to_owned(), key.group().to_owned(), key.service().to_owned()),
+    };
+    let from = (page_no - 1).saturating_mul(page_size) as u64;
+    let size = page_size as usize;
+    let page = match is_everywhere {
+        true => of_all(api, &search, from, size).await?,
+        false => own(api, &search, from, size).await?,
+    };
+    let rows: Vec<Value> = page.rows.iter().map(|row| row.shown(input.version)).collect();
+    if input.version != Version::V1 {
+        let items = Value::from(rows).to_string();
+        return Ok(response::page(page.count as usize, page_no, page_size, items.as_bytes()));
+    }
+    let shown = json!({ "subscribers": rows, "count": page.count });
+    Ok(reply::json(StatusCode::OK, shown.to_string()))
+}
+
+/// The subscribers of all nodes that answer, in the order of their addresses, so that the next page
+/// may come from another node.
+async fn of_all(api: &Api, search: &Search, from: u64, size: usize) -> Result<Page, Refused> {
+    let members = api.facts.members.now();
+    let mut members: Vec<_> = members.iter().collect();
+    members.sort_unstable_by_key(|member| &member.address);
+    if members.is_empty() {
+        return own(api, search, from, size).await;
+    }
+    let mut all = Page::default();
+    for member in members {
+        let (from, rows) = (from.saturating_sub(all.count), size - all.rows.len());
+        let page = if member.standing == Standing::Own {
+            own(api, search, from, rows).await?
+        } else {
+            let question = Question::Subscribers { of: search.clone(), from, rows };
+            let answer = ask_one(api, member, &question).await;
+            answer.and_then(|page| serde_json::from_value(page).ok()).unwrap_or_default()
+        };
+        all.count += page.count;
+        all.rows.extend(page.rows);
+    }
+    Ok(all)
+}
+
+/// The number of subscribers of this node, and some of them, merged or not.
+pub async fn own(api: &Api, search: &Search, from: u64, size: usize) -> Result<Page, Refused> {
+    let which = search.filter()?;
+    let mut counts = Vec::new();
+    for core in api.core_query.cores() {
+        counts.push((core, count(api, core, &which).await?));
+    }
+    let all = counts.iter().map(|(_, count)| count).sum();
+    if search.are_merged && all <= MERGED_MAX {
+        return merged(api, &which, from, size).await;
+    }
+    let (mut before, mut rows) = (0, Vec::new());
+    for (core, count) in counts {
+        let passed = from.saturating_sub(before);
+        before += count;
+        let mut at = (passed < count).then(|| Cursor::past(passed as u32));
+        while let Some(cursor) = at.filter(|_| rows.len() < size) {
+            let left = size - rows.len();
+            let (more, next) = look_at(api, core, which.clone(), cursor, left).await?;
+            rows.extend(more.into_iter().map(Subscriber::new));
+            at = next;
+        }
+    }
+    Ok(Page { count: all, rows })
+}
+
+async fn count(api: &Api, core: Core, which: &FollowerFilter) -> Result<u64, Refused> {
+    let (mut count, mut at) = (0, Some(Cursor::default()));
+    while let Some(cursor) = at {
+        let look = Inspection::CountFollowers { which: which.clone(), at: cursor };
+        let InspectionReply::Count { count: more, next } = api.look(core, look).await? else {
+            return Err(strange());
+        };
+        count += more;
+        at = next;
+    }
+    Ok(count)
+}
+
+/// The same, but connections with the same address, agent and application count as one subscriber
+/// of a service, as in Nacos: a process often has several.
+async fn merged(
+    api: &Api,
+    which: &FollowerFilter,
+    from: u64,
+    size: usize,
+) -> Result<Page, Refused> {
+    let (mut seen, mut rows) = (HashSet::new(), Vec::new());
+    for core in api.core_query.cores() {
+        let mut at = Some(Cursor::default());
+        while let Some(cursor) = at {
+            let (found, next) =
+                look_at(api, core, which.clone(), cursor, INSPECTION_ROWS_MAX).await?;
+            for row in found {
+                let number = seen.len() as u64;
+                let (agent, app) = (row.agent.clone(), row.app.clone());
+                let is_new = seen.insert((row.service.clone(), address_text(&row), agent, app));
+                if is_new && number >= from && rows.len() < size {
+                    rows.push(Subscriber::new(row));
+                }
+            }
+            at = next;
+        }
+    }
+    Ok(Page { count: seen.len() as u64, rows })
+}

@@ -1,0 +1,240 @@
+//! The nodes of the cluster (`http-api.md` 4.2, 5, 7.1, `cluster.md` 3).
+
+use super::input::Input;
+use super::route::Version;
+use super::{Api, Outcome, Refused, response};
+use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::members::{Member, Standing};
+use nacre_proto::code::Code;
+use nacre_shards::message::answer::Reason;
+use nacre_transport::http1::StatusCode;
+use nacre_transport::http1::reply::{self, Reply};
+use serde_json::{Value, json};
+
+/// Nacos servers report their Raft port as the HTTP port minus this.
+const RAFT_PORT_OFFSET: u16 = 1_000;
+
+/// The names of Nacos' Raft groups, which are a single group here.
+const GROUPS: [&str; 4] = [
+    "naming_persistent_service_v2",
+    "naming_persistent_service",
+    "naming_service_metadata",
+    "naming_instance_metadata",
+];
+
+/// Maximum number of members in a request: more than any cluster has.
+const MEMBERS_MAX: usize = 1_000;
+
+/// The operation of a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Op {
+    Own,
+    Health,
+    /// Members by address prefix and state.
+    List,
+    /// Addresses only.
+    Addresses,
+    /// Members as the documentation of 1.x has them.
+    Servers,
+    /// The leader, likewise.
+    Leader,
+    /// Reports the state of members.
+    Update,
+    /// Changes how members are looked up.
+    Lookup,
+    /// Removes a member; Nacos always refuses this.
+    Leave,
+}
+
+pub(super) fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
+    Ok(match op {
+        Op::Own => enveloped(input, &own(api, input)),
+        Op::Health => enveloped(input, &state(api).into()),
+        Op::List => list(api, input)?,
+        Op::Addresses => enveloped(input, &addresses(api, input).into()),
+        Op::Servers => servers(api, input)?,
+        Op::Leader => leader(api, input),
+        Op::Update => update(input)?,
+        Op::Lookup => lookup(input)?,
+        Op::Leave => response::rest_failure(405, leaving(input)),
+    })
+}
+
+/// v1 uses `RestResult`.
+fn enveloped(input: &Input<'_>, data: &Value) -> Reply {
+    let data = data.to_string();
+    match input.version {
+        Version::V1 => response::rest_result(data.as_bytes()),
+        Version::V2 | Version::V3 => response::result(data.as_bytes()),
+    }
+}
+
+fn leaving(input: &Input<'_>) -> &'static str {
+    match input.version {
+        Version::V1 => "not allow to use temporarily",
+        _ => "DELETE /v2/core/cluster/nodes API not allow to use temporarily.",
+    }
+}
+
+fn state(api: &Api) -> &'static str {
+    match api.facts.readiness.get() {
+        State::Up => "UP",
+        State::Starting => "STARTING",
+        State::Stopping | State::Impaired => "DOWN",
+    }
+}
+
+/// The addresses of all members. A node that runs alone has the one that the client connected to.
+pub(super) fn addresses(api: &Api, input: &Input<'_>) -> Vec<String> {
+    members(api, input).into_iter().map(|(address, ..)| address).collect()
+}
+
+/// Address and state of each member, and whether it leads the Raft group.
+fn members(api: &Api, input: &Input<'_>) -> Vec<(String, &'static str, bool)> {
+    let members = api.facts.members.now();
+    if members.is_empty() {
+        return vec![(input.local.to_string(), state(api), true)];
+    }
+    let of = |member: &Member| {
+        let state = match member.standing {
+            Standing::Own => state(api),
+            Standing::Up => "UP",
+            Standing::Down => "DOWN",
+        };
+        (member.address.clone(), state, member.leads)
+    };
+    members.iter().map(of).collect()
+}
+
+/// This node in Nacos' format.
+fn own(api: &Api, input: &Input<'_>) -> Value {
+    let all = members(api, input);
+    let known = api.facts.members.now();
+    let at = known.iter().position(|member| member.standing == Standing::Own).unwrap_or(0);
+    described(&all, at)
+}
+
+fn host_and_port(address: &str) -> (String, u16) {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
+    (host.to_owned(), port.parse().unwrap_or(0))
+}
+
+/// The address by which Nacos' APIs name a member of the Raft group.
+pub(super) fn raft_address(address: &str) -> String {
+    let (host, port) = host_and_port(address);
+    format!("{host}:{}", port.saturating_sub(RAFT_PORT_OFFSET))
+}
+
+/// A member in Nacos' format.
+fn described(all: &[(String, &'static str, bool)], at: usize) -> Value {
+    let (address, state, _) = &all[at];
+    let (ip, port) = host_and_port(address);
+    let leader = all.iter().find(|(.., leads)| *leads).map(|(address, ..)| raft_address(address));
+    let peers: Vec<String> = all.iter().map(|(address, ..)| raft_address(address)).collect();
+    let group = json!({ "leader": leader, "raftGroupMember": peers });
+    let groups: serde_json::Map<String, Value> =
+        GROUPS.iter().map(|name| ((*name).to_owned(), group.clone())).collect();
+    json!({
+        "ip": ip.trim_matches(['[', ']']),
+        "port": port,
+        "state": state,
+        "extendInfo": {
+            "raftMetaData": { "metaDataMap": groups },
+            "raftPort": port.saturating_sub(RAFT_PORT_OFFSET).to_string(),
+            "readyToUpgrade": true,
+            "supportGrayModel": true,
+            "version": env!("CARGO_PKG_VERSION"),
+        },
+        "address": address,
+        "failAccessCnt": 0,
+        "abilities": {
+            "remoteAbility": { "supportRemoteConnection": true, "grpcReportEnabled": true },
+            "configAbility": { "supportRemoteMetrics": false },
+            "namingAbility": { "supportJraft": true },
+        },
+        "grpcReportEnabled": true,
+    })
+}
+
+fn list(api: &Api, input: &Input<'_>) -> Outcome {
+    const STATES: [&str; 5] = ["STARTING", "UP", "SUSPICIOUS", "DOWN", "ISOLATION"];
+    let wanted = input.get("state").map(str::to_ascii_uppercase);
+    if let Some(wanted) = &wanted
+        && !STATES.contains(&wanted.as_str())
+    {
+        let text = format!("Illegal state: {}", response::echoed(wanted));
+        return Err(Refused::new(Reason::Invalid, Code::IllegalState, text));
+    }
+    let start = input.either("address", "keyword").unwrap_or_default().trim();
+    let all = members(api, input);
+    let is_wanted = |at: &usize| {
+        let (address, state, _) = &all[*at];
+        address.starts_with(start) && wanted.as_ref().is_none_or(|wanted| wanted == state)
+    };
+    let found: Vec<Value> =
+        (0..all.len()).filter(is_wanted).map(|at| described(&all, at)).collect();
+    Ok(enveloped(input, &found.into()))
+}
+
+/// All members, or those that answer. Each has its names of 1.0 to 1.2 besides those of later
+/// versions.
+fn servers(api: &Api, input: &Input<'_>) -> Outcome {
+    let only_healthy = input.flag("healthy")?.unwrap_or_default();
+    let all = members(api, input);
+    let found = (0..all.len()).filter(|at| !only_healthy || all[*at].1 == "UP").map(|at| {
+        let mut server = described(&all, at);
+        server["servePort"] = server["port"].clone();
+        server["key"] = server["address"].clone();
+        server["alive"] = (all[at].1 == "UP").into();
+        server["site"] = "unknown".into();
+        server["weight"] = 1.into();
+        server
+    });
+    let servers = json!({ "servers": found.collect::<Vec<_>>() });
+    Ok(reply::json(StatusCode::OK, servers.to_string()))
+}
+
+/// JSON in a text, as 1.x had it; `null` in it if no leader is known.
+fn leader(api: &Api, input: &Input<'_>) -> Reply {
+    let all = members(api, input);
+    let leader = all.iter().find(|(.., leads)| *leads);
+    let leader =
+        leader.map(|(address, ..)| json!({ "ip": address, "state": "LEADER", "voteFor": address }));
+    let text = leader.unwrap_or_default().to_string();
+    reply::json(StatusCode::OK, json!({ "leader": text }).to_string())
+}
+
+/// Unknown nodes are ignored, as in Nacos, and this one does not need the update.
+fn update(input: &Input<'_>) -> Outcome {
+    let nodes: Vec<Value> = serde_json::from_slice(input.body).map_err(|_| {
+        Refused::new(Reason::Invalid, Code::ParameterMissing, "the body is not a member list")
+    })?;
+    if nodes.is_empty() || nodes.len() > MEMBERS_MAX {
+        let text = "required parameter 'nodes' is missing";
+        return Err(Refused::new(Reason::Invalid, Code::ParameterMissing, text));
+    }
+    Ok(enveloped(input, &true.into()))
+}
+
+fn lookup(input: &Input<'_>) -> Outcome {
+    const ALONE: &str = "this node runs alone and looks up no members";
+    let kind = input.get("type").ok_or_else(|| {
+        Refused::new(
+            Reason::Invalid,
+            Code::ParameterMissing,
+            "required parameter 'type' is missing",
+        )
+    })?;
+    let refused = if ["file", "address-server"].contains(&kind) {
+        Refused::new(Reason::NotOffered, Code::ApiFunctionDisabled, ALONE)
+    } else {
+        let kind = response::echoed(kind);
+        let text =
+            format!("The addressing mode exists : {kind}, just support : [file, address-server]");
+        Refused::invalid(text)
+    };
+    match input.version {
+        Version::V1 => Ok(response::rest_failure(500, &refused.text)),
+        Version::V2 | Version::V3 => Err(refused),
+    }
+}

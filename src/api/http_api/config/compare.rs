@@ -1,0 +1,178 @@
+//! What differs between the configs of two namespaces (`/v3/console/nacre/compare`).
+//!
+//! Both are read in the order of their names, on the core's helper thread. One answer covers a
+//! bounded part of them; `next` is where the next one goes on.
+
+use super::reader::Reader;
+use super::search::{namespace, paging};
+use super::{Answered, Fail};
+use crate::http_api::input::Input;
+use crate::http_api::{Api, Refused, identity, response};
+use nacre_node::hooks::encryption;
+use nacre_node::jobs;
+use nacre_shards::auth::{Denial, Kind};
+use nacre_shards::config::entry::{Entry, Variant};
+use nacre_shards::config::names::{Names, Scan};
+use nacre_shards::config::table::Tables;
+use nacre_shards::key::{ConfigKey, ConfigName};
+use nacre_shards::validate::read::serving;
+use serde_json::{Value, json};
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+/// Configs compared for one answer: some hundredths of a second.
+const COMPARED_MAX: usize = 50_000;
+
+/// A comparison that has begun.
+struct Comparison {
+    tables: Arc<Tables>,
+    reader: Reader,
+    namespaces: [String; 2],
+    group: Option<String>,
+    rows_max: usize,
+}
+
+/// Answers one part of a comparison: configs that are only `here`, only `there`, or different.
+pub async fn compare(api: &Api, input: &Input<'_>) -> Answered {
+    let namespaces = [namespace(input).to_owned(), input.required("with")?.trim().to_owned()];
+    let (_, rows_max) = paging(input)?;
+    let from = input.get("from").map(|from| {
+        let parts = from.split_once('/').map(|(group, name)| (group.to_owned(), name.to_owned()));
+        parts.ok_or_else(|| {
+            Refused::invalid(format!("'from' is not the 'next' of an answer: {from}"))
+        })
+    });
+    let from = from.transpose()?;
+    serving(&api.tables)?;
+    let reader = Reader::of(api, input);
+    if !namespaces.iter().all(|namespace| reader.reads_in(namespace)) {
+        return Err(Fail::Written(Box::new(identity::denied(Denial::Forbidden, input.path))));
+    }
+    let group = input.get("groupName").map(|group| group.trim().to_owned());
+    let _searching = api.searches.enter()?;
+    let comparison = Comparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };
+    let found = jobs::run("search", move || comparison.run(from)).await?;
+    Ok(response::result(found.to_string().as_bytes()))
+}
+
+/// The names of one namespace.
+struct Side<'a> {
+    scan: Scan<'a>,
+    left: usize,
+    now: Option<ConfigKey>,
+}
+
+impl Side<'_> {
+    fn step(&mut self) {
+        self.now = match self.left {
+            0 => None,
+            _ => self.scan.step().map(|name| name.key()),
+        };
+        self.left = self.left.saturating_sub(1);
+    }
+}
+
+impl Comparison {
+    fn side<'n>(&self, names: &'n Names, at: usize, from: Option<&(String, String)>) -> Side<'n> {
+        let namespace = &self.namespaces[at];
+        let all = match &self.group {
+            Some(group) => names.of_group(namespace, group),
+            None => names.of_namespace(namespace),
+        };
+        let place = |(group, name): &(String, String)| names.beginning(namespace, group, name);
+        let start = from.map_or(all.start, |from| place(from).start.clamp(all.start, all.end));
+        let mut side = Side { scan: names.scan(start), left: all.end - start, now: None };
+        side.step();
+        side
+    }
+
+    fn run(&self, from: Option<(String, String)>) -> Value {
+        let names = self.tables.names();
+        let [mut here, mut there] = [0, 1].map(|at| self.side(&names, at, from.as_ref()));
+        let (mut rows, mut same, mut next) = (Vec::new(), 0, None);
+        for compared in 0.. {
+            let (order, key) = match (&here.now, &there.now) {
+                (None, None) => break,
+                (Some(here), Some(there)) => {
+                    let order = parts(here).cmp(&parts(there));
+                    (order, if order == Ordering::Greater { there } else { here })
+                }
+                (Some(here), None) => (Ordering::Less, here),
+                (None, Some(there)) => (Ordering::Greater, there),
+            };
+            // The cursor is a name, so it must be one that the user may read.
+            let is_full = compared >= COMPARED_MAX || rows.len() == self.rows_max;
+            if is_full && self.reader.may_read_config(key) {
+                next = Some(<[&str; 2]>::from(parts(key)).join("/"));
+                break;
+            }
+            match self.difference(parts(key)) {
+                Some(Value::Null) => same += 1,
+                row => rows.extend(row),
+            }
+            if order != Ordering::Greater {
+                here.step();
+            }
+            if order != Ordering::Less {
+                there.step();
+            }
+        }
+        json!({ "items": rows, "same": same, "next": next })
+    }
+
+    /// Null if both have the same; `None` if the user may not read it.
+    fn difference(&self, (group, data_id): (&str, &str)) -> Option<Value> {
+        let [here, there] = [0, 1].map(|at| {
+            ConfigKey::new(ConfigName { data_id, group, namespace: &self.namespaces[at] })
+        });
+        let (here, there) = (here.ok()?, there.ok()?);
+        let may_read = |key: &ConfigKey| {
+            let name = key.name();
+            self.reader.may_read(Kind::Config, [name.namespace, group, data_id])
+        };
+        if !may_read(&here) || !may_read(&there) {
+            return None;
+        }
+        let [here, there] = [here, there].map(|key| self.tables.get(key.name()));
+        let [here, there] = [&here, &there].map(|entry| formal(entry.as_deref()));
+        if is_same(data_id, here, there) {
+            return Some(Value::Null);
+        }
+        Some(json!({
+            "groupName": group,
+            "dataId": data_id,
+            "here": here.map(shown),
+            "there": there.map(shown),
+        }))
+    }
+}
+
+/// What the two namespaces have in common: group and dataId.
+fn parts(key: &ConfigKey) -> (&str, &str) {
+    let name = key.name();
+    (name.group, name.data_id)
+}
+
+fn formal(entry: Option<&Entry>) -> Option<&Variant> {
+    entry?.formal.as_ref()
+}
+
+/// Encrypted texts are compared readable: each has a key of its own.
+fn is_same(data_id: &str, here: Option<&Variant>, there: Option<&Variant>) -> bool {
+    let (Some(here), Some(there)) = (here, there) else { return here.is_none() == there.is_none() };
+    let is_encrypted = |of: &Variant| !of.details().encrypted_data_key.is_empty();
+    here.details().config_type == there.details().config_type
+        && (here.md5 == there.md5
+            || is_encrypted(here)
+                && encryption::readable(data_id, here) == encryption::readable(data_id, there))
+}
+
+fn shown(formal: &Variant) -> Value {
+    let details = formal.details();
+    json!({
+        "md5": String::from_utf8_lossy(&formal.md5.hex()),
+        "type": details.config_type,
+        "modifyTime": formal.modified_ms,
+        "srcUser": details.source_user,
+    })
+}

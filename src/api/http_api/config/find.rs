@@ -1,0 +1,228 @@
+//! Finds services and configs by their name, and configs by a text in them, in all namespaces that
+//! the user may read (`/v3/console/nacre/find`).
+//!
+//! Configs are searched in the order of their names, on the core's helper thread. One answer covers
+//! a bounded part of them; `next` is where the next one goes on.
+
+use super::history::ask;
+use super::reader::Reader;
+use super::search::paging;
+use super::{Answered, Fail};
+use crate::http_api::input::Input;
+use crate::http_api::{Api, Refused, response, unexpected};
+use nacre_node::hooks::encryption;
+use nacre_node::jobs;
+use nacre_shards::auth::Kind;
+use nacre_shards::config::table::Tables;
+use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::key::ConfigKey;
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::{Call, Name};
+use nacre_shards::validate::read::serving;
+use serde_json::{Value, json};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// Names compared for one answer: some hundredths of a second.
+const NAMES_MAX: usize = 200_000;
+
+/// Bytes of contents compared for one answer: about a tenth of a second.
+const CONTENTS_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// Namespaces whose services are searched.
+const NAMESPACES_MAX: usize = 200;
+
+/// Characters shown of a line, and those before the hit.
+const SHOWN_CHARS: usize = 160;
+const BEFORE_CHARS: usize = 40;
+
+/// A search that has begun.
+struct Search {
+    tables: Arc<Tables>,
+    reader: Reader,
+    /// The only namespace that is searched, if one was named.
+    within: Option<String>,
+    /// In lower case.
+    text: String,
+    in_contents: bool,
+    rows_max: usize,
+}
+
+/// Answers one part of a search. Upper and lower case are the same.
+pub async fn find(api: &Api, input: &Input<'_>) -> Answered {
+    let text = input.required("text")?.trim().to_ascii_lowercase();
+    let in_contents = input.flag("contents")?.unwrap_or(false);
+    let (_, rows_max) = paging(input)?;
+    let from = input.get("from").map(position).transpose()?;
+    serving(&api.tables)?;
+    let reader = Reader::of(api, input);
+    let within = input.get("namespaceId").map(|id| id.trim().to_owned());
+    let services = match from.is_none() && !in_contents {
+        true => services(api, (&reader, within.as_deref()), &text, rows_max).await?,
+        false => Vec::new(),
+    };
+    let _searching = api.searches.enter()?;
+    let tables = api.tables.clone();
+    let search = Search { tables, reader, within, text, in_contents, rows_max };
+    let mut found = jobs::run("search", move || search.run(from)).await?;
+    found["services"] = services.into();
+    Ok(response::result(found.to_string().as_bytes()))
+}
+
+/// Where a search goes on: namespace, group and dataId. None of them has a slash.
+type Position = [String; 3];
+
+fn position(text: &str) -> Result<Position, Refused> {
+    let parts: Vec<String> = text.splitn(3, '/').map(str::to_owned).collect();
+    let wrong = |_| Refused::invalid(format!("'from' is not the 'next' of an answer: {text}"));
+    parts.try_into().map_err(wrong)
+}
+
+async fn services(
+    api: &Api,
+    (reader, within): (&Reader, Option<&str>),
+    text: &str,
+    rows_max: usize,
+) -> Result<Vec<Value>, Fail> {
+    let StateReply::Namespaces(all) = ask(api, StateQuery::Namespaces).await? else {
+        return Ok(Vec::new());
+    };
+    let ids = all.into_iter().map(|(id, ..)| id);
+    let ids = ids.filter(|id| within.is_none_or(|within| *within == **id));
+    let readable = ids.filter(|id| reader.reads_in(id));
+    let mut found = Vec::new();
+    for namespace in readable.take(NAMESPACES_MAX) {
+        let name =
+            Name { namespace: namespace.into(), group: String::new(), service: text.to_owned() };
+        let search = Call::Search { name, page_no: 1, page_size: rows_max as i64 };
+        let services = match api.ask(search).await? {
+            Answer::Found { services, .. } => services,
+            other => return Err(unexpected(&other).into()),
+        };
+        let may_read = services.iter().filter(|service| {
+            let name = [service.namespace(), service.group(), service.service()];
+            reader.may_read(Kind::Naming, name)
+        });
+        found.extend(may_read.map(|service| {
+            json!({
+                "namespaceId": service.namespace(),
+                "groupName": service.group(),
+                "serviceName": service.service(),
+            })
+        }));
+        if found.len() >= rows_max {
+            break;
+        }
+    }
+    found.truncate(rows_max);
+    Ok(found)
+}
+
+impl Search {
+    fn run(&self, from: Option<Position>) -> Value {
+        let names = self.tables.names();
+        let all = match &self.within {
+            Some(namespace) => names.of_namespace(namespace),
+            None => 0..names.len(),
+        };
+        let start = from.map_or(all.start, |[namespace, group, data_id]| {
+            names.beginning(&namespace, &group, &data_id).start.clamp(all.start, all.end)
+        });
+        // Names and counts of configs that the user may not read stay hidden, also in the cursor.
+        let readable = |range: Range<usize>| {
+            let mut scan = names.scan(range.start);
+            range
+                .map_while(move |_| scan.step().map(|name| name.key()))
+                .filter(|key| self.may_read(key))
+        };
+        let count = |range: Range<usize>| match self.reads_all() {
+            true => range.len(),
+            false => readable(range).count(),
+        };
+        let (mut searched, mut bytes) = (0, 0);
+        let (mut rows, mut next) = (Vec::new(), None);
+        for key in readable(start..all.end) {
+            let name = key.name();
+            if searched == NAMES_MAX || bytes >= CONTENTS_BYTES_MAX || rows.len() == self.rows_max {
+                next = Some([name.namespace, name.group, name.data_id].join("/"));
+                break;
+            }
+            searched += 1;
+            if self.in_contents {
+                rows.extend(self.in_text(&key, &mut bytes));
+            } else if holds(name.data_id.as_bytes(), self.text.as_bytes()) {
+                rows.push(named(&key));
+            }
+        }
+        json!({
+            "configs": rows,
+            "next": next,
+            "searched": count(all.start..start) + searched,
+            "total": count(all.clone()),
+        })
+    }
+
+    /// Whether the user may read every config that is searched.
+    fn reads_all(&self) -> bool {
+        self.reader.may_read(Kind::Config, [self.within.as_deref().unwrap_or("*"), "", ""])
+    }
+
+    fn may_read(&self, key: &ConfigKey) -> bool {
+        self.reader.may_read_config(key)
+    }
+
+    /// The first place of the text in a config, and the number of all.
+    fn in_text(&self, key: &ConfigKey, bytes: &mut usize) -> Option<Value> {
+        let entry = self.tables.get(key.name())?;
+        let content = encryption::readable(key.name().data_id, entry.formal.as_ref()?);
+        *bytes += content.len();
+        // As long as the text, byte for byte.
+        let lower = content.to_ascii_lowercase();
+        let mut places = lower.match_indices(&self.text);
+        let (at, _) = places.next()?;
+        let mut row = named(key);
+        row["line"] = (1 + content[..at].matches('\n').count()).into();
+        let line = content[..at].rfind('\n').map_or(0, |end| end + 1);
+        let column = content[line..at].chars().count();
+        row["column"] = (1 + column).into();
+        let text = content[line..].lines().next().unwrap_or_default().chars();
+        let cut = text.skip(column.saturating_sub(BEFORE_CHARS)).take(SHOWN_CHARS);
+        row["text"] = cut.collect::<String>().into();
+        row["places"] = (1 + places.count()).into();
+        Some(row)
+    }
+}
+
+fn named(key: &ConfigKey) -> Value {
+    let name = key.name();
+    json!({ "namespaceId": name.namespace, "groupName": name.group, "dataId": name.data_id })
+}
+
+/// Whether a name contains a text that is in lower case.
+fn holds(name: &[u8], text: &[u8]) -> bool {
+    name.windows(text.len().max(1)).any(|part| part.eq_ignore_ascii_case(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_found_in_any_case() {
+        for (name, text, is) in [
+            ("Pay.yaml", "pay", true),
+            ("old-PAY", "pay", true),
+            ("pay", "pays", false),
+            ("a", "b", false),
+            ("", "b", false),
+        ] {
+            assert_eq!(holds(name.as_bytes(), text.as_bytes()), is, "{name} {text}");
+        }
+    }
+
+    #[test]
+    fn a_position_has_three_parts() {
+        assert_eq!(position("public/g/a.b").unwrap(), ["public", "g", "a.b"]);
+        assert!(position("public").is_err());
+    }
+}

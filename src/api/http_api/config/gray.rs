@@ -1,0 +1,86 @@
+//! The beta variant, which `betaIps` creates, and details of a config.
+
+use super::write::remove_this;
+use super::{Answered, Fail, Parts, absent, by, done, shown};
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{Api, Reply, response};
+use nacre_shards::config::entry::Entry;
+use nacre_shards::config::gray::BETA;
+use nacre_shards::validate;
+use nacre_transport::http1::{StatusCode, reply};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+fn entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, Fail> {
+    let parts = Parts::of(input)?.given();
+    Ok(validate::read::entry(&api.tables, &api.facts.config, parts)?)
+}
+
+/// All data of a formal config. If there is none: an empty response in v1, 404 later.
+pub fn detail(api: &Api, input: &Input<'_>) -> Answered {
+    let entry = entry(api, input)?;
+    let Some((name, formal)) = entry.as_deref().and_then(shown::formal) else {
+        return match input.version {
+            Version::V1 => Ok(reply::json(StatusCode::OK, "")),
+            _ => Err(absent().into()),
+        };
+    };
+    let json = match input.version {
+        Version::V3 => {
+            // Not in Nacos, whose console asks for the beta of each config.
+            let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
+            shown::joined(shown::detail(name, formal), json!({ "hasBeta": has_beta }))
+        }
+        _ => {
+            let tenant = shown::tenant(input, name.namespace);
+            shown::joined(shown::info(name, tenant, formal, true), shown::advance(formal))
+        }
+    };
+    Ok(response::json_of(input.version, json.to_string().into()))
+}
+
+/// v1: the details of a config without its content.
+pub fn catalog(api: &Api, input: &Input<'_>) -> Answered {
+    let entry = entry(api, input)?;
+    let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
+    let json = formal.map_or(Value::Null, shown::advance);
+    Ok(response::rest_result(json.to_string().as_bytes()))
+}
+
+/// The beta variant. If there is none: null in v1 and for the console, whose editor asks for it
+/// first; 404 elsewhere.
+pub fn beta(api: &Api, input: &Input<'_>) -> Answered {
+    let entry = entry(api, input)?;
+    let beta = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(BETA)?)));
+    if input.version == Version::V1 {
+        let json = beta.map_or(Value::Null, |(name, beta)| {
+            let tenant = shown::tenant(input, name.namespace);
+            let info = shown::info(name, tenant, &beta.variant, true);
+            shown::joined(info, json!({ "betaIps": beta.rule().expression }))
+        });
+        return Ok(told("query beta ok", &json));
+    }
+    if beta.is_none() && input.path.contains("/v3/console/") {
+        return Ok(response::result(b"null"));
+    }
+    let (name, beta) = beta.ok_or_else(absent)?;
+    Ok(response::result(shown::gray(name, beta).to_string().as_bytes()))
+}
+
+/// Removes the beta variant; succeeds if there is none (`config.md` 20).
+pub async fn stop_beta(api: &Api, input: &Input<'_>) -> Answered {
+    let mut request = Parts::of(input)?.remove();
+    request.tag = Some(BETA.into());
+    remove_this(api, request, by(input)).await?;
+    Ok(match input.version {
+        Version::V1 => told("stop beta ok", &Value::Bool(true)),
+        version => done(version),
+    })
+}
+
+/// A `RestResult` with a message.
+fn told(message: &str, data: &Value) -> Reply {
+    let json = json!({ "code": 200, "message": message, "data": data });
+    reply::json(StatusCode::OK, json.to_string())
+}

@@ -1,0 +1,196 @@
+//! History of configs: `/v1|v2|v3/…/cs/history` (`http-api.md` 2.4, 5, 7.2).
+
+use super::reader::Reader;
+use super::search::{self, paged, paging};
+use super::{Answered, Fail, Parts, required, shown};
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{Api, Refused, response, unexpected};
+use nacre_proto::code::Code;
+use nacre_shards::config::entry::Entry;
+use nacre_shards::durable::history::Operation;
+use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
+use nacre_shards::key::ConfigKey;
+use nacre_shards::message::answer::{Answer, Reason};
+use nacre_shards::message::call::Call;
+use nacre_shards::validate;
+use serde_json::Value;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// Rows read at a time to find the change that followed an update.
+const NEWER_PAGE: usize = 500;
+
+/// v1: one page with `search=accurate`, otherwise one row.
+pub async fn v1(api: &Api, input: &Input<'_>) -> Answered {
+    match input.get("search") {
+        Some("accurate") => list(api, input).await,
+        _ => row(api, input).await,
+    }
+}
+
+/// One page of a config's history, newest first, without contents.
+pub async fn list(api: &Api, input: &Input<'_>) -> Answered {
+    let key = key(api, input)?;
+    let (number, size) = paging(input)?;
+    match ask(api, StateQuery::Page { key, number, size }).await? {
+        StateReply::Page { total, rows } => {
+            let items = rows.iter().map(|row| shown::past(input, row)).collect();
+            let page = paged(total, number, size, items);
+            Ok(response::json_of(input.version, page.to_string().into()))
+        }
+        other => Err(strange(&other)),
+    }
+}
+
+/// The latest changes of all configs of a namespace, newest first, without contents; with
+/// `opType=D` the configs that were deleted and are not there again. Nacos has no such list.
+pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
+    let namespace = search::namespace(input).into();
+    let (_, size) = paging(input)?;
+    let deleted = match input.get("opType").map(str::trim) {
+        None => false,
+        Some("D") => true,
+        Some(other) => {
+            let text = format!("unknown opType: {other}; there is only D, for deleted configs");
+            return Err(Refused::invalid(text).into());
+        }
+    };
+    match ask(api, StateQuery::Recent { namespace, deleted, size }).await? {
+        StateReply::Page { mut rows, .. } => {
+            let reader = Reader::of(api, input);
+            rows.retain(|row| reader.may_read_config(&row.key));
+            if deleted {
+                // A database also has rows of configs that were created again.
+                let mut seen = HashSet::new();
+                let is_there = |entry: Arc<Entry>| entry.formal.is_some();
+                rows.retain(|row| {
+                    row.gray.is_none()
+                        && !api.tables.get(row.key.name()).is_some_and(is_there)
+                        && seen.insert(row.key.clone())
+                });
+            }
+            let items: Vec<Value> = rows.iter().map(|row| shown::past(input, row)).collect();
+            Ok(response::json_of(input.version, Value::Array(items).to_string().into()))
+        }
+        other => Err(strange(&other)),
+    }
+}
+
+/// One row with its content.
+pub async fn row(api: &Api, input: &Input<'_>) -> Answered {
+    let key = key(api, input)?;
+    let number = id(input, "nid")?;
+    one(input, ask(api, StateQuery::Row { key, number }).await?, number)
+}
+
+/// One change, with the state before and after it (`ConfigHistoryInfoDetail`).
+pub async fn detail(api: &Api, input: &Input<'_>) -> Answered {
+    let key = key(api, input)?;
+    let number = id(input, "nid")?;
+    let row = match ask(api, StateQuery::Row { key: key.clone(), number }).await? {
+        StateReply::Row(Some(row)) => row,
+        other => return one(input, other, number),
+    };
+    let before = match row.operation {
+        Operation::Insert => None,
+        Operation::Update | Operation::Delete => Some(shown::side(&row)),
+    };
+    let after = match row.operation {
+        Operation::Insert => Some(shown::side(&row)),
+        Operation::Delete => None,
+        Operation::Update => after(api, &key, &row).await?,
+    };
+    let json = shown::change(input, &row, before.as_ref(), after.as_ref());
+    Ok(response::json_of(input.version, json.to_string().into()))
+}
+
+/// The state after an update. Each row stores the state before its change, so this is in the next
+/// row of the same variant, or in the current config.
+async fn after(api: &Api, key: &ConfigKey, row: &HistoryRow) -> Result<Option<shown::Side>, Fail> {
+    let gray = |past: &HistoryRow| past.gray.as_ref().map(|gray| gray.name.clone());
+    let variant = gray(row);
+    let mut next = None;
+    for page in 1.. {
+        let question = StateQuery::Page { key: key.clone(), number: page, size: NEWER_PAGE };
+        let StateReply::Page { rows, .. } = ask(api, question).await? else { break };
+        let newer = rows.iter().take_while(|other| other.number > row.number);
+        let newer: Vec<&HistoryRow> = newer.collect();
+        next = newer.iter().rev().find(|other| gray(other) == variant).map(|o| o.number).or(next);
+        if newer.len() < NEWER_PAGE {
+            break;
+        }
+    }
+    if let Some(number) = next {
+        return match ask(api, StateQuery::Row { key: key.clone(), number }).await? {
+            StateReply::Row(Some(next)) => Ok(Some(shown::side(&next))),
+            _ => Ok(None),
+        };
+    }
+    let Some(entry) = api.tables.get(key.name()) else { return Ok(None) };
+    let now = match &variant {
+        None => entry.formal.as_ref(),
+        Some(name) => entry.grays.iter().find(|gray| gray.name == *name).map(|gray| &gray.variant),
+    };
+    Ok(now.map(|now| shown::side_of(key.name().data_id, now)))
+}
+
+/// The previous row.
+pub async fn previous(api: &Api, input: &Input<'_>) -> Answered {
+    let key = key(api, input)?;
+    let id = id(input, "id")?;
+    one(input, ask(api, StateQuery::Previous { key, id }).await?, id)
+}
+
+fn one(input: &Input<'_>, known: StateReply, id: u64) -> Answered {
+    match known {
+        StateReply::Row(Some(row)) => {
+            let json: Value = shown::past(input, &row);
+            Ok(response::json_of(input.version, json.to_string().into()))
+        }
+        // A row of another config gives the same error as a missing one.
+        StateReply::Row(None) if input.version == Version::V1 => {
+            let text = "Please check dataId, group or tenant.";
+            Err(Refused::new(Reason::Forbidden, Code::AccessDenied, text).into())
+        }
+        StateReply::Row(None) => {
+            let text = format!("certain config history for nid = {id} not exist");
+            Err(Refused::new(Reason::NotFound, Code::ResourceNotFound, text).into())
+        }
+        other => Err(strange(&other)),
+    }
+}
+
+fn key(api: &Api, input: &Input<'_>) -> Result<ConfigKey, Fail> {
+    let parts = Parts::of(input)?.given();
+    let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
+    Ok(ConfigKey::new(name).map_err(Refused::from)?)
+}
+
+fn id(input: &Input<'_>, name: &str) -> Result<u64, Fail> {
+    let text = required(input, name, input.get(name))?.trim();
+    let number = text.parse::<u64>();
+    Ok(number.map_err(|_| Refused::invalid(format!("For input string: \"{text}\"")))?)
+}
+
+/// Queries the Raft core.
+pub async fn ask(api: &Api, question: StateQuery) -> Result<StateReply, Refused> {
+    match api.ask(Call::ReadState(Box::new(question))).await? {
+        Answer::StateReply(known) => match *known {
+            StateReply::DecodeError(why) => {
+                Err(Refused::new(Reason::Failed, Code::DataAccessError, why))
+            }
+            known => Ok(known),
+        },
+        other => Err(unexpected(&other)),
+    }
+}
+
+fn strange(known: &StateReply) -> Fail {
+    debug_assert!(false, "{known:?} is not an answer to this question");
+    Fail::Refused(Refused::new(
+        Reason::Failed,
+        Code::ServerError,
+        "internal error: wrong type of answer",
+    ))
+}

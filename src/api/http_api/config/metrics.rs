@@ -1,0 +1,70 @@
+//! Metrics reported by config clients (`http-api.md` 2.4, 7.2; `config.md` 15). The server requests
+//! them from each client, which has a second to respond.
+
+use super::{Answered, Fail, Parts, required};
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{Api, Refused, response, unexpected};
+use nacre_shards::key::{ConfigKey, Core, PUBLIC};
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::Call;
+use nacre_shards::message::config::Call as ConfigCall;
+use nacre_shards::message::config::ClientQuery;
+use nacre_shards::naming::check::is_blank;
+use nacre_shards::response::config::group_key;
+use nacre_shards::validate;
+use nacre_transport::http1::{StatusCode, reply};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+/// `ClientConfigMetricResponse`.
+#[derive(Deserialize)]
+struct Told {
+    metrics: Option<Map<String, Value>>,
+}
+
+/// Merges the metrics of all clients at an address. If two clients report the same name, one value
+/// is kept.
+pub async fn of_clients(api: &Api, input: &Input<'_>) -> Answered {
+    let client_ip = required(input, "ip", input.get("ip"))?.trim().into();
+    let config = match input.get("dataId").is_some_and(|data_id| !is_blank(data_id)) {
+        true => Some(key(api, input)?),
+        false => None,
+    };
+    let query = ClientQuery { client_ip, config };
+    let ask = |core| {
+        let call = ConfigCall::QueryClients { core: Core(core), query: query.clone() };
+        api.ask(Call::Config(call))
+    };
+    // All cores are queried before the first answer is awaited, because each may take a second.
+    let asked: Vec<_> = (0..api.facts.cores).map(ask).collect();
+    let mut metrics = Map::new();
+    for call in asked {
+        match call.await? {
+            Answer::Metrics(answers) => answers.iter().for_each(|json| merge(&mut metrics, json)),
+            other => return Err(unexpected(&other).into()),
+        }
+    }
+    let json = Value::Object(metrics).to_string();
+    Ok(match input.version {
+        Version::V3 => response::result(json.as_bytes()),
+        Version::V1 | Version::V2 => reply::json(StatusCode::OK, json),
+    })
+}
+
+/// The config's key as the client sends it: up to 2.x it has no part for the default namespace.
+fn key(api: &Api, input: &Input<'_>) -> Result<Box<str>, Fail> {
+    let parts = Parts::of(input)?.given();
+    let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
+    let key = group_key(&ConfigKey::new(name).map_err(Refused::from)?);
+    let is_blank = parts[2].is_none_or(is_blank) && input.version != Version::V3;
+    let plain = key.strip_suffix(&format!("+{PUBLIC}")).filter(|_| is_blank);
+    Ok(plain.unwrap_or(&key).into())
+}
+
+/// Invalid responses are ignored.
+fn merge(metrics: &mut Map<String, Value>, json: &[u8]) {
+    if let Ok(Told { metrics: Some(told) }) = serde_json::from_slice(json) {
+        metrics.extend(told);
+    }
+}

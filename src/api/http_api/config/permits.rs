@@ -1,0 +1,136 @@
+//! Limits the number of long operations on one core. Further ones are rejected and counted. No
+//! tenant can hold all permits.
+
+use nacre_node::jobs::Tenant;
+use nacre_node::telemetry::counter::Counter;
+use nacre_node::telemetry::metrics;
+use nacre_shards::message::answer::Refused;
+use std::cell::RefCell;
+use std::rc::Rc;
+
+/// Concurrent operations of one kind.
+#[derive(Debug, Clone, Copy)]
+struct Limit {
+    per_tenant: usize,
+    per_core: usize,
+}
+
+/// Searches and reviews. With more, jobs would only wait for the core's job thread.
+const SEARCHES: Limit = Limit { per_tenant: 4, per_core: 16 };
+
+/// Each export takes as long as its client reads, with at most a minute between two pieces, and
+/// holds the configs it found and some 280 bytes for each: 27 MiB for 100,000 configs.
+const EXPORTS: Limit = Limit { per_tenant: 4, per_core: 8 };
+
+/// Each import holds up to 64 MiB until its last config is written.
+const IMPORTS: Limit = Limit { per_tenant: 2, per_core: 4 };
+
+/// The texts of the 503 responses.
+const SEARCHES_FULL: &str = "Too many searches at once, please try again later.";
+const EXPORTS_FULL: &str = "Too many exports at once, please try again later.";
+const IMPORTS_FULL: &str = "Too many imports at once, please try again later.";
+
+/// The permits for one kind of operation on one core; cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Permits {
+    holders: Rc<RefCell<Vec<Tenant>>>,
+    limit: Limit,
+    full: (&'static str, Counter),
+    counted: metrics::Core,
+}
+
+/// A permit, returned when it is dropped.
+#[derive(Debug)]
+pub struct Permit {
+    holders: Rc<RefCell<Vec<Tenant>>>,
+    tenant: Tenant,
+}
+
+impl Permits {
+    /// For requests that search many configs or clients.
+    pub fn of_searches(counted: metrics::Core) -> Self {
+        Self::new(SEARCHES, (SEARCHES_FULL, Counter::LimitSearches), counted)
+    }
+
+    /// For files that are generated while they are sent.
+    pub fn of_exports(counted: metrics::Core) -> Self {
+        Self::new(EXPORTS, (EXPORTS_FULL, Counter::LimitExports), counted)
+    }
+
+    /// For imports of archives.
+    pub fn of_imports(counted: metrics::Core) -> Self {
+        Self::new(IMPORTS, (IMPORTS_FULL, Counter::LimitImports), counted)
+    }
+
+    fn new(limit: Limit, full: (&'static str, Counter), counted: metrics::Core) -> Self {
+        Self { holders: Rc::default(), limit, full, counted }
+    }
+
+    /// Number of permits in use.
+    pub fn taken(&self) -> usize {
+        self.holders.borrow().len()
+    }
+
+    /// Takes a permit for the current tenant.
+    ///
+    /// # Errors
+    /// 503: the tenant or the core is at its limit.
+    pub fn enter(&self) -> Result<Permit, Refused> {
+        self.enter_as(Tenant::current())
+    }
+
+    fn enter_as(&self, tenant: Tenant) -> Result<Permit, Refused> {
+        let mut holders = self.holders.borrow_mut();
+        let own = holders.iter().filter(|holder| **holder == tenant).count();
+        if own >= self.limit.per_tenant || holders.len() >= self.limit.per_core {
+            let (sentence, counter) = self.full;
+            self.counted.inc(counter);
+            return Err(Refused::busy(sentence));
+        }
+        holders.push(tenant);
+        Ok(Permit { holders: self.holders.clone(), tenant })
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let mut holders = self.holders.borrow_mut();
+        if let Some(index) = holders.iter().position(|holder| *holder == self.tenant) {
+            holders.swap_remove(index);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_node::telemetry::metrics::Metrics;
+    use nacre_shards::message::answer::Reason;
+
+    #[test]
+    fn one_tenant_cannot_hold_all_permits() {
+        let imports = Permits::of_imports(Metrics::new(1, &[]).core(0));
+        let enter = |user| imports.enter_as(Tenant::new(user, ""));
+        let permits = ["a", "a", "a", "b", "c", "d"].map(enter);
+        assert_eq!(permits.each_ref().map(Result::is_ok), [true, true, false, true, true, false]);
+    }
+
+    #[test]
+    fn exports_and_searches_do_not_wait_for_each_other() {
+        let metrics = Metrics::new(1, &[]);
+        let (searches, exports) =
+            (Permits::of_searches(metrics.core(0)), Permits::of_exports(metrics.core(0)));
+        let mut held: Vec<Permit> =
+            (0..EXPORTS.per_tenant).map(|_| exports.enter().unwrap()).collect();
+        let refused = exports.clone().enter().unwrap_err();
+        assert_eq!((refused.reason, &*refused.text), (Reason::Busy, EXPORTS_FULL));
+        let counted = |counter| metrics.counter(counter);
+        assert_eq!((counted(Counter::LimitExports), counted(Counter::LimitSearches)), (1, 0));
+        held.extend((0..SEARCHES.per_tenant).map(|_| searches.enter().unwrap()));
+        assert_eq!(searches.enter().unwrap_err().text, SEARCHES_FULL);
+        assert_eq!((counted(Counter::LimitExports), counted(Counter::LimitSearches)), (1, 1));
+        held.clear();
+        assert_eq!((exports.taken(), searches.taken()), (0, 0));
+        assert!(exports.enter().is_ok() && searches.enter().is_ok());
+    }
+}

@@ -1,0 +1,140 @@
+//! Returns a config's content, in the variant that applies to the client.
+
+use super::{Answered, Parts, absent, uncached};
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{Api, Reply, response};
+use nacre_node::hooks::encryption;
+use nacre_proto::code::Code;
+use nacre_proto::json;
+use nacre_shards::config::entry::{self, Variant};
+use nacre_shards::config::gray::RuleKind;
+use nacre_shards::validate;
+use nacre_shards::validate::read::{Found, ReadParams};
+use nacre_transport::http1::date::http_date;
+use nacre_transport::http1::header::{self, HeaderName, HeaderValue};
+use nacre_transport::http1::{StatusCode, reply};
+
+pub const ABSENT: &str = "config data not exist";
+
+/// The content: plain in v1, in an envelope in v2. Details are in headers.
+pub fn content(api: &Api, input: &Input<'_>) -> Answered {
+    let found = find(api, input)?;
+    let Some(variant) = found.variant() else {
+        return Ok(not_found(&found, input));
+    };
+    let content = encryption::readable(input.get("dataId").unwrap_or_default(), variant);
+    let reply = match input.version {
+        Version::V1 => {
+            let kind = content_type(variant.details().config_type);
+            reply::with_type(StatusCode::OK, kind, content.into_owned().into_bytes())
+        }
+        Version::V2 | Version::V3 => {
+            let mut data = Vec::with_capacity(content.len() + 2);
+            json::write_string(&mut data, &content);
+            response::result(&data)
+        }
+    };
+    Ok(described(reply, &found, variant))
+}
+
+/// The data of the gRPC response, in an envelope. A missing config has HTTP status 200 and an error
+/// code.
+pub fn client_query(api: &Api, input: &Input<'_>) -> Answered {
+    let found = find(api, input)?;
+    let Some(variant) = found.variant() else {
+        let refused = absent();
+        return Ok(response::failure(StatusCode::OK, refused.code, None));
+    };
+    let details = variant.details();
+    let gray = found.gray().map(|gray| gray.rule());
+    let tag = gray.filter(|rule| rule.kind == RuleKind::Tag);
+    let mut out =
+        b"{\"resultCode\":200,\"errorCode\":0,\"message\":null,\"requestId\":null,".to_vec();
+    let (stored, data_id) = (variant.content(), input.get("dataId").unwrap_or_default());
+    let content = encryption::readable(data_id, variant);
+    // Who is given the readable text must not decrypt it again.
+    let key = if content == stored { details.encrypted_data_key } else { "" };
+    out.extend_from_slice(b"\"success\":true,\"content\":");
+    json::write_string(&mut out, &content);
+    out.extend_from_slice(b",\"encryptedDataKey\":");
+    json::write_string(&mut out, key);
+    out.extend_from_slice(b",\"contentType\":");
+    json::write_string(&mut out, details.config_type);
+    out.extend_from_slice(b",\"md5\":\"");
+    out.extend_from_slice(&variant.md5.hex());
+    out.extend_from_slice(b"\",\"lastModified\":");
+    json::write_u64(&mut out, variant.modified_ms);
+    out.extend_from_slice(b",\"tag\":");
+    match tag {
+        Some(rule) => json::write_string(&mut out, &entry::encoded(rule.expression)),
+        None => out.extend_from_slice(b"null"),
+    }
+    out.extend_from_slice(b",\"beta\":");
+    json::write_bool(&mut out, gray.is_some_and(|rule| rule.kind == RuleKind::Beta));
+    out.push(b'}');
+    Ok(response::result(&out))
+}
+
+fn find(api: &Api, input: &Input<'_>) -> Result<Found, super::Fail> {
+    let parts = Parts::of(input)?;
+    let client_ip = input.source.to_string();
+    let question = ReadParams {
+        parts: parts.given(),
+        tag: input.get("tag"),
+        auto_tag: input.header("vipserver-tag")?,
+        client_ip: &client_ip,
+    };
+    Ok(validate::read::find(&api.tables, &api.facts.config, &question)?)
+}
+
+fn not_found(found: &Found, input: &Input<'_>) -> Reply {
+    let mut reply = match input.version {
+        // With a line break, as sent by Nacos.
+        Version::V1 => reply::text(StatusCode::NOT_FOUND, format!("{ABSENT}\n")),
+        Version::V2 | Version::V3 => {
+            response::failure(StatusCode::NOT_FOUND, Code::ResourceNotFound, Some(ABSENT))
+        }
+    };
+    if *found == Found::NoSuchTag {
+        let tag = entry::encoded(input.get("tag").unwrap_or_default());
+        put(&mut reply, "vipserver-tag", tag.as_bytes());
+    }
+    reply
+}
+
+/// Adds the headers that describe a content.
+fn described(reply: Reply, found: &Found, variant: &Variant) -> Reply {
+    let mut reply = uncached(reply);
+    let details = variant.details();
+    put(&mut reply, "config-type", details.config_type.as_bytes());
+    put(&mut reply, "content-md5", &variant.md5.hex());
+    let gray = found.gray().map(|gray| gray.rule());
+    // Like Nacos, sends an empty key for formal configs, but not for gray variants. A key that is
+    // not a valid header value is left out; the other APIs return it.
+    if gray.is_none() || !details.encrypted_data_key.is_empty() {
+        put(&mut reply, "encrypted-data-key", details.encrypted_data_key.as_bytes());
+    }
+    put(&mut reply, header::LAST_MODIFIED.as_str(), http_date(variant.modified_ms).as_bytes());
+    match gray {
+        Some(rule) if rule.kind == RuleKind::Beta => put(&mut reply, "isbeta", b"true"),
+        Some(rule) => put(&mut reply, "tag", entry::encoded(rule.expression).as_bytes()),
+        None => {}
+    }
+    reply
+}
+
+fn put(reply: &mut Reply, name: &'static str, value: &[u8]) {
+    if let Ok(value) = HeaderValue::from_bytes(value) {
+        reply.headers_mut().insert(HeaderName::from_static(name), value);
+    }
+}
+
+fn content_type(config_type: &str) -> &'static str {
+    match config_type {
+        "json" => "application/json;charset=UTF-8",
+        "xml" => "application/xml;charset=UTF-8",
+        "html" => "text/html;charset=UTF-8",
+        _ => "text/plain;charset=UTF-8",
+    }
+}

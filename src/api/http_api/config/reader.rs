@@ -1,0 +1,40 @@
+//! The rights of whoever sent a request, for lists that cover several namespaces. Any thread may
+//! use it.
+
+use crate::http_api::Api;
+use crate::http_api::input::Input;
+use nacre_auth::ext_authz::Reach;
+use nacre_shards::auth::{Action, Granted, Kind, Resource};
+use nacre_shards::key::ConfigKey;
+
+pub struct Reader {
+    /// `None`: logins are off, and everybody may read everything.
+    granted: Option<Granted>,
+    reach: Reach,
+}
+
+impl Reader {
+    pub fn of(api: &Api, input: &Input<'_>) -> Self {
+        let all = api.tables.identities().now();
+        let granted = input.who.as_ref().map(|who| all.granted(&who.user));
+        Self { granted, reach: input.reach.clone() }
+    }
+
+    /// Whether it may read anything in a namespace.
+    pub fn reads_in(&self, namespace: &str) -> bool {
+        self.reach.reads_in(namespace)
+            && self.granted.as_ref().is_none_or(|granted| granted.reads_in(namespace))
+    }
+
+    pub fn may_read_config(&self, key: &ConfigKey) -> bool {
+        let name = key.name();
+        self.may_read(Kind::Config, [name.namespace, name.group, name.data_id])
+    }
+
+    /// `name`: namespace, group, and the name in it.
+    pub fn may_read(&self, kind: Kind, [namespace, group, name]: [&str; 3]) -> bool {
+        let resource = Resource::Item { namespace, group, kind, name };
+        let may = |granted: &Granted| granted.decide(Action::Read, &resource).is_ok();
+        self.reach.reads_in(namespace) && self.granted.as_ref().is_none_or(may)
+    }
+}

@@ -1,0 +1,161 @@
+//! What publishing a text would do (`/v3/console/nacre/review`): what is published now, the
+//! problems of the text, the difference, and a merge if somebody else has published meanwhile.
+//!
+//! Runs on the core's helper thread, like searches, and counts as one of them.
+
+mod changes;
+mod merged;
+
+use super::history::ask;
+use super::{Answered, Parts, required};
+use crate::http_api::input::Input;
+use crate::http_api::{Api, Refused, response};
+use nacre_node::hooks::{encryption, format};
+use nacre_node::jobs::{self, Deadline};
+use nacre_shards::config::entry::Entry;
+use nacre_shards::config::md5::Md5;
+use nacre_shards::durable::history::Operation;
+use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
+use nacre_shards::key::ConfigKey;
+use nacre_shards::validate;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Bytes of a text that is reviewed.
+const TEXT_BYTES_MAX: usize = 1024 * 1024;
+
+/// Time for one review, and the parts of it that the format check and the merge may use.
+const TIME_MAX: Duration = Duration::from_millis(200);
+const FORMAT_TIME_MAX: Duration = Duration::from_millis(100);
+const MERGE_TIME_MAX: Duration = Duration::from_millis(25);
+
+/// Versions among which the text is searched that somebody began with.
+const VERSIONS_MAX: usize = 500;
+
+/// The texts of a review.
+struct Texts {
+    of_type: String,
+    /// The text that is to be published.
+    mine: String,
+    /// What it is compared with: the published text, unless another one was given.
+    before: String,
+    /// The text that somebody began with, if another one has been published since.
+    base: Option<String>,
+}
+
+/// Answers a review. `before` is compared with `content` in place of the published text.
+pub async fn review(api: &Api, input: &Input<'_>) -> Answered {
+    let parts = Parts::of(input)?.given();
+    let name = validate::config::named(parts, &api.facts.config).map_err(Refused::from)?;
+    let content = input.form.get("content");
+    let mine = within(content.map_or_else(|| required(input, "content", None), Ok)?, "content")?;
+    validate::read::serving(&api.tables)?;
+    let key = ConfigKey::new(name).map_err(Refused::from)?;
+    let entry = api.tables.get(key.name()).filter(|entry| entry.formal.is_some());
+    let published = entry.as_deref().map(readable).unwrap_or_default();
+    let (mut base, mut deleted) = (None, Value::Null);
+    let began_with = input.get("baseMd5").filter(|md5| !Md5::of("").is(md5));
+    if entry.is_none() || began_with.is_some_and(|md5| !is_published(entry.as_deref(), md5)) {
+        let versions = versions(api, &key).await?;
+        deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion);
+        let known = began_with.and_then(|md5| versions.iter().find(|row| row.md5.is(md5)));
+        if let (Some(known), true) = (known, entry.is_some()) {
+            base = content_of(api, &key, known.number).await?;
+        }
+    }
+    let texts = Texts {
+        of_type: input.text("type"),
+        mine: mine.to_owned(),
+        before: match input.form.get("before") {
+            Some(before) => within(before, "before")?.to_owned(),
+            None => published,
+        },
+        base,
+    };
+    let _searching = api.searches.enter()?;
+    let mut found = jobs::run("review", move || compared(&texts)).await?;
+    found["now"] = entry.as_deref().map_or(Value::Null, now);
+    found["deleted"] = deleted;
+    Ok(response::result(found.to_string().as_bytes()))
+}
+
+fn within<'a>(text: &'a str, name: &str) -> Result<&'a str, Refused> {
+    if text.len() <= TEXT_BYTES_MAX {
+        return Ok(text);
+    }
+    let why =
+        format!("'{name}' has {} bytes; the limit for a review is {TEXT_BYTES_MAX}", text.len());
+    Err(Refused::invalid(why))
+}
+
+/// `changes` and `merge` are null if the published text is too long for them.
+fn compared(texts: &Texts) -> Value {
+    let deadline = Deadline::after(TIME_MAX);
+    let Texts { of_type, mine, before, base } = texts;
+    let problem = |problem: format::Problem| json!({ "line": problem.line, "column": problem.column, "why": problem.why });
+    let problems = format::problems(of_type, mine, Deadline::after(FORMAT_TIME_MAX));
+    let problems: Vec<Value> = problems.into_iter().map(problem).collect();
+    let fits = before.len() <= TEXT_BYTES_MAX;
+    let base = base.as_ref().filter(|base| fits && base.len() <= TEXT_BYTES_MAX);
+    let merge =
+        base.map(|base| merged::pieces(base, mine, before, Deadline::after(MERGE_TIME_MAX)));
+    json!({
+        "problems": problems,
+        "changes": fits.then(|| changes::between(before, mine, deadline)),
+        "merge": merge,
+    })
+}
+
+fn readable(entry: &Entry) -> String {
+    let data_id = entry.key.name().data_id;
+    let text = entry.formal.as_ref().map(|formal| encryption::readable(data_id, formal));
+    text.unwrap_or_default().into_owned()
+}
+
+fn is_published(entry: Option<&Entry>, md5: &str) -> bool {
+    let formal = entry.and_then(|entry| entry.formal.as_ref());
+    formal.is_some_and(|formal| formal.md5.is(md5))
+}
+
+fn now(entry: &Entry) -> Value {
+    let Some(formal) = &entry.formal else { return Value::Null };
+    let details = formal.details();
+    json!({
+        "md5": String::from_utf8_lossy(&formal.md5.hex()),
+        "type": details.config_type,
+        "modifyTime": formal.modified_ms,
+        "srcUser": details.source_user,
+        "srcIp": details.source_ip,
+    })
+}
+
+/// The history of the formal config, newest first, without contents.
+async fn versions(api: &Api, key: &ConfigKey) -> Result<Vec<HistoryRow>, Refused> {
+    let page = StateQuery::Page { key: key.clone(), number: 1, size: VERSIONS_MAX };
+    Ok(match ask(api, page).await? {
+        StateReply::Page { rows, .. } => rows.into_iter().filter(|r| r.gray.is_none()).collect(),
+        _ => Vec::new(),
+    })
+}
+
+fn deletion(newest: &HistoryRow) -> Value {
+    if newest.operation != Operation::Delete {
+        return Value::Null;
+    }
+    json!({
+        "modifyTime": newest.at_ms,
+        "srcUser": newest.source_user,
+        "srcIp": newest.source_ip,
+    })
+}
+
+async fn content_of(api: &Api, key: &ConfigKey, number: u64) -> Result<Option<String>, Refused> {
+    let StateReply::Row(Some(row)) = ask(api, StateQuery::Row { key: key.clone(), number }).await?
+    else {
+        return Ok(None);
+    };
+    let (details, data_id) = (row.details.get(), key.name().data_id);
+    let content = row.content.as_deref().map(Into::into);
+    let readable = |text| encryption::decrypted(data_id, details.encrypted_data_key, text);
+    Ok(content.map(readable).map(|text| text.into_owned()))
+}

@@ -1,0 +1,293 @@
+//! Lists of configs, and operations on several at once.
+//!
+//! There are three kinds of searches. Exact names and prefixes use the sorted name index. Other
+//! name patterns check every name, in steps of a few tenths of a millisecond. Filters on contents
+//! or details run on the core's helper thread. A core runs four searches of a tenant at a time.
+//!
+//! Results are sorted by row id, as in Nacos. Searches by name with more than 4,096 results are
+//! sorted by name instead: this way a page of a million configs is found without reading the
+//! others.
+//!
+//! Rights are checked for each row that is selected by id.
+
+use super::reader::Reader;
+use super::write::remove_this;
+use super::{Answered, Fail, Parts, by_many, required, shown};
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{Api, Refused, Reply, identity, response};
+use nacre_node::jobs::{self, Deadline};
+use nacre_shards::auth::resource::of_config;
+use nacre_shards::auth::{Action, Denial};
+use nacre_shards::config::entry::Entry;
+use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern, ScanResult};
+use nacre_shards::key::{ConfigKey, PUBLIC};
+use nacre_shards::validate::read::serving;
+use nacre_transport::http1::{StatusCode, pause, reply};
+use serde_json::{Value, json};
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Names checked in one step if every name has to be checked: some tenths of a millisecond.
+const STEP_NAMES: usize = 8_192;
+
+/// Groups searched in one step with the sorted index: about as long.
+const STEP_GROUPS: usize = 64;
+
+/// Up to this many results of a search by name are sorted by row id, as in Nacos. More are sorted
+/// by name, so that a page is found without reading the others.
+const ROWS_ORDERED_MAX: usize = 4_096;
+
+/// Pause between two steps, in which the core serves its clients.
+const STEP_PAUSE: Duration = Duration::from_micros(100);
+
+/// Maximum configs of one page, as in Nacos.
+const PAGE_SIZE_MAX: i64 = 500;
+
+/// Bytes of contents on one page; a larger page is refused with the advice to request a smaller
+/// one.
+const PAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Maximum ids in one request.
+const IDS_MAX: usize = 1_000;
+
+/// All configs that match, searched on the core's helper thread.
+pub async fn walk(
+    api: &Api,
+    matches: impl Fn(&Entry) -> bool + Send + 'static,
+) -> Result<Vec<Arc<Entry>>, Refused> {
+    Ok(walk_for(api, usize::MAX, matches).await?.found())
+}
+
+async fn walk_for(
+    api: &Api,
+    keep: usize,
+    matches: impl Fn(&Entry) -> bool + Send + 'static,
+) -> Result<FullScan, Refused> {
+    serving(&api.tables)?;
+    let _searching = api.searches.enter()?;
+    let tables = api.tables.clone();
+    let scan = move |deadline: Deadline| {
+        let is_late = Cell::new(false);
+        let scan = FullScan::through(&tables, keep, |entry| {
+            is_late.set(is_late.get() || deadline.has_passed());
+            !is_late.get() && matches(entry)
+        });
+        (!is_late.get()).then_some(scan)
+    };
+    Ok(jobs::run_until("search", scan).await?)
+}
+
+/// The number of matching configs, and one page of them.
+async fn page(
+    api: &Api,
+    filter: Filter,
+    from: usize,
+    size: usize,
+) -> Result<(usize, Vec<Arc<Entry>>), Refused> {
+    serving(&api.tables)?;
+    let Some((total, found)) = by_names(api, &filter, from, size).await? else {
+        let keep = from.saturating_add(size);
+        let walk = walk_for(api, keep, move |entry| filter.matches(entry)).await?;
+        let total = walk.total();
+        return Ok((total, walk.found().into_iter().skip(from).take(size).collect()));
+    };
+    // Configs may have been removed since the search.
+    let entries = |keys: Vec<ConfigKey>| {
+        let found = keys.iter().filter_map(|key| api.tables.get(key.name()));
+        found.filter(|entry| entry.formal.is_some()).collect::<Vec<_>>()
+    };
+    Ok(match found {
+        ScanResult::Page(keys) => (total, entries(keys)),
+        ScanResult::All(keys) => {
+            let mut all = entries(keys);
+            all.sort_by_key(|entry| entry.formal.as_ref().map(|formal| formal.id));
+            (total, all.into_iter().skip(from).take(size).collect())
+        }
+    })
+}
+
+/// Searches by name only, with pauses between steps. `None` if the filter needs more than names.
+async fn by_names(
+    api: &Api,
+    filter: &Filter,
+    from: usize,
+    size: usize,
+) -> Result<Option<(usize, ScanResult)>, Refused> {
+    if let Some(mut places) = NameRanges::of(filter, &api.tables) {
+        let _searching = api.searches.enter()?;
+        while !places.step(STEP_GROUPS) {
+            pause(STEP_PAUSE).await;
+        }
+        let total = places.total();
+        let found = match total > ROWS_ORDERED_MAX {
+            true => ScanResult::Page(places.page(from, size)),
+            false => ScanResult::All(places.page(0, total)),
+        };
+        return Ok(Some((total, found)));
+    }
+    let page = from..from.saturating_add(size);
+    let Some(mut sieve) = NameScan::of(filter, &api.tables, ROWS_ORDERED_MAX, page) else {
+        return Ok(None);
+    };
+    let _searching = api.searches.enter()?;
+    while !sieve.step(STEP_NAMES) {
+        pause(STEP_PAUSE).await;
+    }
+    Ok(Some((sieve.total(), sieve.found())))
+}
+
+/// One page of configs: v1 and v2 with contents, v3 without.
+pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
+    if input.version != Version::V3 {
+        for name in ["dataId", "group"] {
+            required(input, name, input.get(name))?;
+        }
+    }
+    let (number, size) = paging(input)?;
+    let from = (number - 1).saturating_mul(size);
+    let (total, page) = page(api, filter(input, exact), from, size).await?;
+    let in_full = input.version != Version::V3;
+    let bytes = |entry: &Arc<Entry>| entry.formal.as_ref().map_or(0, |f| f.escaped.len());
+    if in_full && page.iter().map(bytes).sum::<usize>() > PAGE_BYTES_MAX {
+        let text = "the contents of this page are too large for one response; use smaller pages";
+        return Err(Refused::invalid(text).into());
+    }
+    let item = |entry: &Arc<Entry>| {
+        let (name, formal) = shown::formal(entry)?;
+        Some(match in_full {
+            true => shown::info(name, shown::tenant(input, name.namespace), formal, true),
+            false => shown::basic(name, formal),
+        })
+    };
+    let items = page.iter().filter_map(item).collect();
+    Ok(bare_before_v3(input, paged(total, number, size, items)))
+}
+
+/// v2's searches have no envelope, either.
+fn bare_before_v3(input: &Input<'_>, json: Value) -> Reply {
+    match input.version {
+        Version::V3 => response::result(json.to_string().as_bytes()),
+        Version::V1 | Version::V2 => reply::json(StatusCode::OK, json.to_string()),
+    }
+}
+
+/// The JSON of Nacos' `Page`.
+pub fn paged(total: usize, number: usize, size: usize, items: Vec<Value>) -> Value {
+    json!({
+        "totalCount": total,
+        "pageNumber": number,
+        "pagesAvailable": total.div_ceil(size),
+        "pageItems": items,
+    })
+}
+
+/// Number and size of the requested page.
+pub fn paging(input: &Input<'_>) -> Result<(usize, usize), Fail> {
+    let must = input.version == Version::V1 && !input.path.contains("/history");
+    let whole = |name: &str, default: i64| -> Result<i64, Fail> {
+        if must {
+            required(input, name, input.get(name))?;
+        }
+        let given = input.whole(name, default)?;
+        match given {
+            1.. => Ok(given),
+            _ => Err(Refused::invalid(format!("'{name}' must be positive: {given}")).into()),
+        }
+    };
+    let (number, size) = (whole("pageNo", 1)?, whole("pageSize", 100)?);
+    Ok((number as usize, size.min(PAGE_SIZE_MAX) as usize))
+}
+
+fn filter(input: &Input<'_>, exact: bool) -> Filter {
+    let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::of(text) };
+    let list = |name: &str, alias: &str| {
+        let given = input.either(name, alias).unwrap_or_default();
+        given.split(',').map(str::trim).filter(|item| !item.is_empty())
+    };
+    let content = input.either("configDetail", "config_detail").unwrap_or_default();
+    Filter {
+        namespace: namespace(input).to_owned(),
+        data_id: pattern(input.get("dataId").unwrap_or_default().trim()),
+        group: pattern(input.either("groupName", "group").unwrap_or_default().trim()),
+        app_name: input.get("appName").unwrap_or_default().trim().to_owned(),
+        tags: list("configTags", "config_tags").map(pattern).collect(),
+        types: list("type", "types").map(str::to_owned).collect(),
+        content: Pattern::part(content),
+        ids: Vec::new(),
+    }
+}
+
+/// The filter of an export: like that of a list, limited to the given ids if there are any.
+pub fn export_filter(input: &Input<'_>) -> Result<Filter, Refused> {
+    let mut filter = Filter { content: Pattern::default(), ..filter(input, false) };
+    if let Some(text) = input.get("ids") {
+        filter.ids = ids(text)?;
+    }
+    Ok(filter)
+}
+
+/// The namespace of a request.
+pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
+    input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
+}
+
+/// The readable configs of a namespace, without contents: `history/configs`.
+pub async fn of_namespace(api: &Api, input: &Input<'_>) -> Answered {
+    let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
+    let wanted = required(input, name, input.either("namespaceId", "tenant"))?.trim();
+    let wanted = if wanted.is_empty() { PUBLIC } else { wanted };
+    let filter = Filter { namespace: wanted.to_owned(), ..Filter::default() };
+    let reader = Reader::of(api, input);
+    let is_listed =
+        move |entry: &Entry| filter.matches(entry) && reader.may_read_config(&entry.key);
+    let all = walk(api, is_listed).await?;
+    let item = |entry: &Arc<Entry>| {
+        let (name, formal) = shown::formal(entry)?;
+        Some(match input.version {
+            Version::V3 => shown::basic(name, formal),
+            _ => shown::info(name, shown::tenant(input, name.namespace), formal, false),
+        })
+    };
+    let items: Vec<Value> = all.iter().filter_map(item).collect();
+    Ok(response::json_of(input.version, Value::from(items).to_string().into()))
+}
+
+/// Removes configs by their row ids. If the user lacks the right to one of them, none is removed.
+pub async fn remove_ids(api: &Api, input: &Input<'_>) -> Answered {
+    let text = required(input, "ids", input.get("ids"))?;
+    let ids = ids(text)?;
+    let is_meant = move |entry: &Entry| {
+        entry.formal.as_ref().is_some_and(|formal| ids.binary_search(&formal.id).is_ok())
+    };
+    let all = walk(api, is_meant).await?;
+    if !all.iter().all(|entry| api.may(input, Action::Write, &of_config(&entry.key))) {
+        let denied = identity::denied(Denial::Forbidden, input.path);
+        return Err(Fail::Written(Box::new(denied)));
+    }
+    for entry in all {
+        let name = entry.key.name();
+        let (data_id, group) = (name.data_id, name.group);
+        let parts = Parts { data_id, group, tenant: Some(name.namespace) };
+        remove_this(api, parts.remove(), by_many(input)).await?;
+    }
+    Ok(match input.version {
+        Version::V1 => response::rest_result(b"true"),
+        version => super::done(version),
+    })
+}
+
+/// Parses a comma-separated list of numbers and sorts it.
+fn ids(text: &str) -> Result<Vec<u64>, Refused> {
+    let number = |text: &str| {
+        let number = text.trim().parse::<u64>();
+        number.map_err(|_| Refused::invalid(format!("For input string: \"{}\"", text.trim())))
+    };
+    let mut ids = text.split(',').take(IDS_MAX + 1).map(number).collect::<Result<Vec<_>, _>>()?;
+    if ids.len() > IDS_MAX {
+        return Err(Refused::invalid(format!("more than {IDS_MAX} ids")));
+    }
+    ids.sort_unstable();
+    Ok(ids)
+}

@@ -1,0 +1,461 @@
+//! Operations on many configs: export, import, clone (`http-api.md` 2.2, `config.md` 14).
+
+use super::archive::{self, Bad, Form, Gap, Item, Packing, Unpacked, Unrecognized};
+use super::history::ask;
+use super::permits::Permit;
+use super::search::{export_filter, namespace, walk};
+use super::{Answered, Fail, Parts, by_many, decided, required, shown};
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{Api, Refused, Reply, identity, response};
+use bytes::Bytes;
+use futures_lite::{Stream, stream};
+use nacre_node::audit;
+use nacre_node::hooks::encryption;
+use nacre_node::jobs::{self, Tenant};
+use nacre_proto::code::Code;
+use nacre_proto::text::{Pairs, Text};
+use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::config::entry::{Entry, Variant};
+use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::key::ConfigName;
+use nacre_shards::message::answer::Reason;
+use nacre_shards::message::call::Call;
+use nacre_shards::message::config::Call as ConfigCall;
+use nacre_transport::http1::header::{self, HeaderValue};
+use nacre_transport::http1::{DeadlineExtension, StatusCode, reply};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::VecDeque;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+
+/// Maximum seconds of an import or clone: each config is written to disk before the next.
+const SECONDS_MAX: u16 = 600;
+
+/// Maximum configs of one clone request.
+const CLONED_MAX: usize = 1_000;
+
+/// What to do with configs that already exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Policy {
+    /// Stop at the first one.
+    Abort,
+    Skip,
+    Overwrite,
+}
+
+impl Policy {
+    fn of(input: &Input<'_>) -> Result<Self, Refused> {
+        let Some(given) = input.get("policy").map(str::trim) else { return Ok(Policy::Abort) };
+        match &*given.to_ascii_uppercase() {
+            "ABORT" => Ok(Policy::Abort),
+            "SKIP" => Ok(Policy::Skip),
+            "OVERWRITE" => Ok(Policy::Overwrite),
+            _ => {
+                let text = format!("unknown policy: {given}; there are ABORT, SKIP and OVERWRITE");
+                Err(Refused::invalid(text))
+            }
+        }
+    }
+}
+
+/// Exports configs as a zip file, which the core's helper thread generates while it is sent. The
+/// export limit applies until the client has read it, the search limit only during the search.
+pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
+    let filter = export_filter(input)?;
+    let seat = api.exports.enter()?;
+    let found = walk(api, move |entry| filter.matches(entry)).await?;
+    let items = Items { found: found.into(), next: 0 };
+    let (first, rest) = piece(Packing::new(items, form)).await?;
+    let (second, rest) = piece(rest).await?;
+    let stamp: String = nacre_transport::http1::date::iso_date(api.authenticator.now().unix_ms)
+        .chars()
+        .filter(char::is_ascii_digit)
+        .take("yyyyMMddHHmmss".len())
+        .collect();
+    let name = format!("attachment;filename=nacos_config_export_{stamp}.zip");
+    const TYPE: &str = "application/octet-stream";
+    let mut reply = match second.is_empty() {
+        true => reply::with_type(StatusCode::OK, TYPE, first),
+        false => {
+            let sending = Sending {
+                ready: [first, second].into(),
+                rest,
+                tenant: input.tenant(),
+                _seat: seat,
+            };
+            reply::in_pieces(StatusCode::OK, TYPE, sending.pieces(input.patience.cloned()))
+        }
+    };
+    let name = HeaderValue::from_str(&name).expect("digits and letters");
+    reply.headers_mut().insert(header::CONTENT_DISPOSITION, name);
+    Ok(reply)
+}
+
+/// Generates the next piece of a file; also returns the generator.
+async fn piece(mut packing: Packing<Items>) -> Result<(Vec<u8>, Packing<Items>), Refused> {
+    let next = move || packing.next_piece().map(|piece| (piece, packing));
+    jobs::run("export", next).await?.map_err(|error| {
+        let text = format!("failed to write the archive: {error}");
+        Refused::new(Reason::Failed, Code::ServerError, text)
+    })
+}
+
+/// A file that is generated while it is sent.
+struct Sending {
+    /// Generated but not sent yet.
+    ready: VecDeque<Vec<u8>>,
+    rest: Packing<Items>,
+    tenant: Tenant,
+    /// Held until the last piece is sent or the client disconnects.
+    _seat: Permit,
+}
+
+impl Sending {
+    /// Sends one piece after the other; each restarts the client's time to read.
+    fn pieces(self, patience: Option<DeadlineExtension>) -> impl Stream<Item = io::Result<Bytes>> {
+        stream::try_unfold(self, move |mut sending| {
+            if let Some(patience) = &patience {
+                patience.goes_on();
+            }
+            async move {
+                let piece = match sending.ready.pop_front() {
+                    Some(piece) => piece,
+                    None => {
+                        let (piece, rest) = sending
+                            .tenant
+                            .scope(pin!(piece(sending.rest)))
+                            .await
+                            .map_err(|refused| io::Error::other(refused.text))?;
+                        sending.rest = rest;
+                        piece
+                    }
+                };
+                Ok((!piece.is_empty()).then(|| (Bytes::from(piece), sending)))
+            }
+        })
+    }
+}
+
+/// The configs that were found, converted for the archive.
+#[derive(Clone)]
+struct Items {
+    found: Arc<[Arc<Entry>]>,
+    next: usize,
+}
+
+impl Iterator for Items {
+    type Item = Item;
+
+    fn next(&mut self) -> Option<Item> {
+        loop {
+            let entry = self.found.get(self.next)?;
+            self.next += 1;
+            // Gray variants are not exported.
+            if let Some(formal) = shown::formal(entry) {
+                return Some(item(formal));
+            }
+        }
+    }
+}
+
+fn item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
+    let details = formal.details();
+    Item {
+        data_id: name.data_id.to_owned(),
+        group: name.group.to_owned(),
+        content: encryption::readable(name.data_id, formal).into_owned(),
+        config_type: details.config_type.to_owned(),
+        app_name: details.app_name.to_owned(),
+        description: details.description.to_owned(),
+        tags: details.tags.to_owned(),
+    }
+}
+
+/// Imports the configs of a zip file.
+pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
+    let policy = Policy::of(input)?;
+    let target = target(input, "namespace").to_owned();
+    if !exists(api, &target).await? {
+        return Ok(failed(input, Failure::NoNamespace, &target));
+    }
+    let Some(file) = input.file("file") else {
+        let why = "it is expected as the part 'file' of a multipart/form-data body";
+        return Ok(failed(input, Failure::Empty, why));
+    };
+    if file.content.is_empty() {
+        return Ok(failed(input, Failure::Empty, "the part 'file' has no bytes"));
+    }
+    let _unpacking = api.imports.enter()?;
+    let (bytes, may_be_old) = (file.content.clone(), input.version == Version::V1);
+    let unpacked = jobs::run("import", move || archive::unpack(&bytes, may_be_old)).await?;
+    let Unpacked { mut items, mut unrecognized } = match unpacked {
+        Ok(unpacked) => unpacked,
+        Err(Bad::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
+        Err(Bad::DecodeError(why)) => return Ok(failed(input, Failure::DecodeError, &why)),
+    };
+    items.retain(|item| {
+        let why = api.facts.plugins.may_import(&item.config_type).err();
+        let is_allowed = why.is_none();
+        let name = || format!("{}/{}", item.group, item.data_id);
+        unrecognized.extend(why.map(|why| Unrecognized { name: name(), why, gap: None }));
+        is_allowed
+    });
+    if items.is_empty() {
+        let first = unrecognized.first().map(|first| format!(": {}: {}", first.name, first.why));
+        let why = format!("it has no config{}", first.unwrap_or_default());
+        let mut report = json!({ "succCount": 0 });
+        add(input, &mut report, unrecognized);
+        return Ok(failed_with(input, Failure::Empty, &why, report));
+    }
+    let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
+    let mut report = put_all(api, input, &target, (names, items.into_iter()), policy).await?;
+    add(input, &mut report, unrecognized);
+    Ok(told(input, &report))
+}
+
+/// Adds the entries that are not configs to the report, named as Nacos names them: what is
+/// missing on one side has a remark before its name.
+fn add(input: &Input<'_>, report: &mut Value, unrecognized: Vec<Unrecognized>) {
+    if unrecognized.is_empty() {
+        return;
+    }
+    report["unrecognizedCount"] = unrecognized.len().into();
+    let remark = |gap: Gap| match (gap, input.version) {
+        (Gap::Metadata, Version::V1) => "未在元数据中找到: ",
+        (Gap::File, Version::V1) => "未在文件中找到: ",
+        (Gap::Metadata, _) => "Item not found in metadata: ",
+        (Gap::File, _) => "Item not found in file: ",
+    };
+    let named = |Unrecognized { name, why, gap }| {
+        let name = format!("{}{name}", gap.map_or("", remark));
+        json!({ "itemName": name, "reason": why })
+    };
+    report["unrecognizedData"] = unrecognized.into_iter().map(named).collect();
+}
+
+/// One config to clone, with the field names of v1 and the console or those of the v3 admin API.
+#[derive(Debug, Deserialize)]
+struct Cloned {
+    #[serde(alias = "configId")]
+    #[serde(rename = "cfgId")]
+    id: Value,
+    #[serde(alias = "targetDataId")]
+    #[serde(rename = "dataId")]
+    data_id: Option<String>,
+    #[serde(alias = "targetGroupName")]
+    group: Option<String>,
+}
+
+impl Cloned {
+    /// The id may be a number or a string.
+    fn id(&self) -> Option<u64> {
+        self.id.as_u64().or_else(|| self.id.as_str()?.trim().parse().ok())
+    }
+}
+
+/// Copies configs, under new names if these are given.
+pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
+    let policy = Policy::of(input)?;
+    let named =
+        ["targetNamespaceId", "namespaceId", "tenant"].iter().any(|name| input.get(name).is_some());
+    if !named {
+        let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
+        required(input, name, None)?;
+    }
+    let target = target(input, "targetNamespaceId").to_owned();
+    let wanted: Vec<Cloned> = serde_json::from_slice(input.body).map_err(|why| {
+        Refused::invalid(format!("the body is not a list of configs to clone: {why}"))
+    })?;
+    if wanted.is_empty() || wanted.len() > CLONED_MAX {
+        let why = format!("the list has {} configs, 1 to {CLONED_MAX} are taken", wanted.len());
+        return Ok(failed(input, Failure::NothingSelected, &why));
+    }
+    if !exists(api, &target).await? {
+        return Ok(failed(input, Failure::NoNamespace, &target));
+    }
+    let ids: Vec<u64> = wanted.iter().filter_map(Cloned::id).collect();
+    let is_meant =
+        move |entry: &Entry| entry.formal.as_ref().is_some_and(|formal| ids.contains(&formal.id));
+    let found = walk(api, is_meant).await?;
+    let mut items = Vec::new();
+    for wanted in &wanted {
+        let of = |entry: &&Arc<Entry>| entry.formal.as_ref().map(|formal| formal.id) == wanted.id();
+        let Some(entry) = found.iter().find(of) else { continue };
+        may(api, input, Action::Read, entry.key.name())?;
+        let Some((name, formal)) = shown::formal(entry) else { continue };
+        let data_id = given(&wanted.data_id).unwrap_or(name.data_id);
+        let group = given(&wanted.group).unwrap_or(name.group);
+        items.push((data_id, group, (name, formal)));
+    }
+    if items.is_empty() {
+        return Ok(failed(input, Failure::Empty, "no config has one of these ids"));
+    }
+    let names = items.iter().map(|(data_id, group, _)| ((*data_id).into(), (*group).into()));
+    // The same large config may be named many times, so each is copied only when it is published.
+    let copies = items.iter().map(|(data_id, group, source)| Item {
+        data_id: (*data_id).to_owned(),
+        group: (*group).to_owned(),
+        ..item(*source)
+    });
+    Ok(told(input, &put_all(api, input, &target, (names.collect(), copies), policy).await?))
+}
+
+fn given(text: &Option<String>) -> Option<&str> {
+    text.as_deref().filter(|text| !text.trim().is_empty())
+}
+
+/// The target namespace.
+fn target<'a>(input: &'a Input<'_>, name: &str) -> &'a str {
+    input.get(name).map_or_else(|| namespace(input), str::trim)
+}
+
+async fn exists(api: &Api, namespace: &str) -> Result<bool, Refused> {
+    match ask(api, StateQuery::Namespaces).await? {
+        StateReply::Namespaces(all) => Ok(all.iter().any(|(id, ..)| **id == *namespace)),
+        _ => Err(Refused::new(
+            Reason::Failed,
+            Code::ServerError,
+            "internal error: wrong type of answer",
+        )),
+    }
+}
+
+/// Checks the user's right to a config, if authentication is on.
+fn may(api: &Api, input: &Input<'_>, action: Action, name: ConfigName<'_>) -> Result<(), Fail> {
+    let ConfigName { data_id, group, namespace } = name;
+    let resource = Resource::Item { namespace, group, kind: Kind::Config, name: data_id };
+    match api.may(input, action, &resource) {
+        true => Ok(()),
+        false => Err(Fail::Written(Box::new(identity::denied(Denial::Forbidden, input.path)))),
+    }
+}
+
+/// Publishes the configs one after the other. If the user may not write all of them, none is
+/// published. `names` has the data ID and group of each item.
+async fn put_all(
+    api: &Api,
+    input: &Input<'_>,
+    target: &str,
+    (names, items): (Vec<(String, String)>, impl Iterator<Item = Item>),
+    policy: Policy,
+) -> Result<Value, Fail> {
+    for (data_id, group) in &names {
+        may(api, input, Action::Write, ConfigName { data_id, group, namespace: target })?;
+    }
+    if let Some(patience) = input.patience {
+        patience.lasts(SECONDS_MAX);
+    }
+    let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
+    let mut names = names.iter();
+    for (item, _) in items.zip(names.by_ref()) {
+        // Skipping awaits nothing, and copying the content may take milliseconds.
+        nacre_runtime::executor::yield_now().await;
+        let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
+        let there = name.fits() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
+        let mut named = json!({ "dataId": item.data_id, "group": item.group });
+        if there && policy == Policy::Skip {
+            skipped.push(named);
+            continue;
+        }
+        if !there || policy != Policy::Abort {
+            match put(api, input, target, item).await {
+                Ok(()) => {
+                    done += 1;
+                    continue;
+                }
+                Err(refused) => named["reason"] = refused.text.into(),
+            }
+        }
+        failed.push(named);
+        if policy == Policy::Abort {
+            break;
+        }
+    }
+    skipped.extend(names.map(|(data_id, group)| json!({ "dataId": data_id, "group": group })));
+    let mut report = json!({ "succCount": done, "skipCount": skipped.len() });
+    if !failed.is_empty() {
+        report["failData"] = failed.into();
+    }
+    if !skipped.is_empty() {
+        report["skipData"] = skipped.into();
+    }
+    Ok(report)
+}
+
+async fn put(api: &Api, input: &Input<'_>, target: &str, item: Item) -> Result<(), Refused> {
+    let (data_id, group) = (&*item.data_id, &*item.group);
+    let parts = Parts { data_id, group, tenant: Some(target) };
+    let mut request = parts.publish(item.content.clone());
+    let source = input.either("srcUser", "src_user").unwrap_or_default();
+    let members = [
+        ("type", item.config_type),
+        ("appName", item.app_name),
+        ("desc", item.description),
+        ("config_tags", item.tags),
+        ("src_user", source.to_owned()),
+    ];
+    let pairs = members.into_iter().filter(|(_, value)| !value.trim().is_empty());
+    request.addition = Pairs(pairs.map(|(key, value)| (Text::from(key), value.into())).collect());
+    api.facts.plugins.prepare(&api.tables, &mut request).await?;
+    let call = ConfigCall::Publish { request: Box::new(request), by: by_many(input) };
+    decided(api.ask(Call::Config(call)).await?)
+}
+
+/// Why nothing was imported or cloned. The HTTP status is 200, with an error code in the body.
+#[derive(Debug, Clone, Copy)]
+enum Failure {
+    NoNamespace,
+    Metadata,
+    DecodeError,
+    Empty,
+    NothingSelected,
+}
+
+/// Responds with Nacos' text and the details: after it, or beside it in v1, whose programs compare
+/// the text.
+fn failed(input: &Input<'_>, failure: Failure, why: &str) -> Reply {
+    failed_with(input, failure, why, json!({ "succCount": 0 }))
+}
+
+fn failed_with(input: &Input<'_>, failure: Failure, why: &str, mut data: Value) -> Reply {
+    audit::mark_failed();
+    let code = match failure {
+        Failure::NoNamespace => Code::NamespaceNotExist,
+        Failure::Metadata => Code::ImportMetadataIllegal,
+        Failure::DecodeError => Code::ImportParseFailed,
+        Failure::Empty => Code::ImportFileEmpty,
+        Failure::NothingSelected => Code::ImportNothingSelected,
+    };
+    let (number, message) = match input.version {
+        Version::V1 => {
+            data["reason"] = why.into();
+            let (number, text) = of_v1(failure);
+            (number, text.to_owned())
+        }
+        Version::V2 | Version::V3 => (code.number(), format!("{}: {why}", code.text())),
+    };
+    let json = json!({ "code": number, "message": message, "data": data });
+    reply::json(StatusCode::OK, json.to_string())
+}
+
+/// The code and text of v1.
+fn of_v1(failure: Failure) -> (i32, &'static str) {
+    match failure {
+        Failure::NoNamespace => (100_001, "目标 namespace 不存在"),
+        Failure::Metadata => (100_002, "导入的元数据非法"),
+        Failure::DecodeError => (100_004, "解析数据失败"),
+        Failure::Empty => (100_005, "导入的文件数据为空"),
+        Failure::NothingSelected => (100_006, "没有选择任何配置"),
+    }
+}
+
+fn told(input: &Input<'_>, report: &Value) -> Reply {
+    let json = report.to_string();
+    match input.version {
+        Version::V1 => response::rest_result(json.as_bytes()),
+        Version::V2 | Version::V3 => response::result(json.as_bytes()),
+    }
+}

@@ -1,0 +1,134 @@
+//! Publishes and removes configs.
+
+use super::{Answered, Fail, Parts, absent, by, decided, done, required};
+use crate::http_api::input::Input;
+use crate::http_api::route::Version;
+use crate::http_api::{Api, Refused, encoding, response};
+use nacre_proto::text::{Pairs, Text};
+use nacre_shards::key::{ConfigName, PUBLIC};
+use nacre_shards::message;
+use nacre_shards::message::answer::Reason;
+use nacre_shards::message::call::Call;
+use nacre_shards::validate;
+use nacre_transport::http1::reply;
+
+/// Fields other than the content: the name in the command, and the accepted parameter names.
+const MEMBERS: [(&str, &[&str]); 10] = [
+    ("tag", &["tag"]),
+    ("appName", &["appName"]),
+    ("type", &["type"]),
+    ("src_user", &["srcUser", "src_user"]),
+    ("encryptedDataKey", &["encryptedDataKey"]),
+    ("config_tags", &["configTags", "config_tags"]),
+    ("desc", &["desc"]),
+    ("use", &["use"]),
+    ("effect", &["effect"]),
+    ("schema", &["schema"]),
+];
+
+/// Publishes the formal config, or a gray variant if the header `betaIps` or the parameter `tag` is
+/// given.
+pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
+    let content = content(input)?;
+    let mut request = Parts::of(input)?.publish(content);
+    request.cas_md5 = input.header("casmd5")?.map(owned);
+    request.addition = addition(input)?;
+    // A migration copies the stored form, which is plain text if the source had no encryption.
+    let is_verbatim = input.header("nacre-verbatim")? == Some("true")
+        && nacre_node::hooks::encryption::is_meant(request.data_id.as_deref().unwrap_or_default());
+    if !is_verbatim {
+        api.facts.plugins.prepare(&api.tables, &mut request).await?;
+    }
+    let call = message::config::Call::Publish { request: Box::new(request), by: by(input) };
+    let answer = api.ask(Call::Config(call)).await?;
+    match decided(answer) {
+        Ok(()) => Ok(done(input.version)),
+        // In v1 a refused publish only returns `false`.
+        Err(refused) if input.version == Version::V1 && refused.reason != Reason::Busy => {
+            Ok(reply::json(response::status_of(refused.reason), "false"))
+        }
+        Err(refused) => Err(refused.into()),
+    }
+}
+
+/// The content from the parameter, or from an uploaded file.
+fn content(input: &Input<'_>) -> Result<String, Fail> {
+    if let (None, Some(file)) = (input.get("content"), input.file("content")) {
+        let text = encoding::text(&file.content);
+        let text = text.map_err(|why| Refused::invalid(format!("file 'content': {why}")))?;
+        return Ok(text.into_owned());
+    }
+    Ok(required(input, "content", input.get("content"))?.to_owned())
+}
+
+/// Changes description and tags: publishes the current content again with them, with a CAS on its
+/// MD5. Fields that are not given stay.
+pub async fn metadata(api: &Api, input: &Input<'_>) -> Answered {
+    let parts = Parts::of(input)?;
+    validate::read::serving(&api.tables)?;
+    let name = ConfigName {
+        data_id: parts.data_id,
+        group: parts.group,
+        namespace: parts.tenant.map_or(PUBLIC, str::trim),
+    };
+    let entry = api.tables.get(name);
+    let Some(formal) = entry.as_ref().and_then(|entry| entry.formal.as_ref()) else {
+        return Err(absent().into());
+    };
+    let details = formal.details();
+    let mut request = parts.publish(formal.content().into_owned());
+    request.cas_md5 = Some(owned(&String::from_utf8_lossy(&formal.md5.hex())));
+    let given = |name: &str, now: &str| input.form.get(name).unwrap_or(now).to_owned();
+    let members = [
+        ("type", details.config_type.to_owned()),
+        ("encryptedDataKey", details.encrypted_data_key.to_owned()),
+        ("appName", details.app_name.to_owned()),
+        ("config_tags", given("configTags", details.tags)),
+        ("desc", given("desc", details.description)),
+        ("use", details.usage.to_owned()),
+        ("effect", details.effect.to_owned()),
+        ("schema", details.schema.to_owned()),
+    ];
+    let members = members.into_iter().filter(|(_, value)| !value.is_empty());
+    request.addition = Pairs(members.map(|(key, value)| (key.into(), value.into())).collect());
+    let call = message::config::Call::Publish { request: Box::new(request), by: by(input) };
+    decided(api.ask(Call::Config(call)).await?)?;
+    Ok(done(input.version))
+}
+
+fn addition(input: &Input<'_>) -> Result<Pairs<'static>, Refused> {
+    let mut pairs = Vec::new();
+    for (member, names) in MEMBERS {
+        if let Some(value) = names.iter().find_map(|name| input.get(name)) {
+            // A form saved in a file may end with a line break.
+            let value = if member == "type" { value.trim() } else { value };
+            pairs.push((Text::from(member), owned(value)));
+        }
+    }
+    if let Some(addresses) = input.header("betaips")? {
+        pairs.push((Text::from("betaIps"), owned(addresses)));
+    }
+    Ok(Pairs(pairs))
+}
+
+fn owned(text: &str) -> Text<'static> {
+    text.to_owned().into()
+}
+
+/// Removes the formal config, or the variant of a tag. Succeeds if there is none.
+pub async fn remove(api: &Api, input: &Input<'_>) -> Answered {
+    let mut request = Parts::of(input)?.remove();
+    request.tag = input.get("tag").map(owned);
+    remove_this(api, request, by(input)).await?;
+    Ok(done(input.version))
+}
+
+/// Sends a remove request to the shard.
+pub async fn remove_this(
+    api: &Api,
+    request: nacre_proto::config::ConfigRemoveRequest<'static>,
+    by: message::config::By,
+) -> Result<(), Refused> {
+    let call = message::config::Call::Remove { request: Box::new(request), by };
+    decided(api.ask(Call::Config(call)).await?)
+}

@@ -1,0 +1,137 @@
+//! Who has the newest state of a config or service, and how long each took: for the console. Nacos
+//! has no such list.
+
+use super::console_api::{Followed, everywhere};
+use super::input::Input;
+use super::{Api, Outcome, response, strange};
+use nacre_shards::config::entry::Entry;
+use nacre_shards::config::gray::{Labels, RuleKind};
+use nacre_shards::key::{ConfigKey, ServiceKey};
+use nacre_shards::message::call::Call;
+use nacre_shards::message::inspection::{
+    Inspection, InspectionReply, Outcome as Pushed, Stage, SubscriberTrace, Topic,
+};
+use nacre_shards::validate::call::key_of;
+use serde_json::{Value, json};
+
+/// Clients listed; all are counted.
+const ROWS_MAX: usize = 100;
+
+/// The clients of one topic on all cores of this node.
+#[derive(Default)]
+struct Delivery {
+    clients: usize,
+    newest: usize,
+    slowest_ms: u64,
+    polls: usize,
+    /// Those without the newest state are first.
+    behind: Vec<Value>,
+    others: Vec<Value>,
+}
+
+/// The listeners of a config: `/v3/console/cs/config/delivery`.
+pub(super) async fn of_config(api: &Api, key: ConfigKey) -> Outcome {
+    let entry = api.tables.get(key.name());
+    gather(api, &Topic::Config(key), |client| has_newest(entry.as_deref(), client)).await
+}
+
+/// Whether a client has what it is given: its beta, the text of its tag, or that of everybody.
+fn has_newest(entry: Option<&Entry>, client: &SubscriberTrace) -> bool {
+    let Some(entry) = entry else { return client.has.is_none() };
+    let given = entry.seen_by(Labels { client_ip: &client.ip, tag: None });
+    // Its tag is not in the trace.
+    let mut tagged = entry.grays.iter().filter(|gray| gray.rule().kind == RuleKind::Tag);
+    client.has == given.map(|given| given.md5)
+        || tagged.any(|gray| client.has == Some(gray.variant.md5))
+}
+
+/// The subscribers of a service: `/v3/console/ns/service/delivery`.
+pub(super) async fn of_service(api: &Api, input: &Input<'_>) -> Outcome {
+    let name = input.name()?;
+    let key = key_of(&name, false)?;
+    // Refuses names that are wrong, and services that are not there.
+    api.ask(Call::Service { name, with_instances: false }).await?;
+    everywhere(api, Followed::Service, [key.namespace(), key.group(), key.service()]).await
+}
+
+/// The subscribers on this node.
+pub(super) async fn of_service_here(api: &Api, key: ServiceKey) -> Outcome {
+    let owner = api.core_query.map().owner(&key).0;
+    let look = Inspection::Service { service: key.clone() };
+    let InspectionReply::Services { rows, .. } = api.look(owner, look).await? else {
+        return Err(strange());
+    };
+    let revision = rows.first().map_or(0, |row| row.revision);
+    gather(api, &Topic::Service(key), |client| client.revision >= revision).await
+}
+
+async fn gather(
+    api: &Api,
+    topic: &Topic,
+    has_newest: impl Fn(&SubscriberTrace) -> bool,
+) -> Outcome {
+    let mut all = Delivery::default();
+    for core in api.core_query.cores() {
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let look = Inspection::SubscriberTrace { topic: topic.clone(), from };
+            let InspectionReply::SubscriberTrace(trace) = api.look(core, look).await? else {
+                return Err(strange());
+            };
+            if from == 0 {
+                all.polls += trace.polls;
+            }
+            next = trace.next;
+            for client in &trace.subscribers {
+                all.add(client, has_newest(client));
+            }
+        }
+    }
+    Ok(shown(all))
+}
+
+impl Delivery {
+    fn add(&mut self, client: &SubscriberTrace, has_newest: bool) {
+        self.clients += 1;
+        self.newest += usize::from(has_newest);
+        let last = client.pushes.last();
+        let took = last.filter(|push| push.outcome == Pushed::Acknowledged);
+        self.slowest_ms = self.slowest_ms.max(took.map_or(0, |push| push.after_ms));
+        let rows = if has_newest { &mut self.others } else { &mut self.behind };
+        if rows.len() < ROWS_MAX {
+            rows.push(json!({
+                "clientId": client.id,
+                "ip": client.ip,
+                "appName": client.app,
+                "hasNewest": has_newest,
+                "state": state(client),
+                "pushedTime": last.map(|push| push.unix_ms),
+                "acknowledgedAfterMs": took.map(|push| push.after_ms),
+            }));
+        }
+    }
+}
+
+fn state(client: &SubscriberTrace) -> &'static str {
+    match client.stage {
+        _ if client.congested => "does not read",
+        Stage::Asked => "subscribing",
+        Stage::Answered | Stage::Settled => "settled",
+        Stage::Waiting { .. } => "told",
+        Stage::Repeats { .. } => "told again soon",
+        Stage::Withheld => "lacks the right",
+    }
+}
+
+fn shown(found: Delivery) -> super::Reply {
+    let Delivery { clients, newest, slowest_ms, polls, behind, others } = found;
+    let rows: Vec<Value> = behind.into_iter().chain(others).take(ROWS_MAX).collect();
+    let all = json!({
+        "clients": clients,
+        "haveNewest": newest,
+        "slowestMs": slowest_ms,
+        "longPolls": polls,
+        "rows": rows,
+    });
+    response::result(all.to_string().as_bytes())
+}

@@ -1,0 +1,69 @@
+//! Generates `src/api/http_api/PATHS.md` from the route table. A test checks that it is up to date.
+
+use super::document::{scope_name, switch};
+use crate::http_api::Endpoint;
+use crate::http_api::route::{Action, Label, Route};
+use crate::http_api::table::ROWS;
+use std::fmt::Write;
+use std::path::Path;
+
+const HEAD: &str = "\
+# The paths of the HTTP API
+
+What this server answers, and what it asks of callers. Parameters and answers are in `http-api.md`
+and, for programs, in `/nacos/openapi.json`.
+
+| column | meaning |
+|---|---|
+| path | `{*path}`: whatever follows, unless another row has it |
+| right | to read or write what the call names, where logins are on for \
+clients (`open`), administrators (`admin`) or the console (`console`). `-`: a login to read, the \
+right to write it to write; health, state, metrics and the logins themselves need none |
+| switch | `nacos.core.api.compatibility.<switch>.enabled`; when it is off the answer is 410 |
+
+Made from the table of routes (`table.rs`): `NACRE_BLESS=1 cargo test -p nacre --lib paths` writes
+this page anew.
+
+| methods | path | right | switch | answered |
+|---|---|---|---|---|
+";
+
+fn line(row: &Route) -> String {
+    let methods = row.verb.allowed().replace("GET, HEAD", "GET");
+    let right = row.access.map_or_else(
+        || "-".to_owned(),
+        |(action, scope)| {
+            let action = if action == Action::Read { "read" } else { "write" };
+            format!("{action} {}", scope_name(scope))
+        },
+    );
+    let answered = match (row.endpoint, row.label) {
+        (_, Label::Inner) => "410: only nodes of older versions ask".to_owned(),
+        (Endpoint::Off(why), _) => format!("501: {why}"),
+        _ => "yes".to_owned(),
+    };
+    let switch = switch(row.label).unwrap_or("-");
+    format!("| {methods} | `{}` | {right} | {switch} | {answered} |", row.path)
+}
+
+fn page() -> String {
+    let mut rows: Vec<&Route> = ROWS.iter().collect();
+    rows.sort_by_key(|row| (row.path, row.verb.allowed()));
+    let mut page = HEAD.to_owned();
+    for row in rows {
+        let _ = writeln!(page, "{}", line(row));
+    }
+    page
+}
+
+#[test]
+fn the_page_of_paths_is_the_table() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("http_api/PATHS.md");
+    if std::env::var_os("NACRE_BLESS").is_some() {
+        std::fs::write(&path, page()).expect("write the page");
+    }
+    let written = std::fs::read_to_string(&path).unwrap_or_default();
+    let page = page();
+    let differs = written.lines().zip(page.lines()).find(|(a, b)| a != b);
+    assert!(written == page, "NACRE_BLESS=1 writes it anew; first difference: {differs:?}");
+}

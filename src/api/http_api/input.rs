@@ -1,0 +1,332 @@
+//! The parameters of one request, interpreted as in Nacos (`http-api.md` 1.6).
+//!
+//! Blank parameters count as absent: real clients send every name they know.
+
+use super::route::Version;
+use nacre_auth::Credentials;
+use nacre_auth::ext_authz::Reach;
+use nacre_auth::token::Claims;
+use nacre_node::jobs::Tenant;
+use nacre_proto::code::Code;
+use nacre_proto::open_api;
+use nacre_proto::text::Pairs;
+use nacre_shards::message::answer::{Reason, Refused};
+use nacre_shards::message::call::{Address, Name};
+use nacre_transport::http1::form::{Form, Part};
+use nacre_transport::http1::header::HeaderMap;
+use nacre_transport::http1::{DeadlineExtension, Method};
+use serde::de::DeserializeOwned;
+use std::fmt::Display;
+use std::net::IpAddr;
+use std::rc::Rc;
+
+/// A request as passed to the handlers.
+#[derive(Debug)]
+pub struct Input<'a> {
+    pub form: Form<'a>,
+    /// Files of a multipart body.
+    pub files: Vec<Part>,
+    /// The raw body, without a byte-order mark.
+    pub body: &'a [u8],
+    pub version: Version,
+    /// Not decoded.
+    pub path: &'a str,
+    /// Lets the handler extend the deadline of the response.
+    pub patience: Option<&'a DeadlineExtension>,
+    /// The client's address, as reported by trusted proxies.
+    pub source: IpAddr,
+    /// `User-Agent`, or `Client-Version` if that is missing.
+    pub agent: &'a str,
+    /// The server's address that the client connected to.
+    pub local: std::net::SocketAddr,
+    /// The `accept` header.
+    pub accept: Option<&'a str>,
+    pub method: Method,
+    pub headers: &'a HeaderMap,
+    /// A header says that a proxy has forwarded the request.
+    pub forwarded: bool,
+    /// The authenticated user, if the route requires one.
+    pub who: Option<Rc<Claims>>,
+    /// Where the policy service allows what is about more than the parameters name.
+    pub reach: Reach,
+}
+
+impl Input<'_> {
+    /// The credentials in headers and parameters; a parameter overrides a header of the same name.
+    pub fn credentials(&self) -> Credentials<'_> {
+        let mut credentials = Credentials::default();
+        for (name, value) in self.headers {
+            credentials.add(name.as_str(), value.to_str().unwrap_or_default());
+        }
+        self.form.iter().for_each(|(name, value)| credentials.add(name, value));
+        credentials
+    }
+
+    /// Parses the body as a JSON object.
+    ///
+    /// # Errors
+    /// It is not an object, or a member has the wrong type.
+    pub fn object<T: DeserializeOwned>(&self) -> Result<T, Refused> {
+        let wrong = |why: &dyn Display| {
+            let text = format!("the body is not a JSON object: {why}");
+            Refused::new(Reason::Invalid, Code::ParameterMissing, text)
+        };
+        // serde would also accept an array, which no client sends on purpose.
+        if !self.body.trim_ascii_start().starts_with(b"{") {
+            return Err(wrong(&"it does not begin with {"));
+        }
+        serde_json::from_slice(self.body).map_err(|error| wrong(&error))
+    }
+
+    /// The tenant that the request's jobs are charged to.
+    pub fn tenant(&self) -> Tenant {
+        let user = self.who.as_ref().map_or("", |who| &who.user.name);
+        let namespace = self.either("namespaceId", "tenant").or_else(|| self.get("namespace"));
+        Tenant::new(user, namespace.unwrap_or_default())
+    }
+
+    /// A file of a multipart body.
+    pub fn file(&self, name: &str) -> Option<&Part> {
+        self.files.iter().find(|part| part.name == name)
+    }
+
+    /// Whether the request comes from this machine and was not forwarded by a proxy.
+    pub fn is_local(&self) -> bool {
+        self.source.is_loopback() && !self.forwarded
+    }
+
+    /// A parameter that is present and not blank.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.form.get(name).filter(|value| !value.trim().is_empty())
+    }
+
+    /// The first of two parameters that is present.
+    pub fn either(&self, name: &str, alias: &str) -> Option<&str> {
+        self.get(name).or_else(|| self.get(alias))
+    }
+
+    pub fn text(&self, name: &str) -> String {
+        self.get(name).unwrap_or_default().to_owned()
+    }
+
+    /// A header that is present and not blank.
+    ///
+    /// # Errors
+    /// It is not text.
+    pub fn header(&self, name: &str) -> Result<Option<&str>, Refused> {
+        let Some(value) = self.headers.get(name) else { return Ok(None) };
+        let text = value.to_str();
+        let text = text.map_err(|_| Refused::invalid(format!("header {name} is not text")))?;
+        Ok(Some(text).filter(|text| !text.trim().is_empty()))
+    }
+
+    /// A parameter that must be present.
+    pub fn required(&self, name: &str) -> Result<&str, Refused> {
+        self.get(name).ok_or_else(|| missing(name, self.version))
+    }
+
+    /// An integer, or `default` if it is absent.
+    pub fn whole(&self, name: &str, default: i64) -> Result<i64, Refused> {
+        self.get(name).map_or(Ok(default), |text| number(text.trim()))
+    }
+
+    pub fn required_whole(&self, name: &str) -> Result<i64, Refused> {
+        number(self.required(name)?.trim())
+    }
+
+    /// `pageNo` and `pageSize`, the latter limited to `size_max`.
+    ///
+    /// # Errors
+    /// One of them is below 1, in v3 only: other versions have no format for this error.
+    pub fn page(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), Refused> {
+        let (page_no, page_size) =
+            (self.whole("pageNo", 1)?, self.whole("pageSize", default_size)?);
+        for (name, given) in [("pageNo", page_no), ("pageSize", page_size)] {
+            if self.version == Version::V3 && given < 1 {
+                let text = format!(
+                    "Required parameter '{name}' should be positive integer, current is {given}"
+                );
+                return Err(Refused::invalid(text));
+            }
+        }
+        Ok((page_no, page_size.min(size_max)))
+    }
+
+    /// A floating-point number, or `None` if it is absent.
+    pub fn double(&self, name: &str) -> Result<Option<f64>, Refused> {
+        let parse = |text: &str| text.trim().parse::<f64>().map_err(|_| no_number(text));
+        self.get(name).map(parse).transpose()
+    }
+
+    /// A boolean in any of the spellings that clients use: `True`, `on`, `1`.
+    pub fn flag(&self, name: &str) -> Result<Option<bool>, Refused> {
+        let Some(text) = self.get(name) else { return Ok(None) };
+        match text.trim().to_ascii_lowercase().as_str() {
+            "true" | "on" | "yes" | "1" | "t" | "y" => Ok(Some(true)),
+            "false" | "off" | "no" | "0" | "f" | "n" => Ok(Some(false)),
+            _ => Err(Refused::invalid(format!("Invalid boolean value [{text}]"))),
+        }
+    }
+
+    /// The name of a service. In v1 `serviceName` may be `group@@service`, which overrides
+    /// `groupName`.
+    pub fn name(&self) -> Result<Name, Refused> {
+        self.parse_name(self.version == Version::V1)
+    }
+
+    /// The name of a service, for a route that accepts `group@@service` in every version.
+    pub fn grouped_name(&self) -> Result<Name, Refused> {
+        self.parse_name(true)
+    }
+
+    fn parse_name(&self, may_be_grouped: bool) -> Result<Name, Refused> {
+        let service = self.required("serviceName")?;
+        let (namespace, group) = (self.text("namespaceId"), self.text("groupName"));
+        if !may_be_grouped {
+            return Ok(Name { namespace, group, service: service.to_owned() });
+        }
+        match service.split_once("@@") {
+            None => Ok(Name { namespace, group, service: service.to_owned() }),
+            Some(("", _)) => {
+                Err(Refused::invalid("Param 'serviceName' is illegal, groupName can't be empty"))
+            }
+            Some((_, "")) => Err(Refused::invalid(
+                "Param 'serviceName' is illegal, it should be format as 'groupName@@serviceName'",
+            )),
+            Some((group, service)) => {
+                Ok(Name { namespace, group: group.to_owned(), service: service.to_owned() })
+            }
+        }
+    }
+
+    /// The address of an instance; v1 also accepts `cluster` for `clusterName`.
+    pub fn address(&self) -> Result<Address, Refused> {
+        let ip = self.required("ip")?.trim().to_owned();
+        let port = self.required_whole("port")?;
+        let cluster = self.either("clusterName", "cluster").unwrap_or_default().to_owned();
+        Ok(Address { ip, port, cluster })
+    }
+
+    /// The `metadata` parameter; `None` if it is absent.
+    pub fn metadata(&self) -> Result<Option<Pairs<'static>>, Refused> {
+        let Some(text) = self.get("metadata") else { return Ok(None) };
+        // Java clients send this for missing metadata.
+        if text.trim() == "null" {
+            return Ok(Some(Pairs::default()));
+        }
+        let pairs = open_api::metadata(text).ok_or_else(|| {
+            let text = format!("metadata format incorrect:{text}");
+            Refused::new(Reason::Invalid, Code::InstanceMetadataError, text)
+        })?;
+        Ok(Some(pairs.into_owned()))
+    }
+}
+
+/// The error for a required parameter that is absent.
+pub fn missing(name: &str, version: Version) -> Refused {
+    let text = match version {
+        Version::V1 => format!("Param '{name}' is required."),
+        Version::V2 | Version::V3 => {
+            format!("Required parameter '{name}' type String is not present")
+        }
+    };
+    Refused::new(Reason::Invalid, Code::ParameterMissing, text)
+}
+
+fn number(text: &str) -> Result<i64, Refused> {
+    text.parse::<i32>().map(i64::from).map_err(|_| no_number(text))
+}
+
+/// Java's error text.
+fn no_number(text: &str) -> Refused {
+    Refused::invalid(format!("For input string: \"{text}\""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn input(query: &'static str, version: Version) -> Input<'static> {
+        let mut form = Form::default();
+        form.add(query.as_bytes()).unwrap();
+        let local = "127.0.0.1:8848".parse().unwrap();
+        let source = "127.0.0.1".parse().unwrap();
+        let (files, body) = (Vec::new(), &[][..]);
+        Input {
+            form,
+            files,
+            body,
+            version,
+            path: "/x",
+            patience: None,
+            source,
+            agent: "",
+            local,
+            accept: None,
+            method: Method::GET,
+            headers: Box::leak(Box::default()),
+            forwarded: false,
+            who: None,
+            reach: Reach::default(),
+        }
+    }
+
+    fn name(query: &'static str, version: Version) -> Result<(String, String), String> {
+        let name = input(query, version).name().map_err(|refused| refused.text.into_owned())?;
+        Ok((name.group, name.service))
+    }
+
+    #[test]
+    fn names_may_be_grouped_in_v1_only() {
+        let of = |group: &str, service: &str| Ok((group.to_owned(), service.to_owned()));
+        assert_eq!(name("serviceName=s", Version::V1), of("", "s"));
+        assert_eq!(name("serviceName=g%40%40s&groupName=x", Version::V1), of("g", "s"));
+        assert_eq!(name("serviceName=s&groupName=x", Version::V1), of("x", "s"));
+        assert_eq!(name("serviceName=g@@s", Version::V3), of("", "g@@s"));
+        for (query, text) in [
+            ("", "Param 'serviceName' is required."),
+            ("serviceName=%20", "Param 'serviceName' is required."),
+            ("serviceName=@@s", "Param 'serviceName' is illegal, groupName can't be empty"),
+            (
+                "serviceName=g@@",
+                "Param 'serviceName' is illegal, it should be format as 'groupName@@serviceName'",
+            ),
+        ] {
+            assert_eq!(name(query, Version::V1), Err(text.to_owned()), "{query}");
+        }
+    }
+
+    #[test]
+    fn values_of_real_clients_and_wrong_ones() {
+        let given = input("a=True&b=0&c=maybe&d=&n=12&m=1.5&w=0.5&x=99999999999", Version::V1);
+        assert_eq!(given.flag("a"), Ok(Some(true)));
+        assert_eq!(given.flag("b"), Ok(Some(false)));
+        assert_eq!(given.flag("d"), Ok(None));
+        assert!(given.flag("c").is_err());
+        assert_eq!(given.whole("n", 0), Ok(12));
+        assert_eq!(given.whole("d", 7), Ok(7));
+        assert_eq!(given.double("w"), Ok(Some(0.5)));
+        for wrong in ["m", "x", "c"] {
+            let refused = given.whole(wrong, 0).unwrap_err();
+            assert!(refused.text.starts_with("For input string: "), "{}", refused.text);
+        }
+    }
+
+    #[test]
+    fn pages_are_bounded_and_begin_at_one_in_v3() {
+        for (query, version, page) in [
+            ("", Version::V3, Some((1, 20))),
+            ("pageNo=3&pageSize=999", Version::V3, Some((3, 500))),
+            ("pageNo=0", Version::V3, None),
+            ("pageSize=0", Version::V3, None),
+            ("pageNo=-1&pageSize=-1", Version::V3, None),
+            ("pageNo=-1&pageSize=-1", Version::V1, Some((-1, -1))),
+            ("pageNo=x", Version::V1, None),
+        ] {
+            assert_eq!(input(query, version).page(20, 500).ok(), page, "{query} {version:?}");
+        }
+        let refused = input("pageNo=-1", Version::V3).page(20, 500).unwrap_err();
+        let text = "Required parameter 'pageNo' should be positive integer, current is -1";
+        assert_eq!((refused.reason, &*refused.text), (Reason::Invalid, text));
+    }
+}

@@ -1,0 +1,296 @@
+//! Instances: `/v1|v2/ns/instance` and `/v3/client/ns/instance` (`http-api.md` 3.1, 3.4, 5, 6).
+//!
+//! The replicated log stores the changes of `PUT` for any address of a known service, and those of
+//! `PATCH` for existing instances only. They override what the client has registered, and are
+//! deleted a minute after the instance has gone. `PATCH` keeps fields that are not given, while the
+//! first `PATCH` of an instance in Nacos sets weight to 1 and enabled to true.
+
+use super::input::Input;
+use super::response;
+use super::route::Version;
+use super::{Api, Reply};
+use nacre_proto::code::Code;
+use nacre_proto::json;
+use nacre_proto::naming::Instance;
+use nacre_proto::open_api::{self, Beat};
+use nacre_shards::durable::naming::Mode;
+use nacre_shards::limits;
+use nacre_shards::message::answer::{Answer, Reason, Refused};
+use nacre_shards::message::call::{Address, Call, Needs, Poller};
+use nacre_shards::message::checked_call::Place;
+use nacre_shards::naming::host::{Edit, Grouped, cluster_or_default};
+use nacre_shards::validate;
+use nacre_transport::http1::{StatusCode, reply};
+use std::net::SocketAddr;
+
+type Outcome = Result<Reply, Refused>;
+
+pub(super) async fn register(api: &Api, input: &Input<'_>) -> Outcome {
+    let (name, instance) = (input.name()?, instance(api, input)?);
+    api.decide(Call::Register { name, instance }).await?;
+    Ok(response::done(input.version))
+}
+
+/// The instance that the parameters describe. v1 also accepts `enable` and `cluster`.
+fn instance(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, Refused> {
+    let Address { ip, port, cluster } = input.address()?;
+    let enabled = match input.flag("enabled")? {
+        Some(enabled) => Some(enabled),
+        None => input.flag("enable")?,
+    };
+    Ok(Instance {
+        ip: Some(ip.into()),
+        port,
+        weight: input.double("weight")?.unwrap_or(1.0),
+        healthy: input.flag("healthy")?.unwrap_or(true),
+        enabled: enabled.unwrap_or(true),
+        ephemeral: is_ephemeral(api, input)?,
+        cluster_name: Some(cluster_or_default(&cluster).to_owned().into()),
+        metadata: input.metadata()?.unwrap_or_default(),
+        ..Instance::default()
+    })
+}
+
+pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
+    let (name, address) = (input.name()?, input.address()?);
+    let ephemeral = is_ephemeral(api, input)?;
+    api.decide(Call::Deregister { name, address, ephemeral }).await?;
+    Ok(response::done(input.version))
+}
+
+/// Replaces weight, enabled and metadata; absent fields are set to their defaults.
+pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
+    let (name, address) = (input.name()?, input.address()?);
+    let Instance { weight, enabled, metadata, .. } = instance(api, input)?;
+    let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: Some(metadata) };
+    api.decide(Call::Edit { name, address, edit, mode: Mode::Replace }).await?;
+    Ok(response::done(input.version))
+}
+
+/// Changes only the given fields.
+pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
+    let (name, address) = (input.name()?, input.address()?);
+    let enabled = match input.flag("enabled")? {
+        Some(enabled) => Some(enabled),
+        None => input.flag("enable")?,
+    };
+    let edit = Edit { weight: input.double("weight")?, enabled, metadata: input.metadata()? };
+    api.decide(Call::Edit { name, address, edit, mode: Mode::Patch }).await?;
+    // v2 has no envelope here, either.
+    Ok(response::done(Version::V1))
+}
+
+pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
+    let (name, address) = (input.name()?, input.address()?);
+    let (service, host) = match api.ask(Call::Detail { name, address }).await? {
+        Answer::Instance { service, host } => (service, host),
+        other => return Err(super::unexpected(&other)),
+    };
+    let (grouped, mut out) = (Grouped::of(&service), Vec::new());
+    match input.version {
+        Version::V1 => host.write_detail("service", &grouped, &mut out),
+        Version::V2 => host.write_detail("serviceName", &grouped, &mut out),
+        Version::V3 => _ = host.write(&grouped, &mut out),
+    }
+    Ok(response::json_of(input.version, out.into()))
+}
+
+pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
+    let clusters = match input.version {
+        Version::V1 => input.text("clusters"),
+        Version::V2 | Version::V3 => input.text("clusterName"),
+    };
+    let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
+    let (name, poller) = (input.name()?, poller(input)?);
+    let call = Call::List { name, clusters, healthy_only, needs: Needs::Nothing, poller };
+    let (view, filter) = api.instances(call).await?;
+    Ok(response::json_of(input.version, view.grouped_body(&filter)))
+}
+
+/// The UDP address for notifications of a 1.x client: the given port at the request's source
+/// address. `clientIP` is ignored: otherwise a client could direct datagrams at any host.
+fn poller(input: &Input<'_>) -> Result<Option<Poller>, Refused> {
+    if input.version != Version::V1 {
+        return Ok(None);
+    }
+    let port = input.whole("udpPort", 0)?;
+    let port = u16::try_from(port).map_err(|_| {
+        let text = "Param 'port' is illegal, the value should be between 0 and 65535.";
+        Refused { plain: true, ..Refused::invalid(text) }
+    })?;
+    let wants = port > 0 && validate::call::takes_datagrams(input.agent);
+    let user = input.who.as_ref().map(|claims| Box::new(claims.user.clone()));
+    let agent = &input.agent[..input.agent.floor_char_boundary(limits::AGENT_BYTES_MAX)];
+    let to = SocketAddr::new(input.source, port);
+    Ok(wants.then(|| Poller { to, user, agent: agent.into() }))
+}
+
+/// v3 client: the hosts only, of the default cluster unless another is given.
+pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
+    let name = input.name()?;
+    let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
+    let call =
+        Call::List { name, clusters, healthy_only: false, needs: Needs::Nothing, poller: None };
+    let (view, filter) = api.instances(call).await?;
+    Ok(response::json_of(input.version, view.hosts_body(&filter, true)))
+}
+
+/// v3 administrator: includes disabled instances, of the default cluster unless another is given.
+/// An unknown service or cluster is a 404.
+pub(super) async fn all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
+    let name = input.name()?;
+    let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
+    let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
+    let (needs, poller) = (Needs::Service, None);
+    let call = Call::List { name, clusters, healthy_only, needs, poller };
+    let (view, filter) = api.instances(call).await?;
+    Ok(response::json_of(input.version, view.hosts_body(&filter, false)))
+}
+
+/// v3 client: registers an instance, or with `heartBeat=true` sends a heartbeat without its data.
+pub(super) async fn client(api: &Api, input: &Input<'_>) -> Outcome {
+    if !input.flag("heartBeat")?.unwrap_or(false) {
+        return register(api, input).await;
+    }
+    let (name, address) = (input.name()?, input.address()?);
+    match api.ask(Call::Beat { name, address, instance: None }).await? {
+        Answer::UnknownInstance => {
+            Ok(response::failure(StatusCode::OK, Code::InstanceNotFound, None))
+        }
+        _ => Ok(response::done(input.version)),
+    }
+}
+
+pub(super) async fn beat(api: &Api, input: &Input<'_>) -> Outcome {
+    let name = input.name()?;
+    let cluster = input.either("clusterName", "cluster").unwrap_or_default().to_owned();
+    let described = match input.get("beat") {
+        Some(text) => Beat::parse(text)
+            .map_err(|error| Refused::invalid(format!("Param 'beat' is illegal: {error}")))?,
+        None => None,
+    };
+    let (address, instance) = match described {
+        Some(beat) => {
+            let own = beat.cluster.as_deref().filter(|own| !own.trim().is_empty());
+            let cluster = own.unwrap_or(&cluster).to_owned();
+            let ip = beat.ip.as_deref().unwrap_or_default().to_owned();
+            let instance = Instance {
+                ip: Some(ip.clone().into()),
+                port: beat.port,
+                weight: beat.weight,
+                cluster_name: Some(cluster_or_default(&cluster).to_owned().into()),
+                metadata: beat.metadata.into_owned(),
+                ..Instance::default()
+            };
+            (Address { ip, port: instance.port, cluster }, Some(instance))
+        }
+        None => {
+            let (ip, port) = (input.text("ip"), input.whole("port", 0)?);
+            (Address { ip, port, cluster }, None)
+        }
+    };
+    let answer = api.ask(Call::Beat { name, address, instance }).await?;
+    Ok(beaten(api, &answer))
+}
+
+/// If the parameter is absent, a switch decides.
+fn is_ephemeral(api: &Api, input: &Input<'_>) -> Result<bool, Refused> {
+    let said = input.flag("ephemeral")?;
+    Ok(said.unwrap_or_else(|| api.tables.switches().now().default_instance_ephemeral))
+}
+
+/// JSON without an envelope in every version.
+fn beaten(api: &Api, answer: &Answer) -> Reply {
+    let switches = api.tables.switches().now();
+    let (interval_ms, code) = match answer {
+        Answer::Beaten { interval_ms } => (*interval_ms, Code::NamingOk),
+        _ => {
+            let interval_ms = u32::try_from(switches.client_beat_interval_ms);
+            (interval_ms.unwrap_or(u32::MAX), Code::NamingNotFound)
+        }
+    };
+    let mut out = b"{\"clientBeatInterval\":".to_vec();
+    json::write_i64(&mut out, i64::from(interval_ms));
+    out.extend_from_slice(b",\"code\":");
+    json::write_i64(&mut out, i64::from(code.number()));
+    out.extend_from_slice(b",\"lightBeatEnabled\":");
+    json::write_bool(&mut out, switches.light_beat_enabled);
+    out.push(b'}');
+    reply::json(StatusCode::OK, out)
+}
+
+/// Adds the keys of `metadata` to instances, or removes them (`http-api.md` 3.1).
+pub(super) async fn change_many(api: &Api, input: &Input<'_>, mode: Mode) -> Outcome {
+    let name = input.name()?;
+    input.required("metadata")?;
+    let metadata = input.metadata()?.unwrap_or_default();
+    let ephemeral = match input.get("consistencyType") {
+        Some("persist") => Some(false),
+        Some("ephemeral") => Some(true),
+        _ => None,
+    };
+    let wanted = places(input)?;
+    let call = Call::Places { name: name.clone(), wanted, ephemeral };
+    let places = match api.ask(call).await? {
+        Answer::Places(places) => places,
+        other => return Err(super::unexpected(&other)),
+    };
+    let mut out = b"{\"updated\":[".to_vec();
+    for (at, (place, ephemeral)) in places.iter().enumerate() {
+        let kind = if *ephemeral { "ephemeral" } else { "persist" };
+        let Place { ip, port, cluster } = place;
+        if at > 0 {
+            out.push(b',');
+        }
+        json::write_string(&mut out, &format!("{ip}:{port}:unknown:{cluster}:{kind}"));
+    }
+    out.extend_from_slice(b"]}");
+    if !places.is_empty() {
+        let places = places.into_iter().map(|(place, _)| place).collect();
+        let edit = Edit { metadata: Some(metadata), ..Edit::default() };
+        api.decide(Call::EditMany { name, places, edit, mode }).await?;
+    }
+    Ok(response::json_of(input.version, out.into()))
+}
+
+/// The addresses in the `instances` parameter; empty for all instances.
+pub(super) fn places(input: &Input<'_>) -> Result<Vec<Place>, Refused> {
+    let Some(text) = input.get("instances") else { return Ok(Vec::new()) };
+    let wrong = |why: &dyn std::fmt::Display| {
+        Refused::invalid(format!("Param 'instances' is illegal: {why}"))
+    };
+    let instances = open_api::instances(text).map_err(|error| wrong(&error))?;
+    let place = |instance: Instance<'_>| {
+        let port = i32::try_from(instance.port).map_err(|_| wrong(&"port"))?;
+        Ok(Place {
+            ip: instance.ip.as_deref().unwrap_or_default().into(),
+            port,
+            cluster: cluster_or_default(instance.cluster_name.as_deref().unwrap_or("")).into(),
+        })
+    };
+    instances.unwrap_or_default().into_iter().map(place).collect()
+}
+
+/// Sets the health of persistent instances that have no health checks (`naming.md` 10). v1 also
+/// accepts `valid`.
+pub(super) async fn health(api: &Api, input: &Input<'_>) -> Outcome {
+    let healthy = match input.flag("healthy")? {
+        None => input.flag("valid")?,
+        given => given,
+    };
+    let healthy = healthy.ok_or_else(|| {
+        Refused::new(Reason::Invalid, Code::HealthyParamMiss, "Param 'healthy' is required.")
+    })?;
+    let (name, address) = (input.name()?, input.address()?);
+    api.decide(Call::SetHealth { name, address, healthy }).await?;
+    Ok(response::done(input.version))
+}
+
+/// v3: absent metadata stays as it is, but absent weight and enabled are set to their defaults.
+pub(super) async fn partial(api: &Api, input: &Input<'_>) -> Outcome {
+    let (name, address) = (input.name()?, input.address()?);
+    let Instance { weight, enabled, .. } = instance(api, input)?;
+    let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: input.metadata()? };
+    api.decide(Call::Edit { name, address, edit, mode: Mode::Patch }).await?;
+    Ok(response::done(input.version))
+}

@@ -1,0 +1,238 @@
+//! Lists SDK connections and redirects them to other nodes (`ops.md` 9, `cluster.md` 8).
+
+use super::client::connections;
+use super::input::Input;
+use super::route::Version;
+use super::{Api, Outcome, Refused, Reply, response, unexpected};
+use nacre_node::telemetry::counter::{CONNECTIONS, Gauge};
+use nacre_node::telemetry::members::Standing;
+use nacre_node::telemetry::process::Process;
+use nacre_shards::key::{ConnKey, Core};
+use nacre_shards::limits::INSPECTION_ROWS_MAX;
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::Call;
+use nacre_shards::message::inspection::clients::ConnectionRow;
+use nacre_shards::message::profile::Source;
+use nacre_shards::message::reset::{Place, Reset, Which};
+use nacre_transport::http1::date::iso_date;
+use nacre_transport::http1::{StatusCode, reply};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+
+/// Connections in one response, about a kilobyte each. With more of them the request is refused,
+/// and the error names a command that lists them in pages.
+const SHOWN_MAX: usize = 10_000;
+
+/// Prefix of labels that describe the application.
+const APP_LABEL: &str = "app_";
+
+/// The operation of a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Op {
+    /// All connections of this node.
+    Current,
+    /// The number of connections of each node.
+    Cluster,
+    /// Keeps this many connections and redirects the rest.
+    ReloadCurrent,
+    /// Redirects one connection.
+    ReloadClient,
+    /// Balances connections between the nodes.
+    SmartReload,
+}
+
+pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
+    let _walking = api.searches.enter()?;
+    match op {
+        Op::Current => current(api, input).await,
+        Op::Cluster => Ok(bare_before_v3(input, &cluster(api, input))),
+        Op::ReloadCurrent => {
+            reload(api, input).await?;
+            Ok(done(input, "success"))
+        }
+        Op::ReloadClient => {
+            reload_one(api, input).await?;
+            Ok(done(input, "success"))
+        }
+        // The nodes balance themselves (`cluster::balance`); a single one has the average load.
+        Op::SmartReload => {
+            let factor = input.get("loaderFactor").unwrap_or("0.1").trim();
+            let number = factor.trim_end_matches(['f', 'F']).parse::<f32>();
+            number.map_err(|_| Refused::invalid(format!("For input string: \"{factor}\"")))?;
+            Ok(done(input, "Ok"))
+        }
+    }
+}
+
+fn bare_before_v3(input: &Input<'_>, json: &Value) -> Reply {
+    match input.version {
+        Version::V3 => response::result(json.to_string().as_bytes()),
+        Version::V1 | Version::V2 => reply::json(StatusCode::OK, json.to_string()),
+    }
+}
+
+fn done(input: &Input<'_>, text: &'static str) -> Reply {
+    match input.version {
+        Version::V3 => response::result(b"null"),
+        Version::V1 | Version::V2 => reply::text(StatusCode::OK, text),
+    }
+}
+
+async fn current(api: &Api, input: &Input<'_>) -> Outcome {
+    let mut all = Map::new();
+    connections(api, None, |row| {
+        let local_port = api.facts.ports.grpc;
+        all.insert(row.id.clone(), shown(&row, local_port));
+        if all.len() <= SHOWN_MAX {
+            return Ok(());
+        }
+        api.note_limit();
+        let text = format!(
+            "more than {SHOWN_MAX} connections; `nacre inspect clients` shows them in pieces"
+        );
+        Err(Refused::invalid(text))
+    })
+    .await?;
+    Ok(bare_before_v3(input, &all.into()))
+}
+
+/// The JSON of Nacos' `Connection`.
+fn shown(row: &ConnectionRow, local_port: u16) -> Value {
+    let text_map = |pairs: &[(Box<str>, Box<str>)]| -> Map<String, Value> {
+        pairs.iter().map(|(key, value)| (key.to_string(), json!(value))).collect()
+    };
+    let labels = text_map(&row.labels);
+    let mut of_app: Map<String, Value> = Map::new();
+    of_app.insert("AppName".to_owned(), labels.get("AppName").cloned().unwrap_or(Value::Null));
+    of_app.insert("ClientVersion".to_owned(), json!(row.version));
+    for (key, value) in &row.labels {
+        if let Some(key) = key.strip_prefix(APP_LABEL).filter(|key| !key.is_empty())
+            && !value.trim().is_empty()
+        {
+            of_app.insert(key.to_owned(), json!(value));
+        }
+    }
+    let abilities: Option<BTreeMap<&str, bool>> =
+        row.abilities.as_ref().map(|all| all.iter().map(|(name, able)| (&**name, *able)).collect());
+    json!({
+        "traced": false,
+        "abilityTable": abilities,
+        "metaInfo": {
+            "connectType": "GRPC",
+            "clientIp": row.client_ip,
+            "remoteIp": row.remote_ip,
+            "remotePort": row.remote_port,
+            "localPort": local_port,
+            "version": row.version,
+            "connectionId": row.id,
+            "createTime": iso_date(row.created_ms),
+            "lastActiveTime": row.active_ms,
+            "appName": row.app,
+            "namespaceId": row.tenant,
+            "labels": labels.clone(),
+            "tlsProtected": false,
+            "sdkSource": row.source == Source::Sdk,
+            "clusterSource": row.source == Source::Cluster,
+            "tag": labels.get("Vipserver-Tag").cloned(),
+            "appLabels": of_app.clone(),
+        },
+        "labels": labels,
+        "appLabels": of_app,
+        "connected": true,
+    })
+}
+
+fn cluster(api: &Api, input: &Input<'_>) -> Value {
+    let count = |gauges: &[Gauge]| -> u64 {
+        gauges.iter().map(|gauge| api.facts.metrics.gauge(*gauge)).sum()
+    };
+    // Only SDKs connect to this port; `sdk` leaves out connections that have not identified
+    // themselves yet.
+    let (all, sdk) = (count(&CONNECTIONS), count(&CONNECTIONS[..5]));
+    let process = Process::read();
+    let mut detail = vec![json!({
+        "address": input.local.to_string(),
+        "sdkConCount": sdk,
+        "conCount": all,
+        "load": format!("{:?}", process.load_average_1m),
+        "cpu": format!("{:?}", process.system_cpu_usage),
+    })];
+    let members = api.facts.members.now();
+    let others = members.iter().filter(|member| member.standing != Standing::Own);
+    let mut counts = vec![sdk];
+    for (address, clients) in others.filter_map(|other| Some((&other.address, other.clients?))) {
+        detail.push(json!({ "address": address, "sdkConCount": clients, "conCount": clients }));
+        counts.push(clients);
+    }
+    let (total, nodes) = (counts.iter().sum::<u64>(), counts.len() as u64);
+    let average = total / nodes;
+    json!({
+        "detail": detail,
+        "memberCount": members.len().max(1),
+        "metricsCount": nodes,
+        "completed": members.len().max(1) == counts.len(),
+        "max": counts.iter().max(),
+        "min": counts.iter().min(),
+        "avg": average,
+        "threshold": format!("{:?}", average as f64 * 1.1),
+        "total": total,
+    })
+}
+
+/// The redirect address; `None` lets the clients choose another server.
+fn redirect(input: &Input<'_>) -> Result<Option<Place>, Refused> {
+    let Some(address) = input.get("redirectAddress") else { return Ok(None) };
+    let wrong = || Refused::invalid("Param 'redirectAddress' is illegal, it should be ip:port");
+    let (ip, port) = address.trim().rsplit_once(':').ok_or_else(wrong)?;
+    port.parse::<u16>().map_err(|_| wrong())?;
+    if ip.is_empty() || ip.len() > nacre_shards::limits::CLIENT_IP_BYTES_MAX {
+        return Err(wrong());
+    }
+    Ok(Some(Place { ip: ip.into(), port: port.into() }))
+}
+
+/// Redirects SDK connections until only the given number is left.
+async fn reload(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
+    let keep = input.required_whole("count")?;
+    let keep = usize::try_from(keep)
+        .map_err(|_| Refused::invalid(format!("'count' must not be negative: {keep}")))?;
+    let to = redirect(input)?;
+    let mut conns = Vec::new();
+    connections(api, None, |row| {
+        if row.source == Source::Sdk {
+            conns.push(row.conn);
+        }
+        Ok(())
+    })
+    .await?;
+    send_away(api, &conns[keep.min(conns.len())..], to).await
+}
+
+async fn reload_one(api: &Api, input: &Input<'_>) -> Result<(), Refused> {
+    let id = input.required("connectionId")?;
+    let to = redirect(input)?;
+    let mut conns = Vec::new();
+    connections(api, Some(id), |row| {
+        conns.push(row.conn);
+        Ok(())
+    })
+    .await?;
+    send_away(api, &conns, to).await
+}
+
+async fn send_away(api: &Api, conns: &[ConnKey], to: Option<Place>) -> Result<(), Refused> {
+    let mut by_home: BTreeMap<Core, Vec<ConnKey>> = BTreeMap::new();
+    for conn in conns {
+        by_home.entry(conn.home.0).or_default().push(*conn);
+    }
+    for (core, conns) in by_home {
+        for conns in conns.chunks(INSPECTION_ROWS_MAX) {
+            let reset = Box::new(Reset { which: Which::These(conns.to_vec()), to: to.clone() });
+            match api.ask(Call::Reset { core, reset }).await? {
+                Answer::Done => {}
+                other => return Err(unexpected(&other)),
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,312 @@
+//! Namespaces: `/v1/console/namespaces`, `/v2/console/namespace`, `/v3/…/core/namespace`
+//! (`http-api.md` 4.3, 5, 7.1, 8). The default namespace always exists and cannot be changed.
+
+use super::input::Input;
+use super::route::Version;
+use super::{Api, Outcome, Refused, response, unexpected};
+use nacre_proto::code::Code;
+use nacre_shards::auth::{Action, Kind, Resource};
+use nacre_shards::durable::answer as durable;
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::namespace::Namespace;
+use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::key::PUBLIC;
+use nacre_shards::message::answer::{Answer, Reason};
+use nacre_shards::message::call::Call;
+use nacre_shards::message::config::Call as ConfigCall;
+use nacre_shards::validate;
+use nacre_transport::http1::StatusCode;
+use nacre_transport::http1::reply::{self, Reply};
+use serde_json::{Value, json};
+
+/// Maximum length of an id, a name and a description in UTF-16 units, as in Nacos' database.
+const ID_UNITS_MAX: usize = 128;
+const NAME_UNITS_MAX: usize = 256;
+const DESCRIPTION_UNITS_MAX: usize = 256;
+
+/// The reported number of configs a namespace may have; not enforced, as in Nacos.
+const QUOTA: u32 = 200;
+
+/// The operation of a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Op {
+    List,
+    /// For the console: namespaces in which the user may read something.
+    Readable,
+    /// v1: all namespaces, one, or whether one exists.
+    V1Get,
+    Detail,
+    Create,
+    Update,
+    Delete,
+    /// The number of namespaces with this id.
+    Count,
+    /// Whether a namespace has this id.
+    Exist,
+}
+
+pub(super) type All = Vec<(Box<str>, Namespace, usize)>;
+
+pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
+    match op {
+        Op::List => Ok(listed(input.version, &visible(api, input).await?)),
+        Op::Readable => {
+            let mut all = visible(api, input).await?;
+            all.retain(|(id, ..)| input.reach.reads_in(id));
+            if let Some(who) = &input.who {
+                let granted = api.authenticator.identities().now().granted(&who.user);
+                all.retain(|(id, ..)| granted.reads_in(id));
+            }
+            Ok(listed(input.version, &all))
+        }
+        Op::V1Get => v1_get(api, input).await,
+        Op::Detail => {
+            let id = input.required("namespaceId")?;
+            detail(&visible(api, input).await?, id, input.version)
+        }
+        Op::Create => create(api, input).await,
+        Op::Update => update(api, input).await,
+        Op::Delete => delete(api, input).await,
+        Op::Count => {
+            let id = input.required("namespaceId")?;
+            let count = usize::from(is_there(&all(api).await?, id));
+            Ok(response::result(count.to_string().as_bytes()))
+        }
+        Op::Exist => {
+            let id = input.get("customNamespaceId");
+            let there = match id {
+                Some(id) => is_there(&all(api).await?, id),
+                None => false,
+            };
+            Ok(response::result(there.to_string().as_bytes()))
+        }
+    }
+}
+
+fn listed(version: Version, all: &All) -> Reply {
+    let all: Vec<Value> = all.iter().map(shown).collect();
+    let json = Value::from(all).to_string();
+    match version {
+        Version::V1 => response::rest_result(json.as_bytes()),
+        Version::V2 | Version::V3 => response::result(json.as_bytes()),
+    }
+}
+
+async fn v1_get(api: &Api, input: &Input<'_>) -> Outcome {
+    if input.get("checkNamespaceIdExist") == Some("true") {
+        let there = match input.get("customNamespaceId") {
+            Some(id) => is_there(&all(api).await?, id),
+            None => false,
+        };
+        return Ok(reply::json(StatusCode::OK, there.to_string()));
+    }
+    if input.get("show") == Some("all") {
+        let id = input.get("namespaceId").unwrap_or_default();
+        return detail(&visible(api, input).await?, id, input.version);
+    }
+    Ok(listed(input.version, &visible(api, input).await?))
+}
+
+/// In 1.x and 2.x the default namespace was the empty string.
+fn id_of(id: &str) -> &str {
+    match id.trim() {
+        "" => PUBLIC,
+        id => id,
+    }
+}
+
+fn detail(all: &All, id: &str, version: Version) -> Outcome {
+    let found = all.iter().find(|(known, ..)| **known == *id_of(id));
+    let Some(found) = found else {
+        let text = format!("namespaceId [ {id} ] not exist");
+        return Err(Refused::new(Reason::NotFound, Code::NamespaceNotExist, text));
+    };
+    Ok(response::json_of(version, shown(found).to_string().into()))
+}
+
+fn is_there(all: &All, id: &str) -> bool {
+    all.iter().any(|(known, ..)| **known == *id_of(id))
+}
+
+fn shown((id, namespace, configs): &(Box<str>, Namespace, usize)) -> Value {
+    json!({
+        "namespace": id,
+        "namespaceShowName": namespace.name,
+        "namespaceDesc": namespace.description,
+        "quota": QUOTA,
+        "configCount": configs,
+        "type": u8::from(**id != *PUBLIC),
+    })
+}
+
+pub(super) async fn all(api: &Api) -> Result<All, Refused> {
+    match api.ask(Call::ReadState(Box::new(StateQuery::Namespaces))).await? {
+        Answer::StateReply(known) => match *known {
+            StateReply::Namespaces(all) => Ok(all),
+            _ => Err(Refused::new(
+                Reason::Failed,
+                Code::ServerError,
+                "internal error: wrong type of answer",
+            )),
+        },
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Like [`all`], with a config count of 0 where the user may not read every config.
+async fn visible(api: &Api, input: &Input<'_>) -> Result<All, Refused> {
+    let mut all = all(api).await?;
+    let Some(who) = &input.who else { return Ok(all) };
+    let granted = api.authenticator.identities().now().granted(&who.user);
+    for (namespace, _, configs) in &mut all {
+        let whole = Resource::Item { namespace, group: "", kind: Kind::Config, name: "" };
+        if granted.decide(Action::Read, &whole).is_err() {
+            *configs = 0;
+        }
+    }
+    Ok(all)
+}
+
+async fn create(api: &Api, input: &Input<'_>) -> Outcome {
+    let id = input.either("customNamespaceId", "namespaceId").map(str::trim);
+    let made = match id {
+        Some(id) => id.to_owned(),
+        None => random_id(),
+    };
+    let name = input.required("namespaceName");
+    let outcome = match name {
+        Ok(name) => write(api, &made, name, input.get("namespaceDesc"), false).await,
+        Err(missing) => Err(missing),
+    };
+    said(input, outcome)
+}
+
+async fn update(api: &Api, input: &Input<'_>) -> Outcome {
+    let (id, name) = match input.version {
+        Version::V1 => ("namespace", "namespaceShowName"),
+        Version::V2 | Version::V3 => ("namespaceId", "namespaceName"),
+    };
+    let (id, name) = (input.required(id)?.trim(), input.required(name)?);
+    said(input, write(api, id, name, input.get("namespaceDesc"), true).await)
+}
+
+/// Deletes a namespace but not its configs, as in Nacos. Deleting an unknown one succeeds.
+async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
+    let id = input.required("namespaceId")?.trim();
+    if let Err(illegal) = check(id, "", "") {
+        return said(input, Err(illegal));
+    }
+    let command = Command::DeleteNamespace { id }.encode();
+    said(input, decided(api.ask(Call::Propose(command)).await?))
+}
+
+async fn write(
+    api: &Api,
+    id: &str,
+    name: &str,
+    description: Option<&str>,
+    exists: bool,
+) -> Result<(), Refused> {
+    let description = description.unwrap_or_default();
+    check(id, name, description)?;
+    let call = ConfigCall::Namespace {
+        id: id.into(),
+        name: name.into(),
+        description: description.into(),
+        exists,
+    };
+    decided(api.ask(Call::Config(call)).await?)
+}
+
+fn check(id: &str, name: &str, description: &str) -> Result<(), Refused> {
+    let illegal = |text: String| Refused::new(Reason::Invalid, Code::IllegalNamespace, text);
+    let word = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
+    if !id.bytes().all(word) {
+        return Err(illegal(format!("namespaceId [{id}] mismatch the pattern")));
+    }
+    let is_long = |text: &str, max: usize| text.encode_utf16().count() > max;
+    if is_long(id, ID_UNITS_MAX) {
+        return Err(illegal(format!("too long namespaceId, over {ID_UNITS_MAX}")));
+    }
+    if name.contains(['@', '#', '$', '%', '^', '&', '*']) {
+        return Err(illegal(format!("namespaceName [{name}] contains illegal char")));
+    }
+    if is_long(name, NAME_UNITS_MAX) || is_long(description, DESCRIPTION_UNITS_MAX) {
+        return Err(illegal("too long namespaceName or namespaceDesc".to_owned()));
+    }
+    Ok(())
+}
+
+fn decided(answer: Answer) -> Result<(), Refused> {
+    match answer {
+        Answer::Proposed(Ok(durable::Answer::Done { .. })) => Ok(()),
+        Answer::Proposed(Ok(durable::Answer::Refused(refused))) => {
+            Err(validate::read::refused(refused))
+        }
+        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence())),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Responds with `true`. In v1 a refused change gives `false`, except for missing parameters and an
+/// unavailable store.
+fn said(input: &Input<'_>, outcome: Result<(), Refused>) -> Outcome {
+    let bare = |text: &'static str| -> Reply { reply::json(StatusCode::OK, text) };
+    match (outcome, input.version) {
+        (Ok(()), Version::V1) => Ok(bare("true")),
+        (Ok(()), _) => Ok(response::result(b"true")),
+        (Err(refused), Version::V1) if refused.reason != Reason::Busy && !is_missing(&refused) => {
+            Ok(bare("false"))
+        }
+        (Err(refused), _) => Err(refused),
+    }
+}
+
+fn is_missing(refused: &Refused) -> bool {
+    refused.code == Code::ParameterMissing
+}
+
+/// A random UUID (RFC 9562, version 4).
+fn random_id() -> String {
+    let mut bytes: [u8; 16] = rand::random();
+    bytes[6] = bytes[6] & 0x0f | 0x40;
+    bytes[8] = bytes[8] & 0x3f | 0x80;
+    let mut id = String::with_capacity(36);
+    for (at, byte) in bytes.iter().enumerate() {
+        if matches!(at, 4 | 6 | 8 | 10) {
+            id.push('-');
+        }
+        id.push_str(&format!("{byte:02x}"));
+    }
+    id
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_and_names_are_checked() {
+        for (id, name, fine) in [
+            ("dev-1_x", "Dev \u{e9}", true),
+            ("a.b", "n", false),
+            ("a b", "n", false),
+            ("\u{e9}", "n", false),
+            ("a", "n@x", false),
+            ("a", "50%", false),
+        ] {
+            assert_eq!(check(id, name, "").is_ok(), fine, "{id} {name}");
+        }
+        assert!(check(&"x".repeat(ID_UNITS_MAX), &"n".repeat(NAME_UNITS_MAX), "").is_ok());
+        assert!(check(&"x".repeat(ID_UNITS_MAX + 1), "n", "").is_err());
+        assert!(check("x", &"n".repeat(NAME_UNITS_MAX + 1), "").is_err());
+        assert!(check("x", "n", &"d".repeat(DESCRIPTION_UNITS_MAX + 1)).is_err());
+    }
+
+    #[test]
+    fn made_ids_are_ids() {
+        let id = random_id();
+        assert_eq!((id.len(), id.as_bytes()[14]), (36, b'4'));
+        assert!(check(&id, "n", "").is_ok() && id != random_id());
+    }
+}

@@ -1,0 +1,228 @@
+//! Operators' commands other than switches: log levels, the Raft group, push statistics, and
+//! commands that only apply to Nacos' own storage (`http-api.md` 2.4, 3.2, 4.2, 4.3, 7, `ops.md`
+//! 7).
+
+use super::cluster::raft_address;
+use super::input::Input;
+use super::route::Version;
+use super::{Api, Outcome, Refused, Reply, response};
+use nacre_node::audit;
+use nacre_node::telemetry::counter::Counter;
+use nacre_node::telemetry::log;
+use nacre_node::telemetry::members::Standing;
+use nacre_runtime::executor::sleep;
+use nacre_transport::http1::{StatusCode, reply};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+/// The operation of a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Op {
+    /// Sets the level of a log category.
+    Log,
+    /// A command to the Raft group.
+    Raft,
+    /// State of the id generators.
+    Ids,
+    /// Numbers of successful and failed pushes.
+    PushState,
+    /// A query to Nacos' embedded database.
+    Derby,
+    /// An import into that database.
+    DerbyImport,
+    Announcement,
+    Guide,
+    /// A label of an address, from a CMDB.
+    Label,
+}
+
+pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
+    match op {
+        Op::Log => set_level(input),
+        Op::Raft => raft(api, input).await,
+        Op::Ids => Ok(match input.version {
+            Version::V1 => response::rest_result(b"{}"),
+            Version::V2 => response::rest_result(b"[]"),
+            Version::V3 => response::result(b"[]"),
+        }),
+        Op::PushState => push_state(api, input),
+        Op::Derby => {
+            input.required("sql")?;
+            Ok(response::said(input.version, "The current storage mode is not Derby"))
+        }
+        Op::DerbyImport => Ok(response::said(input.version, "Limited to embedded storage mode")),
+        Op::Announcement => {
+            let language = input.get("language").unwrap_or("zh-CN");
+            if language.contains(['/', '\\']) || language.contains("..") {
+                return Err(Refused::invalid("Invalid filename"));
+            }
+            Ok(nothing(input))
+        }
+        Op::Guide => Ok(nothing(input)),
+        Op::Label => {
+            input.required("entry")?;
+            input.required("label")?;
+            Ok(reply::text(StatusCode::OK, ""))
+        }
+    }
+}
+
+/// Success without data: there are no announcements.
+fn nothing(input: &Input<'_>) -> Reply {
+    match input.version {
+        Version::V1 => response::rest_result(b"null"),
+        Version::V2 | Version::V3 => response::result(b"null"),
+    }
+}
+
+/// The JSON body of `/core/ops/log` in v2 and v3.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Level {
+    log_name: Option<String>,
+    log_level: Option<String>,
+}
+
+fn set_level(input: &Input<'_>) -> Outcome {
+    let of_core = input.path.contains("/core/");
+    // nacos-maintainer-client 3.1 sends a form where Nacos expects JSON.
+    let is_form = input.get("logName").is_some();
+    let body: Level = match (of_core, input.version) {
+        (true, Version::V2 | Version::V3) if !is_form => input.object()?,
+        _ => Level::default(),
+    };
+    let given = |name, given: Option<String>| {
+        let given = given.or_else(|| input.get(name).map(str::to_owned));
+        given.ok_or_else(|| super::input::missing(name, input.version))
+    };
+    let (name, level) = (given("logName", body.log_name)?, given("logLevel", body.log_level)?);
+    audit::describe("log.set_level", format!("log/{name}"), format!("level={level}"));
+    audit::record_in_advance();
+    log::set_level(name.trim(), level.trim()).map_err(Refused::invalid)?;
+    let who = input.who.as_ref().map_or("anonymous", |claims| &claims.user.name);
+    tracing::info!(target: "nacre::switches", name, level, who, from = %input.source, "log level");
+    Ok(match (input.path.contains("/ns/"), input.version) {
+        (true, version) => response::done(version),
+        (false, Version::V1) => reply::text(StatusCode::OK, "200"),
+        (false, Version::V2) => response::rest_result(b"null"),
+        (false, Version::V3) => response::result(b"null"),
+    })
+}
+
+/// A command to the Raft group (`ops.md` 7).
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Command {
+    group_id: Option<String>,
+    command: Option<String>,
+    value: Option<String>,
+}
+
+async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
+    const GROUPS: [&str; 6] = [
+        "naming_persistent_service_v2",
+        "naming_persistent_service",
+        "naming_service_metadata",
+        "naming_instance_metadata",
+        "lock_acquire_service_v2",
+        "nacos_config",
+    ];
+    let given = |name: &str| input.get(name).map(str::to_owned);
+    // The same client sends a form here, too.
+    let asked = match given("command") {
+        Some(command) => {
+            let (group_id, value) = (given("groupId"), given("value"));
+            Command { group_id, command: Some(command), value }
+        }
+        None => input.object()?,
+    };
+    let failed = |text: &str| match input.version {
+        Version::V3 => response::said(Version::V3, text),
+        // v2 still has v1's envelope here.
+        Version::V1 | Version::V2 => response::rest_failure(500, text),
+    };
+    if let Some(group) = asked.group_id.as_deref()
+        && !GROUPS.contains(&group)
+    {
+        return Ok(failed(&format!("not this raft group : {}", response::echoed(group))));
+    }
+    let value = asked.value.as_deref().unwrap_or_default().trim();
+    let command = asked.command.as_deref().unwrap_or_default();
+    let done = || match input.version {
+        Version::V3 => response::result(b"null"),
+        Version::V1 | Version::V2 => response::rest_result(b"null"),
+    };
+    audit::describe("raft.command", format!("member/{value}"), format!("command={command}"));
+    let is_clustered = api.facts.members.health().is_some();
+    match command {
+        "transferLeader" if is_clustered => Ok(transfer_leader(api, input, value)
+            .await
+            .map_or_else(|why| failed(&why), |()| done())),
+        "transferLeader" if is_own_peer(input, value) => Ok(done()),
+        "transferLeader" | "restRaftCluster" | "resetRaftCluster" | "resetPeers"
+        | "changePeers" | "removePeer" | "removePeers" => Ok(failed(match is_clustered {
+            true => "this command is not supported; change the members with `nacre cluster`",
+            false => "this node runs alone: its group has one member, which leads",
+        })),
+        "doSnapshot" => {
+            Ok(failed("checkpoints are written by themselves; `nacre backup` makes a copy of one"))
+        }
+        other => Ok(failed(&format!("Not support command : {}", response::echoed(other)))),
+    }
+}
+
+/// Makes the member with this Raft address the leader, and waits for the outcome.
+async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(), String> {
+    const POLL: Duration = Duration::from_millis(10);
+    let members = api.facts.members.now();
+    let named = members.iter().find(|member| raft_address(&member.address) == peer);
+    let own = members.iter().find(|of| of.standing == Standing::Own && is_own_peer(input, peer));
+    let unknown = || format!("{} is not the Raft address of a member", response::echoed(peer));
+    let address = named.or(own).ok_or_else(unknown)?.address.clone();
+    let request = api.facts.transfers.submit(address).ok_or("another transfer is in progress")?;
+    // The Raft core sets the outcome within the timeouts of its requests.
+    loop {
+        match request.outcome.get() {
+            Some(outcome) => return outcome.clone(),
+            None => sleep(POLL).await,
+        }
+    }
+}
+
+fn is_own_peer(input: &Input<'_>, peer: &str) -> bool {
+    let raft_port = input.local.port().saturating_sub(1_000);
+    peer == format!("{}:{raft_port}", input.local.ip())
+}
+
+/// The counters' values at the last reset.
+#[derive(Debug, Default)]
+pub struct PushBase {
+    total: AtomicU64,
+    failed: AtomicU64,
+}
+
+fn push_state(api: &Api, input: &Input<'_>) -> Outcome {
+    let (detail, reset) = (input.flag("detail")?, input.flag("reset")?.unwrap_or(false));
+    let (metrics, base) = (&api.facts.metrics, &api.facts.push_base);
+    let (sent, lost) = (metrics.counter(Counter::PushSent), metrics.counter(Counter::PushFailed));
+    let total = sent.saturating_sub(base.total.load(Ordering::Relaxed));
+    let failed = lost.saturating_sub(base.failed.load(Ordering::Relaxed)).min(total);
+    let ratio = if total == 0 { 0.0 } else { (total - failed) as f64 / total as f64 };
+    let mut state = json!({ "succeed": total - failed, "total": total, "ratio": ratio });
+    if detail.unwrap_or(false) {
+        let (count, sum_us, max_us) = metrics.push_costs();
+        let average_us = sum_us.checked_div(count);
+        state["detail"] = json!({
+            "avgPushCost": average_us.map_or(-1, |us| us as i64 / 1_000),
+            "maxPushCost": if count == 0 { -1 } else { max_us as i64 / 1_000 },
+        });
+    }
+    if reset {
+        base.total.store(sent, Ordering::Relaxed);
+        base.failed.store(lost, Ordering::Relaxed);
+    }
+    state["reset"] = Value::Bool(reset);
+    Ok(reply::json(StatusCode::OK, state.to_string()))
+}

@@ -1,0 +1,278 @@
+//! The route table's types, and how a request is matched to a route.
+//!
+//! Paths are compared byte by byte, never decoded or normalised, so no encoding of a path can
+//! bypass the rights of its route. One trailing slash is ignored. A segment in braces matches any
+//! text without a slash and becomes a parameter of that name. `{*path}` at the end matches the rest
+//! of the path, if no other route does. One route is at the root instead of below the context path;
+//! it is tried last.
+
+use nacre_transport::http1::Method;
+use std::collections::HashMap;
+
+/// The only path at the root: any two segments that no other route matches.
+pub const PRODUCT_LIST: &str = "/{product}/{cluster}";
+
+/// The HTTP method of a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verb {
+    Get,
+    Post,
+    Put,
+    Delete,
+    Patch,
+    /// Any of the methods above.
+    Any,
+}
+
+impl Verb {
+    /// HEAD counts as GET; the body is not sent.
+    fn of(method: &Method) -> Option<Self> {
+        Some(match *method {
+            Method::GET | Method::HEAD => Verb::Get,
+            Method::POST => Verb::Post,
+            Method::PUT => Verb::Put,
+            Method::DELETE => Verb::Delete,
+            Method::PATCH => Verb::Patch,
+            _ => return None,
+        })
+    }
+
+    /// The method's text for the `Allow` header.
+    pub fn allowed(self) -> &'static str {
+        match self {
+            Verb::Get => "GET, HEAD",
+            Verb::Post => "POST",
+            Verb::Put => "PUT",
+            Verb::Delete => "DELETE",
+            Verb::Patch => "PATCH",
+            Verb::Any => "GET, HEAD, POST, PUT, DELETE, PATCH",
+        }
+    }
+}
+
+/// The compatibility label of a route (`http-api.md` 1.7): the switch that turns it off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Label {
+    /// `nacos.core.api.compatibility.client.enabled`.
+    Open,
+    /// `nacos.core.api.compatibility.admin.enabled`.
+    Admin,
+    /// `nacos.core.api.compatibility.console.enabled`.
+    Console,
+    /// Between the nodes of clusters with mixed versions.
+    Inner,
+    /// Always on.
+    None,
+}
+
+/// What a route does with its resource.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    Read,
+    Write,
+}
+
+/// The group of routes whose switch turns authentication on (`auth.md` 1).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    Open,
+    Admin,
+    Console,
+    Inner,
+}
+
+/// The right that a route requires; `None` if it requires none.
+pub type Access = Option<(Action, Scope)>;
+
+/// The version of the API that a path belongs to. It decides the format of responses and errors.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Version {
+    /// Plain text and JSON without an envelope.
+    V1,
+    /// `{"code","message","data"}`.
+    V2,
+    V3,
+}
+
+/// One route.
+#[derive(Debug, Clone, Copy)]
+pub struct Route {
+    pub verb: Verb,
+    /// Below the context path, unless the route [is at the root](Route::is_at_root).
+    pub path: &'static str,
+    pub label: Label,
+    pub access: Access,
+    pub endpoint: super::Endpoint,
+}
+
+impl Route {
+    pub fn version(&self) -> Version {
+        match self.path.as_bytes() {
+            [b'/', b'v', b'2', b'/', ..] => Version::V2,
+            [b'/', b'v', b'3', b'/', ..] => Version::V3,
+            _ => Version::V1,
+        }
+    }
+
+    /// Whether the path is at the root instead of below the context path.
+    pub fn is_at_root(&self) -> bool {
+        self.path == PRODUCT_LIST
+    }
+
+    /// The full path for a given context path.
+    pub fn path_with(&self, context_path: &str) -> String {
+        let before = if self.is_at_root() { "" } else { context_path };
+        format!("{before}{}", self.path)
+    }
+
+    /// The parameters in a path that matched this route, not decoded.
+    pub fn named<'p>(&self, path: &'p str) -> Vec<(&'static str, &'p str)> {
+        if !has_parts(self.path) || self.path.contains(REST) {
+            return Vec::new();
+        }
+        let path = path.strip_suffix('/').unwrap_or(path);
+        // Compared from the end, because the path begins with the context path.
+        let parts = self.path.rsplit('/').zip(path.rsplit('/'));
+        parts.filter_map(|(of, text)| Some((braced(of)?, text))).collect()
+    }
+
+    /// Whether the console's own port serves this route, too (`http-api.md` 1.1).
+    pub fn is_of_console(&self) -> bool {
+        const OF_CONSOLE: [&str; 7] = [
+            "/v1/console/",
+            "/v2/console/",
+            "/v3/console/",
+            "/v3/auth/",
+            "/v1/auth/oidc/",
+            "/actuator/",
+            "/metrics",
+        ];
+        OF_CONSOLE.iter().any(|prefix| self.path.starts_with(prefix))
+    }
+
+    /// Whether the route also works without the context path. This applies to what 3.x has on the
+    /// console's own port, whose context path is empty, and to the usual health and metrics paths.
+    fn is_bare(&self) -> bool {
+        const BARE: [&str; 7] = [
+            "/v1/console/",
+            "/v2/console/",
+            "/v3/console/",
+            "/v3/auth/",
+            "/v3/admin/core/state",
+            "/actuator/",
+            "/metrics",
+        ];
+        BARE.iter().any(|prefix| self.path.starts_with(prefix))
+    }
+}
+
+/// Prefix of a segment that matches the rest of the path.
+pub const REST: &str = "{*";
+
+/// The parameter name of a segment in braces.
+fn braced(part: &'static str) -> Option<&'static str> {
+    part.strip_prefix('{')?.strip_suffix('}')
+}
+
+fn has_parts(path: &'static str) -> bool {
+    path.split('/').any(|part| braced(part).is_some())
+}
+
+fn fits(row: &'static str, path: &str) -> bool {
+    let (mut parts, mut texts) = (row.split('/'), path.split('/'));
+    loop {
+        match (parts.next(), texts.next()) {
+            (None, None) => return true,
+            (Some(part), Some(text)) if part.starts_with(REST) => return !text.is_empty(),
+            (Some(part), Some(text)) => match braced(part) {
+                Some(_) if !text.is_empty() => {}
+                None if part == text => {}
+                _ => return false,
+            },
+            _ => return false,
+        }
+    }
+}
+
+/// Result of matching a request.
+#[derive(Debug)]
+pub enum Found {
+    Route(&'static Route),
+    /// The path exists, but only with these methods.
+    OtherMethods(&'static [Route], Vec<usize>),
+    Nothing,
+}
+
+/// An index of the routes by path.
+#[derive(Debug)]
+pub struct Routes {
+    rows: &'static [Route],
+    by_path: HashMap<&'static str, Vec<usize>, ahash::RandomState>,
+    /// The few paths that have parameters.
+    open: Vec<&'static str>,
+    /// Routes that are at the root.
+    at_root: Vec<usize>,
+    context_path: Box<str>,
+}
+
+impl Routes {
+    pub fn new(rows: &'static [Route], context_path: &str) -> Self {
+        Self::of(rows, context_path, |_| true)
+    }
+
+    /// The routes of the console's own port.
+    pub fn of_console(rows: &'static [Route], context_path: &str) -> Self {
+        Self::of(rows, context_path, Route::is_of_console)
+    }
+
+    fn of(rows: &'static [Route], context_path: &str, is_meant: fn(&Route) -> bool) -> Self {
+        let mut by_path: HashMap<_, Vec<usize>, _> = HashMap::default();
+        let (mut open, mut at_root) = (Vec::new(), Vec::new());
+        for (at, row) in rows.iter().enumerate().filter(|(_, row)| is_meant(row)) {
+            if row.is_at_root() {
+                at_root.push(at);
+                continue;
+            }
+            let rows_of_path: &mut Vec<usize> = by_path.entry(row.path).or_default();
+            if rows_of_path.is_empty() && has_parts(row.path) {
+                open.push(row.path);
+            }
+            rows_of_path.push(at);
+        }
+        Self { rows, by_path, open, at_root, context_path: context_path.into() }
+    }
+
+    fn below(&self, path: &str) -> Option<&Vec<usize>> {
+        let spelled = self.by_path.get(path);
+        let open = || self.by_path.get(self.open.iter().find(|row| fits(row, path))?);
+        spelled.or_else(open)
+    }
+
+    /// Finds the route for a method and an undecoded path.
+    pub fn find(&self, method: &Method, path: &str) -> Found {
+        let path = path.strip_suffix('/').filter(|path| !path.is_empty()).unwrap_or(path);
+        let below = path.strip_prefix(&*self.context_path);
+        let below = below.and_then(|below| self.below(below));
+        let bare = || {
+            let rows = self.by_path.get(path)?;
+            rows.iter().all(|at| self.rows[*at].is_bare()).then_some(rows)
+        };
+        let fits_root = |at: &usize| fits(self.rows[*at].path, path);
+        let at_root = || Some(&self.at_root).filter(|rows| rows.iter().any(fits_root));
+        let Some(rows) = below.or_else(bare).or_else(at_root) else { return Found::Nothing };
+        let verb = Verb::of(method);
+        let fits = |row: &&Route| row.verb == Verb::Any || Some(row.verb) == verb;
+        match rows.iter().map(|at| &self.rows[*at]).find(fits) {
+            Some(route) if verb.is_some() => Found::Route(route),
+            _ => Found::OtherMethods(self.rows, rows.clone()),
+        }
+    }
+}
+
+/// The value of the `Allow` header for a path.
+pub fn allow(rows: &[Route], at: &[usize]) -> String {
+    let mut allowed: Vec<&str> = at.iter().map(|at| rows[*at].verb.allowed()).collect();
+    allowed.dedup();
+    allowed.push("OPTIONS");
+    allowed.join(", ")
+}

@@ -1,0 +1,133 @@
+//! Logins to the console by an OpenID provider (`auth.md` 17): the browser is sent there, comes
+//! back with a code, and its page exchanges that for a token of this server.
+//!
+//! Nothing about a login is stored here. What belongs to it is derived from a random text in a
+//! cookie that only this browser has and no script can read. The token is never part of an address.
+
+use super::identity::{login_reply, of_denial};
+use super::input::Input;
+use super::{Api, Outcome, Refused};
+use nacre_auth::oidc::attempt::Attempt;
+use nacre_auth::oidc::client::Exchange;
+use nacre_auth::oidc::{Oidc, encoded};
+use nacre_proto::code::Code;
+use nacre_shards::auth::Denial;
+use nacre_shards::message::answer::Reason;
+use nacre_transport::http1::StatusCode;
+use nacre_transport::http1::header::{self, HeaderValue};
+use nacre_transport::http1::reply::{self, Reply};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Op {
+    /// Sends the browser to the provider.
+    Begin,
+    /// The browser comes back: hands the code to the console's page.
+    Return,
+    /// The page exchanges the code.
+    Finish,
+}
+
+/// How long somebody may take to log in at the provider, seconds.
+const PATIENCE_S: u32 = 600;
+
+pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
+    let oidc = api.authenticator.policy().oidc.as_deref();
+    let oidc = oidc.filter(|oidc| !oidc.rules.redirect_uri.is_empty()).ok_or_else(|| {
+        let text =
+            "there is no identity provider for the console: see nacre.auth.oidc.redirect-uri";
+        Refused::new(Reason::NotFound, Code::ResourceNotFound, text)
+    })?;
+    match op {
+        Op::Begin => begin(api, oidc).await,
+        Op::Return => come_back(input),
+        Op::Finish => finish(api, oidc, input).await,
+    }
+}
+
+async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
+    let published = api.authenticator.provider().await.map_err(of_denial)?;
+    let attempt = Attempt::begin();
+    let rules = &oidc.rules;
+    let mut address = published.authorization.clone();
+    let mut between = if address.contains('?') { '&' } else { '?' };
+    for (name, value) in [
+        ("response_type", "code"),
+        ("client_id", &rules.client_id),
+        ("redirect_uri", &rules.redirect_uri),
+        ("scope", &rules.scope),
+        ("state", &attempt.state()),
+        ("nonce", &attempt.nonce()),
+        ("code_challenge", &attempt.challenge()),
+        ("code_challenge_method", "S256"),
+    ] {
+        address.push_str(&format!("{between}{name}={}", encoded(value)));
+        between = '&';
+    }
+    Ok(with_cookie(moved(&address), oidc, &attempt.cookie(), PATIENCE_S))
+}
+
+/// The code goes on in the part of the address that browsers keep to themselves. The address of the
+/// page is relative: a proxy may have put this server below another folder.
+fn come_back(input: &Input<'_>) -> Outcome {
+    let mut address = "../../../#/login".to_owned();
+    let mut between = '?';
+    for name in ["code", "state", "error"] {
+        if let Some(value) = input.get(name) {
+            address.push_str(&format!("{between}{name}={}", encoded(value)));
+            between = '&';
+        }
+    }
+    Ok(moved(&address))
+}
+
+async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome {
+    let (code, state) = (input.required("code")?, input.required("state")?);
+    let name = cookie_name(oidc);
+    let cookies = input.headers.get_all(header::COOKIE).iter();
+    let mut cookies = cookies.filter_map(|line| line.to_str().ok()).flat_map(|it| it.split(';'));
+    let own = cookies.find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='));
+    let attempt = own.and_then(Attempt::of_cookie).filter(|attempt| attempt.state() == state);
+    let Some(attempt) = attempt else {
+        let text = "this login was not begun in this browser, or too long ago: log in again";
+        return Err(Refused::new(Reason::Forbidden, Code::AccessDenied, text));
+    };
+    let (verifier, nonce) = (attempt.verifier(), attempt.nonce());
+    let brought = Exchange { code: code.to_owned(), verifier, nonce };
+    let login =
+        api.authenticator.exchange(brought, input.source).await.map_err(|denial| match denial {
+            Denial::Invalid | Denial::Algorithm | Denial::Expired => {
+                let text = "the identity provider does not vouch for this login; the log says why";
+                Refused::new(Reason::Forbidden, Code::AccessDenied, text)
+            }
+            other => of_denial(other),
+        })?;
+    Ok(with_cookie(login_reply(&login), oidc, "", 0))
+}
+
+fn moved(address: &str) -> Reply {
+    let mut reply = reply::text(StatusCode::FOUND, "");
+    if let Ok(address) = HeaderValue::from_str(address) {
+        reply.headers_mut().insert(header::LOCATION, address);
+    }
+    reply::and(reply, header::REFERRER_POLICY, "no-referrer")
+}
+
+/// With the prefix, browsers take the cookie from this host and over TLS alone.
+fn cookie_name(oidc: &Oidc) -> &'static str {
+    if is_over_tls(oidc) { "__Host-nacre-login" } else { "nacre-login" }
+}
+
+fn is_over_tls(oidc: &Oidc) -> bool {
+    oidc.rules.redirect_uri.starts_with("https://")
+}
+
+fn with_cookie(mut reply: Reply, oidc: &Oidc, value: &str, seconds: u32) -> Reply {
+    let secure = if is_over_tls(oidc) { "; Secure" } else { "" };
+    let name = cookie_name(oidc);
+    let cookie =
+        format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
+    if let Ok(cookie) = HeaderValue::from_str(&cookie) {
+        reply.headers_mut().insert(header::SET_COOKIE, cookie);
+    }
+    reply
+}

@@ -1,0 +1,123 @@
+//! Pages of other sites must not write through a visitor's browser: it may reach a server that they
+//! do not, and on one without logins that would be enough.
+
+use http::request::Parts;
+use nacre_transport::http1::{Method, header};
+use std::net::IpAddr;
+
+/// The console's own requests have this header. Pages of another site cannot add it without asking
+/// this server first, which refuses.
+const OWN: &str = "x-nacre";
+
+/// Refuses what a page of another site may have a visitor's browser do. `hosts`: the names of a
+/// server that is open, and on loopback alone.
+///
+/// # Errors
+/// The reason, for whoever sees it.
+pub fn check(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str> {
+    if writes_from_elsewhere(head) {
+        return Err("a page of another site may not write");
+    }
+    match hosts {
+        Some(hosts) if is_strange(head, hosts) => Err("this name may belong to another site: use \
+            localhost, or add the name to nacre.http.hosts"),
+        _ => Ok(()),
+    }
+}
+
+/// Whether a browser uses an unknown name for this server. Any site can point a name of its own to
+/// the loopback address, and then read and write here as if it were our page.
+fn is_strange(head: &Parts, hosts: &[String]) -> bool {
+    // A header that all browsers send and no page can leave out.
+    if !head.headers.contains_key(header::ACCEPT_LANGUAGE) {
+        return false;
+    }
+    let host = head.headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    let host = host.unwrap_or_default().to_ascii_lowercase();
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+        _ => &host,
+    };
+    let address = name.trim_start_matches('[').trim_end_matches(']');
+    let is_own = name == "localhost"
+        || name.ends_with(".localhost")
+        || address.parse::<IpAddr>().is_ok()
+        || hosts.iter().any(|known| known == name);
+    !is_own
+}
+
+/// Whether a request would change something, and a browser sends it for a page of another site.
+/// Clients that are no browsers send none of these headers.
+fn writes_from_elsewhere(head: &Parts) -> bool {
+    if [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method) {
+        return false;
+    }
+    let text = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
+    match text("sec-fetch-site") {
+        Some(site) => site == "cross-site" || site == "same-site",
+        // Browsers leave it out over plain HTTP, except on this machine.
+        None => match text(header::ORIGIN.as_str()) {
+            Some(origin) => {
+                let host = text(header::HOST.as_str()).unwrap_or_default();
+                let own = origin.split_once("://").is_some_and(|(_, from)| from == host);
+                !own && text(OWN).is_none()
+            }
+            None => false,
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_may_write() {
+        for (lines, is_foreign) in [
+            (&[("host", "a:1")][..], false),
+            (&[("sec-fetch-site", "same-origin")], false),
+            (&[("sec-fetch-site", "none")], false),
+            (&[("sec-fetch-site", "cross-site")], true),
+            (&[("sec-fetch-site", "same-site"), ("x-nacre", "1")], true),
+            (&[("host", "a:1"), ("origin", "http://a:1")], false),
+            (&[("host", "a:1"), ("origin", "http://b")], true),
+            (&[("host", "a:1"), ("origin", "null")], true),
+            (&[("host", "proxied"), ("origin", "http://a:1"), ("x-nacre", "1")], false),
+        ] {
+            for (method, counts) in [("POST", true), ("DELETE", true), ("GET", false)] {
+                let mut request = http::Request::builder().method(method);
+                for (name, value) in lines {
+                    request = request.header(*name, *value);
+                }
+                let (head, ()) = request.body(()).expect("a request").into_parts();
+                assert_eq!(writes_from_elsewhere(&head), is_foreign && counts, "{lines:?}");
+            }
+        }
+    }
+    #[test]
+    fn names_of_an_open_server_on_loopback() {
+        let hosts = [String::from("registry.test")];
+        for (host, is_known) in [
+            ("localhost:8848", true),
+            ("LOCALHOST", true),
+            ("a.localhost:1", true),
+            ("127.0.0.1:8848", true),
+            ("[::1]:8848", true),
+            ("[::1]", true),
+            ("registry.test:8848", true),
+            ("not-registry.test:8848", false),
+            ("evil.example", false),
+            ("127.0.0.1.evil.example:8848", false),
+            ("", false),
+        ] {
+            let request = http::Request::get("/").header("host", host);
+            let of_browser = request.header("accept-language", "en");
+            let (head, ()) = of_browser.body(()).expect("a request").into_parts();
+            assert_eq!(check(&head, Some(&hosts)).is_ok(), is_known, "{host}");
+            assert!(check(&head, None).is_ok(), "with logins, or on a network, all names are good");
+        }
+        let (head, ()) =
+            http::Request::get("/").header("host", "alias").body(()).expect("").into_parts();
+        assert!(check(&head, Some(&hosts)).is_ok(), "SDKs may use any name");
+    }
+}

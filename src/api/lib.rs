@@ -1,0 +1,8 @@
+//! The HTTP API, the typed gRPC API, the console and the admin socket.
+
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+
+pub mod console;
+pub mod http_api;
+pub mod local_admin;
+pub mod typed_api;

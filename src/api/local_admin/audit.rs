@@ -1,0 +1,53 @@
+//! Audit records of the requests on the administration socket that write.
+
+use super::wire::{MemberChange, Request, UserChange};
+use nacre_node::audit::{self, Request as AuditRequest, Source};
+use nacre_shards::auth::Resource;
+use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
+use rustix::net::UCred;
+use std::rc::Rc;
+
+/// The audited request; `None` if there is nothing to record.
+pub(super) fn request(request: &Request, peer: UCred) -> Option<Rc<AuditRequest>> {
+    let (what, object) = match audit::is_on().then_some(request)? {
+        Request::User(UserChange::Admin { .. }) => ("user", format!("user/{FIRST_ADMINISTRATOR}")),
+        Request::User(
+            UserChange::Add { name, .. }
+            | UserChange::Password { name, .. }
+            | UserChange::Remove { name },
+        ) => ("user", format!("user/{name}")),
+        Request::Member(_) => ("cluster", String::new()),
+        Request::ConfirmKubernetesDeletions => ("kubernetes", String::new()),
+        Request::Status
+        | Request::Store
+        | Request::Services(_)
+        | Request::Clients(_)
+        | Request::Configs(_)
+        | Request::Users
+        | Request::Backup
+        | Request::Trace(_)
+        | Request::Events(_) => return None,
+    };
+    let source = Source {
+        api: "admin",
+        what: format!("nacre {what}"),
+        peer: format!("pid:{}", peer.pid.as_raw_nonzero()),
+        from: "local".to_owned(),
+        ..Source::default()
+    };
+    let audited = AuditRequest::new(source, true);
+    let user = format!("uid:{}", peer.uid.as_raw());
+    audited.set_authorization(&user, &Resource::Named(&object), None);
+    Some(audited)
+}
+
+/// Names a membership change in the record of the current request.
+pub(super) fn describe(change: &MemberChange) {
+    let (operation, address, replaces) = match change {
+        MemberChange::Add { address, replaces } => ("member.add", address, replaces.as_ref()),
+        MemberChange::Remove { address } => ("member.remove", address, None),
+        MemberChange::TransferLeader { address } => ("member.transfer_leader", address, None),
+    };
+    let detail = replaces.map(|other| format!("replaces={other}")).unwrap_or_default();
+    audit::describe(operation, format!("member/{address}"), detail);
+}

@@ -1,0 +1,384 @@
+//! `nacre backup`: writes the replicated state, as of one position of the log, to a directory with
+//! a manifest of checksums.
+//!
+//! The node only reads: its storage thread returns the pieces of a checkpoint one at a time, and
+//! later checkpoints do not change them. The tool writes the files, under a temporary name until
+//! they are complete and synced. So a slow or full backup disk does not affect the node, and a
+//! directory with the final name is a complete backup.
+
+use super::display;
+use super::wire::{Answered, Out, Refusal, Sink};
+use nacre_node::reactor::replica::Replica;
+use nacre_storage::at_rest::{Envelope, Kms, Vault};
+use nacre_storage::raft::encoding::{Totals, table};
+use nacre_storage::raft::{FOLDER, Fault, Group};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+/// The file with the checksums.
+pub const MANIFEST: &str = "manifest.json";
+
+/// The file with the records: pieces preceded by their lengths, each with its own checksum.
+pub const STATE: &str = "state.nacre";
+
+/// Format version of both files; others are refused. An encrypted backup has the second one.
+pub const FORMAT: u32 = 1;
+pub const ENCRYPTED_FORMAT: u32 = 2;
+
+/// Bytes of the length before each piece.
+pub const LENGTH_BYTES: usize = 4;
+
+/// The files contain password hashes and the token key, so only the owner may read them.
+const FILE_MODE: u32 = 0o600;
+pub(super) const FOLDER_MODE: u32 = 0o700;
+
+/// Describes a backup.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Manifest {
+    pub format: u32,
+    /// The version of nacre that wrote it.
+    pub version: String,
+    pub made_ms: u64,
+    /// The node and cluster it was taken from.
+    pub node: String,
+    pub cluster: String,
+    /// The last log entry it contains.
+    pub term: u64,
+    pub index: u64,
+    /// By table number.
+    pub families: BTreeMap<u8, Family>,
+    pub pieces: u64,
+    pub bytes: u64,
+    /// The checksum of [`STATE`].
+    pub sha256: String,
+    /// The key that encrypts its pieces; `None` if they are in plain text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<Envelope>,
+    /// The database that has the node's configs, namespaces and users: they are not in here. Not
+    /// covered by the manifest's own checksum, since older versions do not know it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<String>,
+}
+
+/// The records of one table.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Family {
+    pub name: String,
+    pub records: u64,
+    /// A sum over the checksums of the records.
+    pub digest: String,
+}
+
+impl Manifest {
+    /// The same numbers in the form that the store uses.
+    ///
+    /// # Errors
+    /// A digest that is not a hexadecimal number.
+    pub fn totals(&self) -> Result<Totals, String> {
+        let mut totals = Totals::default();
+        for (number, family) in &self.families {
+            let digest = u64::from_str_radix(&family.digest, 16);
+            let digest = digest.map_err(|_| format!("digest of {}", family.name))?;
+            let total = nacre_storage::raft::encoding::Total { count: family.records, digest };
+            totals.0.insert(*number, total);
+        }
+        Ok(totals)
+    }
+
+    /// The text of the file: the manifest and its own checksum.
+    ///
+    /// # Errors
+    /// Serialization has failed.
+    pub fn sealed(&self) -> Result<String, serde_json::Error> {
+        let manifest = serde_json::to_value(self)?;
+        let sealed = json!({ "manifest": manifest, "sha256": sum(self)? });
+        Ok(format!("{sealed:#}\n"))
+    }
+
+    /// Parses and checks the text that [`Manifest::sealed`] wrote.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn unseal(text: &str) -> Result<Self, String> {
+        let broken = |error: serde_json::Error| format!("{MANIFEST} cannot be read: {error}");
+        let mut sealed: Value = serde_json::from_str(text).map_err(broken)?;
+        let format = &sealed["manifest"]["format"];
+        if ![FORMAT, ENCRYPTED_FORMAT].iter().any(|known| format == known) {
+            let known = format!("{FORMAT} and {ENCRYPTED_FORMAT}");
+            return Err(format!("{MANIFEST} has unsupported format {format}; supported: {known}"));
+        }
+        let manifest: Self = serde_json::from_value(sealed["manifest"].take()).map_err(broken)?;
+        if sealed["sha256"] != sum(&manifest).map_err(broken)? {
+            return Err(format!("{MANIFEST}: checksum mismatch"));
+        }
+        Ok(manifest)
+    }
+}
+
+fn sum(manifest: &Manifest) -> Result<String, serde_json::Error> {
+    let known = Manifest { database: None, ..manifest.clone() };
+    Ok(hex(&Sha256::digest(serde_json::to_vec(&known)?)))
+}
+
+/// Bytes as lower-case hex.
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// The node's part: sends a description of the backup and then its pieces.
+///
+/// # Errors
+/// The checkpoint that is written first has failed.
+pub async fn write(group: &Group<Replica>, out: &mut impl Out) -> Answered {
+    let refused = |fault: Fault| Refusal::no(format!("backup failed: {fault}"));
+    let status = group.status();
+    let mut copied = group.copy().await.map_err(refused)?;
+    let families = copied.totals.0.iter().map(|(number, total)| {
+        let name = table(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
+        let digest = format!("{:016x}", total.digest);
+        (*number, Family { name: name.to_lowercase(), records: total.count, digest })
+    });
+    out.part(json!({
+        "node": format!("{:016x}", status.node),
+        "cluster": format!("{:032x}", status.cluster),
+        "term": copied.term,
+        "index": copied.index,
+        "families": families.collect::<BTreeMap<_, _>>(),
+    }))
+    .await?;
+    let mut pieces = 0_u64;
+    while let Some(piece) = copied.pieces.next().await.map_err(refused)? {
+        pieces += 1;
+        out.bytes(piece).await?;
+    }
+    Ok(json!({ "pieces": pieces }))
+}
+
+/// The tool's part: writes a backup directory.
+#[derive(Debug)]
+pub struct Keeper {
+    target: PathBuf,
+    draft: PathBuf,
+    file: File,
+    sum: Sha256,
+    /// Encrypts the pieces.
+    vault: Option<Vault>,
+    head: Option<Value>,
+    pieces: u64,
+    bytes: u64,
+    is_done: bool,
+}
+
+impl Keeper {
+    /// Begins a backup of the node in `data`. If that directory is encrypted, the backup gets a key
+    /// of its own from the same key service.
+    ///
+    /// # Errors
+    /// The key service is unavailable, or as [`Keeper::new`].
+    pub fn for_node(data: &Path, target: &Path) -> Result<Self, Refusal> {
+        let envelope = Envelope::read(&data.join(FOLDER));
+        let create = |envelope: Envelope| Vault::create(&Kms::new(envelope.kms));
+        let vault = envelope.and_then(|envelope| envelope.map(create).transpose());
+        let no_backup = |error| Refusal::unseen(format!("backup failed: {error}"));
+        Self::new(target, vault.map_err(no_backup)?)
+    }
+
+    /// Creates a temporary directory beside the target.
+    ///
+    /// # Errors
+    /// The target exists and is not empty, or the directory cannot be created.
+    pub fn new(target: &Path, vault: Option<Vault>) -> Result<Self, Refusal> {
+        let shown = target.display();
+        if fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
+            let text = format!("{shown} is not empty; specify a new or empty directory");
+            return Err(Refusal::no(text));
+        }
+        let cannot = |error: io::Error| Refusal::unseen(format!("cannot create {shown}: {error}"));
+        let name = target.file_name().ok_or_else(|| cannot(io::ErrorKind::InvalidInput.into()))?;
+        let mut draft = name.to_owned();
+        draft.push(format!(".partial-{}", std::process::id()));
+        let draft = target.with_file_name(draft);
+        // A killed process with the same pid may have left one.
+        let _ = fs::remove_dir_all(&draft);
+        DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(&draft).map_err(cannot)?;
+        let file = new_file(&draft.join(STATE)).map_err(cannot)?;
+        let (sum, target) = (Sha256::new(), target.to_owned());
+        let (head, pieces, bytes, is_done) = (None, 0, 0, false);
+        Ok(Self { target, draft, file, sum, vault, head, pieces, bytes, is_done })
+    }
+
+    /// Called at the end of the answer: syncs the files and gives the directory its final name.
+    ///
+    /// # Errors
+    /// The answer is incomplete, or writing has failed.
+    pub fn finish(
+        mut self,
+        done: &Value,
+        made_ms: u64,
+        database: Option<String>,
+    ) -> Result<Manifest, Refusal> {
+        let target = self.target.display().to_string();
+        let mut manifest = self
+            .manifest(done, made_ms)
+            .ok_or_else(|| Refusal::unseen("backup failed: the node's response is incomplete"))?;
+        manifest.database = database;
+        let kept = (|| {
+            self.file.sync_all()?;
+            let mut file = new_file(&self.draft.join(MANIFEST))?;
+            file.write_all(manifest.sealed()?.as_bytes())?;
+            file.sync_all()?;
+            File::open(&self.draft)?.sync_all()?;
+            fs::rename(&self.draft, &self.target)?;
+            self.is_done = true;
+            match self.target.parent().filter(|parent| !parent.as_os_str().is_empty()) {
+                Some(parent) => File::open(parent)?.sync_all(),
+                None => File::open(".")?.sync_all(),
+            }
+        })();
+        kept.map_err(|error: io::Error| {
+            Refusal::unseen(format!("backup failed: cannot write {target}: {error}"))
+        })?;
+        Ok(manifest)
+    }
+
+    fn manifest(&mut self, done: &Value, made_ms: u64) -> Option<Manifest> {
+        let head = self.head.take()?;
+        if done["pieces"].as_u64() != Some(self.pieces) {
+            return None;
+        }
+        Some(Manifest {
+            format: if self.vault.is_some() { ENCRYPTED_FORMAT } else { FORMAT },
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            made_ms,
+            node: head["node"].as_str()?.to_owned(),
+            cluster: head["cluster"].as_str()?.to_owned(),
+            term: head["term"].as_u64()?,
+            index: head["index"].as_u64()?,
+            families: serde_json::from_value(head["families"].clone()).ok()?,
+            pieces: self.pieces,
+            bytes: self.bytes,
+            sha256: hex(&std::mem::take(&mut self.sum).finalize()),
+            key: self.vault.as_ref().map(|vault| vault.envelope.clone()),
+            database: None,
+        })
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.sum.update(bytes);
+        self.bytes += bytes.len() as u64;
+        let shown = self.draft.join(STATE).display().to_string();
+        self.file.write_all(bytes).map_err(|error| io::Error::other(format!("{shown}: {error}")))
+    }
+}
+
+impl Sink for Keeper {
+    fn part(&mut self, part: Value) -> io::Result<()> {
+        self.head = Some(part);
+        Ok(())
+    }
+
+    fn bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let sealed = match &self.vault {
+            Some(vault) => Some(vault.key.seal(&self.pieces.to_le_bytes(), bytes)?),
+            None => None,
+        };
+        let bytes = sealed.as_deref().unwrap_or(bytes);
+        let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
+        self.append(&length.to_le_bytes())?;
+        self.append(bytes)?;
+        self.pieces += 1;
+        Ok(())
+    }
+}
+
+impl Drop for Keeper {
+    fn drop(&mut self) {
+        if !self.is_done {
+            let _ = fs::remove_dir_all(&self.draft);
+        }
+    }
+}
+
+fn new_file(path: &Path) -> io::Result<File> {
+    OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(path)
+}
+
+/// The result, as text.
+pub fn text(manifest: &Manifest, target: &Path) -> String {
+    let families = manifest.families.values();
+    let families: Vec<String> =
+        families.map(|family| format!("{} {}", family.records, family.name)).collect();
+    let care = match &manifest.key {
+        None => "protect this backup: it contains password hashes and the token signing key",
+        Some(_) => "this backup is encrypted: restoring it requires the key service",
+    };
+    format!(
+        "{}: everything up to log entry {} of term {}, {}; {}\n{care}\n{}",
+        target.display(),
+        manifest.index,
+        manifest.term,
+        display::bytes(&manifest.bytes.into()),
+        families.join(", "),
+        elsewhere(manifest)
+    )
+}
+
+/// What the backup does not hold, as a line of text; empty if it holds everything.
+pub fn elsewhere(manifest: &Manifest) -> String {
+    let of = |database| {
+        format!(
+            "NOT included: configs, their history, namespaces, quotas and users. Back up the \
+             external database separately: {database}\n"
+        )
+    };
+    manifest.database.as_ref().map_or(String::new(), of)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn manifest() -> Manifest {
+        let family = Family { name: "config".to_owned(), records: 3, digest: "00ff".to_owned() };
+        Manifest {
+            format: FORMAT,
+            version: "0".to_owned(),
+            made_ms: 1,
+            node: "n".to_owned(),
+            cluster: "c".to_owned(),
+            term: 2,
+            index: 9,
+            families: BTreeMap::from([(1, family)]),
+            pieces: 1,
+            bytes: 10,
+            sha256: "x".to_owned(),
+            key: None,
+            database: None,
+        }
+    }
+
+    #[test]
+    fn a_manifest_is_read_back_and_any_change_is_seen() {
+        let sealed = manifest().sealed().unwrap();
+        assert_eq!(Manifest::unseal(&sealed).unwrap(), manifest());
+        assert_eq!(manifest().totals().unwrap().0[&1].digest, 0xff);
+        for (what, by) in [("\"index\": 9", "\"index\": 8"), ("config", "gonfig")] {
+            assert!(sealed.contains(what));
+            let why = Manifest::unseal(&sealed.replace(what, by)).unwrap_err();
+            assert!(why.contains("checksum mismatch"), "{why}");
+        }
+        let beside = Manifest { database: Some("db".to_owned()), ..manifest() };
+        assert_eq!(Manifest::unseal(&beside.sealed().unwrap()).unwrap(), beside);
+        let newer = sealed.replace("\"format\": 1", "\"format\": 3");
+        assert!(Manifest::unseal(&newer).unwrap_err().contains("unsupported format 3"));
+        for text in ["", "{", "[]", "null"] {
+            assert!(Manifest::unseal(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! `nacre events`: every change of instances and configs, as it happens.
+
+use super::display;
+use super::handler::AdminHandler;
+use super::wire::{Answered, Out, Refusal, Sink, Watched};
+use nacre_node::reactor::events::{Batch, EventReader};
+use nacre_shards::key::ConfigName;
+use nacre_shards::message::event::{Cause, Event, EventFilter, Kind, Subject};
+use serde_json::{Value, json};
+use std::fmt::Write as _;
+use std::io::{self, Write};
+
+/// Tools that may follow events at a time: the others must get through to the node.
+pub const FOLLOWERS_MAX: usize = super::socket::ADMIN_CLIENTS_MAX / 2;
+
+/// The name of each kind, for people and programs.
+const KINDS: [&str; 6] = [
+    "instance-registered",
+    "instance-updated",
+    "instance-removed",
+    "instance-health",
+    "config-changed",
+    "config-removed",
+];
+
+const _: () = assert!(KINDS.len() == Kind::ALL.len());
+
+/// Sends events until the tool ends.
+pub async fn follow(handler: &AdminHandler, wanted: &Watched, out: &mut impl Out) -> Answered {
+    let _permit = handler.follower().ok_or_else(|| {
+        Refusal::no(format!(
+            "the limit of {FOLLOWERS_MAX} concurrent event streams is reached; stop one of them"
+        ))
+    })?;
+    let kind = |name: &String| {
+        let at = KINDS.iter().position(|known| known == name);
+        let unknown =
+            || Refusal::no(format!("invalid kind {name}: expected one of {}", KINDS.join(", ")));
+        at.map(|at| Kind::ALL[at]).ok_or_else(unknown)
+    };
+    let filter = EventFilter {
+        namespaces: wanted.namespaces.iter().map(|name| name.as_str().into()).collect(),
+        kinds: wanted.kinds.iter().map(kind).collect::<Result<_, _>>()?,
+    };
+    let shard_client = handler.parts.shard_client.clone();
+    let cores = handler.parts.node.cores;
+    let refused = |refused: nacre_shards::message::answer::Refused| Refusal::no(refused.text);
+    let mut reader =
+        EventReader::begin(shard_client, cores, filter, &wanted.resume).await.map_err(refused)?;
+    let mut batch = Batch { events: Vec::new(), is_lost: false };
+    loop {
+        let events: Vec<_> = batch.events.iter().map(|event| described(event)).collect();
+        // Without events too: only a write shows that the tool has ended.
+        out.part(json!({ "events": events, "lost": batch.is_lost, "resume": reader.resume() }))
+            .await?;
+        batch = reader.next().await.map_err(refused)?;
+    }
+}
+
+fn described(event: &Event) -> Value {
+    let mut told = match &event.subject {
+        Subject::Instance { service, host, cause } => json!({
+            "namespace": service.namespace(),
+            "group": service.group(),
+            "service": service.service(),
+            "ip": host.ip(),
+            "port": host.port(),
+            "cluster": host.cluster(),
+            "weight": host.weight(),
+            "healthy": host.healthy(),
+            "enabled": host.enabled(),
+            "ephemeral": host.ephemeral(),
+            "metadata": host.pairs().iter().collect::<std::collections::BTreeMap<_, _>>(),
+            "cause": match cause {
+                Cause::Request => "request",
+                Cause::Disconnect => "disconnect",
+                Cause::Heartbeat => "heartbeat",
+                Cause::HealthCheck => "health-check",
+                Cause::Node => "node",
+            },
+        }),
+        Subject::Config { key, gray, md5, author } => {
+            let ConfigName { data_id, group, namespace } = key.name();
+            json!({
+                "namespace": namespace,
+                "group": group,
+                "data_id": data_id,
+                "gray": gray,
+                "md5": md5.map(|md5| String::from_utf8_lossy(&md5.hex()).into_owned()),
+                "user": author.user,
+                "ip": author.ip,
+            })
+        }
+    };
+    told["kind"] = KINDS[event.kind as usize].into();
+    told["unix_ms"] = event.unix_ms.into();
+    told
+}
+
+/// Prints events as they come: a line each, as JSON if wanted.
+pub struct Printer<W> {
+    out: W,
+    as_json: bool,
+    /// The reader of the output has gone, such as `head`.
+    pub is_closed: bool,
+}
+
+impl<W: Write> Printer<W> {
+    pub fn new(out: W, as_json: bool) -> Self {
+        Self { out, as_json, is_closed: false }
+    }
+
+    fn lines(&self, part: &Value) -> String {
+        let mut text = String::new();
+        let is_lost = part["lost"] == true;
+        if is_lost && !self.as_json {
+            text.push_str("EVENTS ARE MISSING HERE: they came faster than they were read, or the ");
+            text.push_str("node has restarted\n");
+        }
+        let events = part["events"].as_array().map_or(&[][..], Vec::as_slice);
+        for event in events {
+            let _ = match self.as_json {
+                true => writeln!(text, "{event}"),
+                false => writeln!(text, "{}", line(event)),
+            };
+        }
+        if self.as_json && (is_lost || !events.is_empty()) {
+            let _ = writeln!(text, "{}", json!({ "lost": is_lost, "resume": part["resume"] }));
+        }
+        text
+    }
+}
+
+impl<W: Write> Sink for Printer<W> {
+    fn part(&mut self, part: Value) -> io::Result<()> {
+        let text = self.lines(&part);
+        let written = self
+            .out
+            .write_all(nacre_runtime::escape::output(&text).as_bytes())
+            .and_then(|()| self.out.flush());
+        let is_closed = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
+        self.is_closed = written.as_ref().is_err_and(is_closed);
+        written
+    }
+
+    fn bytes(&mut self, _: &[u8]) -> io::Result<()> {
+        Err(io::Error::other("unexpected bytes in the response"))
+    }
+}
+
+/// One event for people.
+fn line(event: &Value) -> String {
+    let field = |name: &str| display::plain(&event[name]);
+    let at = event["unix_ms"].as_u64().map(display::time).unwrap_or_default();
+    let head = format!("{at}  {}  {}  {}", field("kind"), field("namespace"), field("group"));
+    if event["data_id"].is_null() {
+        let health = if event["healthy"] == true { "healthy" } else { "unhealthy" };
+        let (service, ip, port) = (field("service"), field("ip"), field("port"));
+        return format!("{head}  {service}  {ip}:{port}  {health}  by {}", field("cause"));
+    }
+    let gray = match event["gray"].as_str() {
+        Some("") | None => String::new(),
+        Some(_) => format!("  gray {}", field("gray")),
+    };
+    format!("{head}  {}{gray}  by {} from {}", field("data_id"), field("user"), field("ip"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn printed(as_json: bool, part: &Value) -> String {
+        let mut out = Vec::new();
+        Printer::new(&mut out, as_json).part(part.clone()).expect("memory is writable");
+        String::from_utf8(out).expect("text")
+    }
+
+    #[test]
+    fn a_line_for_each_event_and_none_without() {
+        let part = |events: Value, lost| json!({ "events": events, "lost": lost, "resume": "1-2" });
+        let instance = json!({
+            "kind": "instance-removed", "unix_ms": 0, "namespace": "public", "group": "g",
+            "service": "orders\u{1b}[2J", "ip": "10.0.0.1", "port": 80, "healthy": true,
+            "cause": "disconnect",
+        });
+        let config = json!({
+            "kind": "config-changed", "unix_ms": 0, "namespace": "public", "group": "g",
+            "data_id": "app.yaml", "gray": "", "user": "", "ip": "10.0.0.2",
+        });
+        for as_json in [false, true] {
+            assert_eq!(printed(as_json, &part(json!([]), false)), "");
+        }
+        let text = printed(false, &part(json!([instance, config]), true));
+        let lines: Vec<_> = text.lines().collect();
+        let [lost, removed, changed] = lines[..] else { panic!("{text}") };
+        assert!(lost.contains("MISSING"), "{text}");
+        assert!(removed.ends_with("  10.0.0.1:80  healthy  by disconnect"), "{text}");
+        assert!(!removed.contains('\u{1b}'), "a terminal is not commanded: {text}");
+        assert!(changed.ends_with("app.yaml  by - from 10.0.0.2"), "{text}");
+        let text = printed(true, &part(json!([config]), false));
+        let values: Vec<Value> =
+            text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
+        assert_eq!(values, [config, json!({ "lost": false, "resume": "1-2" })]);
+    }
+}

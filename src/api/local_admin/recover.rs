@@ -1,0 +1,66 @@
+//! `nacre cluster recover`: makes a stopped member the first member of a new cluster.
+//!
+//! The member's whole log is applied, because an acknowledged write may be in it without being
+//! known as committed. The result is backed up, restored into a new store, and exchanged with the
+//! old store in one step. The old store is kept.
+
+use super::backup::Keeper;
+use super::wire::{Refusal, Request};
+use super::{offline, outside, restore};
+use nacre_storage::at_rest::{Envelope, Kms, Vault};
+use nacre_storage::raft::FOLDER;
+use nacre_storage::raft::marker::Marker;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+/// Recovers the data directory, whose lock the caller holds. Returns a report for the operator.
+///
+/// # Errors
+/// The store is incomplete or damaged, or the directory cannot be written. The store is unchanged
+/// then.
+pub fn recover(data: &Path, now_ms: u64) -> Result<String, Refusal> {
+    let failed = |error: io::Error| Refusal::unseen(format!("recovery failed: {error}"));
+    let folder = data.join(FOLDER);
+    if Marker::Joining.is_set(&folder) {
+        return Err(Refusal::no(
+            "this node has not finished joining its cluster, so its data may be incomplete; \
+             recover from another member, or restore a backup",
+        ));
+    }
+    let envelope = Envelope::read(&folder).map_err(failed)?;
+    let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
+    // The backup gets a key of its own. The store keeps its key, which other files use too.
+    let backup_vault = kms.as_ref().map(Vault::create).transpose().map_err(failed)?;
+    let vault = kms.as_ref().zip(envelope).map(|(kms, envelope)| Vault::open_by(kms, envelope));
+    let vault = vault.transpose().map_err(failed)?;
+    let backup = data.join(format!("recovery-{now_ms}.backup"));
+    let mut writer = Keeper::new(&backup, backup_vault)?;
+    let done = offline::answer(data, &Request::Backup, &mut writer)?;
+    writer.finish(&done, now_ms, outside::named(data))?;
+    let (manifest, key) = restore::verify(&backup, kms.as_ref())?;
+    // The first member records its address when it starts.
+    let address = String::new();
+    let draft = restore::create_draft(&backup, (&manifest, key), data, (address, vault.as_ref()))?;
+    // Renamed first, because a later attempt deletes a draft.
+    let previous = data.join(format!("recovery-{now_ms}.{FOLDER}"));
+    fs::rename(draft, &previous).map_err(failed)?;
+    renameat_with(CWD, &previous, CWD, &folder, RenameFlags::EXCHANGE).map_err(|error| {
+        Refusal::unseen(format!(
+            "failed to exchange the store atomically: {error}; it is unchanged. Restore {} into an \
+             empty data directory instead",
+            backup.display()
+        ))
+    })?;
+    File::open(data).and_then(|directory| directory.sync_all()).map_err(failed)?;
+    Ok(format!(
+        "recovered everything up to log entry {} into a new cluster\n\
+         start this node with the member list, then the other nodes with empty data directories\n\
+         backup of the recovered state: {}\n\
+         previous store: {}\n",
+        manifest.index,
+        backup.display(),
+        previous.display()
+    ))
+}

@@ -1,0 +1,189 @@
+//! `nacre restore`: creates a node in a new cluster from a backup. All checksums are compared with
+//! the manifest before anything is written, and the store gets its final name when it is complete.
+
+use super::backup::{LENGTH_BYTES, MANIFEST, Manifest, STATE, hex};
+use super::wire::{PIECE_BYTES_MAX, Refusal};
+use bytes::Bytes;
+use nacre_storage::at_rest::{DataKey, Kms, SEAL_BYTES, Vault};
+use nacre_storage::raft::encoding::{Totals, record_checksum, take_chunk};
+use nacre_storage::raft::files::sealed::files;
+use nacre_storage::raft::from_backup::{Seed, create};
+use nacre_storage::raft::marker::Marker;
+use nacre_storage::raft::{FOLDER, Folder};
+use sha2::{Digest, Sha256};
+use std::fs::{self, File};
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The maximum size of a manifest.
+const MANIFEST_BYTES_MAX: u64 = 1 << 20;
+
+/// Files that the target directory may contain: what an operator adds before the first start, and
+/// the lock file.
+const MAY_BE_THERE: [&str; 2] = ["conf", crate::local_admin::restore::LOCK_FILE];
+
+/// Name of the store until it is complete.
+const DRAFT: &str = "raft.new";
+
+/// Whether a restore into this data directory was interrupted. A node started there would be empty.
+pub fn is_interrupted(data: &Path) -> bool {
+    data.join(DRAFT).exists() && nacre_storage::raft::is_new(&data.join(FOLDER))
+}
+
+/// Checks a whole backup against its checksums. Returns its manifest.
+///
+/// # Errors
+/// What is wrong with it, or why it cannot be read.
+pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, Key), Refusal> {
+    let unseen = |error: io::Error| {
+        Refusal::unseen(format!("{} is not a backup: {error}", backup.join(MANIFEST).display()))
+    };
+    let mut text = String::new();
+    let file = File::open(backup.join(MANIFEST)).map_err(unseen)?;
+    file.take(MANIFEST_BYTES_MAX).read_to_string(&mut text).map_err(unseen)?;
+    let wrong = |why: String| Refusal::no(format!("WRONG {}: {why}", backup.display()));
+    let manifest = Manifest::unseal(&text).map_err(wrong)?;
+    let said = manifest.totals().map_err(|why| wrong(format!("{MANIFEST}: {why}")))?;
+    let mut found = Totals::default();
+    let key = key_of(&manifest, kms).map_err(|error| Refusal::unseen(error.to_string()))?;
+    let pieces = Pieces::open(backup, key.clone());
+    let mut pieces = pieces.map_err(|error| wrong(format!("{STATE}: {error}")))?;
+    for piece in pieces.by_ref() {
+        let piece = piece.map_err(|error| wrong(format!("{STATE}: {error}")))?;
+        for record in take_chunk(piece).map_err(|why| wrong(format!("{STATE}: {why}")))? {
+            let value = record.value.unwrap_or_default();
+            let checksum = record_checksum(record.table, &record.key, &value);
+            found.add(record.table as u8, checksum, value.len());
+        }
+    }
+    let sum = hex(&pieces.sum.finalize());
+    if (pieces.count, pieces.bytes, &sum) != (manifest.pieces, manifest.bytes, &manifest.sha256) {
+        return Err(wrong(format!(
+            "{STATE} has {} bytes in {} chunks with checksum {sum}; {MANIFEST} expects {} bytes \
+             in {} chunks with checksum {}",
+            pieces.bytes, pieces.count, manifest.bytes, manifest.pieces, manifest.sha256
+        )));
+    }
+    if found != said {
+        return Err(wrong(format!("the records in {STATE} do not match {MANIFEST}")));
+    }
+    Ok((manifest, key))
+}
+
+/// What decrypts the pieces of a backup; `None` if they are in plain text.
+pub type Key = Option<Arc<DataKey>>;
+
+/// `kms`: the key service here, if the one that the backup names has another socket.
+fn key_of(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<Key> {
+    let Some(envelope) = &manifest.key else { return Ok(None) };
+    let kms = kms.cloned().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
+    Ok(Some(Vault::open_by(&kms, envelope.clone())?.key))
+}
+
+/// Creates the store of a new node in a data directory whose lock the caller holds.
+///
+/// # Errors
+/// The directory is not empty, or writing has failed.
+pub fn restore(
+    backup: &Path,
+    (manifest, key): (&Manifest, Key),
+    data: &Path,
+    (address, vault): (String, Option<&Vault>),
+) -> Result<(), Refusal> {
+    let shown = data.display();
+    let cannot = |error: io::Error| Refusal::unseen(format!("{shown} cannot be written: {error}"));
+    for entry in fs::read_dir(data).map_err(cannot)? {
+        let name = entry.map_err(cannot)?.file_name();
+        if name != DRAFT && !MAY_BE_THERE.iter().any(|known| name == *known) {
+            let name = name.to_string_lossy();
+            return Err(Refusal::no(format!(
+                "{shown} is not empty: it contains {name}; restore into an empty directory"
+            )));
+        }
+    }
+    let draft = create_draft(backup, (manifest, key), data, (address, vault))?;
+    fs::rename(draft, data.join(FOLDER)).and_then(|()| File::open(data)?.sync_all()).map_err(cannot)
+}
+
+/// Creates the store of a new cluster's first member under a temporary name, and returns its path.
+pub(super) fn create_draft(
+    backup: &Path,
+    (manifest, key): (&Manifest, Key),
+    data: &Path,
+    (address, vault): (String, Option<&Vault>),
+) -> Result<PathBuf, Refusal> {
+    let shown = data.display();
+    let cannot = |error: io::Error| Refusal::unseen(format!("{shown} cannot be written: {error}"));
+    let draft = data.join(DRAFT);
+    // Left by an earlier attempt.
+    match fs::remove_dir_all(&draft) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(cannot(error)),
+        _ => {}
+    }
+    let totals = manifest.totals().map_err(Refusal::no)?;
+    let seed = Seed { term: manifest.term, index: manifest.index, totals, address };
+    let folder = files(Folder::new(&draft).map_err(cannot)?, vault);
+    if let Some(vault) = vault {
+        vault.envelope.write(&draft).map_err(cannot)?;
+    }
+    let pieces = Pieces::open(backup, key).map_err(cannot)?;
+    create(folder, seed, pieces).map_err(|fault| Refusal::unseen(fault.text()))?;
+    Marker::Forming.set(&draft).map_err(cannot)?;
+    Ok(draft)
+}
+
+/// Reads the pieces of a backup and computes their checksum.
+struct Pieces {
+    file: BufReader<File>,
+    key: Key,
+    sum: Sha256,
+    count: u64,
+    bytes: u64,
+}
+
+impl Pieces {
+    fn open(backup: &Path, key: Key) -> io::Result<Self> {
+        let file = BufReader::new(File::open(backup.join(STATE))?);
+        Ok(Self { file, key, sum: Sha256::new(), count: 0, bytes: 0 })
+    }
+
+    fn read(&mut self) -> io::Result<Option<Bytes>> {
+        let mut length = [0; LENGTH_BYTES];
+        let mut there = 0;
+        while there < LENGTH_BYTES {
+            match self.file.read(&mut length[there..])? {
+                0 if there == 0 => return Ok(None),
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                read => there += read,
+            }
+        }
+        let bytes = u32::from_le_bytes(length) as usize;
+        if bytes > PIECE_BYTES_MAX + SEAL_BYTES {
+            return Err(io::Error::other(format!("invalid chunk size of {bytes} bytes")));
+        }
+        let mut piece = vec![0; bytes];
+        self.file.read_exact(&mut piece)?;
+        self.sum.update(length);
+        self.sum.update(&piece);
+        let number = self.count.to_le_bytes();
+        self.count += 1;
+        self.bytes += (LENGTH_BYTES + bytes) as u64;
+        let Some(key) = &self.key else { return Ok(Some(piece.into())) };
+        let opened = key.open(&number, &piece).ok_or_else(|| {
+            io::Error::other(format!("checksum mismatch in chunk {}", self.count))
+        })?;
+        Ok(Some(opened.into()))
+    }
+}
+
+impl Iterator for Pieces {
+    type Item = io::Result<Bytes>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.read().transpose()
+    }
+}
+
+/// Name of the lock file in the data directory.
+pub const LOCK_FILE: &str = "nacre.lock";

@@ -1,0 +1,150 @@
+//! Scheduled backups. A thread of the node requests them through the administration socket, as
+//! `nacre backup` does, so a slow or hung backup disk never blocks a core.
+
+mod error;
+mod job;
+mod metrics;
+mod series;
+
+pub use metrics::BackupMetrics;
+
+use error::BackupError;
+use job::Job;
+use nacre_node::telemetry::health::{Readiness, State};
+use nacre_node::telemetry::members::Members;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::thread::{self, Builder};
+use std::time::Duration;
+
+/// The name under which `nacre status` reports a failure.
+const ALERT: &str = "backup";
+
+/// Delay before a failed backup is retried, unless the interval is shorter.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// A backup that takes longer is reported as failing until it completes.
+const DURATION_MAX: Duration = Duration::from_secs(600);
+
+/// Polling interval while the node is not ready.
+const READINESS_POLL: Duration = Duration::from_millis(200);
+
+/// The `nacre.backup.*` settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackupSettings {
+    pub directory: PathBuf,
+    pub interval: Duration,
+    /// Number of backups to keep; at least 1.
+    pub keep: usize,
+}
+
+/// The backup schedule of one node.
+#[derive(Debug)]
+pub struct Schedule {
+    pub settings: BackupSettings,
+    /// The node's data directory.
+    pub data: PathBuf,
+    /// Free space that a backup must leave on the data directory's file system.
+    pub reserve_bytes: u64,
+    pub readiness: Readiness,
+    /// Receives the alert.
+    pub members: Members,
+    pub metrics: Arc<BackupMetrics>,
+}
+
+impl Schedule {
+    /// Starts the thread. It is never joined: a hung backup disk must not delay shutdown, and the
+    /// next run removes what an interrupted one left.
+    ///
+    /// # Errors
+    /// The thread cannot be created.
+    pub fn start(self) -> io::Result<()> {
+        Builder::new().name("backup".to_owned()).spawn(move || self.run()).map(drop)
+    }
+
+    fn run(&self) {
+        nacre_transport::http1::stand_back();
+        // Only the first delay comes from the wall clock; later ones are monotonic.
+        let mut is_resuming = true;
+        while self.wait_until_ready() {
+            let job = Job { schedule: self, is_resuming };
+            let overdue = || self.report(Some(&BackupError::Overdue(DURATION_MAX)));
+            let result = supervise(DURATION_MAX, || job.run(), overdue);
+            if self.readiness.get() == State::Stopping {
+                return;
+            }
+            let result = result.map_err(BackupError::Thread).flatten();
+            if result.is_err() {
+                self.metrics.failures.inc();
+            }
+            self.report(result.as_ref().err());
+            let delay = match result {
+                Ok(delay) => delay,
+                // The backup itself exists. Early retries would only add more that are not deleted.
+                Err(BackupError::Retention(_)) => self.settings.interval,
+                Err(_) => {
+                    thread::sleep(RETRY_DELAY.min(self.settings.interval));
+                    continue;
+                }
+            };
+            is_resuming = false;
+            thread::sleep(delay);
+        }
+    }
+
+    /// A node that is not ready may have stale or no data, which must not displace good backups.
+    /// Returns false when the node is stopping.
+    fn wait_until_ready(&self) -> bool {
+        loop {
+            match self.readiness.get() {
+                State::Stopping => return false,
+                State::Up => return true,
+                _ => thread::sleep(READINESS_POLL),
+            }
+        }
+    }
+
+    fn report(&self, error: Option<&BackupError>) {
+        if let Some(error) = error {
+            let directory = self.settings.directory.display();
+            tracing::warn!(target: "nacre::local_admin::schedule", %directory, %error, "scheduled backup failed");
+        }
+        self.members.set_alert(ALERT, error.map(|error| format!("scheduled backup: {error}")));
+        self.metrics.failing.set(u64::from(error.is_some()));
+    }
+}
+
+/// Runs `work` on another thread and waits for it. Calls `overdue` if that takes more than `limit`.
+fn supervise<T: Send>(
+    limit: Duration,
+    work: impl FnOnce() -> T + Send,
+    overdue: impl FnOnce(),
+) -> io::Result<T> {
+    thread::scope(|scope| {
+        let (running, finished) = sync_channel::<()>(0);
+        let worker = Builder::new().name("backup-job".to_owned()).spawn_scoped(scope, || {
+            let _running = running;
+            work()
+        })?;
+        if finished.recv_timeout(limit) == Err(RecvTimeoutError::Timeout) {
+            overdue();
+        }
+        worker.join().map_err(|_| io::Error::other("the thread panicked"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hung_job_is_reported_while_it_still_runs() {
+        let (release, released) = sync_channel(1);
+        let hung = move || released.recv().unwrap();
+        let result = supervise(Duration::from_millis(1), hung, || release.send(7).unwrap());
+        assert_eq!(result.unwrap(), 7);
+        assert_eq!(supervise(DURATION_MAX, || 8, || panic!("not overdue")).unwrap(), 8);
+    }
+}

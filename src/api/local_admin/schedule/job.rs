@@ -1,0 +1,121 @@
+//! One run of the schedule: write a backup, verify it, and only then apply retention.
+
+use super::Schedule;
+use super::error::{BackupError, FileError};
+use super::series::{Backup, Identity, Series};
+use crate::local_admin::backup::{Keeper, Manifest};
+use crate::local_admin::wire::{Refusal, Request, Sink};
+use crate::local_admin::{client, outside, restore, socket};
+use nacre_runtime::clock::wall_ms;
+use serde::Deserialize;
+use serde_json::Value;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+
+pub struct Job<'a> {
+    pub schedule: &'a Schedule,
+    /// The node has restarted, so its newest backup may still be recent enough.
+    pub is_resuming: bool,
+}
+
+/// The fields of the response to [`Request::Store`] that a backup needs.
+#[derive(Deserialize)]
+struct StoreStatus {
+    #[serde(flatten)]
+    identity: Identity,
+    state_bytes: u64,
+}
+
+impl Job<'_> {
+    /// Returns the delay until the next backup is due.
+    pub fn run(&self) -> Result<Duration, BackupError> {
+        let Schedule { settings, metrics, .. } = self.schedule;
+        let store = self.request(&Request::Store, &mut Vec::new())?;
+        let store: StoreStatus = serde_json::from_value(store)
+            .map_err(|error| Refusal::unseen(format!("invalid store status: {error}")))?;
+        let mut series = Series::open(&settings.directory, store.identity)?;
+        self.export(series.backups());
+        if self.is_resuming
+            && let Some(newest) = series.backups().last()
+            && let Some(delay) = remaining(settings.interval, newest.made_ms, wall_ms())
+        {
+            return Ok(delay);
+        }
+        self.check_space(store.state_bytes)?;
+        let staged = series.staging();
+        let manifest = self.copy(&staged)?;
+        series.commit(&staged, &manifest)?;
+        let pruned = series.prune(settings.keep, || metrics.deleted.inc());
+        self.export(series.backups());
+        pruned.map_err(BackupError::Retention)?;
+        metrics.successes.inc();
+        tracing::info!(target: "nacre::local_admin::schedule::job", index = manifest.index, bytes = manifest.bytes, "scheduled backup written");
+        Ok(settings.interval)
+    }
+
+    fn request(&self, request: &Request, sink: &mut dyn Sink) -> Result<Value, BackupError> {
+        let data = &self.schedule.data;
+        let stream = client::connect(data)
+            .and_then(|stream| stream.ok_or_else(|| io::ErrorKind::NotConnected.into()))
+            .map_err(FileError::at("connect to", &data.join(socket::FILE)))?;
+        Ok(client::ask(stream, request, sink)?)
+    }
+
+    /// Writes a backup to `target` and reads it back.
+    fn copy(&self, target: &Path) -> Result<Manifest, BackupError> {
+        let (data, made_ms) = (&self.schedule.data, wall_ms());
+        let mut keeper = Keeper::for_node(data, target)?;
+        let done = self.request(&Request::Backup, &mut keeper)?;
+        keeper.finish(&done, made_ms, outside::named(data))?;
+        Ok(restore::verify(target, None)?.0)
+    }
+
+    /// A backup must not make the node read-only by filling the file system of its store. The size
+    /// of the state file serves as the estimate.
+    fn check_space(&self, state_bytes: u64) -> Result<(), BackupError> {
+        let Schedule { settings, data, reserve_bytes, .. } = self.schedule;
+        let device = |path: &Path| {
+            fs::metadata(path).map(|found| found.dev()).map_err(FileError::at("inspect", path))
+        };
+        if device(&settings.directory)? != device(data)? {
+            return Ok(());
+        }
+        let system = rustix::fs::statvfs(data).map_err(io::Error::from);
+        let system = system.map_err(FileError::at("inspect", data))?;
+        let free_bytes = system.f_bavail.saturating_mul(system.f_frsize);
+        let needed_bytes = state_bytes.saturating_add(*reserve_bytes);
+        if free_bytes < needed_bytes {
+            return Err(BackupError::Space { free_bytes, needed_bytes });
+        }
+        Ok(())
+    }
+
+    fn export(&self, backups: &[Backup]) {
+        let metrics = &self.schedule.metrics;
+        metrics.retained.set(backups.len() as u64);
+        metrics.last_success.set(backups.last().map_or(0, |newest| newest.made_ms / 1_000));
+        metrics.last_size.set(backups.last().map_or(0, |newest| newest.bytes));
+    }
+}
+
+/// What is left of the interval that began at `made_ms`; `None` if a backup is due. The age of a
+/// backup dated in the future is unknown, so one is due then too.
+fn remaining(interval: Duration, made_ms: u64, now_ms: u64) -> Option<Duration> {
+    interval.checked_sub(Duration::from_millis(now_ms.checked_sub(made_ms)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_resumes_the_interval_unless_the_clock_went_back() {
+        let minute = Duration::from_secs(60);
+        assert_eq!(remaining(minute, 100_000, 145_000), Some(Duration::from_secs(15)));
+        assert_eq!(remaining(minute, 100_000, 160_001), None);
+        assert_eq!(remaining(minute, 100_000, 99_999), None);
+    }
+}

@@ -1,0 +1,55 @@
+//! The `nacre_backup_*` metrics; exported only while a schedule is configured.
+
+use nacre_node::telemetry::tally::{GaugeFamily, SharedGauge, Tallied, Tally};
+use std::time::Duration;
+
+#[derive(Debug)]
+pub struct BackupMetrics {
+    pub(super) successes: Tally,
+    pub(super) failures: Tally,
+    pub(super) deleted: Tally,
+    pub(super) failing: SharedGauge,
+    pub(super) last_success: SharedGauge,
+    pub(super) last_size: SharedGauge,
+    pub(super) retained: SharedGauge,
+    interval: SharedGauge,
+}
+
+impl BackupMetrics {
+    pub fn new(interval: Duration) -> Self {
+        let runs = |outcome| {
+            Tally::new("nacre_backup_runs", "Scheduled backups, by outcome", [("outcome", outcome)])
+        };
+        let gauge = SharedGauge::new;
+        let metrics = Self {
+            successes: runs("success"),
+            failures: runs("failure"),
+            deleted: Tally::new("nacre_backup_deleted", "Backups deleted by retention", []),
+            failing: gauge(
+                "nacre_backup_failing",
+                "1 if the last scheduled backup failed or hangs",
+            ),
+            last_success: gauge(
+                "nacre_backup_last_success_timestamp_seconds",
+                "Start time of this node's newest scheduled backup; 0 if there is none",
+            ),
+            last_size: gauge("nacre_backup_last_size_bytes", "Size of the newest scheduled backup"),
+            retained: gauge("nacre_backup_retained", "Complete scheduled backups of this node"),
+            interval: gauge("nacre_backup_interval_seconds", "Configured interval of backups"),
+        };
+        metrics.interval.set(interval.as_secs());
+        metrics
+    }
+}
+
+impl Tallied for BackupMetrics {
+    fn tallies(&self) -> Vec<&Tally> {
+        vec![&self.successes, &self.failures, &self.deleted]
+    }
+
+    fn gauges(&self) -> Vec<GaugeFamily> {
+        [&self.failing, &self.last_success, &self.last_size, &self.retained, &self.interval]
+            .map(SharedGauge::family)
+            .into()
+    }
+}

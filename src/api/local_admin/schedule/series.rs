@@ -1,0 +1,176 @@
+//! The scheduled backups of one node: `DIRECTORY/CLUSTER-NODE/SEQUENCE-TIME`.
+//!
+//! The ids change when a node starts empty or is restored, so it begins a new series and cannot
+//! delete the backups of the data that it lost. Backups are ordered by sequence number, never by
+//! time.
+
+use super::error::FileError;
+use crate::local_admin::backup::{FOLDER_MODE, MANIFEST, Manifest, STATE};
+use nacre_transport::http1::date::iso_date;
+use serde::Deserialize;
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+/// Holds a backup while it is written or deleted, so that a numbered directory is always complete.
+const STAGING: &str = ".staging";
+
+/// Locked during a run. A copy of the data directory has the same ids.
+const LOCK: &str = ".lock";
+
+/// A larger file is not a manifest.
+const MANIFEST_BYTES_MAX: u64 = 1 << 20;
+
+/// Cluster and node id, in hexadecimal as in a manifest.
+#[derive(Debug, Clone, Deserialize)]
+pub struct Identity {
+    cluster: String,
+    node: String,
+}
+
+/// A complete backup that the schedule made.
+#[derive(Debug)]
+pub struct Backup {
+    sequence: u64,
+    /// The last log entry that it contains.
+    index: u64,
+    pub made_ms: u64,
+    pub bytes: u64,
+}
+
+impl Backup {
+    fn new(sequence: u64, manifest: &Manifest) -> Self {
+        Self { sequence, index: manifest.index, made_ms: manifest.made_ms, bytes: manifest.bytes }
+    }
+
+    /// For example `00000012-20261225T182256Z`.
+    fn name(&self) -> String {
+        let time = iso_date(self.made_ms).replace(['-', ':'], "");
+        let seconds = time.split('.').next().unwrap_or_default();
+        format!("{:08}-{seconds}Z", self.sequence)
+    }
+}
+
+/// A locked series.
+#[derive(Debug)]
+pub struct Series {
+    path: PathBuf,
+    /// Oldest first.
+    backups: Vec<Backup>,
+    /// The highest sequence number in any name, also of a damaged backup.
+    sequence: u64,
+    lock: File,
+}
+
+impl Series {
+    /// Creates or opens the series, and removes what an interrupted run left.
+    pub fn open(directory: &Path, identity: Identity) -> Result<Self, FileError> {
+        let path = directory.join(format!("{}-{}", identity.cluster, identity.node));
+        create_directory(&path)?;
+        let lock_path = path.join(LOCK);
+        let lock = File::options().create(true).append(true).open(&lock_path);
+        let lock = lock.map_err(FileError::at("create", &lock_path))?;
+        lock.try_lock().map_err(io::Error::from).map_err(FileError::at("lock", &lock_path))?;
+        let mut series = Self { path, backups: Vec::new(), sequence: 0, lock };
+        series.clear_staging()?;
+        series.scan(&identity).map_err(FileError::at("list", &series.path))?;
+        Ok(series)
+    }
+
+    fn scan(&mut self, identity: &Identity) -> io::Result<()> {
+        for entry in fs::read_dir(&self.path)? {
+            let entry = entry?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let sequence = name.split_once('-').and_then(|(number, _)| number.parse().ok());
+            let Some(sequence) = sequence else { continue };
+            self.sequence = self.sequence.max(sequence);
+            let backup = read_complete(&entry.path())
+                .filter(|found| found.cluster == identity.cluster && found.node == identity.node)
+                .map(|manifest| Backup::new(sequence, &manifest));
+            self.backups.extend(backup.filter(|backup| backup.name() == name));
+        }
+        self.backups.sort_by_key(|backup| backup.sequence);
+        Ok(())
+    }
+
+    /// Oldest first.
+    pub fn backups(&self) -> &[Backup] {
+        &self.backups
+    }
+
+    /// Where the next backup is written before [`Series::commit`].
+    pub fn staging(&self) -> PathBuf {
+        self.path.join(STAGING).join("backup")
+    }
+
+    /// Durably gives a staged backup its final name.
+    pub fn commit(&mut self, staged: &Path, manifest: &Manifest) -> Result<(), FileError> {
+        let backup = Backup::new(self.sequence.saturating_add(1), manifest);
+        let target = self.path.join(backup.name());
+        fs::rename(staged, &target).map_err(FileError::at("create", &target))?;
+        // The parent too: the series may be new.
+        for directory in self.path.ancestors().take(2) {
+            let synced = File::open(directory).and_then(|directory| directory.sync_all());
+            synced.map_err(FileError::at("sync", directory))?;
+        }
+        self.sequence = backup.sequence;
+        self.backups.push(backup);
+        Ok(())
+    }
+
+    /// Deletes all but the newest `keep` backups, and calls `deleted` for each. A backup that is
+    /// further in the log than the newest one stays: the node was rolled back, and it holds writes
+    /// that the node has lost.
+    pub fn prune(&mut self, keep: usize, deleted: impl Fn()) -> Result<(), FileError> {
+        let newest_index = self.backups.last().map_or(0, |newest| newest.index);
+        for position in (0..self.backups.len().saturating_sub(keep)).rev() {
+            if self.backups[position].index > newest_index {
+                continue;
+            }
+            let path = self.path.join(self.backups[position].name());
+            self.clear_staging()?;
+            fs::rename(&path, self.path.join(STAGING)).map_err(FileError::at("delete", &path))?;
+            self.backups.remove(position);
+            deleted();
+        }
+        self.clear_staging()
+    }
+
+    fn clear_staging(&self) -> Result<(), FileError> {
+        let staging = self.path.join(STAGING);
+        match fs::remove_dir_all(&staging) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(FileError::at("delete", &staging)),
+        }
+    }
+}
+
+impl Drop for Series {
+    /// Frees the space of a failed backup. An error is reported by the next [`Series::open`].
+    fn drop(&mut self) {
+        let _ = self.clear_staging();
+        // Closing is not enough while a forked child has a copy of the descriptor.
+        let _ = self.lock.unlock();
+    }
+}
+
+fn create_directory(path: &Path) -> Result<(), FileError> {
+    let created = DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(path);
+    created.map_err(FileError::at("create", path))
+}
+
+/// The manifest of a directory that holds a complete backup and nothing else. Symbolic links are
+/// not followed.
+fn read_complete(path: &Path) -> Option<Manifest> {
+    let size = |name| fs::symlink_metadata(path.join(name)).ok().filter(fs::Metadata::is_file);
+    let is_backup = fs::symlink_metadata(path).ok()?.is_dir()
+        && fs::read_dir(path).ok()?.count() == 2
+        && size(MANIFEST)?.len() <= MANIFEST_BYTES_MAX;
+    let text = is_backup.then(|| fs::read_to_string(path.join(MANIFEST)))?.ok()?;
+    let manifest = Manifest::unseal(&text).ok()?;
+    (size(STATE)?.len() == manifest.bytes).then_some(manifest)
+}
+
+#[cfg(test)]
+mod tests;

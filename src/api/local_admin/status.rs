@@ -1,0 +1,394 @@
+//! `nacre status`: an overview of a running node.
+
+use super::display;
+use super::handler::AdminHandler;
+use nacre_node::telemetry::counter::Gauge;
+use nacre_node::telemetry::health;
+use nacre_node::telemetry::members::{Member, Standing};
+use nacre_node::telemetry::process::Process;
+use nacre_shards::counts::Counts;
+use nacre_shards::durable::version;
+use nacre_shards::limits::{
+    BEATING_PER_CORE_MAX, LANE_REQUESTS_PER_CORE, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX,
+    POLLS_PER_CORE_MAX, SUBSCRIPTIONS_PER_CORE_MAX,
+};
+use nacre_shards::message::inspection::{Inspection, InspectionReply};
+use nacre_storage::raft;
+use nacre_storage::raft::limits::{QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX};
+use serde_json::{Value, json};
+use std::fmt::Write;
+
+/// A limit is reported as near when this percentage of it is used.
+const NEAR_PERCENT: u64 = 80;
+
+/// The status of a running node. `fine` is false if something needs attention.
+pub async fn of(handler: &AdminHandler) -> Value {
+    let parts = &handler.parts;
+    let mut cores = Vec::new();
+    for core in handler.cores() {
+        let counts = match handler.look(core, Inspection::Counts).await {
+            Some(InspectionReply::Counts(counts)) => Some(*counts),
+            _ => None,
+        };
+        cores.push(counts);
+    }
+    let known = || cores.iter().flatten();
+    let sum = |of: fn(&Counts) -> usize| known().map(of).sum::<usize>();
+    let process = Process::read();
+    let group = parts.durable.group().map(|group| group.status());
+    let state = match parts.readiness.get() {
+        health::State::Starting => "starting",
+        health::State::Up => "up",
+        health::State::Stopping => "stopping",
+        health::State::Impaired => "not ready",
+    };
+    let store = group.as_ref().map(of_store);
+    let limits = limits(handler, &cores, &process, group.as_ref());
+    let writes = matches!(group.as_ref().map(|status| &status.state), Some(raft::State::Ok));
+    let database = parts.durable.database();
+    let writes = writes && database.as_ref().is_none_or(|database| database.takes_writes());
+    let is_sound = database.as_ref().is_none_or(|database| database.problem_count() == 0);
+    let is_up = state == "up" && cores.iter().all(Option::is_some);
+    let configured = &parts.configured;
+    let alerts = parts.members.alerts();
+    let identities = parts.durable.tables.identities();
+    let known_passwords = configured.known_passwords.users(&identities.now());
+    json!({
+        "fine": is_up && writes && is_sound && alerts.is_empty(),
+        "alerts": *alerts,
+        "version": env!("CARGO_PKG_VERSION"),
+        "cluster_version": parts.durable.cluster_version(),
+        "cluster_version_supported": version::SUPPORTED,
+        "state": state,
+        "pid": std::process::id(),
+        "uptime_s": process.uptime_seconds as u64,
+        "data": configured.data.display().to_string(),
+        "http": configured.http,
+        "grpc": configured.grpc,
+        "engine": configured.engine,
+        "engine_why": configured.engine_why,
+        "auth": if configured.has_logins { "on" } else { "off" },
+        "known_passwords": known_passwords,
+        "memory_bytes": process.resident_bytes,
+        "clients": parts.node.connections(),
+        "http_connections": parts.metrics.gauge(Gauge::HttpConnections),
+        "services": sum(|counts| counts.owner.names),
+        "instances": sum(instances),
+        "persistent": sum(|counts| counts.owner.persistent),
+        "beating": sum(|counts| counts.owner.heartbeats),
+        "subscriptions": sum(|counts| counts.subscriptions),
+        "pollers": sum(|counts| counts.owner.pollers),
+        "configs": parts.durable.tables.configs(),
+        "listeners": sum(|counts| counts.listeners),
+        "long_polls": sum(|counts| counts.polls),
+        "pushes_waiting": sum(|counts| counts.pushes_waiting + counts.notifications_waiting),
+        "cores": (0..).zip(&cores).map(|(core, counts)| of_core(core, counts.as_ref()))
+            .collect::<Vec<_>>(),
+        "store": store,
+        "database": database.map(|database| database.health().to_string()),
+        "members": parts.members.now().iter().map(of_member).collect::<Vec<_>>(),
+        "limits": limits,
+    })
+}
+
+fn of_member(member: &Member) -> Value {
+    json!({
+        "address": member.address,
+        "node": format!("{:016x}", member.node),
+        "state": match member.standing {
+            Standing::Own => "this node",
+            Standing::Up => "up",
+            Standing::Down => "DOES NOT ANSWER",
+        },
+        "leads": member.leads,
+        "voter": member.is_voter,
+        "lag": member.lag,
+        "slots_differ": member.differ,
+    })
+}
+
+/// Ephemeral and persistent instances.
+fn instances(counts: &Counts) -> usize {
+    counts.owner.instances + counts.owner.persistent
+}
+
+fn of_core(core: usize, counts: Option<&Counts>) -> Value {
+    let Some(counts) = counts else { return json!({ "core": core, "answers": false }) };
+    json!({
+        "core": core,
+        "answers": true,
+        "clients": counts.connections,
+        "services": counts.owner.services,
+        "instances": instances(counts),
+        "subscriptions": counts.subscriptions,
+        "listeners": counts.listeners,
+        "pushes_waiting": counts.pushes_waiting + counts.notifications_waiting,
+        "asks_waiting": counts.asks_waiting,
+    })
+}
+
+/// The status of the Raft group and its disk.
+pub fn of_store(status: &raft::Status) -> Value {
+    let (state, why) = match &status.state {
+        raft::State::Starting => ("starting", None),
+        raft::State::Ok => ("ok", None),
+        raft::State::ReadOnly(why) => ("read-only", Some(why)),
+        raft::State::Latched(why) => ("latched", Some(why)),
+        raft::State::Stopped => ("stopping", None),
+    };
+    let members = status.members.iter().map(|(id, address, votes)| {
+        json!({ "node": format!("{id:016x}"), "address": address, "votes": votes })
+    });
+    let invitations = status.invitations.iter().map(|(address, replaced)| {
+        let replaces = status.members.iter().find(|(id, ..)| replaced.contains(id));
+        json!({ "address": address, "replaces": replaces.map(|(_, address, _)| address) })
+    });
+    let behind = |of: Option<u64>, what: Option<u64>| {
+        of.map_or(0, |of| of.saturating_sub(what.unwrap_or(0)))
+    };
+    json!({
+        "state": state,
+        "why": why.map(|why| why.to_string()),
+        "role": format!("{:?}", status.role).to_lowercase(),
+        "term": status.term,
+        "leader": status.leader.map(|leader| format!("{leader:016x}")),
+        "node": format!("{:016x}", status.node),
+        "cluster": format!("{:032x}", status.cluster),
+        "members": members.collect::<Vec<_>>(),
+        "invitations": invitations.collect::<Vec<_>>(),
+        "log_last": status.last_log,
+        "log_purged": status.purged,
+        "applied": status.applied,
+        "lag": behind(status.last_log, status.applied),
+        "checkpointed": status.checkpointed,
+        "checkpoint_lag": behind(status.applied, status.checkpointed),
+        "free_bytes": status.counters.free_bytes,
+        "log_bytes": status.counters.log_file_bytes,
+        "state_bytes": status.counters.state_file_bytes,
+    })
+}
+
+fn limits(
+    handler: &AdminHandler,
+    cores: &[Option<Counts>],
+    process: &Process,
+    group: Option<&raft::Status>,
+) -> Vec<Value> {
+    let (parts, configured) = (&handler.parts, &handler.parts.configured);
+    let fullest = |of: fn(&Counts) -> usize| cores.iter().flatten().map(of).max().unwrap_or(0);
+    let http = parts.metrics.gauge(Gauge::HttpConnections);
+    let mut limits = vec![
+        limit("clients", parts.node.connections(), parts.node.connections_max),
+        limit("HTTP connections", http, configured.http_connections_max),
+        limit("open files", process.open_files, process.open_files_max),
+    ];
+    for (name, used, max) in [
+        ("subscriptions of a core", fullest(|c| c.subscriptions), SUBSCRIPTIONS_PER_CORE_MAX),
+        ("listeners of a core", fullest(|c| c.listeners), LISTENERS_PER_CORE_MAX),
+        ("beating instances of a core", fullest(|c| c.owner.heartbeats), BEATING_PER_CORE_MAX),
+        ("long polls of a core", fullest(|c| c.polls), POLLS_PER_CORE_MAX),
+        ("pollers of a core", fullest(|c| c.owner.pollers), POLLERS_PER_CORE_MAX),
+        ("asks under way of a core", fullest(|c| c.asks_under_way), LANE_REQUESTS_PER_CORE),
+    ] {
+        limits.push(limit(name, used as u64, max as u64));
+    }
+    if let Some(status) = group {
+        let counters = &status.counters;
+        limits.push(limit("commands waiting", counters.queue_items, QUEUE_ITEMS_MAX as u64));
+        let bytes_max = QUEUE_BYTES_MAX as u64;
+        limits.push(limit("bytes of commands waiting", counters.queue_bytes, bytes_max));
+        // The reserve may not be used, so it counts as the used part of the free space.
+        let reserve = configured.reserve_bytes;
+        limits.push(limit("reserve of free bytes", reserve, counters.free_bytes));
+    }
+    limits
+}
+
+fn limit(name: &str, used: u64, max: u64) -> Value {
+    let is_near = used.saturating_mul(100) >= max.saturating_mul(NEAR_PERCENT);
+    json!({ "name": name, "used": used, "max": max, "near": is_near && used > 0 })
+}
+
+/// The status as text.
+pub fn text(status: &Value) -> String {
+    let field = |name: &str| display::plain(&status[name]);
+    let store = &status["store"];
+    let mut text = String::new();
+    let uptime = display::duration(status["uptime_s"].as_u64().unwrap_or(0));
+    let _ = writeln!(
+        text,
+        "nacre {}: {}, {uptime}, process {}, {}",
+        field("version"),
+        field("state"),
+        field("pid"),
+        display::bytes(&status["memory_bytes"]),
+    );
+    let joined = |name: &str| {
+        let all = status[name].as_array().into_iter().flatten();
+        all.map(display::plain).collect::<Vec<_>>().join(", ")
+    };
+    let mut lines = vec![
+        vec!["data".to_owned(), field("data")],
+        vec!["listens".to_owned(), format!("http {}, grpc {}", joined("http"), joined("grpc"))],
+        vec!["logins".to_owned(), field("auth")],
+        vec!["engine".to_owned(), engine_line(status)],
+        vec!["clients".to_owned(), clients_line(status)],
+        vec!["services".to_owned(), services_line(status)],
+        vec![
+            "configs".to_owned(),
+            format!(
+                "{}, {} listeners, {} long polls",
+                field("configs"),
+                field("listeners"),
+                field("long_polls")
+            ),
+        ],
+        vec!["pushes waiting".to_owned(), field("pushes_waiting")],
+    ];
+    lines.push(vec!["cluster version".to_owned(), version_line(status)]);
+    lines.push(vec!["store".to_owned(), store_line(store)]);
+    if let Some(why) = store["why"].as_str() {
+        lines.push(vec![String::new(), display::safe(why)]);
+    }
+    if let Some(database) = status["database"].as_str() {
+        lines.push(vec!["database".to_owned(), display::safe(database)]);
+    }
+    lines.extend(member_lines(status));
+    for core in status["cores"].as_array().into_iter().flatten() {
+        lines.push(vec![format!("core {}", core["core"]), core_line(core)]);
+    }
+    text.push_str(&display::columns(&lines));
+    text.push_str(&alert_lines(status));
+    text.push_str(&password_warnings(status));
+    let near: Vec<&Value> = status["limits"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|limit| limit["near"] == true)
+        .collect();
+    if near.is_empty() {
+        let _ = writeln!(text, "no limit is near ({NEAR_PERCENT} %)");
+    }
+    for limit in near {
+        let _ = writeln!(
+            text,
+            "NEAR ITS LIMIT {}: {} of {}",
+            display::plain(&limit["name"]),
+            limit["used"],
+            limit["max"]
+        );
+    }
+    text
+}
+
+fn password_warnings(status: &Value) -> String {
+    let users = status["known_passwords"].as_array().into_iter().flatten().map(display::plain);
+    let advice = "change it with `nacre user password`";
+    users.map(|user| format!("WARNING user {user} has a well-known password; {advice}\n")).collect()
+}
+
+fn alert_lines(status: &Value) -> String {
+    let alerts = status["alerts"].as_object().into_iter().flatten();
+    alerts.map(|(name, message)| format!("ALERT {name}: {}\n", display::plain(message))).collect()
+}
+
+/// The socket engine. If it was chosen automatically and is not io_uring, with the reason.
+fn engine_line(status: &Value) -> String {
+    let engine = display::plain(&status["engine"]);
+    match status["engine_why"].as_str() {
+        Some(why) => format!("{engine}: {}", display::safe(why)),
+        None => engine,
+    }
+}
+
+fn version_line(status: &Value) -> String {
+    let field = |name: &str| display::plain(&status[name]);
+    let (current, supported) = (field("cluster_version"), field("cluster_version_supported"));
+    format!("{current} (this node supports {supported})")
+}
+
+fn clients_line(status: &Value) -> String {
+    let field = |name: &str| display::plain(&status[name]);
+    let (clients, http) = (field("clients"), field("http_connections"));
+    format!("{clients} over gRPC, {http} HTTP connections")
+}
+
+fn services_line(status: &Value) -> String {
+    let field = |name: &str| display::plain(&status[name]);
+    format!(
+        "{}, {} instances ({} persistent, {} live by beats), {} subscriptions, {} pollers",
+        field("services"),
+        field("instances"),
+        field("persistent"),
+        field("beating"),
+        field("subscriptions"),
+        field("pollers")
+    )
+}
+
+fn store_line(store: &Value) -> String {
+    if store.is_null() {
+        return "is reading its log".to_owned();
+    }
+    format!(
+        "{}, {} of term {}, applied {} ({} behind the log), {} not in the checkpoint, {} free",
+        display::plain(&store["state"]),
+        display::plain(&store["role"]),
+        store["term"],
+        display::plain(&store["applied"]),
+        store["lag"],
+        store["checkpoint_lag"],
+        display::bytes(&store["free_bytes"])
+    )
+}
+
+/// The members of the cluster as text.
+pub fn members(status: &Value) -> String {
+    let lines = member_lines(status);
+    let alerts = alert_lines(status);
+    if lines.is_empty() && alerts.is_empty() {
+        return "this node runs alone\n".to_owned();
+    }
+    display::columns(&lines) + &alerts
+}
+
+fn member_lines(status: &Value) -> Vec<Vec<String>> {
+    let members = status["members"].as_array().into_iter().flatten();
+    let name = |member: &Value| format!("member {}", display::plain(&member["address"]));
+    let invitations = status["store"]["invitations"].as_array().into_iter().flatten();
+    let invitation_line = |invitation: &Value| {
+        let replaces = invitation["replaces"].as_str().map(|old| format!(", replaces {old}"));
+        let state = format!("not a voter yet{}", replaces.unwrap_or_default());
+        vec![format!("invited {}", display::plain(&invitation["address"])), display::safe(&state)]
+    };
+    let members = members.map(|member| vec![name(member), member_line(member)]);
+    members.chain(invitations.map(invitation_line)).collect()
+}
+
+fn member_line(member: &Value) -> String {
+    let leads = if member["leads"] == true { ", leads" } else { "" };
+    let differ = match member["slots_differ"].as_u64() {
+        None | Some(0) => String::new(),
+        Some(slots) => format!(", instances differ in {slots} slots"),
+    };
+    let learner = if member["voter"] == false { ", learner" } else { "" };
+    let lag = match member["lag"].as_u64() {
+        None | Some(0) => String::new(),
+        Some(entries) => format!(", replication lag {entries}"),
+    };
+    format!("{}{leads}{learner}{lag}{differ}", display::plain(&member["state"]))
+}
+
+fn core_line(core: &Value) -> String {
+    if core["answers"] != true {
+        return "DOES NOT ANSWER".to_owned();
+    }
+    format!(
+        "{} clients, {} services, {} instances, {} subscriptions, {} listeners",
+        core["clients"],
+        core["services"],
+        core["instances"],
+        core["subscriptions"],
+        core["listeners"]
+    )
+}

@@ -1,0 +1,55 @@
+//! `nacre verify`: checks the files of a stopped node.
+
+use nacre_storage::raft::Folder;
+use nacre_storage::raft::check::{Look, Thoroughness, look};
+use nacre_storage::raft::files::sealed::existing;
+use std::fmt::Write;
+use std::path::Path;
+
+/// Exit code: no damage was found.
+pub const FINE: u8 = 0;
+/// Exit code: damage was found, and is described in the output.
+pub const WRONG: u8 = 1;
+/// Exit code: the files could not be read.
+pub const UNSEEN: u8 = 2;
+
+/// What to do about any damage.
+const REMEDY: &str = "\
+What to do: no file was modified. In a cluster, move this node's data directory aside and start the
+node, so that it copies the data from the leader. For a standalone node, restore a backup. Keep the
+damaged files, and check the host's disk and memory.
+";
+
+/// Checks every page and every checksum of the files in a folder. Returns a text for the operator
+/// and an exit code.
+pub fn verify(folder: &Path) -> (String, u8) {
+    let looked = existing(Folder::existing(folder));
+    match looked.and_then(|files| look(&*files, Thoroughness::Thorough)) {
+        Ok(seen) => report(&seen),
+        Err(error) => (format!("{}: {error}\n", folder.display()), UNSEEN),
+    }
+}
+
+fn report(seen: &Look) -> (String, u8) {
+    let mut text = String::new();
+    for finding in &seen.findings {
+        let _ = writeln!(text, "WRONG {finding}");
+    }
+    if let Some(log) = &seen.log {
+        let _ = writeln!(
+            text,
+            "log.wal: {} bytes, {} entries with {} commands",
+            log.bytes, log.entries, log.commands
+        );
+    }
+    if let Some(state) = &seen.state {
+        let records: u64 = state.found.0.values().map(|total| total.count).sum();
+        let _ = writeln!(text, "state.redb: {} bytes, {records} records", state.bytes);
+    }
+    if seen.findings.is_empty() {
+        let _ = writeln!(text, "fine: every checksum holds, digest {:016x}", seen.digest);
+        return (text, FINE);
+    }
+    text.push_str(REMEDY);
+    (text, WRONG)
+}

@@ -1,0 +1,274 @@
+//! The typed gRPC API (`proto/nacre`): services and configurations for clients that are generated
+//! from a schema. It makes the same calls of the shard as the HTTP API, so both see the same.
+//!
+//! Each call is a task of the core that holds the connection ([`task_calls`]). A request becomes a
+//! call of the shard, its answer a message; a refusal becomes a status.
+//!
+//! [`task_calls`]: nacre_node::reactor::task_calls
+
+mod access;
+mod audit;
+mod config;
+mod events;
+mod feeds;
+mod lists;
+mod naming;
+mod reader;
+mod refusal;
+
+use access::{Caller, Grant};
+pub use feeds::Feeds;
+use futures_lite::future;
+pub use lists::Lists;
+use nacre_auth::{Authenticator, Scope};
+use nacre_node::audit::{is_on as is_audited, scope};
+use nacre_node::hooks::Plugins;
+use nacre_node::rate_limit::{Limits, Point};
+use nacre_node::reactor::read_barrier::ReadBarrier;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::reactor::task_calls::{Call, Client, Handler, Reply, Said};
+use nacre_node::telemetry::health::{Readiness, State};
+use nacre_node::telemetry::metrics;
+use nacre_proto::standard::Message;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::executor::sleep;
+use nacre_runtime::heap;
+use nacre_shards::config::rules::Rules;
+use nacre_shards::config::table::Tables;
+use nacre_shards::limits::REFUSED_DELAY_MS;
+use nacre_shards::message;
+use nacre_shards::message::answer;
+use nacre_transport::grpc::{Kind, Method, Status};
+pub use reader::Reader;
+pub use refusal::Refusal;
+use std::future::Future;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The id of the first method; the others follow in the order of [`METHODS`].
+pub const FIRST: u8 = nacre_node::reactor::TASKS_FROM;
+
+/// What a method does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Op {
+    Register,
+    Deregister,
+    Renew,
+    Hold,
+    Query,
+    List,
+    Subscribe,
+    Publish,
+    Get,
+    Remove,
+    Watch,
+    Events,
+}
+
+impl Op {
+    /// The point whose rule limits the call: that of the Nacos request that does the same.
+    fn point(self) -> Option<Point> {
+        Some(match self {
+            Op::Register | Op::Deregister | Op::Hold => {
+                Point::RemoteNamingInstanceRegisterDeregister
+            }
+            Op::Renew | Op::Events => return None,
+            Op::Query => Point::RemoteNamingServiceQuery,
+            Op::List => Point::RemoteNamingServiceListQuery,
+            Op::Subscribe => Point::RemoteNamingServiceSubscribeUnSubscribe,
+            Op::Publish => Point::ConfigPublish,
+            Op::Get => Point::ConfigQuery,
+            Op::Remove => Point::ConfigRemove,
+            Op::Watch => Point::ConfigListen,
+        })
+    }
+}
+
+/// Service and method, with whether the server sends a stream.
+const METHODS: &[(&str, Op, Kind)] = &[
+    ("/nacre.naming.v1.NamingService/RegisterInstance", Op::Register, Kind::Unary),
+    ("/nacre.naming.v1.NamingService/DeregisterInstance", Op::Deregister, Kind::Unary),
+    ("/nacre.naming.v1.NamingService/RenewLease", Op::Renew, Kind::Unary),
+    ("/nacre.naming.v1.NamingService/HoldInstance", Op::Hold, Kind::Bidi),
+    ("/nacre.naming.v1.NamingService/QueryInstances", Op::Query, Kind::Unary),
+    ("/nacre.naming.v1.NamingService/ListServices", Op::List, Kind::Unary),
+    ("/nacre.naming.v1.NamingService/Subscribe", Op::Subscribe, Kind::Bidi),
+    ("/nacre.config.v1.ConfigService/PublishConfig", Op::Publish, Kind::Unary),
+    ("/nacre.config.v1.ConfigService/GetConfig", Op::Get, Kind::Unary),
+    ("/nacre.config.v1.ConfigService/RemoveConfig", Op::Remove, Kind::Unary),
+    ("/nacre.config.v1.ConfigService/WatchConfig", Op::Watch, Kind::Bidi),
+    ("/nacre.events.v1.EventService/WatchEvents", Op::Events, Kind::Bidi),
+];
+
+/// The paths of all methods.
+pub fn paths() -> impl Iterator<Item = &'static str> {
+    METHODS.iter().map(|(path, ..)| *path)
+}
+
+/// The API of one core.
+pub struct TypedApi {
+    pub shard_client: ShardClient,
+    pub authenticator: Authenticator,
+    /// The configs, as all cores read them.
+    pub tables: Arc<Tables>,
+    pub rules: Rules,
+    pub plugins: Arc<Plugins>,
+    pub limits: Arc<Limits>,
+    pub readiness: Readiness,
+    /// `None` on a standalone node.
+    pub read_barrier: Option<ReadBarrier>,
+    pub lists: Lists,
+    pub feeds: Rc<Feeds>,
+    pub metrics: metrics::Core,
+    pub epoch: Epoch,
+    pub redo: Redo,
+    /// Of the node.
+    pub cores: u16,
+}
+
+type Outcome<T> = Result<T, Refusal>;
+
+impl Handler for Rc<TypedApi> {
+    fn method(&self, path: &[u8]) -> Option<Method> {
+        let at = METHODS.iter().position(|(known, ..)| known.as_bytes() == path)?;
+        Some(Method { id: FIRST + at as u8, kind: METHODS[at].2 })
+    }
+
+    fn answer_directly(&self, method: Method, message: &[u8], reply: Reply) -> Option<Reply> {
+        let op = METHODS[usize::from(method.id - FIRST)].1;
+        let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
+        if !matches!(op, Op::Query | Op::Register) || self.is_guarded() || is_limited() {
+            return Some(reply);
+        }
+        let asked = match op {
+            Op::Query => naming::list_asked(message),
+            _ => naming::registration_asked(message),
+        };
+        match asked {
+            // A task attributes the write to its caller.
+            Ok((message::call::Call::Register { instance, .. }, _))
+                if !instance.ephemeral && is_audited() =>
+            {
+                return Some(reply);
+            }
+            Ok((call, answered)) => {
+                let api = Rc::clone(self);
+                let then = move |answer| reply.end(said(answered.message(&api, answer)));
+                self.shard_client.ask_then(call, then);
+            }
+            Err(refusal) => reply.end(said(Err(refusal))),
+        }
+        None
+    }
+
+    fn answer(&self, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
+        let (api, op) = (Rc::clone(self), METHODS[usize::from(call.method.id - FIRST)].1);
+        // A future has the size of its largest part, and streams are held for long: so each of them
+        // has one of its own.
+        match op {
+            // Streams end with a refusal only: the client ends the others.
+            Op::Hold => Box::pin(serve(api, op, call, naming::hold)),
+            Op::Subscribe => Box::pin(serve(api, op, call, naming::subscribe)),
+            Op::Watch => Box::pin(serve(api, op, call, config::watch)),
+            Op::Events => Box::pin(serve(api, op, call, events::watch)),
+            _ => Box::pin(serve(api, op, call, async move |caller, message, _| {
+                answer_unary(op, caller, message).await
+            })),
+        }
+    }
+}
+
+/// Answers a call with what `work` returns. A block instead of an async function, which would have
+/// room for the call twice.
+#[allow(clippy::manual_async_fn, reason = "see above")]
+fn serve(
+    api: Rc<TypedApi>,
+    op: Op,
+    call: Call,
+    work: impl AsyncFnOnce(&Caller<'_>, &[u8], &Client) -> Outcome<Vec<u8>>,
+) -> impl Future<Output = ()> {
+    async move {
+        // Each method takes one message.
+        drop(call.inbox);
+        let now_ms = || api.epoch.unix_ms();
+        if let Some(Err(over)) = op.point().map(|point| api.limits.check(point, now_ms)) {
+            sleep(Duration::from_millis(REFUSED_DELAY_MS.into())).await;
+            let (status, text) = (Status::ResourceExhausted, over.to_string());
+            return call.client.end(Said::Fail { status, text, details: Vec::new() });
+        }
+        let is_stream = call.method.kind == Kind::Bidi;
+        let grant =
+            (is_stream && api.authenticator.guards(Scope::Clients)).then(Box::<Grant>::default);
+        let grant = grant.as_deref();
+        let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer, grant };
+        let audited = audit::request(op, call.peer);
+        // The check comes first, so that a revoked stream sends nothing more.
+        let work = future::or(caller.until_revoked(), work(&caller, &call.message, &call.client));
+        let answered = scope(audited.clone(), pin!(work)).await;
+        audited.inspect(|audited| audit::finish(audited, &answered));
+        call.client.end(said(answered));
+    }
+}
+
+fn said(answered: Outcome<Vec<u8>>) -> Said {
+    match answered {
+        Ok(bytes) => Said::Reply(bytes),
+        Err(Refusal { status, text, details }) => Said::Fail { status, text, details },
+    }
+}
+
+async fn answer_unary(op: Op, caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    match op {
+        Op::Register => naming::register(caller, message).await,
+        Op::Deregister => naming::deregister(caller, message).await,
+        Op::Renew => naming::renew(caller, message).await,
+        Op::Query => naming::query(caller, message).await,
+        Op::List => naming::list(caller, message).await,
+        Op::Publish => config::publish(caller, message).await,
+        Op::Get => config::get(caller, message).await,
+        Op::Remove => config::remove(caller, message).await,
+        Op::Hold | Op::Subscribe | Op::Watch | Op::Events => unreachable!("they are streams"),
+    }
+}
+
+impl TypedApi {
+    /// Sends a call to the shard.
+    async fn ask(&self, call: message::call::Call) -> Outcome<answer::Answer> {
+        match self.shard_client.ask(call).await {
+            answer::Answer::Refused(refused) => Err(refused.into()),
+            answer => Ok(answer),
+        }
+    }
+
+    /// Whether somebody has to say what a client may do.
+    fn is_guarded(&self) -> bool {
+        self.authenticator.guards(Scope::Clients) || self.authenticator.ext_authz().is_some()
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.readiness.get() == State::Stopping
+    }
+}
+
+/// Decodes a request, if there is memory for the worst case: an element of a repeated field may have
+/// two bytes on the wire and 24 in memory.
+pub(crate) fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
+    const EXPANSION: usize = 24;
+    if message.len() > heap::UNCHECKED_BYTES && !heap::admit(message.len() * EXPANSION) {
+        return Err(Refusal::new(Status::ResourceExhausted, "not enough memory for the request"));
+    }
+    read_flat(message)
+}
+
+/// Decodes a request that has no repeated fields.
+fn read_flat<M: Message + Default>(message: &[u8]) -> Outcome<M> {
+    M::decode(message).map_err(|error| Refusal::invalid("", format!("malformed: {error}")))
+}
+
+/// A required message inside a request.
+fn given<T>(field: &str, value: Option<T>) -> Outcome<T> {
+    value.ok_or_else(|| Refusal::invalid(field, format!("{field} is required")))
+}

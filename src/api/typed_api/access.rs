@@ -1,0 +1,89 @@
+//! Authentication and authorization of calls and streams (`auth.md` 2 and 3).
+
+use super::{Outcome, TypedApi};
+use nacre_auth::Scope;
+use nacre_auth::credentials::Credentials;
+use nacre_auth::ext_authz::Via;
+use nacre_auth::token::Claims;
+use nacre_node::reactor::task_calls::Metadata;
+use nacre_shards::auth::resource::of_service;
+use nacre_shards::auth::{Action, Denial, Kind, Resource};
+use nacre_shards::message::call::Name;
+use nacre_shards::validate::call::key_of;
+use std::cell::OnceCell;
+use std::net::IpAddr;
+use std::rc::Rc;
+
+/// The client of one call.
+pub struct Caller<'a> {
+    pub api: &'a TypedApi,
+    pub metadata: &'a Metadata,
+    pub peer: IpAddr,
+    /// `None` for unary calls, and while authentication is off.
+    pub grant: Option<&'a Grant>,
+}
+
+/// What a stream was authorized for. Empty until its first check.
+#[derive(Default)]
+pub struct Grant(OnceCell<(Rc<Claims>, Action, Kind, [Box<str>; 3])>);
+
+impl Caller<'_> {
+    /// Fails when the stream's user is revoked or loses the permission; never completes otherwise.
+    pub async fn until_revoked<T>(&self) -> Outcome<T> {
+        let Some(Grant(grant)) = self.grant else { return std::future::pending().await };
+        let authenticator = &self.api.authenticator;
+        loop {
+            let epoch = authenticator.identities().now().epoch();
+            if let Some((claims, action, kind, [namespace, group, name])) = grant.get() {
+                authenticator.check_current(&claims.user)?;
+                let resource = Resource::Item { namespace, group, kind: *kind, name };
+                authenticator.decide(&claims.user, *action, &resource)?;
+            }
+            authenticator.identities_changed(epoch).await;
+        }
+    }
+
+    /// Whether the user has this right to a service. Where nobody needs a login, the shard is the
+    /// first to look at the name.
+    pub async fn may_use(&self, action: Action, service: &Name) -> Outcome<()> {
+        if self.api.is_guarded() {
+            self.may(action, &of_service(&key_of(service, true)?)).await?;
+        }
+        Ok(())
+    }
+
+    /// The user, if he has this right; empty while clients need no login.
+    pub async fn may(&self, action: Action, resource: &Resource<'_>) -> Outcome<String> {
+        if !self.api.is_guarded() {
+            self.audit(action, resource, Ok(""));
+            return Ok(String::new());
+        }
+        // Apart: streams, which are held for long, need not have room for it.
+        let user = Box::pin(self.prove(action, resource)).await;
+        self.audit(action, resource, user.as_deref().map_err(|denial| *denial));
+        Ok(user?)
+    }
+
+    async fn prove(&self, action: Action, resource: &Resource<'_>) -> Result<String, Denial> {
+        let authenticator = &self.api.authenticator;
+        let mut credentials = Credentials::default();
+        self.metadata.iter().for_each(|(name, value)| credentials.add(name, value));
+        let claims = match authenticator.guards(Scope::Clients) {
+            true => Some(authenticator.prove(&credentials, self.peer).await?),
+            false => None,
+        };
+        if let Some(claims) = &claims {
+            authenticator.decide(&claims.user, action, resource)?;
+            if let (Some(Grant(grant)), &Resource::Item { namespace, group, kind, name }) =
+                (self.grant, resource)
+            {
+                grant.get_or_init(|| {
+                    (claims.clone(), action, kind, [namespace, group, name].map(Box::from))
+                });
+            }
+        }
+        let from = (self.peer, Via::Grpc);
+        authenticator.consult(claims.as_deref(), (action, resource), from).await?;
+        Ok(claims.map_or_else(String::new, |claims| claims.user.name.to_string()))
+    }
+}

@@ -1,0 +1,59 @@
+//! Audit records of typed calls that write.
+
+use super::access::Caller;
+use super::{METHODS, Op, Outcome};
+use nacre_auth::Credentials;
+use nacre_node::audit::{self, Request, Source};
+use nacre_node::grpc_api::audit::named;
+use nacre_shards::auth::{Action, Denial, Resource};
+use nacre_transport::grpc::Status;
+use std::net::IpAddr;
+use std::rc::Rc;
+
+/// The audited request of a call; `None` if there is nothing to record.
+pub(super) fn request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
+    let is_durable = match op {
+        Op::Publish | Op::Remove => true,
+        Op::Register | Op::Deregister | Op::Renew | Op::Hold => false,
+        Op::Query | Op::List | Op::Subscribe | Op::Get | Op::Watch | Op::Events => return None,
+    };
+    let (path, ..) = audit::is_on().then(|| METHODS.iter().find(|method| method.1 == op))??;
+    let (what, peer) = (path[1..].to_owned(), peer.to_canonical().to_string());
+    let source = Source { api: "typed", what, from: peer.clone(), peer, ..Source::default() };
+    Some(Request::new(source, is_durable))
+}
+
+/// Records a call, unless its commands have been recorded.
+pub(super) fn finish(request: &Request, outcome: &Outcome<Vec<u8>>) {
+    request.finish(match outcome.as_ref().map_err(|refusal| refusal.status) {
+        Ok(_) => 200,
+        Err(Status::PermissionDenied | Status::Unauthenticated) => 403,
+        Err(Status::Unavailable | Status::ResourceExhausted) => 503,
+        Err(Status::Internal) => 500,
+        Err(_) => 400,
+    });
+}
+
+impl Caller<'_> {
+    /// Passes the result of authorization, a user or a denial, to the current audited request.
+    pub(super) fn audit(
+        &self,
+        action: Action,
+        resource: &Resource<'_>,
+        user: Result<&str, Denial>,
+    ) {
+        let Some(request) = (action == Action::Write).then(audit::current).flatten() else {
+            return;
+        };
+        request.set_named(named(resource));
+        match user {
+            Ok(user) => request.set_authorization(user, resource, None),
+            Err(denial) => {
+                let mut credentials = Credentials::default();
+                self.metadata.iter().for_each(|(name, value)| credentials.add(name, value));
+                let user = self.api.authenticator.denied_user(&credentials, denial);
+                request.set_authorization(&user, resource, Some(denial));
+            }
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Configurations.
+
+use super::access::Caller;
+use super::refusal::Refusal;
+use super::{Outcome, given, read};
+use nacre_node::hooks::encryption;
+use nacre_node::jobs::Tenant;
+use nacre_node::reactor::task_calls::Client;
+use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
+use nacre_proto::standard::Message;
+use nacre_proto::text::Pairs;
+use nacre_proto::typed::config::{
+    ConfigRequest, GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse,
+    WatchConfigResponse,
+};
+use nacre_shards::auth::Action;
+use nacre_shards::auth::resource::of_config;
+use nacre_shards::config::md5::Md5;
+use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::key::{ConfigKey, ConfigName, DEFAULT_GROUP, PUBLIC};
+use nacre_shards::limits::POLL_MS_MAX;
+use nacre_shards::message;
+use nacre_shards::message::answer::{Answer, Refused};
+use nacre_shards::message::call::Call;
+use nacre_shards::message::config::{By, Poll, PollItem};
+use nacre_shards::message::waiter::Purpose;
+use nacre_shards::validate;
+use nacre_shards::validate::read::{Found, ReadParams};
+use nacre_transport::grpc::Status;
+use std::pin::pin;
+
+/// The name of a configuration, with Nacos' defaults.
+fn named(key: Option<Key>) -> Outcome<ConfigKey> {
+    let Key { namespace, group, data_id } = given("key", key)?;
+    if data_id.trim().is_empty() {
+        return Err(Refusal::invalid("key.data_id", "key.data_id is required"));
+    }
+    let or = |text: &str, default: &str| match text.trim() {
+        "" => default.to_owned(),
+        text => text.to_owned(),
+    };
+    let (namespace, group) = (or(&namespace, PUBLIC), or(&group, DEFAULT_GROUP));
+    let name = ConfigName { data_id: &data_id, group: &group, namespace: &namespace };
+    ConfigKey::new(name).map_err(|error| Refusal::invalid("key", error.to_string()))
+}
+
+impl Caller<'_> {
+    /// The user of a change, if he may make it.
+    async fn author(&self, key: &ConfigKey) -> Outcome<By> {
+        let user = self.may(Action::Write, &of_config(key)).await?;
+        let client_ip = self.peer.to_string().into();
+        Ok(By { client_ip, user: user.into(), purpose: Purpose::OpenTyped })
+    }
+
+    /// Waits until this node's configs are current, if reads are linearizable.
+    async fn linearize(&self) -> Outcome<()> {
+        match &self.api.read_barrier {
+            Some(barrier) if barrier.is_active() => {
+                Ok(barrier.wait().await.map_err(Refused::from)?)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn find(&self, key: &ConfigKey) -> Outcome<Found> {
+        let ConfigName { data_id, group, namespace } = key.name();
+        let question = ReadParams {
+            parts: [Some(data_id), Some(group), Some(namespace)],
+            tag: None,
+            auto_tag: None,
+            client_ip: &self.peer.to_string(),
+        };
+        Ok(validate::read::find(&self.api.tables, &self.api.rules, &question)?)
+    }
+}
+
+fn decided(answer: Answer) -> Outcome<()> {
+    match answer {
+        Answer::Proposed(Ok(Decision::Done { .. })) => Ok(()),
+        Answer::Proposed(Ok(Decision::Refused(refused))) => {
+            Err(validate::read::refused(refused).into())
+        }
+        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence()).into()),
+        _ => Err(Refusal::new(Status::Internal, "internal error: wrong type of answer")),
+    }
+}
+
+pub fn hex(md5: Md5) -> String {
+    String::from_utf8_lossy(&md5.hex()).into_owned()
+}
+
+pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let request: PublishConfigRequest = super::read_flat(message)?;
+    let key = named(request.key)?;
+    let by = caller.author(&key).await?;
+    let ConfigName { data_id, group, namespace } = key.name();
+    let of_type = Some(request.r#type).filter(|text| !text.is_empty());
+    let mut publish = ConfigPublishRequest {
+        data_id: Some(data_id.to_owned().into()),
+        group: Some(group.to_owned().into()),
+        tenant: Some(namespace.to_owned().into()),
+        content: Some(request.content.into()),
+        cas_md5: Some(request.if_md5).filter(|md5| !md5.is_empty()).map(Into::into),
+        addition: Pairs(of_type.map(|text| ("type".into(), text.into())).into_iter().collect()),
+    };
+    let (api, tenant) = (caller.api, Tenant::new(&by.user, namespace));
+    tenant.scope(pin!(api.plugins.prepare(&api.tables, &mut publish))).await?;
+    let md5 = hex(Md5::of(publish.content.as_deref().unwrap_or_default()));
+    let call = message::config::Call::Publish { request: Box::new(publish), by };
+    decided(caller.api.ask(Call::Config(call)).await?)?;
+    Ok(PublishConfigResponse { md5 }.encode_to_vec())
+}
+
+pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let key = named(read::<ConfigRequest>(message)?.key)?;
+    let by = caller.author(&key).await?;
+    let ConfigName { data_id, group, namespace } = key.name();
+    let request = ConfigRemoveRequest {
+        data_id: Some(data_id.to_owned().into()),
+        group: Some(group.to_owned().into()),
+        tenant: Some(namespace.to_owned().into()),
+        tag: None,
+    };
+    let call = message::config::Call::Remove { request: Box::new(request), by };
+    decided(caller.api.ask(Call::Config(call)).await?)?;
+    Ok(Vec::new())
+}
+
+pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let key = named(read::<ConfigRequest>(message)?.key)?;
+    caller.may(Action::Read, &of_config(&key)).await?;
+    caller.linearize().await?;
+    let found = caller.find(&key)?;
+    let absent = || Refusal::new(Status::NotFound, "there is no such configuration");
+    let variant = found.variant().ok_or_else(absent)?;
+    let response = GetConfigResponse {
+        content: encryption::readable(key.name().data_id, variant).into_owned(),
+        r#type: variant.details().config_type.to_owned(),
+        md5: hex(variant.md5),
+        modified_unix_ms: variant.modified_ms,
+    };
+    Ok(response.encode_to_vec())
+}
+
+pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
+    let request: ConfigRequest = read(message)?;
+    let key = named(request.key)?;
+    let mut known = request.after_md5;
+    // An absent one is told once, and to who has a copy.
+    let mut is_told = !known.is_empty();
+    let mut is_first = true;
+    loop {
+        // A user may lose the right, or his token run out, while he watches.
+        caller.may(Action::Read, &of_config(&key)).await?;
+        if std::mem::take(&mut is_first) {
+            caller.linearize().await?;
+        }
+        let found = caller.find(&key)?;
+        let md5 = found.variant().map(|variant| hex(variant.md5)).unwrap_or_default();
+        if md5 != known || !is_told {
+            let response = match found.variant() {
+                Some(variant) => WatchConfigResponse {
+                    absent: false,
+                    content: encryption::readable(key.name().data_id, variant).into_owned(),
+                    r#type: variant.details().config_type.to_owned(),
+                    md5: md5.clone(),
+                },
+                None => WatchConfigResponse { absent: true, ..WatchConfigResponse::default() },
+            };
+            (known, is_told) = (md5, true);
+            client.push(response.encode_to_vec()).await;
+            continue;
+        }
+        let item = PollItem { key: key.clone(), md5: known.as_str().into(), with_tenant: true };
+        let poll = Poll {
+            wants: vec![item],
+            client_ip: caller.peer.to_string().into(),
+            tag: None,
+            hold_ms: Some(POLL_MS_MAX),
+        };
+        let call = Call::Config(message::config::Call::Poll(Box::new(poll)));
+        let leave = Call::Config(message::config::Call::Leave);
+        match caller.api.shard_client.ask_held(call, leave).await {
+            Answer::Changed(_) => {}
+            Answer::Refused(refused) => return Err(refused.into()),
+            _ => return Err(Refusal::new(Status::Internal, "internal error: wrong answer")),
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Every change, for readers that may see it.
+
+use super::access::Caller;
+use super::reader::Reader;
+use super::refusal::Refusal;
+use super::{Outcome, read};
+use futures_lite::future;
+use nacre_node::reactor::events::{Batch, EventReader};
+use nacre_node::reactor::task_calls::Client;
+use nacre_proto::standard::Message;
+use nacre_proto::typed::config::Key;
+use nacre_proto::typed::events::{
+    ConfigEvent, Event, InstanceEvent, Subject, WatchEventsRequest, WatchEventsResponse,
+};
+use nacre_proto::typed::naming::{Instance, Service};
+use nacre_shards::auth::resource::{of_config, of_service};
+use nacre_shards::key::{ConfigName, PUBLIC};
+use nacre_shards::message::answer::Reason;
+use nacre_shards::message::event;
+use nacre_shards::message::event::{Cause, EventFilter, Kind};
+use nacre_shards::naming::host::Host;
+
+pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
+    let request: WatchEventsRequest = read(message)?;
+    let filter = filter(&request)?;
+    let Caller { api, metadata, peer, .. } = caller;
+    let mut reader = Reader::new(&api.authenticator, (*metadata).clone(), *peer).await?;
+    let shard_client = api.shard_client.clone();
+    let begun = EventReader::begin(shard_client, api.cores, filter, &request.resume).await;
+    let mut events = begun.map_err(|refused| match refused.reason {
+        Reason::Invalid => Refusal::invalid("resume", refused.text),
+        _ => refused.into(),
+    })?;
+    let mut batch = Batch { events: Vec::new(), is_lost: false };
+    loop {
+        let seen = batch.events.iter().filter(|event| may_see(&reader, event));
+        let response = WatchEventsResponse {
+            events: seen.map(|event| message_of(event)).collect(),
+            resume: events.resume(),
+            lost: batch.is_lost,
+        };
+        // Nothing is said of events that the client may not see.
+        if batch.events.is_empty() || !response.events.is_empty() {
+            client.push(response.encode_to_vec()).await;
+        }
+        batch = future::or(reader.until_revoked(), async { Ok(events.next().await?) }).await?;
+        // A user may lose a right, or his token run out, while he watches.
+        reader.look_again()?;
+    }
+}
+
+fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
+    let namespace = |name: &String| match name.trim() {
+        "" => PUBLIC.into(),
+        name => name.into(),
+    };
+    let kind = |number: &i32| {
+        let at = usize::try_from(*number).ok().and_then(|number| number.checked_sub(1));
+        let unknown = || {
+            let most = Kind::ALL.len();
+            Refusal::invalid("kinds", format!("kinds has {number}: they are 1 to {most}"))
+        };
+        at.and_then(|at| Kind::ALL.get(at)).copied().ok_or_else(unknown)
+    };
+    Ok(EventFilter {
+        namespaces: request.namespaces.iter().map(namespace).collect(),
+        kinds: request.kinds.iter().map(kind).collect::<Outcome<_>>()?,
+    })
+}
+
+fn may_see(reader: &Reader, event: &event::Event) -> bool {
+    match &event.subject {
+        event::Subject::Instance { service, .. } => reader.may_read(&of_service(service)),
+        event::Subject::Config { key, .. } => reader.may_read(&of_config(key)),
+    }
+}
+
+fn message_of(event: &event::Event) -> Event {
+    let subject = match &event.subject {
+        event::Subject::Instance { service, host, cause } => Subject::Instance(InstanceEvent {
+            service: Some(Service {
+                namespace: service.namespace().to_owned(),
+                group: service.group().to_owned(),
+                name: service.service().to_owned(),
+            }),
+            instance: Some(instance(host)),
+            cause: match cause {
+                Cause::Request => 1,
+                Cause::Disconnect => 2,
+                Cause::Heartbeat => 3,
+                Cause::HealthCheck => 4,
+                Cause::Node => 5,
+            },
+        }),
+        event::Subject::Config { key, gray, md5, author } => {
+            let ConfigName { data_id, group, namespace } = key.name();
+            let [namespace, group, data_id] = [namespace, group, data_id].map(str::to_owned);
+            Subject::Config(ConfigEvent {
+                key: Some(Key { namespace, group, data_id }),
+                gray: gray.to_string(),
+                md5: md5.map(super::config::hex).unwrap_or_default(),
+                user: author.user.to_string(),
+                client_ip: author.ip.to_string(),
+            })
+        }
+    };
+    Event { kind: event.kind as i32 + 1, unix_ms: event.unix_ms, subject: Some(subject) }
+}
+
+fn instance(host: &Host) -> Instance {
+    let pairs = host.pairs();
+    Instance {
+        ip: host.ip().to_owned(),
+        port: u32::try_from(host.port()).unwrap_or_default(),
+        cluster: host.cluster().to_owned(),
+        weight: Some(host.weight()),
+        enabled: Some(host.enabled()),
+        healthy: Some(host.healthy()),
+        persistent: !host.ephemeral(),
+        metadata: pairs.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The numbers of `events.proto`.
+    #[test]
+    fn kinds_have_the_numbers_of_the_schema() {
+        for (number, kind) in (1..).zip(Kind::ALL) {
+            assert_eq!(kind as i32 + 1, number);
+            let request = WatchEventsRequest { kinds: vec![number], ..Default::default() };
+            assert_eq!(filter(&request).expect("a kind").kinds, [kind]);
+        }
+        for kinds in [vec![0], vec![1, 7], vec![-1], vec![i32::MIN]] {
+            let request = WatchEventsRequest { kinds, ..Default::default() };
+            assert!(filter(&request).expect_err("no kind").text.contains("1 to 6"));
+        }
+    }
+}

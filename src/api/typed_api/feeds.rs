@@ -1,0 +1,208 @@
+//! The services that streams of this core follow. Each is followed once, whatever the number of
+//! streams, and forgotten with the last of them.
+
+use super::Outcome;
+use super::refusal::Refusal;
+use ahash::RandomState;
+use nacre_node::reactor::limits::SUBSCRIBED_SERVICES_MAX;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_runtime::executor::{Task, spawn};
+use nacre_shards::containers::slab::Slab;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::{Answer, Reason, Refused};
+use nacre_shards::message::call::{Call, Name};
+use nacre_shards::naming::view::View;
+use nacre_transport::grpc::Status;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+/// All of one core.
+pub struct Feeds {
+    shard_client: ShardClient,
+    followed: RefCell<HashMap<ServiceKey, Weak<Feed>, RandomState>>,
+}
+
+/// One service.
+pub struct Feed {
+    key: ServiceKey,
+    /// `None` until the owner core has answered; a refusal is the last answer.
+    latest: RefCell<Option<Result<Arc<View>, Refused>>>,
+    /// Of streams that wait for something newer.
+    wakers: RefCell<Slab<Waker>>,
+    /// Dropping it ends the task that follows.
+    task: RefCell<Option<Task<()>>>,
+    home: Weak<Feeds>,
+}
+
+impl Feeds {
+    pub fn new(shard_client: ShardClient) -> Rc<Self> {
+        Rc::new(Self { shard_client, followed: RefCell::default() })
+    }
+
+    /// # Errors
+    /// [`SUBSCRIBED_SERVICES_MAX`] others are followed.
+    pub fn follow(self: &Rc<Self>, key: ServiceKey) -> Outcome<Rc<Feed>> {
+        let known = self.followed.borrow().get(&key).and_then(Weak::upgrade);
+        if let Some(feed) = known.filter(|feed| !feed.has_ended()) {
+            return Ok(feed);
+        }
+        if self.followed.borrow().len() >= SUBSCRIBED_SERVICES_MAX {
+            let text = format!("{SUBSCRIBED_SERVICES_MAX} services are subscribed to already");
+            return Err(Refusal::new(Status::ResourceExhausted, text));
+        }
+        let feed = Rc::new(Feed {
+            key: key.clone(),
+            latest: RefCell::default(),
+            wakers: RefCell::default(),
+            task: RefCell::default(),
+            home: Rc::downgrade(self),
+        });
+        self.followed.borrow_mut().insert(key, Rc::downgrade(&feed));
+        let task = spawn(keep(self.shard_client.clone(), Rc::downgrade(&feed)));
+        *feed.task.borrow_mut() = Some(task);
+        Ok(feed)
+    }
+}
+
+impl Feed {
+    pub fn key(&self) -> &ServiceKey {
+        &self.key
+    }
+
+    /// The state of the service, as soon as its revision is higher than this one.
+    pub fn newer(&self, after: u64) -> Newer<'_> {
+        Newer { feed: self, after, place: None }
+    }
+
+    fn has_ended(&self) -> bool {
+        matches!(&*self.latest.borrow(), Some(Err(_)))
+    }
+
+    fn tell(&self, answer: Result<Arc<View>, Refused>) {
+        *self.latest.borrow_mut() = Some(answer);
+        self.wakers.borrow().iter().for_each(|(_, waker)| waker.wake_by_ref());
+    }
+}
+
+impl Drop for Feed {
+    fn drop(&mut self) {
+        let Some(home) = self.home.upgrade() else { return };
+        let mut followed = home.followed.borrow_mut();
+        // After a refusal another feed may have taken the place.
+        if followed.get(&self.key).is_some_and(|feed| feed.strong_count() == 0) {
+            followed.remove(&self.key);
+        }
+    }
+}
+
+/// The future of [`Feed::newer`].
+pub struct Newer<'a> {
+    feed: &'a Feed,
+    after: u64,
+    /// Of its waker.
+    place: Option<u32>,
+}
+
+impl Future for Newer<'_> {
+    type Output = Result<Arc<View>, Refused>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        match &*self.feed.latest.borrow() {
+            Some(Ok(view)) if view.revision <= self.after => {}
+            Some(answer) => return Poll::Ready(answer.clone()),
+            None => {}
+        }
+        let mut wakers = self.feed.wakers.borrow_mut();
+        match self.place.and_then(|place| wakers.get_mut(place)) {
+            Some(waker) => waker.clone_from(cx.waker()),
+            None => self.place = Some(wakers.insert(cx.waker().clone())),
+        }
+        Poll::Pending
+    }
+}
+
+impl Drop for Newer<'_> {
+    fn drop(&mut self) {
+        if let Some(place) = self.place {
+            self.feed.wakers.borrow_mut().remove(place);
+        }
+    }
+}
+
+/// Keeps the state of a service until nobody follows it, or it is refused.
+async fn keep(shard_client: ShardClient, feed: Weak<Feed>) {
+    let Some(key) = feed.upgrade().map(|feed| feed.key.clone()) else { return };
+    let name = Name {
+        namespace: key.namespace().to_owned(),
+        group: key.group().to_owned(),
+        service: key.service().to_owned(),
+    };
+    let mut after = 0;
+    loop {
+        let call = Call::Follow { name: name.clone(), after };
+        let answer = shard_client.ask_held(call, Call::Unfollow).await;
+        let Some(feed) = feed.upgrade() else { return };
+        let told = match answer {
+            Answer::View(view) => Ok(view),
+            Answer::Refused(refused) => Err(refused),
+            other => {
+                debug_assert!(false, "{other:?} is not an answer to this call");
+                Err(Refused::new(
+                    Reason::Failed,
+                    nacre_proto::code::Code::ServerError,
+                    "a wrong answer",
+                ))
+            }
+        };
+        let revision = told.as_ref().ok().map(|view| view.revision);
+        feed.tell(told);
+        match revision {
+            Some(revision) => after = revision,
+            None => return,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_lite::future::poll_once;
+    use nacre_runtime::channels::CoreWaker;
+    use nacre_runtime::engine::event_fd;
+    use nacre_runtime::executor;
+
+    #[test]
+    fn a_service_is_followed_once_and_forgotten_with_its_last_stream() {
+        let waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
+        let shard_client = ShardClient::new(waker);
+        let run = executor::run(async {
+            let feeds = Feeds::new(shard_client.clone());
+            let key = |number: usize| ServiceKey::new("public", "g", &number.to_string()).unwrap();
+            let follow = |number| feeds.follow(key(number));
+            let all: Outcome<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(follow).collect();
+            let all = all.expect("there is room");
+            let refused = follow(SUBSCRIBED_SERVICES_MAX).err().expect("one too many");
+            assert_eq!(refused.status, Status::ResourceExhausted);
+            let again = follow(0).expect("it is followed already");
+            assert!(Rc::ptr_eq(&all[0], &again));
+            drop(all);
+            assert_eq!(feeds.followed.borrow().len(), 1);
+            assert!(poll_once(again.newer(0)).await.is_none(), "the owner has not answered");
+            assert!(again.wakers.borrow().is_empty(), "who has gone is not woken");
+            executor::yield_now().await;
+            let Some((ticket, Call::Follow { .. })) = shard_client.take_call() else {
+                panic!("the service is asked for");
+            };
+            shard_client.answer(ticket, Answer::Refused(Refused::busy("later")));
+            executor::yield_now().await;
+            assert!(again.newer(0).await.is_err());
+            assert!(!Rc::ptr_eq(&again, &follow(0).expect("another try")));
+        });
+        run.expect("an executor");
+    }
+}

@@ -1,0 +1,331 @@
+//! Services and their instances.
+
+use super::access::Caller;
+use super::feeds::Feed;
+use super::refusal::Refusal;
+use super::{Outcome, TypedApi, given, read};
+use futures_lite::future;
+use nacre_node::reactor::task_calls::Client;
+use nacre_node::telemetry::counter::Counter;
+use nacre_proto::naming::Instance as Described;
+use nacre_proto::standard::Message;
+use nacre_proto::text::Pairs;
+use nacre_proto::typed::naming::{
+    Instance, InstanceRequest, InstancesRequest, ListServicesRequest, ListServicesResponse,
+    RegisterInstanceResponse, Service,
+};
+use nacre_runtime::executor::sleep;
+use nacre_shards::auth::Action;
+use nacre_shards::auth::resource::of_service;
+use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::message::answer::{Answer, Reason, Refused};
+use nacre_shards::message::call::{Address, Call, Name, Needs};
+use nacre_shards::naming::host::{HEART_BEAT_INTERVAL, HEART_BEAT_TIMEOUT, IP_DELETE_TIMEOUT};
+use nacre_shards::naming::view::{Filter, View};
+use nacre_shards::validate::call::key_of;
+use nacre_transport::grpc::Status;
+use std::ops::RangeInclusive;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// What clients over HTTP have without settings of their own, in milliseconds.
+const LEASE_MS: u32 = 30_000;
+const LEASES_MS: RangeInclusive<u32> = 1_000..=3_600_000;
+
+const PAGE_SIZE: u32 = 100;
+const PAGE_SIZE_MAX: u32 = 1_000;
+
+/// A request about one instance.
+#[derive(Clone)]
+struct Asked {
+    name: Name,
+    instance: Instance,
+    lease_ms: u32,
+}
+
+fn named(service: Option<Service>) -> Outcome<Name> {
+    let Service { namespace, group, name } = given("service", service)?;
+    Ok(Name { namespace, group, service: name })
+}
+
+impl Asked {
+    async fn read(caller: &Caller<'_>, message: &[u8]) -> Outcome<Self> {
+        let asked = Self::parse(message)?;
+        caller.may_use(Action::Write, &asked.name).await?;
+        Ok(asked)
+    }
+
+    fn parse(message: &[u8]) -> Outcome<Self> {
+        let request: InstanceRequest = read(message)?;
+        let name = named(request.service)?;
+        let instance = given("instance", request.instance)?;
+        if instance.ip.trim().is_empty() {
+            return Err(Refusal::invalid("instance.ip", "instance.ip is required"));
+        }
+        if !(1..=65_535).contains(&instance.port) {
+            let text = "instance.port must be between 1 and 65535";
+            return Err(Refusal::invalid("instance.port", text));
+        }
+        Ok(Self { name, instance, lease_ms: request.lease_ms })
+    }
+
+    fn address(&self) -> Address {
+        let Instance { ip, port, cluster, .. } = &self.instance;
+        Address { ip: ip.clone(), port: i64::from(*port), cluster: cluster.clone() }
+    }
+
+    /// The call that registers the instance, and its lease.
+    fn registration(self) -> Outcome<(Call, u32)> {
+        let instance = self.instance;
+        let lease_ms = match self.lease_ms {
+            _ if instance.persistent => 0,
+            0 => LEASE_MS,
+            lease_ms if LEASES_MS.contains(&lease_ms) => lease_ms,
+            _ => {
+                let (least, most) = (LEASES_MS.start(), LEASES_MS.end());
+                let text = format!("lease_ms must be 0, or between {least} and {most}");
+                return Err(Refusal::invalid("lease_ms", text));
+            }
+        };
+        let pairs = instance.metadata.into_iter();
+        let mut pairs: Vec<_> = pairs.map(|(key, value)| (key.into(), value.into())).collect();
+        if ![0, LEASE_MS].contains(&lease_ms) {
+            // As clients over HTTP say it, so that all of Nacos' tools show it.
+            let times = [
+                (HEART_BEAT_INTERVAL, lease_ms / 6),
+                (HEART_BEAT_TIMEOUT, lease_ms / 2),
+                (IP_DELETE_TIMEOUT, lease_ms),
+            ];
+            pairs.retain(|(key, _): &(nacre_proto::text::Text<'_>, _)| {
+                !times.iter().any(|(own, _)| **key == **own)
+            });
+            pairs.extend(times.map(|(key, ms)| (key.into(), ms.to_string().into())));
+        }
+        let described = Described {
+            ip: Some(instance.ip.into()),
+            port: i64::from(instance.port),
+            weight: instance.weight.unwrap_or(1.0),
+            healthy: instance.healthy.unwrap_or(true),
+            enabled: instance.enabled.unwrap_or(true),
+            ephemeral: !instance.persistent,
+            cluster_name: Some(instance.cluster.into()),
+            metadata: Pairs(pairs),
+            ..Described::default()
+        };
+        Ok((Call::Register { name: self.name, instance: described }, lease_ms))
+    }
+}
+
+/// The outcome of a call that persistent instances send through the log.
+fn decided(answer: Answer) -> Outcome<()> {
+    match answer {
+        Answer::Done | Answer::Proposed(Ok(Decision::Done { .. })) => Ok(()),
+        Answer::Proposed(Ok(Decision::Refused(refused))) => {
+            Err(Refused::new(Reason::Invalid, refused.code, refused.text).into())
+        }
+        Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence()).into()),
+        other => Err(strange(&other)),
+    }
+}
+
+fn strange(answer: &Answer) -> Refusal {
+    debug_assert!(false, "{answer:?} is not an answer to this call");
+    Refusal::new(Status::Internal, "internal error: wrong type of answer")
+}
+
+/// How the shard's answer becomes a message.
+pub enum Answered {
+    Registered { lease_ms: u32 },
+    Listed,
+}
+
+impl Answered {
+    pub fn message(&self, api: &TypedApi, answer: Answer) -> Outcome<Vec<u8>> {
+        match (self, answer) {
+            (_, Answer::Refused(refused)) => Err(refused.into()),
+            (Self::Registered { lease_ms }, answer) => {
+                decided(answer)?;
+                Ok(RegisterInstanceResponse { lease_ms: *lease_ms }.encode_to_vec())
+            }
+            (Self::Listed, Answer::Instances { view, filter }) => api.lists.message(&view, &filter),
+            (Self::Listed, other) => Err(strange(&other)),
+        }
+    }
+}
+
+/// What a request to register asks the shard.
+pub fn registration_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
+    let (call, lease_ms) = Asked::parse(message)?.registration()?;
+    Ok((call, Answered::Registered { lease_ms }))
+}
+
+pub async fn register(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let (call, lease_ms) = Asked::read(caller, message).await?.registration()?;
+    let answer = caller.api.ask(call).await?;
+    Answered::Registered { lease_ms }.message(caller.api, answer)
+}
+
+pub async fn deregister(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let asked = Asked::read(caller, message).await?;
+    let (address, ephemeral) = (asked.address(), !asked.instance.persistent);
+    let call = Call::Deregister { name: asked.name, address, ephemeral };
+    decided(caller.api.ask(call).await?)?;
+    Ok(Vec::new())
+}
+
+pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let asked = Asked::read(caller, message).await?;
+    match beat(caller, &asked).await? {
+        true => Ok(Vec::new()),
+        false => Err(Refusal::new(Status::NotFound, "no such instance: register it again")),
+    }
+}
+
+/// False if the instance is not known.
+async fn beat(caller: &Caller<'_>, asked: &Asked) -> Outcome<bool> {
+    let call = Call::Beat { name: asked.name.clone(), address: asked.address(), instance: None };
+    match caller.api.ask(call).await? {
+        Answer::Beaten { .. } => Ok(true),
+        Answer::UnknownInstance => Ok(false),
+        other => Err(strange(&other)),
+    }
+}
+
+/// Keeps an instance as long as the stream is open.
+pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
+    let asked = Asked::read(caller, message).await?;
+    if asked.instance.persistent {
+        let text = "a persistent instance needs nobody to hold it: use RegisterInstance";
+        return Err(Refusal::invalid("instance.persistent", text));
+    }
+    let (call, lease_ms) = asked.clone().registration()?;
+    decided(caller.api.ask(call).await?)?;
+    let _held = Held { caller, asked: &asked };
+    client.push(Vec::new()).await;
+    loop {
+        sleep(Duration::from_millis(u64::from(lease_ms / 6))).await;
+        // It may have been removed while this process stood still, or by somebody else.
+        if !beat(caller, &asked).await? {
+            decided(caller.api.ask(asked.clone().registration()?.0).await?)?;
+        }
+    }
+}
+
+/// Deregisters an instance when the stream that holds it has ended.
+struct Held<'a> {
+    caller: &'a Caller<'a>,
+    asked: &'a Asked,
+}
+
+impl Drop for Held<'_> {
+    fn drop(&mut self) {
+        let api = self.caller.api;
+        // The client has not gone if this node goes: it registers elsewhere meanwhile.
+        if !api.is_stopping() {
+            let (name, address) = (self.asked.name.clone(), self.asked.address());
+            drop(api.shard_client.ask(Call::Deregister { name, address, ephemeral: true }));
+        }
+    }
+}
+
+fn filter(request: &InstancesRequest) -> Filter {
+    let clusters = Some(request.clusters.join(",").into());
+    Filter { clusters, healthy_only: request.healthy_only }
+}
+
+/// What a query asks the shard.
+pub fn list_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
+    let request: InstancesRequest = read(message)?;
+    let name = named(request.service)?;
+    let clusters = request.clusters.join(",");
+    let (needs, healthy_only) = (Needs::Nothing, request.healthy_only);
+    let call = Call::List { name, clusters, healthy_only, needs, poller: None };
+    Ok((call, Answered::Listed))
+}
+
+pub async fn query(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let (call, answered) = list_asked(message)?;
+    if let Call::List { name, .. } = &call {
+        caller.may_use(Action::Read, name).await?;
+    }
+    answered.message(caller.api, caller.api.ask(call).await?)
+}
+
+pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
+    let (feed, filter, mut after) = follow(caller, message)?;
+    let knows_some = after > 0;
+    loop {
+        // A user may lose the right, or his token run out, while he is subscribed.
+        caller.may(Action::Read, &of_service(feed.key())).await?;
+        let mut view = feed.newer(after).await?;
+        // The client has a list. If this node has just started, those who provide the service may
+        // not be back yet.
+        if knows_some && view.is_empty() && !caller.api.redo.is_over() {
+            view = Box::pin(settled(caller, &feed, view)).await?;
+        }
+        after = view.revision;
+        let message = caller.api.lists.message(&view, &filter)?;
+        drop(view);
+        client.push(message).await;
+    }
+}
+
+/// What a request to subscribe is about: the service, the filter, and the revision that is known.
+fn follow(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64)> {
+    let request: InstancesRequest = read(message)?;
+    let filter = filter(&request);
+    let key = key_of(&named(request.service)?, true)?;
+    let feed = caller.api.feeds.follow(key).inspect_err(|_| {
+        caller.api.metrics.inc(Counter::LimitSubscribedServices);
+    })?;
+    Ok((feed, filter, request.after_revision))
+}
+
+/// The state of a service when it has instances again, or when clients had their time to return.
+async fn settled(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<View>) -> Outcome<Arc<View>> {
+    let late = async {
+        sleep(caller.api.redo.left()).await;
+        None
+    };
+    let mut late = pin!(late);
+    loop {
+        let newer = async { Some(feed.newer(empty.revision).await) };
+        match future::or(newer, &mut late).await {
+            Some(view) => empty = view?,
+            None => return Ok(empty),
+        }
+        if !empty.is_empty() {
+            return Ok(empty);
+        }
+    }
+}
+
+pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let ListServicesRequest { namespace, group, page, page_size } = read(message)?;
+    if page_size > PAGE_SIZE_MAX {
+        let text = format!("page_size must be at most {PAGE_SIZE_MAX}");
+        return Err(Refusal::invalid("page_size", text));
+    }
+    let name = Name { namespace, group, service: String::new() };
+    let all = Name { service: "all".to_owned(), ..name.clone() };
+    let key = key_of(&all, true)?;
+    let resource = nacre_shards::auth::Resource::Item {
+        namespace: key.namespace(),
+        group: key.group(),
+        kind: nacre_shards::auth::Kind::Naming,
+        name: "",
+    };
+    caller.may(Action::Read, &resource).await?;
+    let page_size = if page_size == 0 { PAGE_SIZE } else { page_size };
+    let (page_no, page_size) = (i64::from(page.max(1)), i64::from(page_size));
+    match caller.api.ask(Call::Names { name, page_no, page_size }).await? {
+        Answer::Found { count, services } => {
+            let names = services.iter().map(|service| service.service().to_owned()).collect();
+            let total = u32::try_from(count).unwrap_or(u32::MAX);
+            Ok(ListServicesResponse { names, total }.encode_to_vec())
+        }
+        other => Err(strange(&other)),
+    }
+}

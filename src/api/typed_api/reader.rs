@@ -1,0 +1,100 @@
+//! Whose stream it is, and what he may read.
+
+use super::Refusal;
+use nacre_auth::Scope;
+use nacre_auth::authenticator::Authenticator;
+use nacre_auth::credentials::Credentials;
+use nacre_auth::ext_authz::{Reach, Via};
+use nacre_auth::token::Claims;
+use nacre_node::reactor::task_calls::Metadata;
+use nacre_shards::auth::{Action, Resource, Subject};
+use std::net::IpAddr;
+use std::rc::Rc;
+
+pub struct Reader {
+    authenticator: Authenticator,
+    metadata: Metadata,
+    peer: IpAddr,
+    /// `None` while clients need no login.
+    user: Option<Subject>,
+    /// Of the rights that the client's resources were chosen by.
+    epoch: u64,
+    /// What the policy service has allowed when the stream began.
+    reach: Reach,
+}
+
+impl Reader {
+    /// # Errors
+    /// Clients must log in, and this one cannot.
+    pub async fn new(
+        authenticator: &Authenticator,
+        metadata: Metadata,
+        peer: IpAddr,
+    ) -> Result<Self, Refusal> {
+        let authenticator = authenticator.clone();
+        let reach = Reach::default();
+        let mut reader = Self { authenticator, metadata, peer, user: None, epoch: 0, reach };
+        let mut claims = None;
+        if reader.authenticator.guards(Scope::Clients) {
+            reader.epoch = reader.authenticator.identities().now().epoch();
+            claims = Some(reader.identify().await?);
+            reader.user = claims.as_ref().map(|claims| claims.user.clone());
+        }
+        if reader.authenticator.ext_authz().is_some() {
+            let from = (peer, Via::Grpc);
+            let asked = reader.authenticator.reach(claims.as_deref(), from, &[Action::Read]);
+            reader.reach = Box::pin(asked).await?;
+        }
+        Ok(reader)
+    }
+
+    fn credentials(&self) -> Credentials<'_> {
+        let mut credentials = Credentials::default();
+        self.metadata.iter().for_each(|(name, value)| credentials.add(name, value));
+        credentials
+    }
+
+    async fn identify(&self) -> Result<Rc<Claims>, Refusal> {
+        Ok(self.authenticator.prove(&self.credentials(), self.peer).await?)
+    }
+
+    pub fn is_user(&self) -> bool {
+        self.user.is_some()
+    }
+
+    /// Fails when the user is revoked; never completes otherwise.
+    ///
+    /// # Errors
+    /// Always.
+    pub async fn until_revoked<T>(&self) -> Result<T, Refusal> {
+        Err(self.authenticator.revoked(self.user.as_ref()).await.into())
+    }
+
+    /// Completes when [`Reader::look_again`] has a change of users or permissions to report.
+    pub async fn identities_changed(&self) {
+        match self.user {
+            Some(_) => self.authenticator.identities_changed(self.epoch).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Whether permissions have changed since the last call.
+    ///
+    /// # Errors
+    /// The token has expired, or the user is revoked.
+    pub fn look_again(&mut self) -> Result<bool, Refusal> {
+        let Some(user) = &self.user else { return Ok(false) };
+        let epoch = self.authenticator.identities().now().epoch();
+        self.authenticator.check_current(user)?;
+        let credentials = self.credentials();
+        if credentials.token().is_some() {
+            self.authenticator.identify(&credentials, self.authenticator.now())?;
+        }
+        Ok(std::mem::replace(&mut self.epoch, epoch) != epoch)
+    }
+
+    pub fn may_read(&self, resource: &Resource<'_>) -> bool {
+        let may = |user: &Subject| self.authenticator.decide(user, Action::Read, resource).is_ok();
+        self.reach.allows(Action::Read, resource) && self.user.as_ref().is_none_or(may)
+    }
+}

@@ -1,0 +1,91 @@
+//! Why a call fails, as a gRPC status.
+
+use nacre_proto::code::Code;
+use nacre_proto::typed::status::bad_field;
+use nacre_shards::auth::Denial;
+use nacre_shards::message::answer::{Reason, Refused};
+use nacre_transport::grpc::Status;
+
+/// The end of a call that failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refusal {
+    pub status: Status,
+    pub text: String,
+    /// An encoded `google.rpc.Status`, or nothing.
+    pub details: Vec<u8>,
+}
+
+/// Nacos' names of parameters in error texts, and the fields they come from.
+const FIELDS: &[(&str, &str)] = &[
+    ("namespaceId/tenant", "namespace"),
+    ("namespaceId", "namespace"),
+    ("tenant", "namespace"),
+    ("serviceName", "service.name"),
+    ("dataId", "key.data_id"),
+    ("group", "group"),
+    ("cluster", "instance.cluster"),
+    ("clusterName", "instance.cluster"),
+    ("ip", "instance.ip"),
+    ("port", "instance.port"),
+    ("Metadata", "instance.metadata"),
+    ("content", "content"),
+];
+
+impl Refusal {
+    pub fn new(status: Status, text: impl Into<String>) -> Self {
+        Self { status, text: text.into(), details: Vec::new() }
+    }
+
+    /// A field has a wrong value; an empty name: it is not known which.
+    pub fn invalid(field: &str, text: impl Into<String>) -> Self {
+        let (status, text) = (Status::InvalidArgument, text.into());
+        let details = match field {
+            "" => Vec::new(),
+            field => bad_field(status as i32, field, &text),
+        };
+        Self { status, text, details }
+    }
+}
+
+/// The field that a text of Nacos is about: `Param 'ip' is illegal, …`.
+fn field_of(text: &str) -> &'static str {
+    let name = text.split('\'').nth(1).unwrap_or_default();
+    FIELDS.iter().find(|(known, _)| *known == name).map_or("", |(_, field)| field)
+}
+
+impl From<Refused> for Refusal {
+    fn from(refused: Refused) -> Self {
+        let text = refused.text.into_owned();
+        match refused.reason {
+            _ if refused.code == Code::ResourceConflict => Self::new(Status::Aborted, text),
+            Reason::Invalid => Self::invalid(field_of(&text), text),
+            Reason::Forbidden => Self::new(Status::PermissionDenied, text),
+            Reason::NotFound => Self::new(Status::NotFound, text),
+            Reason::Conflict => Self::new(Status::Aborted, text),
+            Reason::Busy => Self::new(Status::Unavailable, text),
+            _ => Self::new(Status::Internal, text),
+        }
+    }
+}
+
+impl From<Denial> for Refusal {
+    fn from(denial: Denial) -> Self {
+        let status = match denial {
+            Denial::Forbidden | Denial::Policy => Status::PermissionDenied,
+            Denial::Throttled => Status::ResourceExhausted,
+            Denial::Busy
+            | Denial::Unreachable
+            | Denial::NoProvider
+            | Denial::Starting
+            | Denial::Unsigned
+            | Denial::NoPolicy
+            | Denial::PolicyBusy => Status::Unavailable,
+            Denial::Unknown
+            | Denial::Invalid
+            | Denial::Algorithm
+            | Denial::Expired
+            | Denial::Revoked => Status::Unauthenticated,
+        };
+        Self::new(status, denial.text())
+    }
+}

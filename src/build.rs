@@ -1,0 +1,33 @@
+//! Cargo's build script: the commit that a release build is made of, for `--version` and
+//! the log. Other builds have none, so that a commit alone compiles nothing again.
+
+use std::path::Path;
+use std::process::Command;
+
+/// Sets `COMMIT_BUILT` for the compiler: the commit, or `unknown`. Not `NACRE_…`: Cargo also sets
+/// it for `cargo run`, and these are settings of the server.
+fn main() {
+    println!("cargo::rerun-if-changed=src/build.rs");
+    let is_release = std::env::var("PROFILE").as_deref() == Ok("release");
+    let commit = if is_release { commit() } else { None };
+    println!("cargo::rustc-env=COMMIT_BUILT={}", commit.as_deref().unwrap_or("unknown"));
+}
+
+fn commit() -> Option<String> {
+    // Sources without a history may have been unpacked within another repository.
+    let top = git(&["rev-parse", "--show-toplevel"])?;
+    if Path::new(&top).canonicalize().ok()? != std::env::current_dir().ok()?.canonicalize().ok()? {
+        return None;
+    }
+    // The log of HEAD changes with every commit and checkout.
+    if let Some(log) = git(&["rev-parse", "--path-format=absolute", "--git-path", "logs/HEAD"]) {
+        println!("cargo::rerun-if-changed={log}");
+    }
+    git(&["rev-parse", "--short=12", "HEAD"])
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let done = Command::new("git").args(arguments).output().ok()?;
+    let text = String::from_utf8(done.stdout).ok()?;
+    (done.status.success() && !text.trim().is_empty()).then(|| text.trim().to_owned())
+}

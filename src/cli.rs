@@ -1,0 +1,8 @@
+//! The command line, and the commands that do not start a node.
+
+pub mod command;
+mod manual;
+#[cfg(feature = "migrate")]
+mod migrate;
+pub mod offline;
+mod prompt;

@@ -1,0 +1,443 @@
+//! The command line: a few flags as short forms of common keys, and `-D` for every key.
+
+use crate::settings::keys;
+use crate::startup::version;
+use clap::{Args, Parser, Subcommand};
+use clap_complete::Shell;
+use nacre_api::local_admin::wire::ROWS;
+use std::path::PathBuf;
+
+/// The parsed command line. See [`crate::startup::prepare::settings`] for how it is used.
+#[derive(Debug, Parser)]
+#[command(
+    name = "nacre",
+    version,
+    long_version = version::long(),
+    about = "A Nacos-compatible service registry and configuration centre.",
+    long_about = "A Nacos-compatible service registry and configuration centre.\n\n\
+        Without arguments, runs a standalone node on all CPUs, with HTTP on 127.0.0.1:8848, gRPC \
+        on 127.0.0.1:9848 and data in ./data.",
+    after_help = "Use --help for examples, all settings and exit codes.",
+    after_long_help = long_help(),
+    args_conflicts_with_subcommands = true
+)]
+pub struct Command {
+    /// Run a tool instead of the server
+    #[command(subcommand)]
+    pub instead: Option<Tool>,
+
+    /// Address to listen on, or several separated by commas (server.address)
+    #[arg(long, value_name = "ADDRESS")]
+    pub host: Option<String>,
+
+    /// HTTP port; gRPC listens on this + 1000 (nacos.server.main.port)
+    #[arg(long, value_name = "PORT")]
+    pub port: Option<String>,
+
+    /// Data directory (nacre.data)
+    #[arg(long, value_name = "DIRECTORY", global = true)]
+    pub data: Option<String>,
+
+    /// CPUs to run on, one thread each, such as 0,1 or 0-3 (nacre.cores)
+    #[arg(long, value_name = "CPUS")]
+    pub cores: Option<String>,
+
+    /// Properties file [default: DATA/conf/application.properties, if it exists]
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+
+    /// Set any key; overrides environment and file
+    #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_value)]
+    pub define: Vec<(String, String)>,
+}
+
+/// Tools for operators.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum Tool {
+    #[command(flatten)]
+    AboutNode(AboutNode),
+    #[cfg(feature = "migrate")]
+    #[command(flatten)]
+    Migration(Box<super::migrate::Migration>),
+    /// Create a new node, in a new cluster, from a backup. The directory given by --data must be
+    /// empty, except for conf
+    Restore {
+        /// Directory of the backup
+        directory: PathBuf,
+    },
+    /// Create a test CA with server and client certificates, and print the settings that use them
+    Tls {
+        /// Target directory; must be empty or not exist yet
+        directory: PathBuf,
+        /// Additional host names or addresses for the server certificate, besides localhost and
+        /// this host's name
+        #[arg(long = "name", value_name = "HOST", value_delimiter = ',')]
+        names: Vec<String>,
+    },
+    /// Compare this host's settings with the recommendations for a number of clients; exit code 1
+    /// if a change is recommended
+    Tuning {
+        /// Number of concurrent clients
+        #[arg(long, default_value_t = 10_000)]
+        clients: u64,
+        /// Cores the node runs on [default: all that this process may use]
+        #[arg(long)]
+        cores: Option<u64>,
+    },
+    /// Print a shell completion script
+    Completions { shell: Shell },
+    /// Write the manual pages
+    Man {
+        /// Target directory; pages of the same names are replaced
+        directory: PathBuf,
+    },
+}
+
+/// Tools for one node, which is identified by its data directory. They ask the running node through
+/// its socket there, or read the files of a stopped one.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum AboutNode {
+    /// Show the status of a running node: clients, store, members and limits; exit code 0: healthy,
+    /// 1: needs attention, 2: no running node
+    Status {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Show services, clients or configs; without a subcommand, show the store's log, vote,
+    /// members, sizes and ids
+    Inspect {
+        #[command(subcommand)]
+        what: Option<Inspect>,
+        /// Print JSON
+        #[arg(long, global = true)]
+        json: bool,
+    },
+    /// Show the notifications sent to each client and their acknowledgements
+    Trace {
+        #[command(subcommand)]
+        what: Trace,
+        /// Print JSON
+        #[arg(long, global = true)]
+        json: bool,
+    },
+    /// Stream instance and config changes until interrupted
+    Events {
+        /// Only this namespace; may be repeated
+        #[arg(long = "namespace", value_name = "NAMESPACE")]
+        namespaces: Vec<String>,
+        /// Only this kind, such as instance-removed; may be repeated
+        #[arg(long = "kind", value_name = "KIND")]
+        kinds: Vec<String>,
+        /// Resume after this `resume` value from earlier --json output, at most a minute old
+        #[arg(long, value_name = "RESUME", default_value = "")]
+        after: String,
+        /// Print JSON, one event per line
+        #[arg(long)]
+        json: bool,
+    },
+    /// Add and remove users, set passwords
+    User {
+        #[command(subcommand)]
+        what: User,
+    },
+    /// Manage the members and the leader of the cluster, or recover it from quorum loss
+    Cluster {
+        #[command(subcommand)]
+        what: Cluster,
+    },
+    /// Manage the Kubernetes sync; run it on the leader
+    Kubernetes {
+        #[command(subcommand)]
+        what: Kubernetes,
+    },
+    /// Write a consistent backup to a new directory; the node may be running
+    Backup {
+        /// Target directory; must be empty or not exist yet
+        directory: PathBuf,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Check every page and checksum of a stopped node's files; exit code 0: intact, 1: damaged,
+    /// 2: cannot be checked
+    Verify,
+}
+
+/// The lists.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum Inspect {
+    /// Services, with their instances and subscribers (running node)
+    Services(Rows),
+    /// Connected clients (running node)
+    Clients(Rows),
+    /// Configs
+    Configs(Rows),
+}
+
+/// Filters and paging of a list.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Rows {
+    /// Only this namespace
+    #[arg(long)]
+    pub namespace: Option<String>,
+    /// Only names that contain this text (for clients: id, address, application)
+    #[arg(long, default_value = "")]
+    pub name: String,
+    /// Maximum number of rows
+    #[arg(long, default_value_t = ROWS)]
+    pub limit: usize,
+    /// Cursor printed by the previous page
+    #[arg(long)]
+    pub from: Option<String>,
+}
+
+/// Whose notifications to show.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum Trace {
+    /// Notifications of a service's subscribers
+    Service {
+        name: String,
+        #[arg(long, default_value = "DEFAULT_GROUP")]
+        group: String,
+        #[arg(long, default_value = "public")]
+        namespace: String,
+    },
+    /// Notifications of a config's listeners
+    Config {
+        data_id: String,
+        #[arg(long, default_value = "DEFAULT_GROUP")]
+        group: String,
+        #[arg(long, default_value = "public")]
+        namespace: String,
+    },
+}
+
+/// Changes of users. Passwords are read from the terminal without echo, or as a line of standard
+/// input. They are never flags, because every user of the machine can read a command line.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum User {
+    /// Create the first administrator, `nacos`
+    Admin(Chosen),
+    /// Add a user without permissions
+    Add {
+        name: String,
+        #[command(flatten)]
+        chosen: Chosen,
+    },
+    /// Set a user's password
+    Password {
+        name: String,
+        #[command(flatten)]
+        chosen: Chosen,
+    },
+    /// Remove a user and its roles; administrators cannot be removed
+    Remove { name: String },
+    /// List all users and their roles
+    List {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+/// Operations on the Kubernetes sync.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum Kubernetes {
+    /// Resume the paused deletions of imported and published services that `nacre status` reports
+    ConfirmDeletions,
+}
+
+/// Changes of the cluster's members.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum Cluster {
+    /// Show the members, as `nacre status` does
+    Status,
+    /// Allow a node to join. Start it afterwards with an empty data directory, and a member list
+    /// that contains itself and a member
+    Add {
+        /// Its host and HTTP port
+        address: String,
+    },
+    /// Replace a member by a new node, which is started as after `add`. The old member is removed
+    /// when the new one has the data
+    Replace {
+        /// Host and HTTP port of the member that leaves
+        member: String,
+        /// Host and HTTP port of the new one
+        address: String,
+    },
+    /// Remove a member or cancel an `add` or `replace`; rejected if the others would have no quorum
+    Remove {
+        /// Its host and HTTP port, or its id
+        address: String,
+    },
+    /// Make a member the leader
+    TransferLeader {
+        /// Its host and HTTP port
+        address: String,
+    },
+    /// After permanent quorum loss, make a stopped member the first member of a new cluster, with
+    /// its data. Start the other nodes with empty data directories afterwards
+    Recover,
+}
+
+/// The source of a password.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Args)]
+pub struct Chosen {
+    /// Generate a password and print it
+    #[arg(long)]
+    pub generate: bool,
+}
+
+impl Command {
+    /// Key, value and flag as typed. `-D` comes first, so that a dedicated flag overrides it.
+    pub fn flags(&self) -> Vec<(String, String, String)> {
+        let mut flags: Vec<_> = self
+            .define
+            .iter()
+            .map(|(key, value)| (key.clone(), value.clone(), format!("-D {key}")))
+            .collect();
+        for (value, key, text) in [
+            (&self.host, &keys::ADDRESS, "--host"),
+            (&self.port, &keys::PORT, "--port"),
+            (&self.data, &keys::DATA, "--data"),
+            (&self.cores, &keys::CORES, "--cores"),
+        ] {
+            if let Some(value) = value {
+                flags.push((key.name.to_owned(), value.clone(), text.to_owned()));
+            }
+        }
+        flags
+    }
+}
+
+fn key_value(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.trim().is_empty() => {
+            Ok((key.trim().to_owned(), value.to_owned()))
+        }
+        _ => Err("expected KEY=VALUE, such as -D nacre.connection.idle-ms=30000".to_owned()),
+    }
+}
+
+/// Generated from the table of keys, so that it lists only keys that have an effect.
+fn long_help() -> String {
+    let mut help = String::from(EXAMPLES);
+    help.push_str("\nKeys (file, then environment, then command line; later wins):\n");
+    for key in keys::USED {
+        help.push_str("  ");
+        help.push_str(key.name);
+        if !key.default.is_empty() {
+            help.push_str(" = ");
+            help.push_str(key.default);
+        }
+        help.push_str("\n      ");
+        help.push_str(key.help);
+        help.push_str(" (");
+        help.push_str(&key.shape.allowed());
+        help.push_str(")\n");
+    }
+    help.push_str(SOURCES);
+    help.push_str(EXIT_CODES);
+    help
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  nacre
+      Serve local clients on 127.0.0.1:8848.
+  nacre --host 0.0.0.0
+      Serve remote clients, with authentication. Create the first administrator on this host:
+      nacre user admin
+  nacre --host 0.0.0.0 -D nacos.core.auth.enabled=false
+      Serve remote clients without authentication. Use this only on a trusted network.
+  nacre --cores 0,1 --data /var/lib/nacre
+      Run on two cores, with a custom data directory.
+  nacre --config /opt/nacos/conf/application.properties
+      Use the settings of an existing Nacos. Unsupported settings are reported.
+  nacre status --data /var/lib/nacre
+      Show that node's status. inspect, trace, user and backup find the node in the same way.
+  NACOS_SERVER_MAIN_PORT=8849 nacre -D nacre.log=info
+      Set any key in the environment or on the command line.
+";
+
+const SOURCES: &str = "
+In the environment, write a key as it is or in upper case with underscores for dots and dashes:
+nacos.server.main.port is NACOS_SERVER_MAIN_PORT. Values may contain ${NAME:default}.
+Files are UTF-8 or UTF-16; other lines are decoded as ISO-8859-1, with a warning.
+Other Nacos keys are ignored. Unknown keys, and keys that enable an unsupported feature, cause a
+warning. An unknown key under nacos.core.auth. aborts startup, because authentication may depend
+on it.
+";
+
+const EXIT_CODES: &str = "
+Exit codes:
+  0  graceful shutdown
+  1  runtime failure; see the log
+  2  invalid command line
+  3  invalid setting; the key, its value, its source and the allowed values are printed
+  4  unmet host requirement (kernel, io_uring, resource limits); the remedy is printed
+  5  the data directory is unusable or in use by another process
+  6  cannot listen on an address
+
+Exit codes of the tools (status, inspect, trace, events, user, backup, restore, verify, tuning):
+  0  success, or healthy
+  1  negative result: damage was found, the node needs attention, or the user already exists
+  2  the command could not run: missing directory, no running node, directory in use by another
+     process, or invalid command line
+  3  invalid setting
+
+SIGTERM or SIGINT (Ctrl-C) starts a graceful shutdown: clients are redirected, the node waits up to
+nacre.stop.drain-ms for them and exits with code 0. A second signal stops it immediately.
+";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::CommandFactory;
+
+    fn flags(arguments: &[&str]) -> Vec<(String, String, String)> {
+        let all = std::iter::once(&"nacre").chain(arguments);
+        Command::try_parse_from(all).unwrap().flags()
+    }
+
+    fn flag(key: &str, value: &str, text: &str) -> (String, String, String) {
+        (key.to_owned(), value.to_owned(), text.to_owned())
+    }
+
+    #[test]
+    fn flags_are_keys() {
+        assert_eq!(flags(&[]), []);
+        assert_eq!(
+            flags(&["--port", "1", "-D", "a=b=c", "-Dx=", "--host", "::1", "--cores", "0,1"]),
+            [
+                flag("a", "b=c", "-D a"),
+                flag("x", "", "-D x"),
+                flag("server.address", "::1", "--host"),
+                flag("nacos.server.main.port", "1", "--port"),
+                flag("nacre.cores", "0,1", "--cores"),
+            ]
+        );
+    }
+
+    #[test]
+    fn what_is_not_understood() {
+        for arguments in [&["-D", "novalue"][..], &["-D", "=x"], &["--prot", "1"], &["serve"]] {
+            let all = std::iter::once(&"nacre").chain(arguments);
+            assert!(Command::try_parse_from(all).is_err(), "{arguments:?}");
+        }
+    }
+
+    #[test]
+    fn help_names_every_key_and_every_exit_code() {
+        Command::command().debug_assert();
+        let help = Command::command().render_long_help().to_string();
+        for key in keys::USED {
+            assert!(help.contains(key.name), "{}", key.name);
+        }
+        for part in ["Examples:", "Exit codes:", "0.0.0.0 -D nacos.core.auth.enabled=false"] {
+            assert!(help.contains(part), "{part}");
+        }
+    }
+}

@@ -1,0 +1,330 @@
+//! The command lines of `nacre import`, `nacre bridge` and `nacre bridge-resolve`.
+
+mod bridge;
+
+use crate::cli::prompt;
+use crate::settings::text;
+use bridge::{BridgeCommand, ResolveCommand};
+use clap::{Args, Subcommand, ValueEnum};
+use nacre_api::local_admin::wire::Refusal;
+use nacre_migrate::configs::Name;
+use nacre_migrate::copy_configs::Policy;
+use nacre_migrate::http::{Fault, Http, Limits, Login};
+use nacre_migrate::import::{Choices, Import};
+use nacre_migrate::parallel::JOBS_MAX;
+use nacre_migrate::side::{PUBLIC, Side};
+use nacre_migrate::source::{Archive, Source};
+use nacre_migrate::state::{StateDirectory, StateError};
+use nacre_migrate::users::Node;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::process::signals::Signals;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// The new server, unless another is named.
+const HERE: &str = "http://127.0.0.1:8848";
+
+/// Bytes of an exported file, which is read as a whole.
+const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
+
+/// Time for a request of an import. A deep page of a large table takes a database long.
+const IMPORT_WITHIN: Duration = Duration::from_secs(60);
+
+/// The default of `--max-deletions`.
+const DELETIONS_MAX: usize = 10;
+
+/// Tools to move from a running Nacos.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum Migration {
+    /// Copy namespaces, configs, persistent services, users and permissions from a running Nacos
+    /// 1.x, 2.x or 3.x, or from a zip file of configs, into a running nacre; exit code 0: complete,
+    /// 1: an item differs or was rejected, 2: a server is unreachable
+    Import(ImportCommand),
+    /// Synchronize the old and the new server during a migration, until interrupted: instances and
+    /// config changes are copied in both directions; an item changed on both sides is a conflict
+    /// and is not modified
+    Bridge(BridgeCommand),
+    /// List the conflicts of a bridge, or resolve them; exit code 1: conflicts remain
+    BridgeResolve(ResolveCommand),
+}
+
+fn jobs() -> clap::builder::RangedI64ValueParser<u16> {
+    clap::value_parser!(u16).range(1..=JOBS_MAX as i64)
+}
+
+fn config_name(text: &str) -> Result<Name, &'static str> {
+    let parts: Vec<_> = text.split('/').map(str::to_owned).collect();
+    match <[String; 3]>::try_from(parts) {
+        Ok(parts) if !parts.iter().any(String::is_empty) => {
+            let [namespace, group, data_id] = parts;
+            Ok(Name { namespace, group, data_id })
+        }
+        _ => Err("expected NAMESPACE/GROUP/DATA_ID, such as public/DEFAULT_GROUP/app.yaml"),
+    }
+}
+
+/// What to import.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct ImportCommand {
+    /// Address of the old server, such as http://old:8848, or an exported zip file
+    pub source: String,
+    #[command(flatten)]
+    pub servers: Servers,
+    /// List what would and would not be imported, and write nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Action if an item exists with different content; `abort` writes nothing
+    #[arg(long, value_enum, default_value_t = Conflict::Abort, ignore_case = true)]
+    pub conflict: Conflict,
+    /// Only this namespace, or several separated by commas; for a file, the target namespace
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    pub namespace: Vec<String>,
+    /// History versions to copy per new config; they are dated with the time of the import
+    #[arg(long, value_name = "VERSIONS", default_value_t = 10,
+          value_parser = clap::value_parser!(u16).range(0..=500))]
+    pub history: u16,
+    /// A config that has only a beta release, which no API lists; may be repeated
+    #[arg(long, value_name = "NAMESPACE/GROUP/DATA_ID", value_parser = config_name)]
+    pub beta: Vec<Name>,
+    /// Write nothing if `--conflict overwrite` would delete more items than this
+    #[arg(long, value_name = "COUNT", default_value_t = DELETIONS_MAX)]
+    pub max_deletions: usize,
+    /// Concurrent requests
+    #[arg(long, default_value_t = 32, value_parser = jobs())]
+    pub jobs: u16,
+}
+
+/// The new server, and who logs in to both. Passwords are never flags, because every user of the
+/// machine can read a command line.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Servers {
+    /// Address of the new server
+    #[arg(long, value_name = "ADDRESS", default_value = HERE)]
+    pub to: String,
+    /// User of the old server, an administrator; the password is in NACRE_FROM_PASSWORD, or in the
+    /// file of --password-file, or prompted for
+    #[arg(long, value_name = "NAME")]
+    pub user: Option<String>,
+    #[arg(long, value_name = "FILE", requires = "user", help = "File with the password")]
+    pub password_file: Option<PathBuf>,
+    /// File with a token of the old server, instead of user and password
+    #[arg(long, value_name = "FILE", conflicts_with = "user")]
+    pub token_file: Option<PathBuf>,
+    /// User of the new server; the password is in NACRE_TO_PASSWORD, or in the file of
+    /// --to-password-file, or prompted for
+    #[arg(long, value_name = "NAME")]
+    pub to_user: Option<String>,
+    #[arg(long, value_name = "FILE", requires = "to_user", help = "File with the password")]
+    pub to_password_file: Option<PathBuf>,
+    /// File with a token of the new server, instead of user and password
+    #[arg(long, value_name = "FILE", conflicts_with = "to_user")]
+    pub to_token_file: Option<PathBuf>,
+    /// Directory for the baseline, the list of imported items and the write log [default: one for
+    /// each pair of addresses in ~/.local/state/nacre/migration]
+    #[arg(long, value_name = "DIRECTORY")]
+    pub state: Option<PathBuf>,
+}
+
+/// What happens to things that the new server has with other content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Conflict {
+    Abort,
+    Skip,
+    Overwrite,
+}
+
+impl From<Conflict> for Policy {
+    fn from(conflict: Conflict) -> Self {
+        match conflict {
+            Conflict::Abort => Self::Abort,
+            Conflict::Skip => Self::Skip,
+            Conflict::Overwrite => Self::Overwrite,
+        }
+    }
+}
+
+impl From<Fault> for Refusal {
+    fn from(fault: Fault) -> Self {
+        Self::unseen(fault.to_string())
+    }
+}
+
+impl From<StateError> for Refusal {
+    fn from(error: StateError) -> Self {
+        Self::unseen(error.to_string())
+    }
+}
+
+type Environment = [(String, String)];
+
+/// Runs a tool. `data` is the data directory of a node on this machine, if there is one.
+///
+/// # Errors
+/// A server cannot be asked, or a file cannot be read.
+pub fn run(
+    moving: &Migration,
+    data: &Path,
+    environment: &Environment,
+) -> Result<(String, u8), Refusal> {
+    match moving {
+        Migration::Import(command) => import(command, data, environment),
+        Migration::Bridge(command) => bridge::run(command, data, environment),
+        Migration::BridgeResolve(command) => bridge::resolve(command),
+    }
+}
+
+fn import(
+    command: &ImportCommand,
+    data: &Path,
+    environment: &Environment,
+) -> Result<(String, u8), Refusal> {
+    let clock = Epoch::now();
+    let limits = Limits { connections: usize::from(command.jobs), within: IMPORT_WITHIN };
+    let namespaces = command.namespace.iter().map(|id| id.trim().to_owned());
+    let choices = Choices {
+        policy: command.conflict.into(),
+        dry_run: command.dry_run,
+        namespaces: namespaces.collect(),
+        jobs: usize::from(command.jobs),
+        history: usize::from(command.history),
+        beta_only: command.beta.clone(),
+        deletions_max: command.max_deletions,
+    };
+    let source = match Path::new(&command.source).is_file() {
+        true => Source::File(file(Path::new(&command.source), &choices.namespaces)?),
+        false => {
+            let login = command.servers.old_login(environment)?;
+            Source::Server(Side::find(Http::new(&command.source, login, limits, clock))?)
+        }
+    };
+    let login = command.servers.new_login(environment)?;
+    let target = Side::find(Http::new(&command.servers.to, login, limits, clock))?;
+    let node = Node::find(data, target.http.base());
+    let from = source.server().map_or("file", |side| side.http.base());
+    let bases = [from, target.http.base()];
+    let state = match command.servers.state(bases, data, environment, choices.dry_run) {
+        // A read-only container has no place for it, and the plan says what that costs.
+        Err(_) if command.servers.state.is_none() => None,
+        state => Some(state?),
+    };
+    let (source, target, choices, state) = (&source, &target, &choices, state.as_ref());
+    let import = Import { source, target, choices, node, state, is_stopped: &|| false, clock };
+    let plan = import.plan()?;
+    print!("{}", nacre_runtime::escape::output(&import.shown(&plan)));
+    if plan.conflicts() && choices.policy == Policy::Abort {
+        let text = "nothing was written: --conflict skip keeps what the new server has, --conflict \
+                    overwrite replaces it\n";
+        return Ok((text.to_owned(), 1));
+    }
+    let deletions = plan.deletions();
+    if choices.policy == Policy::Overwrite && deletions > choices.deletions_max {
+        let text = format!(
+            "nothing was written: {deletions} items would be deleted on the new server; confirm \
+             with --max-deletions {deletions}\n"
+        );
+        return Ok((text, 1));
+    }
+    if choices.dry_run {
+        let text = "nothing was written: this was a dry run\n";
+        return Ok((text.to_owned(), u8::from(plan.has_failures())));
+    }
+    // From here on SIGINT and SIGTERM wait until no former version of a config is current.
+    let (signals, stopped) = (Signals::take()?, AtomicBool::new(false));
+    let is_stopped = &|| {
+        stopped.fetch_or(signals.is_pending(), Ordering::Relaxed);
+        stopped.load(Ordering::Relaxed)
+    };
+    let (report, is_complete) = Import { is_stopped, ..import }.run(&plan)?;
+    Ok((report, u8::from(!is_complete)))
+}
+
+/// Reads an exported file for the one namespace that was named.
+fn file(path: &Path, namespaces: &[String]) -> Result<Archive, Refusal> {
+    let unseen = |why: String| Refusal::unseen(format!("{}: {why}", path.display()));
+    let namespace = match namespaces {
+        [] => PUBLIC,
+        [one] => one,
+        _ => return Err(unseen("a file can be imported into only one namespace".to_owned())),
+    };
+    let bytes = fs::metadata(path).map_err(|error| unseen(error.to_string()))?.len();
+    if bytes > FILE_BYTES_MAX {
+        return Err(unseen(format!("the file has {bytes} bytes; the limit is {FILE_BYTES_MAX}")));
+    }
+    let bytes = fs::read(path).map_err(|error| unseen(error.to_string()))?;
+    Archive::read(&bytes, namespace).map_err(unseen)
+}
+
+impl Servers {
+    /// The state directory for two base URLs: that of `--state`, or the first default that exists
+    /// or can be created. A dry run creates none.
+    fn state(
+        &self,
+        [old, new]: [&str; 2],
+        data: &Path,
+        environment: &Environment,
+        dry_run: bool,
+    ) -> Result<StateDirectory, StateError> {
+        let create = |it: StateDirectory| if dry_run { Ok(it) } else { it.create().map(|()| it) };
+        if let Some(path) = &self.state {
+            return create(StateDirectory(path.clone()));
+        }
+        let roots = [("XDG_STATE_HOME", "nacre"), ("HOME", ".local/state/nacre")];
+        let root = |(variable, below): &(&str, &str)| {
+            let (_, value) = environment.iter().find(|(name, _)| name == variable)?;
+            Some(Path::new(value).join(below)).filter(|path| path.is_absolute())
+        };
+        let below = |root: &Path| StateDirectory::below(&root.join("migration"), old, new);
+        let defaults: Vec<_> = roots.iter().filter_map(root).map(|root| below(&root)).collect();
+        let existing = defaults.iter().cloned().chain([below(data)]).find(|it| it.0.is_dir());
+        let created = || defaults.into_iter().find_map(|it| create(it).ok());
+        existing.or_else(created).map_or_else(|| create(below(data)), Ok)
+    }
+
+    fn old_login(&self, environment: &Environment) -> Result<Login, Refusal> {
+        let files = (self.password_file.as_deref(), self.token_file.as_deref());
+        login(self.user.as_deref(), files, "NACRE_FROM_PASSWORD", "the old server", environment)
+    }
+
+    fn new_login(&self, environment: &Environment) -> Result<Login, Refusal> {
+        let files = (self.to_password_file.as_deref(), self.to_token_file.as_deref());
+        login(self.to_user.as_deref(), files, "NACRE_TO_PASSWORD", "the new server", environment)
+    }
+}
+
+fn login(
+    user: Option<&str>,
+    (password, token): (Option<&Path>, Option<&Path>),
+    variable: &str,
+    server: &str,
+    environment: &Environment,
+) -> Result<Login, Refusal> {
+    if let Some(token) = token {
+        return Ok(Login::Token(secret(token)?));
+    }
+    let Some(user) = user else { return Ok(Login::None) };
+    let given = environment.iter().find(|(name, _)| name == variable);
+    let password = match (password, given) {
+        (Some(file), _) => secret(file)?,
+        (None, Some((_, password))) => password.clone(),
+        (None, None) => {
+            prompt::known_password(&format!("{user} on {server}")).map_err(|error| {
+                Refusal::unseen(format!("failed to read the password of {user}: {error}"))
+            })?
+        }
+    };
+    Ok(Login::Password { user: user.to_owned(), password })
+}
+
+/// The one line of a file.
+fn secret(path: &Path) -> Result<String, Refusal> {
+    let unseen = |why: String| Refusal::unseen(format!("{}: {why}", path.display()));
+    let bytes = fs::read(path).map_err(|error| unseen(error.to_string()))?;
+    let text = text::decode(&bytes).map_err(unseen)?.text;
+    let line = text.trim_end_matches(['\r', '\n']);
+    match line.is_empty() || line.contains(['\r', '\n']) {
+        true => Err(unseen("expected a single line".to_owned())),
+        false => Ok(line.to_owned()),
+    }
+}

@@ -1,0 +1,271 @@
+//! The command lines of `nacre bridge` and `nacre bridge-resolve`.
+
+use super::{DELETIONS_MAX, Environment, Servers, jobs};
+use clap::{Args, ValueEnum};
+use nacre_api::local_admin::wire::Refusal;
+use nacre_migrate::bridge::Bridge;
+use nacre_migrate::bridge::conflicts::{self, ConflictList};
+use nacre_migrate::bridge::options::{Mode, Options, share_a_database};
+use nacre_migrate::http::{self, Fault, Http, Limits, Login};
+use nacre_migrate::side::Side;
+use nacre_migrate::state::StateDirectory;
+use nacre_reconcile::Replica;
+use nacre_runtime::clock::Epoch;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+/// A server that takes longer for a request counts as unreachable.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Interval of retrying a server that is unreachable at startup.
+const RETRY_EVERY: Duration = Duration::from_secs(1);
+
+/// How long `bridge-resolve` waits without any progress of the bridge, and how often it checks.
+const RESOLVE_TIMEOUT_MS: u64 = 60_000;
+const RESOLVE_POLL: Duration = Duration::from_millis(100);
+
+/// The state file with the addresses that the old server's name had.
+const OLD_ADDRESSES: &str = "old-addresses.json";
+
+/// What to keep equal.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct BridgeCommand {
+    /// Address of the old server, such as http://old:8848
+    pub source: String,
+    #[command(flatten)]
+    pub servers: Servers,
+    /// Where configs and persistent instances are copied; ephemeral instances always go both ways
+    /// [default: two-way, or instances-only if both servers use one database]
+    #[arg(long, value_enum)]
+    pub mode: Option<ModeFlag>,
+    /// What to do with a conflict
+    #[arg(long, value_enum, default_value_t = OnConflict::Report, ignore_case = true)]
+    pub conflict: OnConflict,
+    /// Deletions in a minute beyond which all deletions wait for `nacre bridge-resolve`
+    #[arg(long, value_name = "COUNT", default_value_t = DELETIONS_MAX)]
+    pub max_deletions: usize,
+    /// Namespaces to include that were never created, separated by commas; Nacos 3.x lists none
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    pub extra_namespace: Vec<String>,
+    /// List what would be written, write nothing and exit; exit code 1: conflicts or failures
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Reconcile configs and persistent instances once and exit; exit code 1: conflicts or failures
+    #[arg(long)]
+    pub once: bool,
+    /// File to keep updated with the JSON state: clients and instances on both sides, differences
+    #[arg(long, value_name = "FILE")]
+    pub status: Option<PathBuf>,
+    /// File to keep updated with Prometheus metrics, for the textfile collector of node_exporter
+    #[arg(long, value_name = "FILE")]
+    pub metrics: Option<PathBuf>,
+    /// Concurrent requests
+    #[arg(long, default_value_t = 16, value_parser = jobs())]
+    pub jobs: u16,
+}
+
+/// The values of `--mode`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum ModeFlag {
+    /// Changes of each server are copied to the other
+    TwoWay,
+    /// Only to the new server
+    ToNew,
+    /// Only to the old server
+    ToOld,
+    /// Persistent instances both ways, and no configs
+    InstancesOnly,
+}
+
+/// The values of `--conflict`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum OnConflict {
+    /// List it and write nothing
+    Report,
+    /// The old server wins; with `--mode to-old`, the new one
+    Overwrite,
+}
+
+/// The conflicts to resolve.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct ResolveCommand {
+    /// State directory of the bridge, which it prints at startup
+    #[arg(long, value_name = "DIRECTORY")]
+    pub state: PathBuf,
+    /// The server whose version is copied to the other; if the item is absent there, it is deleted
+    #[arg(long, value_enum, requires = "selection")]
+    pub keep: Option<Keep>,
+    /// Ids of conflicts
+    #[arg(value_name = "ID", group = "selection", requires = "keep")]
+    pub ids: Vec<String>,
+    /// All listed conflicts
+    #[arg(long, group = "selection", requires = "keep")]
+    pub all: bool,
+}
+
+/// The values of `--keep`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Keep {
+    Old,
+    New,
+}
+
+pub fn run(
+    command: &BridgeCommand,
+    data: &Path,
+    environment: &Environment,
+) -> Result<(String, u8), Refusal> {
+    let bases = [&command.source, &command.servers.to].map(|address| http::base(address));
+    if bases[0] == bases[1] {
+        return Err(Refusal::unseen(format!("{} is the new server itself", bases[0])));
+    }
+    let state =
+        command.servers.state([&bases[0], &bases[1]], data, environment, command.dry_run)?;
+    let _lock = (!command.dry_run).then(|| state.lock()).transpose()?;
+    let clock = Epoch::now();
+    let [old, new] = connect(command, &state, environment, clock)?;
+    let mode = match command.mode {
+        Some(ModeFlag::TwoWay) => Mode::TwoWay,
+        Some(ModeFlag::ToNew) => Mode::ToNew,
+        Some(ModeFlag::ToOld) => Mode::ToOld,
+        Some(ModeFlag::InstancesOnly) => Mode::InstancesOnly,
+        None if share_a_database(&old, &new)? => {
+            println!(
+                "both servers appear to use one database: configs are not copied (see --mode)"
+            );
+            Mode::InstancesOnly
+        }
+        None => Mode::TwoWay,
+    };
+    let options = Options {
+        mode,
+        overwrite: command.conflict == OnConflict::Overwrite,
+        deletions_max: command.max_deletions,
+        dry_run: command.dry_run,
+        namespaces: command.extra_namespace.iter().map(|id| id.trim().to_owned()).collect(),
+        jobs: usize::from(command.jobs),
+    };
+    println!("state directory: {}", state.0.display());
+    let (status, metrics) = (command.status.as_deref(), command.metrics.as_deref());
+    let bridge =
+        Bridge { sides: [&old, &new], options: &options, state: &state, status, metrics, clock };
+    if !command.dry_run && !command.once {
+        bridge.run()?;
+        return Ok((String::new(), 0));
+    }
+    let (mut report, is_complete) =
+        bridge.run_once().map_err(|it| Refusal::unseen(it.to_string()))?;
+    if command.dry_run {
+        report.push_str("nothing was written: this was a dry run\n");
+    }
+    Ok((report, u8::from(!is_complete)))
+}
+
+/// Connects to the old and the new server. If the old name was repointed to the new server, the
+/// old server is reached at the addresses that it had before.
+fn connect(
+    command: &BridgeCommand,
+    state: &StateDirectory,
+    environment: &Environment,
+    clock: Epoch,
+) -> Result<[Side; 2], Refusal> {
+    let limits = Limits { connections: 2 * usize::from(command.jobs), within: REQUEST_TIMEOUT };
+    let find = |address: &str, login: &Login, pinned: Vec<SocketAddr>| {
+        let http = Http::new(address, login.clone(), limits, clock);
+        http.resolver().pin(pinned);
+        let side = Side::find(http)?;
+        Ok::<_, Fault>((side.cluster_id()?, side))
+    };
+    let wait_for = |address: &str, login: &Login| {
+        let mut is_logged = false;
+        loop {
+            match find(address, login, Vec::new()) {
+                Err(fault) if fault.may_pass() && !command.dry_run && !command.once => {
+                    if !std::mem::replace(&mut is_logged, true) {
+                        eprintln!("waiting: {fault}");
+                    }
+                    thread::sleep(RETRY_EVERY);
+                }
+                found => return found,
+            }
+        }
+    };
+    let login = command.servers.old_login(environment)?;
+    let (new_id, new) = wait_for(&command.servers.to, &command.servers.new_login(environment)?)?;
+    let is_new = |id| new_id.is_some() && id == new_id;
+    // Without a login first: the new server may reject the old server's user.
+    if !is_new(wait_for(&command.source, &Login::None)?.0) {
+        let (_, old) = wait_for(&command.source, &login)?;
+        if let (false, Ok(addresses)) = (command.dry_run, old.http.resolver().addresses()) {
+            state.save(OLD_ADDRESSES, &*addresses)?;
+        }
+        return Ok([old, new]);
+    }
+    let itself = || Refusal::unseen(format!("{} is the new server itself", command.source));
+    let addresses: Vec<SocketAddr> = state.load(OLD_ADDRESSES)?.ok_or_else(itself)?;
+    match find(&command.source, &login, addresses.clone()) {
+        Ok((id, old)) if !is_new(id) => {
+            println!("{} leads to the new server now; using {addresses:?}", command.source);
+            Ok([old, new])
+        }
+        Err(fault) if !fault.may_pass() => Err(fault.into()),
+        _ if command.dry_run || command.once => Err(itself()),
+        // The old server is gone; its copies stay until their clients have registered again.
+        _ => Ok([wait_for(&command.source, &login)?.1, new]),
+    }
+}
+
+/// Lists conflicts, or asks the bridge to resolve some and waits until it has.
+pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Refusal> {
+    let state = StateDirectory(command.state.clone());
+    let unused = || Refusal::unseen(format!("no bridge has used {}", state.0.display()));
+    let load = || ConflictList::load(&state)?.ok_or_else(unused);
+    let ConflictList { mode, conflicts } = load()?;
+    let keep = match command.keep {
+        None => {
+            let lines: String = conflicts.iter().map(|it| format!("{it}\n")).collect();
+            return Ok((
+                format!("{lines}{} conflicts\n", conflicts.len()),
+                u8::from(!lines.is_empty()),
+            ));
+        }
+        Some(Keep::Old) => Replica::Remote,
+        Some(Keep::New) => Replica::Local,
+    };
+    if !mode.writes_to(keep.other()) {
+        return Err(Refusal::no("the bridge's --mode does not allow writes to the other server"));
+    }
+    let listed: Vec<_> = conflicts.into_iter().map(|it| it.id).collect();
+    if let Some(id) = command.ids.iter().find(|id| !listed.contains(id)) {
+        return Err(Refusal::no(format!(
+            "no conflict {id}; it was resolved, or the item has changed"
+        )));
+    }
+    let mut ids = if command.all { listed } else { command.ids.clone() };
+    ids.iter().try_for_each(|id| conflicts::request(&state, id, keep))?;
+    if !state.is_locked() {
+        return Ok((
+            format!("{} conflicts will be resolved when the bridge starts\n", ids.len()),
+            0,
+        ));
+    }
+    let (clock, mut deadline_ms) = (Epoch::now(), RESOLVE_TIMEOUT_MS);
+    while !ids.is_empty() {
+        if clock.elapsed_ms() > deadline_ms {
+            return Err(Refusal::no(format!(
+                "{} requests are still pending; see the bridge's log",
+                ids.len()
+            )));
+        }
+        thread::sleep(RESOLVE_POLL);
+        let before = ids.len();
+        ids.retain(|id| conflicts::request_path(&state, id, keep).exists());
+        if ids.len() < before {
+            deadline_ms = clock.elapsed_ms() + RESOLVE_TIMEOUT_MS;
+        }
+    }
+    let left = load()?.conflicts.len();
+    Ok((format!("{left} conflicts remain\n"), u8::from(left > 0)))
+}

@@ -1,0 +1,153 @@
+//! Syncs services and configs with a Kubernetes cluster. See `kubernetes/README.md`.
+
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+
+mod access;
+mod api;
+mod api_error;
+mod baseline;
+mod configs;
+mod configurations;
+mod connection;
+mod counts;
+mod credentials;
+mod data_objects;
+mod deletion_guard;
+mod discoveries;
+mod exec_plugin;
+mod export;
+mod exporter;
+mod importer;
+mod known;
+mod limits;
+mod namespaces;
+mod objects;
+mod plan;
+mod problems;
+mod publication;
+mod reporter;
+mod runtime;
+mod shard_calls;
+mod start;
+mod steps;
+mod sync_pass;
+mod sync_status;
+mod syncer;
+mod turn;
+mod watch;
+mod watch_event;
+mod world;
+
+pub use access::{Access, AccessError};
+pub use counts::Counts;
+pub use namespaces::Namespaces;
+pub use publication::{BY_SETTINGS, Rules};
+pub use start::start;
+
+use nacre_node::reactor::replica::Durable;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::members::Members;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::executor;
+use nacre_shards::config::table::Tables;
+use shard_calls::CoreEnd;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use turn::Position;
+
+/// How often the active node is determined.
+const TURN_EVERY: Duration = Duration::from_millis(100);
+
+/// What is set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Settings {
+    pub access: Access,
+    pub import: Option<Import>,
+    pub export: Option<Export>,
+    /// Where resources of `nacos-controller` have an effect.
+    pub resources: Option<Namespaces>,
+    /// UTF-16 units of the metadata of an instance.
+    pub metadata_units_max: usize,
+}
+
+/// What comes from Kubernetes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Import {
+    pub rules: Rules,
+    /// Which services are taken, as `kubectl -l` has it; all if empty.
+    pub selector: String,
+}
+
+/// What goes there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Export {
+    /// Namespaces here, with those there.
+    pub namespaces: BTreeMap<String, String>,
+    /// The value of the label that marks what was made there.
+    pub owner: String,
+}
+
+/// What the threads need of the node.
+pub struct SyncContext {
+    pub tables: Arc<Tables>,
+    pub cores: u16,
+    pub epoch: Epoch,
+    pub redo: Redo,
+    pub counts: Arc<Counts>,
+}
+
+/// What belongs on the Raft core.
+pub struct CoreSide {
+    pub counts: Arc<Counts>,
+    core_ends: Vec<CoreEnd>,
+}
+
+impl CoreSide {
+    /// Serves the threads as long as the core runs. Call it on the Raft core.
+    ///
+    /// # Errors
+    /// The limit of open files.
+    pub fn serve(
+        self,
+        durable: Rc<Durable>,
+        shard_client: ShardClient,
+        members: Members,
+    ) -> io::Result<()> {
+        let (counts, session, election) = (self.counts, rand::random(), Cell::new(None));
+        let turn = counts.problems.turn.clone();
+        let refresh_turn: Rc<dyn Fn()> = Rc::new(move || {
+            // A leader without a majority does not know whether there is another one.
+            let status = durable.group().map(|group| group.status());
+            let Some(status) = status.filter(|status| status.leader == Some(status.node)) else {
+                return turn.set(None);
+            };
+            let current = election.get().filter(|(term, _)| *term == status.term);
+            let (term, applied_at_election) =
+                current.unwrap_or((status.term, status.last_log.unwrap_or(0)));
+            election.set(Some((term, applied_at_election)));
+            let (cluster, applied) = (status.cluster, status.applied.unwrap_or(0));
+            turn.set_position(Position { cluster, session, applied_at_election, applied });
+            // Until a new leader has applied its log, recent configs look deleted or reverted.
+            turn.set((durable.tables.is_ready() && applied >= applied_at_election).then_some(term));
+        });
+        for core_end in self.core_ends {
+            core_end.serve(shard_client.clone(), refresh_turn.clone())?;
+        }
+        executor::spawn(async move {
+            loop {
+                refresh_turn();
+                for (name, message) in counts.problems.alerts() {
+                    members.set_alert(name, message);
+                }
+                executor::sleep(TURN_EVERY).await;
+            }
+        })
+        .detach();
+        Ok(())
+    }
+}

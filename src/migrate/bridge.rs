@@ -1,0 +1,230 @@
+//! `nacre bridge`: keeps two servers equal while clients move from one to the other.
+//!
+//! Ephemeral instances, service names and stored items have a thread each, so that a long list of
+//! one does not delay the others. The main thread reports their latest results.
+
+mod access;
+mod alive;
+pub mod conflicts;
+mod copies;
+mod discovery;
+mod instances;
+mod journal;
+mod lineage;
+pub mod options;
+mod scanner;
+mod status;
+mod stored;
+
+use super::side::Side;
+use super::state::{StateDirectory, StateError};
+use arc_swap::ArcSwapOption;
+use instances::{Instances, Round, ServiceNames};
+use nacre_runtime::clock::Epoch;
+use options::Options;
+use status::Status;
+use std::collections::HashSet;
+use std::fmt::Write as _;
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, thread};
+pub use stored::RoundError;
+use stored::{Report, Stored};
+
+/// Time between the beginnings of two rounds.
+const INSTANCES_EVERY_MS: u64 = 400;
+const STORED_EVERY_MS: u64 = 1_000;
+const NAMES_EVERY_MS: u64 = 2_000;
+const STATUS_EVERY_MS: u64 = 200;
+
+/// Time between two lines on standard output.
+const LINE_EVERY_MS: u64 = 5_000;
+
+/// The two servers, and where to report.
+pub struct Bridge<'a> {
+    pub sides: [&'a Side; 2],
+    pub options: &'a Options,
+    pub state: &'a StateDirectory,
+    /// Files that always have the latest state, as JSON and as Prometheus metrics.
+    pub status: Option<&'a Path>,
+    pub metrics: Option<&'a Path>,
+    pub clock: Epoch,
+}
+
+/// The latest result of each thread.
+#[derive(Default)]
+struct Latest {
+    names: ArcSwapOption<[ServiceNames; 2]>,
+    round: ArcSwapOption<Round>,
+    stored: ArcSwapOption<Report>,
+}
+
+impl Bridge<'_> {
+    /// Runs until the process ends, or the new server has taken over the old one's address. Copies
+    /// stay for up to a minute then, so that a new run of the bridge finds them.
+    ///
+    /// # Errors
+    /// The state directory is unreadable or damaged.
+    pub fn run(&self) -> Result<(), StateError> {
+        let stored = Stored::open(self.sides, self.options, self.state)?;
+        let latest = &Latest::default();
+        thread::scope(|scope| {
+            scope.spawn(|| self.list_names(latest));
+            scope.spawn(|| self.copy_instances(latest));
+            scope.spawn(|| self.reconcile(stored, latest));
+            // The other threads never end.
+            std::process::exit(self.report(latest).into())
+        })
+    }
+
+    /// Reconciles configs and persistent instances once, or in a dry run only compares them.
+    /// Returns the report, and whether there is no conflict and no failure.
+    ///
+    /// # Errors
+    /// A server is unreachable, or the state directory cannot be used.
+    pub fn run_once(&self) -> Result<(String, bool), RoundError> {
+        let mut stored = Stored::open(self.sides, self.options, self.state)?;
+        let names = self.names(&Default::default());
+        let mut instances = Instances::new(self.sides, self.options.jobs, true, 0);
+        let round = instances.round(&names, false, self.clock.elapsed_ms());
+        loop {
+            let began = self.clock.elapsed_ms();
+            stored.round(round.persistent.clone(), began)?;
+            match (stored.has_more(), stored.is_waiting()) {
+                (true, _) => {}
+                (false, true) => self.rest(began, STORED_EVERY_MS),
+                (false, false) => break,
+            }
+        }
+        let (report, resolve_command) = (stored.report(), conflicts::resolve_command(self.state));
+        let status = self.status(&round, &report, &resolve_command);
+        self.write_files(&status)?;
+        let mut text = String::new();
+        for line in problems(&status).into_iter().chain([status.line()]) {
+            let _ = writeln!(text, "{line}");
+        }
+        let is_complete = report.differing == report.skipped.len();
+        Ok((text, is_complete && status.failures().next().is_none()))
+    }
+
+    fn names(&self, previous: &[ServiceNames; 2]) -> [ServiceNames; 2] {
+        [0, 1].map(|at: usize| previous[at].refresh(self.sides[at], &self.options.namespaces))
+    }
+
+    fn list_names(&self, latest: &Latest) {
+        loop {
+            let began = self.clock.elapsed_ms();
+            let names = self.names(&latest.names.load_full().unwrap_or_default());
+            latest.names.store(Some(Arc::new(names)));
+            self.rest(began, NAMES_EVERY_MS);
+        }
+    }
+
+    fn copy_instances(&self, latest: &Latest) {
+        let now = || self.clock.elapsed_ms();
+        let mut instances = Instances::new(self.sides, self.options.jobs, false, now());
+        loop {
+            let began = now();
+            if let Some(names) = latest.names.load_full() {
+                let is_one = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
+                let round = instances.round(&names, is_one, began);
+                latest.round.store(Some(Arc::new(Round { took_ms: now() - began, ..round })));
+                self.rest(began, INSTANCES_EVERY_MS);
+            } else {
+                self.rest(began, STATUS_EVERY_MS / 10);
+            }
+        }
+    }
+
+    fn reconcile(&self, mut stored: Stored<'_>, latest: &Latest) {
+        loop {
+            let began = self.clock.elapsed_ms();
+            let persistent = latest.round.load().as_ref().map(|it| it.persistent.clone());
+            let error = stored.round(persistent.unwrap_or_default(), began).err();
+            let waits_for = error.as_ref().map(ToString::to_string);
+            latest.stored.store(Some(Arc::new(Report { waits_for, ..stored.report() })));
+            if error.is_some() || !stored.has_more() {
+                self.rest(began, STORED_EVERY_MS);
+            }
+        }
+    }
+
+    /// Reports until the bridge ends. Returns the exit code.
+    fn report(&self, latest: &Latest) -> u8 {
+        let resolve_command = conflicts::resolve_command(self.state);
+        let (mut logged, mut line_due_ms) = (HashSet::new(), 0);
+        loop {
+            let began = self.clock.elapsed_ms();
+            if let (Some(round), Some(stored)) =
+                (latest.round.load_full(), latest.stored.load_full())
+            {
+                let status = self.status(&round, &stored, &resolve_command);
+                if let Err(error) = self.write_files(&status) {
+                    eprintln!("nacre: {error}");
+                    return 2;
+                }
+                // Each problem is logged when it appears. A closed pipe must not stop the bridge.
+                let current = problems(&status);
+                for line in current.iter().filter(|line| !logged.contains(*line)) {
+                    let _ = writeln!(io::stderr(), "{line}");
+                }
+                logged = current.into_iter().collect();
+                if round.is_over {
+                    println!("both addresses lead to the new server, and all clients are there");
+                    return u8::from(!stored.conflicts.is_empty());
+                }
+                if began >= line_due_ms {
+                    line_due_ms = began + LINE_EVERY_MS;
+                    let _ = writeln!(io::stdout(), "{}", status.line());
+                }
+            }
+            self.rest(began, STATUS_EVERY_MS);
+        }
+    }
+
+    fn status<'s>(
+        &'s self,
+        round: &'s Round,
+        stored: &'s Report,
+        resolve_command: &'s str,
+    ) -> Status<'s> {
+        let (sides, mode, lag_ms) =
+            (self.sides, self.options.mode, round.took_ms + INSTANCES_EVERY_MS);
+        Status { sides, mode, round, stored, lag_ms, resolve_command }
+    }
+
+    fn write_files(&self, status: &Status<'_>) -> Result<(), StateError> {
+        if let Some(path) = self.status {
+            replace(path, &format!("{:#}\n", status.json()))?;
+        }
+        self.metrics.map_or(Ok(()), |path| replace(path, &status.metrics()))
+    }
+
+    /// Waits for the time of the next round.
+    fn rest(&self, began_ms: u64, every_ms: u64) {
+        let next = began_ms + every_ms;
+        thread::sleep(Duration::from_millis(next.saturating_sub(self.clock.elapsed_ms())));
+    }
+}
+
+/// One line for each skipped change, failure and conflict.
+fn problems(status: &Status<'_>) -> Vec<String> {
+    let Report { skipped, conflicts, .. } = status.stored;
+    let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();
+    lines.extend(status.failures().map(|it| format!("failed: {it}")));
+    lines.extend(conflicts.iter().map(ToString::to_string));
+    if !conflicts.is_empty() {
+        lines.push(format!("resolve conflicts with: {}", status.resolve_command));
+    }
+    lines
+}
+
+/// Replaces the file as a whole, so that a reader never sees a part.
+fn replace(path: &Path, text: &str) -> Result<(), StateError> {
+    let mut next = path.as_os_str().to_owned();
+    next.push(".next");
+    let replaced = fs::write(&next, text).and_then(|()| fs::rename(&next, path));
+    replaced.map_err(|error| StateError::new(path, error))
+}

@@ -1,0 +1,91 @@
+//! Notices that a server has ended, also if it is back before anybody asks it again: a connection
+//! on which nothing is sent breaks with the process at its other end.
+
+use crate::resolver::PinnedResolver;
+use std::io;
+use std::net::TcpStream;
+use std::time::Duration;
+
+/// Time to connect.
+const CONNECT_WITHIN: Duration = Duration::from_secs(1);
+
+/// Age at which a connection is replaced. Servers close one that stays silent for 10 s or longer.
+const REPLACED_AFTER_MS: u64 = 4_000;
+
+/// The connection to one server.
+pub struct Alive {
+    resolver: PinnedResolver,
+    open: Option<TcpStream>,
+    opened_ms: u64,
+}
+
+impl Alive {
+    pub fn new(resolver: PinnedResolver) -> Self {
+        Self { resolver, open: None, opened_ms: 0 }
+    }
+
+    /// Whether the server runs, and has run since the last call. The first call only connects.
+    pub fn has_stayed(&mut self, now_ms: u64) -> bool {
+        let is_first = self.open.is_none() && self.opened_ms == 0;
+        let is_old = now_ms >= self.opened_ms + REPLACED_AFTER_MS;
+        // The next connection is made before the last look at this one, so nothing is missed.
+        let next = match self.open.is_none() || is_old {
+            true => Some(self.connect()),
+            false => None,
+        };
+        let has_stayed = is_first || self.open.as_ref().is_some_and(is_open);
+        if !has_stayed {
+            self.open = None;
+        }
+        if let Some(next) = next {
+            self.open = next.ok();
+            self.opened_ms = now_ms.max(1);
+        }
+        has_stayed && self.open.is_some()
+    }
+
+    fn connect(&self) -> io::Result<TcpStream> {
+        let mut last = io::Error::other("the name has no address");
+        for address in self.resolver.addresses()?.iter() {
+            match TcpStream::connect_timeout(address, CONNECT_WITHIN) {
+                Ok(stream) => {
+                    stream.set_nonblocking(true)?;
+                    return Ok(stream);
+                }
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    }
+}
+
+fn is_open(stream: &TcpStream) -> bool {
+    match stream.peek(&mut [0]) {
+        Ok(read) => read > 0,
+        Err(error) => error.kind() == io::ErrorKind::WouldBlock,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_restart_between_two_looks_is_noticed() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let base = format!("http://{}/nacos", listener.local_addr().unwrap());
+        let mut alive = Alive::new(PinnedResolver::new(&base));
+        assert!(alive.has_stayed(0));
+        let (first, _) = listener.accept().unwrap();
+        assert!(alive.has_stayed(100));
+        drop(first);
+        // The end of the connection arrives a moment later.
+        while alive.has_stayed(200) {
+            std::thread::yield_now();
+        }
+        assert!(!alive.has_stayed(300), "the new connection is made now");
+        assert!(alive.has_stayed(400), "and from then on all is well");
+        assert!(alive.has_stayed(400 + REPLACED_AFTER_MS), "a new connection replaces an old one");
+    }
+}

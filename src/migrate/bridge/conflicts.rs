@@ -1,0 +1,127 @@
+//! The list of conflicts, and the requests of `nacre bridge-resolve`.
+//!
+//! A request is an empty file `resolve/ID.old` or `resolve/ID.new`. The id is a hash of the item
+//! and of both its versions, so a request never applies to content that was not listed.
+
+use super::journal::Digest;
+use super::options::{Mode, REPLICAS, SIDE_NAMES, index};
+use crate::configs::hex;
+use crate::item::Item;
+use crate::state::{StateDirectory, StateError};
+use nacre_reconcile::{Observation, Replica};
+use nacre_shards::config::md5::Md5;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::{fmt, fs, io};
+
+const LIST: &str = "conflicts.json";
+const REQUESTS: &str = "resolve";
+
+/// Hexadecimal digits of an id.
+const ID_DIGITS: usize = 12;
+
+/// An item that waits for a user's decision.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Conflict {
+    pub id: String,
+    pub item: String,
+    pub reason: String,
+    /// The digest on each server; `None` if the item is absent there.
+    pub old: Option<Digest>,
+    pub new: Option<Digest>,
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [old, new] = [self.old, self.new].map(|it| it.map_or("absent".into(), String::from));
+        write!(
+            f,
+            "conflict {} {}: {} (old: {old:.8}, new: {new:.8})",
+            self.id, self.item, self.reason
+        )
+    }
+}
+
+/// The conflicts that the bridge last found.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConflictList {
+    pub mode: Mode,
+    pub conflicts: Vec<Conflict>,
+}
+
+impl ConflictList {
+    /// `None` if no bridge has used the directory.
+    ///
+    /// # Errors
+    /// The file is unreadable or invalid.
+    pub fn load(directory: &StateDirectory) -> Result<Option<Self>, StateError> {
+        directory.load(LIST)
+    }
+
+    /// # Errors
+    /// The file cannot be written.
+    pub fn save(&self, directory: &StateDirectory) -> Result<(), StateError> {
+        // Created by the bridge, which must be able to remove the requests of any user.
+        StateDirectory(directory.0.join(REQUESTS)).create()?;
+        directory.save(LIST, self)
+    }
+}
+
+pub fn id(item: &Item, seen: &Observation<Digest>) -> String {
+    let all = json!([item, seen.cluster, seen.local, seen.remote]);
+    hex(Md5::of(&all.to_string()))[..ID_DIGITS].to_owned()
+}
+
+/// The command that resolves conflicts.
+pub fn resolve_command(directory: &StateDirectory) -> String {
+    format!("nacre bridge-resolve --state '{}' --keep old|new ID...", directory.0.display())
+}
+
+/// The file that requests to keep one server's version. The bridge removes it when it is done.
+pub fn request_path(directory: &StateDirectory, id: &str, keep: Replica) -> PathBuf {
+    directory.0.join(REQUESTS).join(format!("{id}.{}", SIDE_NAMES[index(keep)]))
+}
+
+/// Asks the bridge to resolve a conflict, replacing an earlier request.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn request(directory: &StateDirectory, id: &str, keep: Replica) -> Result<(), StateError> {
+    remove_request(directory, id, keep.other())?;
+    let path = request_path(directory, id, keep);
+    fs::write(&path, "").map_err(|error| StateError::new(&path, error))
+}
+
+/// # Errors
+/// The file exists and cannot be removed.
+pub fn remove_request(
+    directory: &StateDirectory,
+    id: &str,
+    keep: Replica,
+) -> Result<(), StateError> {
+    let path = request_path(directory, id, keep);
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(StateError::new(&path, error)),
+        _ => Ok(()),
+    }
+}
+
+/// The server to keep, by conflict id.
+///
+/// # Errors
+/// The directory is unreadable.
+pub fn requests(directory: &StateDirectory) -> Result<HashMap<String, Replica>, StateError> {
+    let path = directory.0.join(REQUESTS);
+    let entries = match fs::read_dir(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(HashMap::new()),
+        entries => entries.map_err(|error| StateError::new(&path, error))?,
+    };
+    let parse = |entry: fs::DirEntry| {
+        let name = entry.file_name().into_string().ok()?;
+        let (id, side) = name.split_once('.')?;
+        Some((id.to_owned(), REPLICAS[SIDE_NAMES.iter().position(|it| *it == side)?]))
+    };
+    Ok(entries.flatten().filter_map(parse).collect())
+}

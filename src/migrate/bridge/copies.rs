@@ -1,0 +1,249 @@
+//! The copies of one service's ephemeral instances on one server: their form, and what to change.
+//!
+//! A copy has [`MARK`] in its metadata, by which a restarted bridge recognises it.
+
+use crate::services::{Instance, Place};
+use std::collections::{HashMap, HashSet};
+
+/// The metadata key of a copy. Its value is the side on which the copy was made.
+pub const MARK: &str = "nacre.bridge";
+
+/// How long a copy lives without the bridge: time to start it again.
+const TTL: [(&str, &str); 2] =
+    [("preserved.heart.beat.timeout", "30000"), ("preserved.ip.delete.timeout", "60000")];
+
+/// The keys that the bridge adds.
+pub const OWN_KEYS: [&str; 3] = [MARK, TTL[0].0, TTL[1].0];
+
+/// Time between two heartbeats of a copy.
+const BEAT_EVERY_MS: u64 = 5_000;
+
+/// An unhealthy copy has no heartbeats; it is registered again before it is removed for that.
+const UNHEALTHY_EVERY_MS: u64 = 20_000;
+
+/// How long a server's list may lag behind a write.
+const LIST_LAG_MS: u64 = 1_500;
+
+/// How long a removed copy is remembered: servers keep its override for a minute.
+const REMEMBERED_MS: u64 = 120_000;
+
+/// What the bridge adds to the metadata. It adds less if the server rejects the length.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Form {
+    Full,
+    MarkOnly,
+    /// Known to this process only. After a restart of the bridge it expires and is copied again.
+    Unmarked,
+}
+
+pub const FORMS: [Form; 3] = [Form::Full, Form::MarkOnly, Form::Unmarked];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Live,
+    Removed,
+    /// A marked instance that the bridge did not register, after [`Step::Unmark`].
+    Probed,
+}
+
+/// What the bridge last did at one address.
+#[derive(Debug, Clone)]
+pub struct Record {
+    phase: Phase,
+    /// When the phase began, or the copy was last registered.
+    since_ms: u64,
+    beat_ms: u64,
+    /// The copy as registered.
+    copy: Instance,
+    form: Form,
+    /// The server may have an override, which only another override changes.
+    has_override: bool,
+    /// The edited copy for which [`Step::Unmark`] was sent.
+    unmarked: Option<Instance>,
+}
+
+pub type Records = HashMap<Place, Record>;
+
+/// A change of a copy.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Step {
+    /// Registers a copy of `original`. With an override, weight and `enabled` still hold when the
+    /// client itself moves there.
+    Register {
+        original: Instance,
+        with_override: bool,
+    },
+    /// Sends a heartbeat for the copy of this instance.
+    Beat(Instance),
+    Remove(Instance),
+    /// Removes [`OWN_KEYS`] from the override of this instance. A console saves all metadata of an
+    /// edited copy there, and the client that registers next would look like a copy.
+    Unmark(Instance),
+}
+
+impl Step {
+    pub fn instance(&self) -> &Instance {
+        let (Self::Register { original: it, .. }
+        | Self::Beat(it)
+        | Self::Remove(it)
+        | Self::Unmark(it)) = self;
+        it
+    }
+}
+
+pub fn is_copy(instance: &Instance) -> bool {
+    instance.ephemeral && instance.metadata.contains_key(MARK)
+}
+
+/// An instance as the bridge registers it on the named side.
+pub fn copy(instance: &Instance, side: &str, form: Form) -> Instance {
+    let mut copy = instance.clone();
+    copy.metadata.retain(|key, _| !key.starts_with("preserved.heart."));
+    let ttl = TTL.into_iter().filter(|_| form == Form::Full);
+    let added = ttl.chain((form != Form::Unmarked).then_some((MARK, side)));
+    copy.metadata.extend(added.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    copy
+}
+
+pub fn original(copy: &Instance) -> Instance {
+    let mut original = copy.clone();
+    original.metadata.retain(|key, _| !OWN_KEYS.contains(&key.as_str()));
+    original
+}
+
+impl Record {
+    /// For a copy that an earlier run has made.
+    pub fn adopted(copy: &Instance, original: Option<&Instance>) -> Self {
+        let form = if copy.metadata.contains_key(TTL[0].0) { Form::Full } else { Form::MarkOnly };
+        let has_override = original.is_some_and(Instance::may_be_overridden);
+        Self { has_override, ..Self::new(Phase::Live, copy.clone(), form, 0) }
+    }
+
+    fn new(phase: Phase, copy: Instance, form: Form, now_ms: u64) -> Self {
+        Self {
+            phase,
+            since_ms: now_ms,
+            beat_ms: now_ms,
+            copy,
+            form,
+            has_override: false,
+            unmarked: None,
+        }
+    }
+
+    fn is_listed_by(&self, now_ms: u64) -> bool {
+        now_ms >= self.since_ms + LIST_LAG_MS
+    }
+}
+
+/// Drops the records of copies that the server no longer lists, once their overrides have expired.
+pub fn forget_gone(list: &[Instance], records: &mut Records, now_ms: u64) {
+    let listed: HashSet<Place> =
+        list.iter().filter(|it| is_copy(it)).map(Instance::place).collect();
+    for (place, record) in records.iter_mut().filter(|(_, it)| it.phase == Phase::Live) {
+        // The client has replaced the copy, or the server has lost it.
+        if !listed.contains(place) && record.is_listed_by(now_ms) {
+            (record.phase, record.since_ms) = (Phase::Removed, now_ms);
+        }
+    }
+    records.retain(|_, it| it.phase == Phase::Live || now_ms < it.since_ms + REMEMBERED_MS);
+}
+
+/// Adds the mark to the copies in a list that had no room for it.
+pub fn mark_unmarked(list: &mut [Instance], records: &Records, side: &str, now_ms: u64) {
+    let is_listed = |it: &&Record| it.phase == Phase::Live || !it.is_listed_by(now_ms);
+    for record in records.values().filter(|it| it.form == Form::Unmarked).filter(is_listed) {
+        if let Some(found) = list.iter_mut().find(|it| it.place() == record.copy.place()) {
+            found.metadata.insert(MARK.to_owned(), side.to_owned());
+        }
+    }
+}
+
+/// The steps after which `listed` has a copy of each original, and no other copies.
+pub fn steps<'a>(
+    originals: impl Iterator<Item = &'a Instance>,
+    listed: &[Instance],
+    records: &Records,
+    side: &str,
+    now_ms: u64,
+) -> Vec<Step> {
+    let (copies, others): (Vec<_>, Vec<_>) = listed.iter().partition(|it| is_copy(it));
+    let others: HashSet<Place> = others.into_iter().map(Instance::place).collect();
+    let mut copies: HashMap<Place, &Instance> =
+        copies.into_iter().map(|it| (it.place(), it)).collect();
+    let mut steps = Vec::new();
+    // A client that is on both sides needs no copy.
+    for original in originals.filter(|it| !others.contains(&it.place())) {
+        let place = original.place();
+        steps.extend(maintain(original, copies.remove(&place), records.get(&place), side, now_ms));
+    }
+    for (place, found) in copies {
+        steps.extend(match records.get(&place) {
+            Some(record) if record.phase != Phase::Live && !record.is_listed_by(now_ms) => None,
+            Some(record) if record.phase != Phase::Removed => Some(Step::Remove(found.clone())),
+            _ => Some(Step::Unmark(found.clone())),
+        });
+    }
+    steps
+}
+
+/// The step for the copy of one original. An operator's edit of the copy stays until the original
+/// changes its weight or `enabled`.
+fn maintain(
+    original: &Instance,
+    found: Option<&Instance>,
+    record: Option<&Record>,
+    side: &str,
+    now_ms: u64,
+) -> Option<Step> {
+    let needs_override = original.may_be_overridden() || record.is_some_and(|it| it.has_override);
+    let register =
+        |with_override| Some(Step::Register { original: original.clone(), with_override });
+    let Some(record) = record.filter(|it| it.phase == Phase::Live) else {
+        return register(needs_override);
+    };
+    if (original.weight, original.enabled) != (record.copy.weight, record.copy.enabled) {
+        return register(needs_override);
+    }
+    let Some(found) = found else { return register(original.may_be_overridden()) };
+    if !copy(original, side, record.form).has_values_of(&record.copy) {
+        return register(false);
+    }
+    let is_known = |it: &Instance| it.has_values_of(found);
+    let is_edited = !is_known(&record.copy) && !record.unmarked.as_ref().is_some_and(is_known);
+    let idle_ms = now_ms.saturating_sub(record.beat_ms);
+    match (original.healthy, found.healthy) {
+        _ if is_edited && record.form != Form::Unmarked && record.is_listed_by(now_ms) => {
+            Some(Step::Unmark(found.clone()))
+        }
+        (true, is_healthy) if !is_healthy || idle_ms >= BEAT_EVERY_MS => {
+            Some(Step::Beat(original.clone()))
+        }
+        (false, is_healthy) if is_healthy || idle_ms >= UNHEALTHY_EVERY_MS => register(false),
+        _ => None,
+    }
+}
+
+/// Records a step that has succeeded. `form` is that of the copy if the step registered one.
+pub fn record(records: &mut Records, step: Step, form: Option<Form>, side: &str, now_ms: u64) {
+    let place = step.instance().place();
+    let unknown = || Record::new(Phase::Probed, step.instance().clone(), Form::Full, now_ms);
+    let record = records.entry(place).or_insert_with(unknown);
+    if let Some(form) = form {
+        let registered = Record::new(Phase::Live, copy(step.instance(), side, form), form, now_ms);
+        *record = Record { has_override: record.has_override, ..registered };
+    }
+    match step {
+        Step::Register { with_override, .. } => record.has_override |= with_override,
+        Step::Beat(_) => record.beat_ms = now_ms,
+        Step::Remove(_) => (record.phase, record.since_ms) = (Phase::Removed, now_ms),
+        Step::Unmark(found) if record.phase == Phase::Live => {
+            // Nacos creates an override for this request if there is none.
+            (record.unmarked, record.has_override) = (Some(found), true);
+        }
+        Step::Unmark(_) => (record.phase, record.since_ms) = (Phase::Probed, now_ms),
+    }
+}
+
+#[cfg(test)]
+mod tests;

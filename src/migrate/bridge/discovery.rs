@@ -1,0 +1,126 @@
+//! Finds the configs and persistent instances that may need to be reconciled.
+
+use super::journal::Digest;
+use super::options::{Mode, Options, SIDE_NAMES};
+use super::scanner::Scanner;
+use crate::http::Fault;
+use crate::item::Item;
+use crate::side::{Namespace, PUBLIC, Side};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+/// Interval of reading the namespaces and their counts.
+const COUNT_EVERY_MS: u64 = 3_000;
+
+/// Interval of reading all lists, which find changes that the counts and the listener miss.
+const LIST_EVERY_MS: u64 = 300_000;
+
+/// The persistent instances of both servers, as the instance loop last listed them.
+#[derive(Debug, Default)]
+pub struct PersistentInstances {
+    pub digests: HashMap<Item, [Option<Digest>; 2]>,
+    /// Changes whenever that server restarts; `None` while it is unreachable.
+    pub incarnations: [Option<u64>; 2],
+}
+
+/// The result of one scan.
+#[derive(Default)]
+pub struct Changes {
+    /// Items whose cached digest has changed.
+    pub listed: Vec<Item>,
+    /// Configs that differ from their cached digest.
+    pub notified: Vec<Item>,
+    /// The namespaces of each server, if they were read.
+    pub namespaces: Option<[Vec<Namespace>; 2]>,
+}
+
+/// The cached digests of both servers.
+pub struct Discovery<'a> {
+    sides: [&'a Side; 2],
+    options: &'a Options,
+    pub scanners: [Scanner<'a>; 2],
+    pub instances: Arc<PersistentInstances>,
+    namespaces: BTreeSet<String>,
+    count_due_ms: u64,
+    list_due_ms: u64,
+    /// The error of each namespace that cannot be listed, by server.
+    pub failures: BTreeMap<(usize, String), String>,
+}
+
+impl<'a> Discovery<'a> {
+    pub fn new(sides: [&'a Side; 2], options: &'a Options) -> Self {
+        Self {
+            sides,
+            options,
+            scanners: sides.map(Scanner::new),
+            instances: Arc::default(),
+            namespaces: options.namespaces.iter().cloned().chain([PUBLIC.to_owned()]).collect(),
+            count_due_ms: 0,
+            list_due_ms: 0,
+            failures: BTreeMap::new(),
+        }
+    }
+
+    /// The cached digests of an item.
+    pub fn digests(&self, item: &Item) -> [Option<Digest>; 2] {
+        match item {
+            Item::Config(name) => self.scanners.each_ref().map(|it| it.md5(name).map(Digest)),
+            _ => self.instances.digests.get(item).copied().unwrap_or_default(),
+        }
+    }
+
+    /// Updates the caches. A namespace that cannot be listed affects only itself.
+    ///
+    /// # Errors
+    /// The namespaces of a server cannot be read. No cache has changed then.
+    pub fn scan(
+        &mut self,
+        instances: Arc<PersistentInstances>,
+        now_ms: u64,
+    ) -> Result<Changes, Fault> {
+        let mut changes = Changes::default();
+        if self.options.mode != Mode::InstancesOnly {
+            if now_ms >= self.count_due_ms {
+                self.list(&mut changes, now_ms)?;
+            }
+            let notified = self.scanners.iter_mut().flat_map(|it| it.changed(self.options.jobs));
+            changes.notified.extend(notified.map(Item::Config));
+        }
+        let (before, now) = (&self.instances.digests, &instances.digests);
+        let changed = before.keys().chain(now.keys()).filter(|it| before.get(it) != now.get(it));
+        changes.listed.extend(changed.cloned());
+        self.instances = instances;
+        Ok(changes)
+    }
+
+    fn list(&mut self, changes: &mut Changes, now_ms: u64) -> Result<(), Fault> {
+        let created = [self.sides[0].namespaces()?, self.sides[1].namespaces()?];
+        self.namespaces.extend(created.iter().flatten().map(|it| it.id.clone()));
+        changes.namespaces = Some(created);
+        let is_due = now_ms >= self.list_due_ms;
+        for side in self.sides {
+            self.namespaces.extend(side.service_namespaces()?);
+            if is_due {
+                self.namespaces.extend(side.config_namespaces()?);
+            }
+        }
+        self.count_due_ms = now_ms + COUNT_EVERY_MS;
+        if is_due {
+            self.list_due_ms = now_ms + LIST_EVERY_MS;
+        }
+        self.failures.clear();
+        for (at, scanner) in self.scanners.iter_mut().enumerate() {
+            for id in &self.namespaces {
+                match scanner.list(id, is_due) {
+                    Ok(names) => changes.listed.extend(names.into_iter().map(Item::Config)),
+                    Err(fault) => {
+                        let text =
+                            format!("namespace {id} on the {} server: {fault}", SIDE_NAMES[at]);
+                        self.failures.insert((at, id.clone()), text);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,495 @@
+//! Shows the ephemeral instances of each side on the other one.
+//!
+//! Each round reads the lists of both sides and makes them equal, so it does not matter which
+//! change was missed.
+
+use super::access::instance_digest;
+use super::alive::Alive;
+use super::copies::{self, FORMS, Form, MARK, OWN_KEYS, Record, Records, Step, is_copy};
+use super::discovery::PersistentInstances;
+use super::options::SIDE_NAMES;
+use crate::http::Fault;
+use crate::item::Item;
+use crate::parallel;
+use crate::services::{Instance, Place, ServiceName};
+use crate::side::{Generation, Side};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+/// How long clients may need to register again after their server was away, or after another
+/// machine has got its address. Most take seconds; a Java client took 100 s after Nacos had been
+/// away for a minute.
+const HELD_MS: u64 = 120_000;
+
+/// How long the instances of a server that does not answer are kept on the other one.
+pub const KEPT_MS: u64 = 600_000;
+
+/// How long a server is unreachable before its name is resolved again.
+const RESOLVE_AFTER_MS: u64 = 10_000;
+
+/// Interval of reading the number of connections.
+const CONNECTIONS_EVERY_MS: u64 = 5_000;
+
+/// Services that a side may have.
+const SERVICES_MAX: usize = 50_000;
+
+/// An instance, and when its server last listed it.
+#[derive(Debug, Clone)]
+struct Seen {
+    instance: Instance,
+    at_ms: u64,
+}
+
+type Known = HashMap<ServiceName, HashMap<Place, Seen>>;
+
+/// One server, and what its own clients have registered there.
+struct End<'a> {
+    side: &'a Side,
+    alive: Alive,
+    /// The copies that the bridge has made here.
+    records: HashMap<ServiceName, Records>,
+    connections: Option<u64>,
+    /// Instances that are no copies, as they were when the server was last sure of them.
+    known: Known,
+    /// Since when it answers again. An instance that it has not listed since then may still come
+    /// back, for [`HELD_MS`].
+    since_ms: u64,
+    /// Since when it does not answer.
+    down_since_ms: Option<u64>,
+}
+
+/// What a round found and did.
+#[derive(Debug, Clone, Default)]
+pub struct Round {
+    /// Instances that clients have registered on the old and the new server.
+    pub instances: [usize; 2],
+    pub services: usize,
+    /// Copies that had to be made, changed or removed.
+    pub changes: usize,
+    /// Changes that a server refused.
+    pub refused: usize,
+    /// Whether the old and the new server answer.
+    pub answers: [bool; 2],
+    /// From the beginning of a round to its end.
+    pub took_ms: u64,
+    /// Both addresses lead to the new server.
+    pub is_one: bool,
+    /// And it has no copies any more, so there is nothing left to do.
+    pub is_over: bool,
+    /// Clients that are connected over gRPC.
+    pub connections: [Option<u64>; 2],
+    /// What failed in this round.
+    pub failures: Vec<String>,
+    pub persistent: Arc<PersistentInstances>,
+}
+
+/// The services of all namespaces of a server.
+#[derive(Debug, Clone, Default)]
+pub struct ServiceNames {
+    names: BTreeSet<ServiceName>,
+    failures: Vec<String>,
+    /// The server has listed its namespaces at least once.
+    is_listed: bool,
+}
+
+impl ServiceNames {
+    /// Lists the services again. A namespace that fails keeps its previous names.
+    pub fn refresh(&self, side: &Side, more: &[String]) -> Self {
+        let failure =
+            |what: &str, fault: &Fault| format!("{what} on {}: {fault}", side.http.base());
+        let listed = side.namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
+        let (created, mut ids) = match listed {
+            Ok(listed) => listed,
+            Err(fault) => {
+                return Self { failures: vec![failure("namespaces", &fault)], ..self.clone() };
+            }
+        };
+        ids.extend(created.into_iter().map(|it| it.id).chain(more.iter().cloned()));
+        let mut fresh = Self { is_listed: true, ..Self::default() };
+        for id in ids {
+            let listed = side.services(&id).and_then(|names| {
+                let fits = fresh.names.len() + names.len() <= SERVICES_MAX;
+                let too_many = || Fault::rejected(format!("more than {SERVICES_MAX} services"));
+                fits.then_some(names).ok_or_else(too_many)
+            });
+            match listed {
+                Ok(names) => fresh.names.extend(names),
+                Err(fault) => {
+                    fresh.names.extend(self.names.iter().filter(|it| it.namespace == id).cloned());
+                    fresh.failures.push(failure(&format!("services of namespace {id}"), &fault));
+                }
+            }
+        }
+        fresh
+    }
+}
+
+/// Both servers.
+pub struct Instances<'a> {
+    ends: [End<'a>; 2],
+    jobs: usize,
+    is_read_only: bool,
+    has_begun: bool,
+    services: BTreeSet<ServiceName>,
+    /// Since when both addresses lead to one server.
+    one_since_ms: Option<u64>,
+    connections_due_ms: u64,
+    failures: Vec<String>,
+}
+
+type Lists = [HashMap<ServiceName, Vec<Instance>>; 2];
+
+impl<'a> Instances<'a> {
+    pub fn new(sides: [&'a Side; 2], jobs: usize, is_read_only: bool, now_ms: u64) -> Self {
+        let end = |side: &'a Side| End {
+            side,
+            alive: Alive::new(side.http.resolver().clone()),
+            records: HashMap::new(),
+            connections: None,
+            known: Known::new(),
+            // It may have restarted a moment ago.
+            since_ms: now_ms,
+            down_since_ms: None,
+        };
+        Self {
+            ends: sides.map(end),
+            jobs,
+            is_read_only,
+            has_begun: false,
+            services: BTreeSet::new(),
+            one_since_ms: None,
+            connections_due_ms: 0,
+            failures: Vec::new(),
+        }
+    }
+
+    /// Reads both sides and makes them equal. `has_one_id`: both report the same cluster id.
+    pub fn round(&mut self, names: &[ServiceNames; 2], has_one_id: bool, now_ms: u64) -> Round {
+        let counts_connections = now_ms >= self.connections_due_ms;
+        for end in &mut self.ends {
+            end.look(now_ms);
+            if counts_connections {
+                end.connections =
+                    end.down_since_ms.is_none().then(|| end.side.connections()).flatten();
+                self.connections_due_ms = now_ms + CONNECTIONS_EVERY_MS;
+            }
+        }
+        self.failures = names.iter().flat_map(|it| it.failures.clone()).collect();
+        // The first round must know all copies of an earlier run.
+        if !names.iter().all(|it| it.is_listed) {
+            return self.counts();
+        }
+        let known = self.ends.iter().flat_map(|end| end.known.keys().chain(end.records.keys()));
+        self.services = names.iter().flat_map(|it| &it.names).chain(known).cloned().collect();
+        let mut lists = self.lists(now_ms);
+        for at in [0, 1] {
+            self.ends[at].complete(&mut lists[at], SIDE_NAMES[at], now_ms);
+        }
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.adopt(&lists);
+        }
+        if self.one_since_ms.is_some() || has_one_id || is_one(&lists) {
+            return self.join(&lists, now_ms);
+        }
+        for at in [0, 1] {
+            self.ends[at].learn(&lists[at], now_ms);
+        }
+        let (changes, refused) = self.settle(&lists, &[0, 1], now_ms);
+        Round { changes, refused, persistent: Arc::new(self.persistent(&lists)), ..self.counts() }
+    }
+
+    /// Takes over the copies that an earlier run of the bridge has made.
+    fn adopt(&mut self, lists: &Lists) {
+        for (to, from) in [(0, 1), (1, 0)] {
+            for (name, list) in &lists[to] {
+                for copy in list.iter().filter(|it| is_copy(it)) {
+                    let place = copy.place();
+                    let mut listed = lists[from].get(name).into_iter().flatten();
+                    let record = Record::adopted(copy, listed.find(|it| it.place() == place));
+                    let records = self.ends[to].records.entry(name.clone()).or_default();
+                    records.insert(place.clone(), record);
+                    let known = self.ends[from].known.entry(name.clone()).or_default();
+                    known.insert(place, Seen { instance: copies::original(copy), at_ms: 0 });
+                }
+            }
+        }
+    }
+
+    fn persistent(&self, lists: &Lists) -> PersistentInstances {
+        let incarnation = |end: &End<'_>| end.down_since_ms.is_none().then_some(end.since_ms);
+        let incarnations = self.ends.each_ref().map(incarnation);
+        let mut found = PersistentInstances { digests: HashMap::new(), incarnations };
+        for at in [0, 1] {
+            for (name, list) in &lists[at] {
+                for instance in list.iter().filter(|it| !it.ephemeral) {
+                    let item = Item::Instance(name.clone(), instance.place());
+                    found.digests.entry(item).or_default()[at] = Some(instance_digest(instance));
+                }
+            }
+        }
+        found
+    }
+
+    /// The new server has got the address of the old one. The clients of the old one register
+    /// there; until then their copies stay.
+    fn join(&mut self, lists: &Lists, now_ms: u64) -> Round {
+        let since_ms = *self.one_since_ms.get_or_insert(now_ms);
+        let known = &mut self.ends[0].known;
+        if now_ms >= since_ms + HELD_MS {
+            known.clear();
+        }
+        for (name, list) in &lists[1] {
+            let Some(waiting) = known.get_mut(name) else { continue };
+            for there in list.iter().filter(|one| !is_copy(one)) {
+                waiting.remove(&there.place());
+            }
+            if waiting.is_empty() {
+                known.remove(name);
+            }
+        }
+        let (changes, refused) = self.settle(lists, &[1], now_ms);
+        let is_over = self.ends[0].known.is_empty() && changes + refused == 0;
+        Round { changes, refused, is_one: true, is_over, ..self.counts() }
+    }
+
+    fn counts(&self) -> Round {
+        let count = |end: &End<'_>| end.known.values().map(HashMap::len).sum();
+        Round {
+            instances: [count(&self.ends[0]), count(&self.ends[1])],
+            services: self.services.len(),
+            answers: self.ends.each_ref().map(|end| end.down_since_ms.is_none()),
+            connections: self.ends.each_ref().map(|end| end.connections),
+            failures: self.failures.clone(),
+            ..Round::default()
+        }
+    }
+
+    /// The instances of all services on both sides. A service that a server did not tell about is
+    /// not in its lists.
+    fn lists(&mut self, now_ms: u64) -> Lists {
+        let asked: Vec<(usize, ServiceName)> = self
+            .services
+            .iter()
+            .flat_map(|name| [(0, name.clone()), (1, name.clone())])
+            .filter(|(at, _)| self.ends[*at].down_since_ms.is_none())
+            .collect();
+        let (mut lists, mut lost) = self.whole_lists(&asked);
+        let mut asked = asked;
+        asked.retain(|(at, name)| !lost[*at] && !lists[*at].contains_key(name));
+        let ends = &self.ends;
+        let told = parallel::each(&asked, self.jobs, |(at, name)| ends[*at].side.instances(name));
+        for ((at, name), told) in asked.into_iter().zip(told) {
+            match told {
+                Ok(list) => {
+                    lists[at].insert(name, list);
+                }
+                Err(fault) if fault.is_absent() => {
+                    lists[at].insert(name, Vec::new());
+                }
+                Err(fault) => {
+                    lost[at] |= fault.may_pass();
+                    self.failures
+                        .push(format!("service {name} on the {} server: {fault}", SIDE_NAMES[at]));
+                }
+            }
+        }
+        for at in [0, 1] {
+            // It may have ended while it was asked, and an empty list may be of its next run.
+            let end = &mut self.ends[at];
+            if lost[at] {
+                end.lost(now_ms);
+            }
+            end.look(now_ms);
+        }
+        lists
+    }
+
+    /// What 3.x tells of whole namespaces, and whether a server is lost. A service that is not in
+    /// these lists may be there nevertheless, so it is asked for by itself.
+    fn whole_lists(&self, asked: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
+        let ends = &self.ends;
+        let is_third = |at: usize| ends[at].side.generation == Generation::Third;
+        let namespaces: BTreeSet<(usize, &str)> =
+            asked.iter().map(|(at, name)| (*at, &*name.namespace)).collect();
+        let namespaces: Vec<_> = namespaces.into_iter().filter(|(at, _)| is_third(*at)).collect();
+        let told = parallel::each(&namespaces, self.jobs, |(at, namespace)| {
+            ends[*at].side.all_instances(namespace)
+        });
+        let (mut lists, mut lost) = (Lists::default(), [false; 2]);
+        for ((at, _), told) in namespaces.into_iter().zip(told) {
+            match told {
+                Ok(services) => lists[at].extend(services),
+                Err(fault) => lost[at] |= fault.may_pass(),
+            }
+        }
+        (lists, lost)
+    }
+
+    /// Makes the copies on each side what the clients of the other one have registered.
+    fn settle(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
+        let (mut steps, none) = (Vec::new(), Records::new());
+        for &to in sides {
+            for (name, listed) in &lists[to] {
+                let known = self.ends[1 - to].known.get(name).into_iter().flatten();
+                let originals = known.map(|(_, seen)| &seen.instance);
+                let records = self.ends[to].records.get(name).unwrap_or(&none);
+                let planned = copies::steps(originals, listed, records, SIDE_NAMES[to], now_ms);
+                steps.extend(planned.into_iter().map(|step| (to, name, step)));
+            }
+        }
+        let changes = steps.iter().filter(|(.., step)| !matches!(step, Step::Beat(_))).count();
+        if self.is_read_only {
+            return (changes, 0);
+        }
+        let ends = &self.ends;
+        let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
+            execute(ends[*to].side, SIDE_NAMES[*to], name, step)
+        });
+        let mut refused = 0;
+        for ((to, name, step), result) in steps.into_iter().zip(results) {
+            match result {
+                Ok(form) => {
+                    let records = self.ends[to].records.entry(name.clone()).or_default();
+                    copies::record(records, step, form, SIDE_NAMES[to], now_ms);
+                }
+                Err(fault) => {
+                    refused += usize::from(!fault.may_pass());
+                    let item = Item::Instance(name.clone(), step.instance().place());
+                    self.failures.push(format!("{item} on the {} server: {fault}", SIDE_NAMES[to]));
+                }
+            }
+        }
+        (changes, refused)
+    }
+}
+
+/// Sends a step. Returns the form of the copy if one was registered.
+fn execute(
+    side: &Side,
+    side_name: &str,
+    name: &ServiceName,
+    step: &Step,
+) -> Result<Option<Form>, Fault> {
+    let register = |original: &Instance| {
+        let attempt =
+            |form| side.register(name, &copies::copy(original, side_name, form)).map(|()| form);
+        let mut result = attempt(FORMS[0]);
+        for form in &FORMS[1..] {
+            if result.as_ref().is_err_and(|fault| fault.text.contains("Param 'Metadata'")) {
+                result = attempt(*form);
+            }
+        }
+        result.map(Some)
+    };
+    match step {
+        Step::Register { original, with_override } => {
+            let form = register(original)?;
+            if *with_override {
+                side.set_override(name, original)?;
+            }
+            Ok(form)
+        }
+        Step::Beat(original) if side.beat(name, &original.place())? => Ok(None),
+        Step::Beat(original) => register(original),
+        Step::Remove(copy) => side.deregister(name, &copy.place(), true).map(|()| None),
+        Step::Unmark(copy) => {
+            side.remove_override_keys(name, &copy.place(), &OWN_KEYS).map(|()| None)
+        }
+    }
+}
+
+impl End<'_> {
+    /// Finds out whether the server has restarted, or is gone.
+    fn look(&mut self, now_ms: u64) {
+        if !self.alive.has_stayed(now_ms) {
+            self.lost(now_ms);
+            if self.down_since_ms.is_some_and(|since| now_ms >= since + RESOLVE_AFTER_MS) {
+                // A failed lookup keeps the addresses, and the server is reported as unreachable.
+                let _ = self.side.http.resolver().refresh();
+            }
+        } else if self.down_since_ms.is_some() && self.side.is_ready() {
+            self.down_since_ms = None;
+            self.since_ms = now_ms;
+        }
+    }
+
+    fn lost(&mut self, now_ms: u64) {
+        let since = *self.down_since_ms.get_or_insert(now_ms);
+        if now_ms >= since + KEPT_MS {
+            self.known.clear();
+        }
+    }
+
+    /// Marks the unmarked copies in this server's lists, and forgets copies that are gone.
+    fn complete(
+        &mut self,
+        lists: &mut HashMap<ServiceName, Vec<Instance>>,
+        side_name: &str,
+        now_ms: u64,
+    ) {
+        self.records.retain(|name, records| {
+            if let Some(list) = lists.get_mut(name) {
+                copies::mark_unmarked(list, records, side_name, now_ms);
+                copies::forget_gone(list, records, now_ms);
+            }
+            !records.is_empty()
+        });
+    }
+
+    /// Learns what clients have registered here now.
+    fn learn(&mut self, lists: &HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
+        for (name, list) in lists {
+            let known = self.known.entry(name.clone()).or_default();
+            let own: Vec<_> = list.iter().filter(|one| one.ephemeral && !is_copy(one)).collect();
+            let places: HashSet<Place> = own.iter().map(|one| one.place()).collect();
+            // A server that has ended in this round may have answered with its next run's empty
+            // lists.
+            if self.down_since_ms.is_none() {
+                let is_over = now_ms >= self.since_ms + HELD_MS;
+                known.retain(|place, seen| {
+                    let may_come_back = !is_over && seen.at_ms < self.since_ms;
+                    may_come_back || places.contains(place)
+                });
+            }
+            let seen =
+                |one: &&Instance| (one.place(), Seen { instance: (*one).clone(), at_ms: now_ms });
+            known.extend(own.iter().map(seen));
+            if known.is_empty() {
+                self.known.remove(name);
+            }
+        }
+    }
+}
+
+/// Whether one side shows a copy that was made on the other one: then they are the same server.
+fn is_one(lists: &Lists) -> bool {
+    [0, 1].iter().any(|&at| {
+        let all = lists[at].values().flatten();
+        let mut marks = all.filter_map(|instance| instance.metadata.get(MARK));
+        marks.any(|mark| mark == SIDE_NAMES[1 - at])
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_server_at_both_addresses_is_recognised() {
+        let text = str::to_owned;
+        let name = ServiceName { namespace: text("public"), group: text("G"), service: text("s") };
+        let marked = |side: &str| Instance {
+            ip: text("10.0.0.1"),
+            port: 1,
+            cluster: text("DEFAULT"),
+            weight: 1.0,
+            healthy: true,
+            enabled: true,
+            ephemeral: true,
+            metadata: [(MARK.to_owned(), side.to_owned())].into(),
+        };
+        let lists = |marks: [&str; 2]| marks.map(|it| [(name.clone(), vec![marked(it)])].into());
+        assert!(!is_one(&lists(["old", "new"])));
+        assert!(is_one(&lists(["new", "new"])));
+    }
+}

@@ -1,0 +1,120 @@
+//! The durable baselines: one JSON record a line, of which the last one of an item counts.
+
+use crate::configs::hex;
+use crate::item::Item;
+use crate::state::{StateDirectory, StateError};
+use nacre_reconcile::{Baseline, ClusterId};
+use nacre_shards::config::md5::Md5;
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::{fs, io};
+
+const FILE: &str = "baseline.v1.jsonl";
+
+/// Superseded records, beyond one for each item, at which the file is rewritten.
+const SUPERSEDED_MAX: usize = 1_024;
+
+/// The md5 of a config's stored content, or of a persistent instance's values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct Digest(pub Md5);
+
+impl From<Digest> for String {
+    fn from(digest: Digest) -> Self {
+        hex(digest.0)
+    }
+}
+
+impl TryFrom<String> for Digest {
+    type Error = &'static str;
+
+    fn try_from(hex: String) -> Result<Self, Self::Error> {
+        Md5::parse(&hex).map(Self).ok_or("invalid digest")
+    }
+}
+
+/// The baseline of one item.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The cluster id of the old server, if it is a nacre too.
+    pub old_cluster: Option<ClusterId>,
+    pub baseline: Baseline<Digest>,
+}
+
+/// The baselines of all items.
+pub struct Journal<'a> {
+    directory: &'a StateDirectory,
+    entries: HashMap<Item, Entry>,
+    /// Records since the last commit.
+    unwritten: Vec<u8>,
+    /// Records in the file. `None` if it may end with a partial one, so that it must be rewritten.
+    records: Option<usize>,
+}
+
+impl<'a> Journal<'a> {
+    /// Reads the file. A partial last line, which a crash leaves, was never committed.
+    ///
+    /// # Errors
+    /// The file is unreadable, or has an invalid record.
+    pub fn open(directory: &'a StateDirectory) -> Result<Self, StateError> {
+        let path = directory.0.join(FILE);
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            bytes => bytes.map_err(|error| StateError::new(&path, error))?,
+        };
+        let mut entries = HashMap::new();
+        let lines = bytes.split_inclusive(|byte| *byte == b'\n').filter(|it| it.ends_with(b"\n"));
+        for (line, number) in lines.zip(1..) {
+            let (item, entry) = serde_json::from_slice(line).map_err(|error| {
+                let text = format!("record {number}: {error}; delete the file to start without it");
+                StateError::new(&path, io::Error::other(text))
+            })?;
+            entries.insert(item, entry);
+        }
+        Ok(Self { directory, entries, unwritten: Vec::new(), records: None })
+    }
+
+    pub fn get(&self, item: &Item) -> Option<&Entry> {
+        self.entries.get(item)
+    }
+
+    pub fn items(&self) -> impl Iterator<Item = &Item> {
+        self.entries.keys()
+    }
+
+    /// Stores an entry; it is durable after [`Self::commit`].
+    pub fn put(&mut self, item: &Item, entry: Entry) {
+        if self.get(item) != Some(&entry) {
+            encode(&mut self.unwritten, item, &entry);
+            self.records = self.records.map(|records| records + 1);
+            self.entries.insert(item.clone(), entry);
+        }
+    }
+
+    /// Writes the entries to the disk.
+    ///
+    /// # Errors
+    /// The file cannot be written. The next commit writes all entries.
+    pub fn commit(&mut self) -> Result<(), StateError> {
+        if self.unwritten.is_empty() {
+            return Ok(());
+        }
+        let limit = 2 * self.entries.len() + SUPERSEDED_MAX;
+        if let Some(records) = self.records.take().filter(|records| *records <= limit) {
+            self.directory.append(FILE, &self.unwritten)?;
+            self.records = Some(records);
+        } else {
+            let mut all = Vec::new();
+            self.entries.iter().for_each(|(item, entry)| encode(&mut all, item, entry));
+            self.directory.replace(FILE, &all)?;
+            self.records = Some(self.entries.len());
+        }
+        self.unwritten.clear();
+        Ok(())
+    }
+}
+
+fn encode(into: &mut Vec<u8>, item: &Item, entry: &Entry) {
+    serde_json::to_writer(&mut *into, &(item, entry)).expect("a record has no map keys");
+    into.push(b'\n');
+}

@@ -1,0 +1,47 @@
+//! Checks in the servers' histories that a change of a config descends from its baseline.
+//!
+//! A newer revision alone does not prove that. A server that was restored issues new revisions for
+//! edits of its outdated content, and an outdated baseline does not know that the target has
+//! already had the change and was rolled back since.
+
+use super::journal::Digest;
+use super::options::index;
+use crate::configs::Name;
+use crate::http::Fault;
+use crate::side::Side;
+use nacre_reconcile::{Baseline, Conflict, Decision, Observation, Replica, decide};
+
+/// The conflict that forbids the write which [`decide`] allows, if there is one.
+///
+/// # Errors
+/// A request fails.
+pub fn check(
+    sides: [&Side; 2],
+    name: &Name,
+    baseline: &Baseline<Digest>,
+    seen: &Observation<Digest>,
+) -> Result<Option<Conflict>, Fault> {
+    let (Decision::Copy { to: target } | Decision::Delete { from: target }) =
+        decide(Some(baseline), seen)
+    else {
+        return Ok(None);
+    };
+    let settled = seen.before_write(Some(baseline), target);
+    let (Some(settled), Some(replaced)) = (settled, seen.version(target).digest) else {
+        return Ok(None);
+    };
+    let has_held = |side: Replica, digest: Digest| {
+        let since = settled.revision(side);
+        match seen.version(side).revision > since {
+            true => sides[index(side)].has_held(name, digest.0, since.unwrap_or(0)),
+            false => Ok(false),
+        }
+    };
+    let source = target.other();
+    if !has_held(source, replaced)? {
+        return Ok(Some(Conflict::RolledBack(source)));
+    }
+    let written = seen.version(source).digest;
+    let was_reverted = written.map(|digest| has_held(target, digest)).transpose()?;
+    Ok((was_reverted == Some(true)).then_some(Conflict::BothChanged))
+}

@@ -1,0 +1,80 @@
+//! What the bridge may write.
+
+use crate::http::Fault;
+use crate::side::Side;
+use nacre_reconcile::Replica;
+use serde::{Deserialize, Serialize};
+
+/// The old and the new server, in the order of every pair in the bridge.
+pub const REPLICAS: [Replica; 2] = [Replica::Remote, Replica::Local];
+pub const SIDE_NAMES: [&str; 2] = ["old", "new"];
+
+/// Configs of a namespace that are compared to detect a shared database.
+const SAMPLE_ROWS: usize = 20;
+
+/// The position of a server in a pair.
+pub fn index(replica: Replica) -> usize {
+    usize::from(replica == Replica::Local)
+}
+
+/// Where configs and persistent instances are copied. Ephemeral instances always go both ways.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Mode {
+    TwoWay,
+    ToNew,
+    ToOld,
+    /// Persistent instances both ways, and no configs.
+    InstancesOnly,
+}
+
+impl Mode {
+    pub fn writes_to(self, target: Replica) -> bool {
+        !matches!((self, target), (Self::ToNew, Replica::Remote) | (Self::ToOld, Replica::Local))
+    }
+
+    /// The server that wins with `--conflict overwrite`.
+    pub fn winner(self) -> Replica {
+        if self == Self::ToOld { Replica::Local } else { Replica::Remote }
+    }
+}
+
+/// The options of a run.
+#[derive(Debug, Clone)]
+pub struct Options {
+    pub mode: Mode,
+    /// Resolve conflicts in favour of [`Mode::winner`].
+    pub overwrite: bool,
+    /// Deletions in a minute beyond which all wait for confirmation.
+    pub deletions_max: usize,
+    pub dry_run: bool,
+    /// Namespaces to include although no list has them.
+    pub namespaces: Vec<String>,
+    /// Concurrent requests, for instances and for configs.
+    pub jobs: usize,
+}
+
+/// Whether both servers appear to use one database: the new one has an external database, and the
+/// same configs have the same row ids on both, or neither has any.
+///
+/// # Errors
+/// A server is unreachable.
+pub fn share_a_database(old: &Side, new: &Side) -> Result<bool, Fault> {
+    if !new.has_database {
+        return Ok(false);
+    }
+    let (mut equal, mut different, mut is_empty) = (0, 0, true);
+    for namespace in old.namespaces()? {
+        let sample = |side: &Side| match side.config_page(&namespace.id, 1, SAMPLE_ROWS) {
+            Err(fault) if fault.may_pass() => Err(fault),
+            page => Ok(page.unwrap_or_default()),
+        };
+        let rows = sample(old)?.0;
+        is_empty &= rows.is_empty() && sample(new)?.0.is_empty();
+        for row in rows {
+            let is_equal = new.config_id(&row.name)? == Some(row.id);
+            *(if is_equal { &mut equal } else { &mut different }) += 1;
+        }
+    }
+    Ok(is_empty || equal > different)
+}

@@ -1,0 +1,144 @@
+//! Finds the configs that have changed on one server.
+//!
+//! The listening request of 1.x clients names known configs whose md5 differs. New names come from
+//! the list of a namespace, which is read when its count differs. The results are hints only: every
+//! decision reads the config itself.
+
+use crate::configs::{Name, hex};
+use crate::http::{Fault, Method};
+use crate::parallel;
+use crate::side::{PUBLIC, Side};
+use nacre_shards::config::md5::Md5;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+/// Configs of one listening request, as the SDKs send them.
+const LISTENED_MAX: usize = 3_000;
+
+/// Configs of one namespace: some 200 bytes of memory each.
+const CONFIGS_MAX: u64 = 1_000_000;
+
+/// Separators of the listening request.
+const WORD: char = '\u{2}';
+const LINE: char = '\u{1}';
+
+/// The md5 of each config of one server, by namespace.
+pub struct Scanner<'a> {
+    side: &'a Side,
+    cache: BTreeMap<String, HashMap<Name, Md5>>,
+    /// Namespaces in which the listening request fails, as all do on Nacos 3.2. They are listed.
+    polled: BTreeSet<String>,
+}
+
+impl<'a> Scanner<'a> {
+    pub fn new(side: &'a Side) -> Self {
+        Self { side, cache: BTreeMap::new(), polled: BTreeSet::new() }
+    }
+
+    pub fn configs(&self) -> usize {
+        self.cache.values().map(HashMap::len).sum()
+    }
+
+    pub fn md5(&self, name: &Name) -> Option<Md5> {
+        self.cache.get(&name.namespace)?.get(name).copied()
+    }
+
+    /// Records what a read or write of the config found.
+    pub fn update(&mut self, name: &Name, md5: Option<Md5>) {
+        let Some(cache) = self.cache.get_mut(&name.namespace) else { return };
+        match md5 {
+            Some(md5) => cache.insert(name.clone(), md5),
+            None => cache.remove(name),
+        };
+    }
+
+    /// Lists a namespace if `is_due` or if its count differs. Returns the names that changed.
+    ///
+    /// # Errors
+    /// A request fails, or the namespace has more than [`CONFIGS_MAX`] configs.
+    pub fn list(&mut self, namespace: &str, is_due: bool) -> Result<Vec<Name>, Fault> {
+        let count = self.side.config_page(namespace, 1, 1)?.1;
+        if count > CONFIGS_MAX {
+            return Err(Fault::rejected(format!("more than {CONFIGS_MAX} configs")));
+        }
+        let is_same = self.cache.get(namespace).is_some_and(|cache| cache.len() as u64 == count);
+        let is_polled = self.polled.remove(namespace);
+        if is_same && !is_due && !is_polled {
+            return Ok(Vec::new());
+        }
+        let mut listed = HashMap::new();
+        self.side.each_config(namespace, &mut |rows, _| {
+            listed.extend(rows.into_iter().map(|row| (row.name, row.md5)));
+            Ok::<(), Fault>(())
+        })?;
+        let before = self.cache.remove(namespace).unwrap_or_default();
+        let names = listed.keys().chain(before.keys());
+        let changed = names.filter(|name| listed.get(name) != before.get(name)).cloned().collect();
+        self.cache.insert(namespace.to_owned(), listed);
+        Ok(changed)
+    }
+
+    /// The known configs whose md5 differs now.
+    pub fn changed(&mut self, jobs: usize) -> Vec<Name> {
+        let listened = self.cache.iter().filter(|(id, _)| !self.polled.contains(*id));
+        let known: Vec<Vec<_>> = listened.map(|(_, cache)| cache.iter().collect()).collect();
+        let parts: Vec<_> = known.iter().flat_map(|known| known.chunks(LISTENED_MAX)).collect();
+        let side = self.side;
+        let mut changed = Vec::new();
+        for (part, names) in parts.iter().zip(parallel::each(&parts, jobs, |it| listen(side, it))) {
+            match names {
+                Ok(names) => changed.extend(names),
+                // The list replaces the request, and reports the error if it has the same cause.
+                Err(_) => self.polled.extend([part[0].0.namespace.clone()]),
+            }
+        }
+        changed
+    }
+}
+
+/// Sends a listening request that returns immediately.
+fn listen(side: &Side, known: &[(&Name, &Md5)]) -> Result<Vec<Name>, Fault> {
+    let mut request = String::new();
+    for (Name { namespace, group, data_id }, md5) in known {
+        request.push_str(&format!("{data_id}{WORD}{group}{WORD}{}", hex(**md5)));
+        let (_, tenant) = side.tenant(namespace);
+        if !tenant.is_empty() {
+            request.push(WORD);
+            request.push_str(tenant);
+        }
+        request.push(LINE);
+    }
+    let headers = [("Long-Pulling-Timeout", "30000"), ("Long-Pulling-Timeout-No-Hangup", "true")];
+    let pairs = [("Listening-Configs", request.as_str())];
+    let response = side.http.text(Method::Post, "/v1/cs/configs/listener", &pairs, &headers)?;
+    let response = nacre_transport::http1::form::decode(response.trim_ascii());
+    let response = response.map_err(|_| Fault::lost("invalid response to a listening request"))?;
+    Ok(response.split(LINE).filter_map(changed_name).collect())
+}
+
+fn changed_name(line: &str) -> Option<Name> {
+    let mut words = line.split(WORD);
+    let (data_id, group) = (words.next()?, words.next()?);
+    let namespace = words.next().filter(|tenant| !tenant.is_empty()).unwrap_or(PUBLIC);
+    Some(Name {
+        namespace: namespace.to_owned(),
+        group: group.to_owned(),
+        data_id: data_id.to_owned(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_names_are_read() {
+        let name = |namespace: &str| Name {
+            namespace: namespace.to_owned(),
+            group: "G".to_owned(),
+            data_id: "a".to_owned(),
+        };
+        let read: Vec<_> = "a\u{2}G\u{1}a\u{2}G\u{2}dev\u{1}".split(LINE).collect();
+        let read: Vec<_> = read.into_iter().filter_map(changed_name).collect();
+        assert_eq!(read, [name(PUBLIC), name("dev")]);
+    }
+}

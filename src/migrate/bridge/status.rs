@@ -1,0 +1,137 @@
+//! The state of a bridge as a log line, as JSON and as Prometheus metrics.
+
+use super::instances::Round;
+use super::options::{Mode, SIDE_NAMES};
+use super::stored::Report;
+use crate::side::Side;
+use serde_json::{Value, json};
+use std::fmt::Write;
+
+/// Conflicts, failures and skipped changes that the JSON names; it counts all.
+const LISTED_MAX: usize = 100;
+
+/// The latest results of both loops.
+pub struct Status<'a> {
+    pub sides: [&'a Side; 2],
+    pub mode: Mode,
+    pub round: &'a Round,
+    pub stored: &'a Report,
+    pub lag_ms: u64,
+    pub resolve_command: &'a str,
+}
+
+impl Status<'_> {
+    pub fn failures(&self) -> impl Iterator<Item = &String> {
+        self.stored.failures.iter().chain(&self.round.failures)
+    }
+
+    pub fn line(&self) -> String {
+        let Self { round, stored, lag_ms, .. } = self;
+        if round.is_one {
+            return "both addresses lead to the new server; waiting for the last clients"
+                .to_owned();
+        }
+        let side = |at: usize| {
+            let answers = if round.answers[at] { "" } else { " DOES NOT ANSWER," };
+            let clients = round.connections[at].map_or("?".to_owned(), |count| count.to_string());
+            format!("{answers} {clients} connections, {} instances", round.instances[at])
+        };
+        let mut line = format!(
+            "old:{}; new:{}; {} services, {} differ; {} configs, {} differ; lag {lag_ms} ms",
+            side(0),
+            side(1),
+            round.services,
+            round.changes + round.refused,
+            stored.configs,
+            stored.differing,
+        );
+        for (count, what) in [
+            (stored.conflicts.len(), "CONFLICTS"),
+            (stored.paused_deletions, "DELETIONS PAUSED"),
+            (self.failures().count(), "FAILURES"),
+            (stored.skipped.len(), "not copied in this mode"),
+            (stored.unrecorded, "without a baseline"),
+        ] {
+            if count > 0 {
+                let _ = write!(line, "; {count} {what}");
+            }
+        }
+        if let Some(error) = &stored.waits_for {
+            let _ = write!(line, "; configs wait: {error}");
+        }
+        line
+    }
+
+    pub fn json(&self) -> Value {
+        let Self { round, stored, .. } = self;
+        let side = |at: usize| {
+            json!({
+                "address": self.sides[at].http.base(),
+                "version": self.sides[at].version,
+                "answers": round.answers[at],
+                "connections": round.connections[at],
+                "instances": round.instances[at],
+                "configs_copied_here": stored.copied[at],
+                "configs_removed_here": stored.removed[at],
+            })
+        };
+        json!({
+            "old": side(0),
+            "new": side(1),
+            "mode": self.mode,
+            "one_server": round.is_one,
+            "services": round.services,
+            "configs": stored.configs,
+            "lag_ms": self.lag_ms,
+            "instances_differ": round.changes + round.refused,
+            "configs_differ": stored.differing,
+            "configs_wait_for": stored.waits_for,
+            "without_baseline": stored.unrecorded,
+            "paused_deletions": stored.paused_deletions,
+            "conflict_count": stored.conflicts.len(),
+            "conflicts": stored.conflicts.iter().take(LISTED_MAX).collect::<Vec<_>>(),
+            "resolve_command": self.resolve_command,
+            "failure_count": self.failures().count(),
+            "failures": self.failures().take(LISTED_MAX).collect::<Vec<_>>(),
+            "skipped_count": stored.skipped.len(),
+            "skipped": stored.skipped.iter().take(LISTED_MAX).collect::<Vec<_>>(),
+        })
+    }
+
+    /// The text exposition format, for the textfile collector of node_exporter.
+    pub fn metrics(&self) -> String {
+        let Self { round, stored, .. } = self;
+        let mut text = String::new();
+        let head = |text: &mut String, name: &str, help: &str| {
+            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+            let _ = writeln!(text, "# HELP nacre_bridge_{name} {help}.");
+            let _ = writeln!(text, "# TYPE nacre_bridge_{name} {kind}");
+        };
+        for (name, help, value) in [
+            ("conflicts", "Items that wait for a decision", stored.conflicts.len()),
+            ("paused_deletions", "Deletions that wait for confirmation", stored.paused_deletions),
+            ("failures", "Items and namespaces that fail", self.failures().count()),
+            ("differing", "Configs and persistent instances that differ", stored.differing),
+            ("stalled", "1 while configs are not compared", stored.waits_for.is_some().into()),
+        ] {
+            head(&mut text, name, help);
+            let _ = writeln!(text, "nacre_bridge_{name} {value}");
+        }
+        for (name, help, values) in [
+            ("up", "1 if the server is reachable", round.answers.map(u64::from)),
+            (
+                "instances",
+                "Ephemeral instances, without copies",
+                round.instances.map(|it| it as u64),
+            ),
+            ("copies_total", "Configs and persistent instances written", stored.copied),
+            ("deletions_total", "Configs and persistent instances deleted", stored.removed),
+        ] {
+            head(&mut text, name, help);
+            for (server, value) in SIDE_NAMES.iter().zip(values) {
+                let _ = writeln!(text, "nacre_bridge_{name}{{server=\"{server}\"}} {value}");
+            }
+        }
+        text
+    }
+}

@@ -1,0 +1,625 @@
+//! Reconciles what the servers store, configs and persistent instances, against their baselines.
+
+mod plan;
+
+use super::access::{self, Reading};
+use super::conflicts::{self, Conflict, ConflictList};
+use super::discovery::{Discovery, PersistentInstances};
+use super::journal::{Digest, Entry, Journal};
+use super::lineage;
+use super::options::{Mode, Options, REPLICAS, SIDE_NAMES, index};
+use crate::http::Fault;
+use crate::item::Item;
+use crate::parallel;
+use crate::side::{Namespace, Side};
+use crate::state::{StateDirectory, StateError, write_record};
+use nacre_reconcile::{Baseline, ClusterId, Observation, Replica};
+use plan::{Evidence, Plan};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::fmt;
+use std::io::{self, Write as _};
+use std::sync::Arc;
+
+/// Items that are read, and held in memory, at a time.
+const BATCH_ITEMS: usize = 64;
+
+const SCAN_EVERY_MS: u64 = 900;
+
+/// Bounds of the backoff between two reads of an item that is not in sync.
+const RETRY_MS_MIN: u64 = 900;
+const RETRY_MS_MAX: u64 = 60_000;
+
+/// The window of [`Options::deletions_max`].
+const DELETION_WINDOW_MS: u64 = 60_000;
+
+/// The deletions that wait for confirmation. A restart must not release them.
+const PAUSED: &str = "paused.json";
+
+/// Why a round could not finish. The next round continues it.
+#[derive(Debug)]
+pub enum RoundError {
+    Server(Fault),
+    State(StateError),
+}
+
+impl fmt::Display for RoundError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Server(fault) => fault.fmt(f),
+            Self::State(error) => error.fmt(f),
+        }
+    }
+}
+
+impl From<Fault> for RoundError {
+    fn from(fault: Fault) -> Self {
+        Self::Server(fault)
+    }
+}
+
+impl From<StateError> for RoundError {
+    fn from(error: StateError) -> Self {
+        Self::State(error)
+    }
+}
+
+/// The state of the stored items, for the status.
+#[derive(Debug, Clone, Default)]
+pub struct Report {
+    pub configs: usize,
+    /// Writes to the old and the new server since the start.
+    pub copied: [u64; 2],
+    pub removed: [u64; 2],
+    /// Items that differ, for any reason.
+    pub differing: usize,
+    /// Items that are equal and have no baseline yet.
+    pub unrecorded: usize,
+    pub conflicts: Vec<Conflict>,
+    pub paused_deletions: usize,
+    pub failures: Vec<String>,
+    /// Changes that the mode, or a dry run, does not copy.
+    pub skipped: Vec<String>,
+    /// Why nothing is compared now.
+    pub waits_for: Option<String>,
+    /// Both addresses lead to the new server.
+    pub is_one_server: bool,
+}
+
+/// Why an item is not in sync.
+enum Cause {
+    Conflict(Conflict),
+    Failure(String),
+    Skipped(String),
+    /// It is read again before anything is decided.
+    Unconfirmed,
+}
+
+struct Problem {
+    cause: Cause,
+    /// The [`conflicts::id`] of the last observation, and when that was first made.
+    seen: Option<(String, u64)>,
+    delay_ms: u64,
+    due_ms: u64,
+}
+
+/// An item as read from the old and the new server.
+struct Observed {
+    item: Item,
+    id: String,
+    readings: [Reading; 2],
+    seen: Observation<Digest>,
+    /// What [`lineage::check`] has found.
+    lineage_conflict: Option<nacre_reconcile::Conflict>,
+}
+
+/// A planned write.
+struct Write {
+    observed: Observed,
+    target: Replica,
+    /// A user has asked for it.
+    is_confirmed: bool,
+}
+
+impl Write {
+    fn is_deletion(&self) -> bool {
+        self.observed.seen.version(self.target.other()).digest.is_none()
+    }
+
+    fn action(&self) -> &'static str {
+        match self.observed.seen.version(self.target).digest {
+            _ if self.is_deletion() => "delete",
+            Some(_) => "update",
+            None => "create",
+        }
+    }
+
+    fn describe(&self) -> String {
+        format!("{} on the {} server", self.action(), SIDE_NAMES[index(self.target)])
+    }
+}
+
+/// The reconciler of both servers.
+pub struct Stored<'a> {
+    sides: [&'a Side; 2],
+    options: &'a Options,
+    directory: &'a StateDirectory,
+    journal: Journal<'a>,
+    discovery: Discovery<'a>,
+    /// The cluster ids that the caches belong to; `None` before the first scan.
+    clusters: Option<[Option<ClusterId>; 2]>,
+    /// Namespaces and persistent instances that an import has copied.
+    imported: BTreeSet<Item>,
+    /// Items to read: those that differ, then those that only need a baseline.
+    queues: [BTreeSet<Item>; 2],
+    problems: BTreeMap<Item, Problem>,
+    /// Persistent instances that matched their baseline on each server since it last started.
+    watched: [HashSet<Item>; 2],
+    paused: BTreeSet<Item>,
+    deleted_ms: VecDeque<u64>,
+    requests: HashMap<String, Replica>,
+    /// What the state directory has.
+    saved: (Option<ConflictList>, BTreeSet<Item>),
+    scan_due_ms: u64,
+    report: Report,
+}
+
+impl<'a> Stored<'a> {
+    /// # Errors
+    /// The state directory is unreadable or damaged.
+    pub fn open(
+        sides: [&'a Side; 2],
+        options: &'a Options,
+        directory: &'a StateDirectory,
+    ) -> Result<Self, StateError> {
+        let paused: BTreeSet<Item> = directory.load(PAUSED)?.unwrap_or_default();
+        Ok(Self {
+            sides,
+            options,
+            directory,
+            journal: Journal::open(directory)?,
+            discovery: Discovery::new(sides, options),
+            clusters: None,
+            imported: BTreeSet::new(),
+            queues: Default::default(),
+            problems: BTreeMap::new(),
+            watched: Default::default(),
+            saved: (None, paused.clone()),
+            paused,
+            deleted_ms: VecDeque::new(),
+            requests: HashMap::new(),
+            scan_due_ms: 0,
+            report: Report::default(),
+        })
+    }
+
+    /// Scans both servers if that is due, and reconciles one batch of items.
+    ///
+    /// # Errors
+    /// A server is unreachable, or the state cannot be written.
+    pub fn round(
+        &mut self,
+        instances: Arc<PersistentInstances>,
+        now_ms: u64,
+    ) -> Result<(), RoundError> {
+        let clusters = self.cluster_ids()?;
+        self.report.is_one_server = clusters[0].is_some() && clusters[0] == clusters[1];
+        if self.report.is_one_server {
+            return Ok(());
+        }
+        if now_ms >= self.scan_due_ms || self.clusters != Some(clusters) {
+            self.scan(clusters, instances, now_ms)?;
+            self.scan_due_ms = now_ms + SCAN_EVERY_MS;
+        }
+        let batch: Vec<Item> = self.queues.iter().flatten().take(BATCH_ITEMS).cloned().collect();
+        if !batch.is_empty() {
+            self.reconcile(batch, clusters, now_ms)?;
+        }
+        Ok(self.save()?)
+    }
+
+    /// Whether items are queued.
+    pub fn has_more(&self) -> bool {
+        !self.report.is_one_server && self.queues.iter().any(|queue| !queue.is_empty())
+    }
+
+    /// Whether an item needs a second observation, or a user's request is not answered yet.
+    pub fn is_waiting(&self) -> bool {
+        self.problems.values().any(|problem| match &problem.cause {
+            Cause::Unconfirmed => problem.delay_ms < RETRY_MS_MAX,
+            Cause::Conflict(conflict) => self.requests.contains_key(&conflict.id),
+            _ => false,
+        })
+    }
+
+    pub fn report(&self) -> Report {
+        let mut report = self.report.clone();
+        report.configs = self.discovery.scanners[1].configs();
+        let queued = self.queues[0].iter().filter(|item| !self.problems.contains_key(item));
+        report.differing = queued.count() + self.problems.len();
+        report.unrecorded = self.queues[1].len();
+        report.paused_deletions = self.paused.len();
+        report.failures.extend(self.discovery.failures.values().cloned());
+        for (item, problem) in &self.problems {
+            match &problem.cause {
+                Cause::Conflict(conflict) => report.conflicts.push(conflict.clone()),
+                Cause::Failure(error) => report.failures.push(format!("{item}: {error}")),
+                Cause::Skipped(write) => report.skipped.push(format!("{item}: {write}")),
+                Cause::Unconfirmed => {}
+            }
+        }
+        report
+    }
+
+    fn cluster_ids(&self) -> Result<[Option<ClusterId>; 2], Fault> {
+        Ok([self.sides[0].cluster_id()?, self.sides[1].cluster_id()?])
+    }
+
+    /// The cluster of new baselines. An older nacre has no id; revisions alone protect it.
+    fn cluster(&self) -> ClusterId {
+        self.clusters.and_then(|ids| ids[1]).unwrap_or(ClusterId(0))
+    }
+
+    fn old_cluster(&self) -> Option<ClusterId> {
+        self.clusters.and_then(|ids| ids[0])
+    }
+
+    fn record(&mut self, item: &Item, baseline: Baseline<Digest>) {
+        self.journal.put(item, Entry { old_cluster: self.old_cluster(), baseline });
+    }
+
+    /// The baseline of an item, if it was recorded for these two servers.
+    fn valid_baseline(&self, item: &Item) -> Option<&Baseline<Digest>> {
+        let entry = self.journal.get(item).filter(|it| it.old_cluster == self.old_cluster())?;
+        Some(&entry.baseline).filter(|it| it.cluster == self.cluster())
+    }
+
+    /// Queues what has changed, what is due again, and what users want resolved.
+    fn scan(
+        &mut self,
+        clusters: [Option<ClusterId>; 2],
+        instances: Arc<PersistentInstances>,
+        now_ms: u64,
+    ) -> Result<(), RoundError> {
+        let is_new = self.clusters != Some(clusters);
+        if is_new {
+            self.discovery = Discovery::new(self.sides, self.options);
+            let imported = Some(self.directory.imported()?).filter(|it| it.clusters == clusters);
+            let items = imported.into_iter().flat_map(|it| it.items);
+            self.imported =
+                items.filter(|it| matches!(it, Item::Instance(..) | Item::Namespace(_))).collect();
+        }
+        self.watch(&instances);
+        let mut changes = self.discovery.scan(instances.clone(), now_ms)?;
+        self.clusters = Some(clusters);
+        if is_new {
+            let syncs_configs = self.options.mode != Mode::InstancesOnly;
+            let is_synced = |item: &&Item| match item {
+                Item::Config(_) => syncs_configs,
+                item => matches!(item, Item::Instance(..)),
+            };
+            changes.listed.extend(self.journal.items().filter(is_synced).cloned());
+            self.paused.retain(|item| is_synced(&item));
+            changes.notified.extend(self.paused.iter().cloned());
+        }
+        // A copy can be lost again between two lists, so a difference counts without a change.
+        let differing = instances.digests.iter().filter(|(_, [old, new])| old != new);
+        let unnoticed = differing.filter(|(item, _)| !self.problems.contains_key(item));
+        changes.listed.extend(unnoticed.map(|(item, _)| item.clone()));
+        for item in changes.listed {
+            let [old, new] = self.discovery.digests(&item);
+            let baseline = self.valid_baseline(&item).filter(|it| it.pending.is_none());
+            if old != new || self.problems.contains_key(&item) {
+                self.queues[0].insert(item);
+            } else if baseline.is_none_or(|baseline| baseline.digest != old) {
+                self.queues[1].insert(item);
+            }
+        }
+        self.queues[0].extend(changes.notified);
+        if let Some(namespaces) = changes.namespaces {
+            self.create_namespaces(&namespaces)?;
+        }
+        self.queue_problems(now_ms)
+    }
+
+    /// Updates [`Self::watched`] from the latest lists.
+    fn watch(&mut self, instances: &PersistentInstances) {
+        for (at, incarnation) in instances.incarnations.into_iter().enumerate() {
+            if incarnation != self.discovery.instances.incarnations[at] {
+                self.watched[at].clear();
+            }
+            for (item, digests) in instances.digests.iter().filter(|_| incarnation.is_some()) {
+                let matches = self.valid_baseline(item).is_some_and(|it| it.digest == digests[at]);
+                if matches && !self.watched[at].contains(item) {
+                    self.watched[at].insert(item.clone());
+                }
+            }
+        }
+    }
+
+    fn queue_problems(&mut self, now_ms: u64) -> Result<(), RoundError> {
+        let before = std::mem::replace(&mut self.requests, conflicts::requests(self.directory)?);
+        for (item, problem) in &self.problems {
+            let is_new = |id: &String| self.requests.get(id) != before.get(id);
+            if now_ms >= problem.due_ms || problem.seen.as_ref().is_some_and(|(id, _)| is_new(id)) {
+                self.queues[0].insert(item.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates a namespace on the other server, unless both have had it, or an import has
+    /// created it for a namespace that was only used.
+    fn create_namespaces(&mut self, created: &[Vec<Namespace>; 2]) -> Result<(), RoundError> {
+        for (from, to) in [(0, 1), (1, 0)] {
+            for namespace in &created[from] {
+                let item = Item::Namespace(namespace.id.clone());
+                if self.valid_baseline(&item).is_some() || self.imported.contains(&item) {
+                    continue;
+                }
+                if !created[to].iter().any(|other| other.id == namespace.id) {
+                    if self.options.dry_run || !self.options.mode.writes_to(REPLICAS[to]) {
+                        continue;
+                    }
+                    if let Err(fault) = self.sides[to].create_namespace(namespace) {
+                        let text = format!("{item} on the {} server: {fault}", SIDE_NAMES[to]);
+                        self.discovery.failures.insert((to, namespace.id.clone()), text);
+                        continue;
+                    }
+                    let _ =
+                        writeln!(io::stdout(), "{item}: create on the {} server", SIDE_NAMES[to]);
+                    self.directory.log_writes(&write_record(
+                        "create",
+                        SIDE_NAMES[to],
+                        &item,
+                        &json!(null),
+                    ))?;
+                }
+                let (cluster, none) = (self.cluster(), None);
+                let baseline = Baseline {
+                    cluster,
+                    digest: None,
+                    local_revision: none,
+                    remote_revision: none,
+                    pending: None,
+                };
+                self.record(&item, baseline);
+            }
+        }
+        Ok(())
+    }
+
+    fn reconcile(
+        &mut self,
+        batch: Vec<Item>,
+        clusters: [Option<ClusterId>; 2],
+        now_ms: u64,
+    ) -> Result<(), RoundError> {
+        let (sides, cluster) = (self.sides, self.cluster());
+        let jobs: Vec<_> = batch.iter().map(|item| (item, self.valid_baseline(item))).collect();
+        let results = parallel::each(&jobs, self.options.jobs, |(item, baseline)| {
+            Observed::read(sides, item, cluster, *baseline)
+        });
+        if self.cluster_ids()? != clusters {
+            return Err(Fault::lost("a server was replaced while it was read").into());
+        }
+        let mut writes = Vec::new();
+        for (item, result) in batch.into_iter().zip(results) {
+            for queue in &mut self.queues {
+                queue.remove(&item);
+            }
+            match result {
+                Ok(observed) => writes.extend(self.decide(observed, now_ms)),
+                Err(fault) => self.postpone(&item, Cause::Failure(fault.to_string()), None, now_ms),
+            }
+        }
+        self.pause_mass_deletion(&mut writes, now_ms);
+        if self.options.dry_run {
+            writes.drain(..).for_each(|write| self.skip(&write, now_ms));
+        }
+        self.write(writes, now_ms)
+    }
+
+    fn decide(&mut self, observed: Observed, now_ms: u64) -> Option<Write> {
+        let Observed { item, id, readings, seen, lineage_conflict } = &observed;
+        for (at, reading) in readings.iter().enumerate() {
+            self.cache(at, item, reading);
+        }
+        let first_seen = self.problems.get(item).and_then(|problem| problem.seen.as_ref());
+        let evidence = Evidence {
+            entry: self.journal.get(item),
+            old_cluster: self.old_cluster(),
+            is_stable: first_seen.is_some_and(|(it, ms)| it == id && now_ms >= ms + RETRY_MS_MIN),
+            is_watched: self.watched.each_ref().map(|it| it.contains(item)),
+            lineage_conflict: *lineage_conflict,
+            is_imported: self.imported.contains(item),
+            is_paused: self.paused.contains(item),
+            request: self.requests.get(id).copied(),
+        };
+        let cause = match plan::plan(item, readings, seen, &evidence, self.options) {
+            Plan::InSync => {
+                let previous = evidence.entry.filter(|it| it.old_cluster == evidence.old_cluster);
+                self.record(item, seen.in_sync(previous.map(|it| &it.baseline)));
+                self.settle(item);
+                return None;
+            }
+            Plan::Write { target, is_confirmed } => {
+                let write = Write { observed, target, is_confirmed };
+                if self.options.mode.writes_to(target) {
+                    return Some(write);
+                }
+                self.skip(&write, now_ms);
+                return None;
+            }
+            Plan::Conflict(reason) => observed.conflict(reason),
+            Plan::ReadAgain => Cause::Unconfirmed,
+        };
+        self.postpone(item, cause, Some(id), now_ms);
+        None
+    }
+
+    fn cache(&mut self, at: usize, item: &Item, reading: &Reading) {
+        if let Item::Config(name) = item {
+            self.discovery.scanners[at].update(name, reading.version.digest.map(|it| it.0));
+        }
+    }
+
+    fn settle(&mut self, item: &Item) {
+        self.problems.remove(item);
+        self.paused.remove(item);
+        for (watched, incarnation) in
+            self.watched.iter_mut().zip(self.discovery.instances.incarnations)
+        {
+            if matches!(item, Item::Instance(..)) && incarnation.is_some() {
+                watched.insert(item.clone());
+            }
+        }
+    }
+
+    fn skip(&mut self, write: &Write, now_ms: u64) {
+        let Observed { item, id, .. } = &write.observed;
+        self.paused.remove(item);
+        self.postpone(item, Cause::Skipped(write.describe()), Some(id), now_ms);
+    }
+
+    /// Records why an item is not in sync, and when to read it again.
+    fn postpone(&mut self, item: &Item, cause: Cause, id: Option<&String>, now_ms: u64) {
+        let before = self.problems.remove(item);
+        let (mut seen, mut delay_ms) = before.map_or((None, 0), |it| (it.seen, it.delay_ms));
+        if id.is_some_and(|id| seen.as_ref().is_none_or(|(last, _)| last != id)) {
+            (seen, delay_ms) = (id.map(|id| (id.clone(), now_ms)), 0);
+        }
+        delay_ms = (2 * delay_ms).clamp(RETRY_MS_MIN, RETRY_MS_MAX);
+        let problem = Problem { cause, seen, delay_ms, due_ms: now_ms + delay_ms };
+        self.problems.insert(item.clone(), problem);
+    }
+
+    /// Turns unconfirmed deletions into conflicts if there are too many, or others wait already.
+    fn pause_mass_deletion(&mut self, writes: &mut Vec<Write>, now_ms: u64) {
+        self.deleted_ms.retain(|ms| now_ms < ms + DELETION_WINDOW_MS);
+        let is_counted = |write: &Write| write.is_deletion() && !write.is_confirmed;
+        let count = writes.iter().filter(|write| is_counted(write)).count();
+        if self.paused.is_empty() && self.deleted_ms.len() + count <= self.options.deletions_max {
+            self.deleted_ms.extend(std::iter::repeat_n(now_ms, count));
+            return;
+        }
+        for Write { observed, .. } in writes.extract_if(.., |write| is_counted(write)) {
+            let cause = observed.conflict(plan::MASS_DELETION.to_owned());
+            self.postpone(&observed.item, cause, Some(&observed.id), now_ms);
+            self.paused.insert(observed.item);
+        }
+    }
+
+    fn write(&mut self, writes: Vec<Write>, now_ms: u64) -> Result<(), RoundError> {
+        if writes.is_empty() {
+            return Ok(());
+        }
+        let mut records = String::new();
+        for write @ Write { observed, target, .. } in &writes {
+            let Observed { item, id, readings, seen, .. } = observed;
+            // Until the write is done the item must stay due, also if the state cannot be saved.
+            self.postpone(item, Cause::Unconfirmed, Some(id), now_ms);
+            let (at, action) = (index(*target), write.action());
+            records += &write_record(action, SIDE_NAMES[at], item, &json!(readings[at].content));
+            if let Some(pending) = seen.before_write(self.valid_baseline(item), *target) {
+                self.record(item, pending);
+            }
+        }
+        self.directory.log_writes(&records)?;
+        self.journal.commit()?;
+        let sides = self.sides;
+        let results = parallel::each(&writes, self.options.jobs, |write| {
+            let (Observed { item, readings, .. }, to) = (&write.observed, index(write.target));
+            access::write([sides[1 - to], sides[to]], item, &readings[1 - to], &readings[to])?;
+            Ok::<_, Fault>(access::read(sides[to], item).ok())
+        });
+        for (write, result) in writes.iter().zip(results) {
+            let Observed { item, id, .. } = &write.observed;
+            match result {
+                Ok(read_back) => self.written(write, read_back.as_ref()),
+                Err(fault) => {
+                    let cause = Cause::Failure(format!("{}: {fault}", write.describe()));
+                    self.postpone(item, cause, Some(id), now_ms);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Records an acknowledged write.
+    fn written(&mut self, write: &Write, read_back: Option<&Reading>) {
+        let (Observed { item, seen, .. }, at) = (&write.observed, index(write.target));
+        // A closed pipe must not stop the bridge.
+        let _ = writeln!(io::stdout(), "{item}: {}", write.describe());
+        let counts =
+            if write.is_deletion() { &mut self.report.removed } else { &mut self.report.copied };
+        counts[at] += 1;
+        let source = seen.version(write.target.other());
+        if let Some(reading) = read_back.filter(|it| it.version.digest == source.digest) {
+            self.record(item, seen.after_write(write.target, reading.version.revision));
+            self.cache(at, item, reading);
+            self.settle(item);
+        } else if let replaced @ Some(_) = seen.version(write.target).revision {
+            // A stale read still has the replaced revision; a user's next change has a higher one.
+            // An instance has no revision to tell them apart, so its write stays pending.
+            self.record(item, seen.after_write(write.target, replaced));
+        }
+    }
+
+    /// Makes the state durable, and removes the requests that are done or outdated.
+    fn save(&mut self) -> Result<(), StateError> {
+        if self.options.dry_run {
+            return Ok(());
+        }
+        self.journal.commit()?;
+        if self.saved.1 != self.paused {
+            self.directory.save(PAUSED, &self.paused)?;
+            self.saved.1.clone_from(&self.paused);
+        }
+        if !self.queues[0].is_empty() && self.saved.0.is_none() {
+            return Ok(());
+        }
+        let list = ConflictList { mode: self.options.mode, conflicts: self.report().conflicts };
+        if self.saved.0.as_ref() != Some(&list) {
+            list.save(self.directory)?;
+            self.saved.0 = Some(list);
+        }
+        let open = self.problems.values().filter(|it| !matches!(it.cause, Cause::Skipped(_)));
+        let ids: HashSet<_> = open.filter_map(|it| Some(&it.seen.as_ref()?.0)).collect();
+        for (id, keep) in self.requests.extract_if(|id, _| !ids.contains(id)) {
+            conflicts::remove_request(self.directory, &id, keep)?;
+        }
+        Ok(())
+    }
+}
+
+impl Observed {
+    /// Reads an item from both servers. `baseline` is its valid baseline.
+    fn read(
+        sides: [&Side; 2],
+        item: &Item,
+        cluster: ClusterId,
+        baseline: Option<&Baseline<Digest>>,
+    ) -> Result<Self, Fault> {
+        let readings = [access::read(sides[0], item)?, access::read(sides[1], item)?];
+        let [remote, local] = readings.each_ref().map(|it| it.version.clone());
+        let seen = Observation { cluster, local, remote };
+        let lineage_conflict = match (item, baseline) {
+            (Item::Config(name), Some(baseline)) => lineage::check(sides, name, baseline, &seen)?,
+            _ => None,
+        };
+        let id = conflicts::id(item, &seen);
+        Ok(Self { item: item.clone(), id, readings, seen, lineage_conflict })
+    }
+
+    fn conflict(&self, reason: String) -> Cause {
+        let (old, new) = (self.seen.remote.digest, self.seen.local.digest);
+        Cause::Conflict(Conflict {
+            id: self.id.clone(),
+            item: self.item.to_string(),
+            reason,
+            old,
+            new,
+        })
+    }
+}

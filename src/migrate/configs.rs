@@ -1,0 +1,505 @@
+//! Configs of one side: lists, contents, gray releases, former versions; and publishing.
+
+use super::http::{Fault, Method, Pair};
+use super::side::{Generation, PUBLIC, Paths, Side, rows, text};
+use nacre_node::hooks::encryption;
+use nacre_shards::config::md5::Md5;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// Configs on one page of a list. A page that is too large for one answer is asked for in halves.
+pub const PAGE_ROWS: usize = 200;
+
+const LIST: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/list" };
+const ONE: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config" };
+const BETA: Paths<'_> = Paths { first: "/v1/cs/configs", third: "/v3/admin/cs/config/beta" };
+const HISTORY: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history/list" };
+const FORMER: Paths<'_> = Paths { first: "/v1/cs/history", third: "/v3/admin/cs/history" };
+
+/// The publisher of the former versions that an import replays. A config whose current version has
+/// it is incomplete: the next import continues it, and the bridge never copies it.
+pub const REPLAY_USER: &str = "nacre-import-history";
+
+/// The namespace pattern that lists the configs of all namespaces.
+const ALL_NAMESPACES: &str = "*";
+
+/// The `casMd5` for creating a config. No content has it, and servers ignore it if there is none.
+const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
+
+/// History rows searched for the newest change of the formal config; gray releases have rows too.
+const REVISION_ROWS: usize = 50;
+
+/// History rows listed to find the first changes after a revision; Nacos returns no more.
+const LINEAGE_ROWS: usize = 500;
+
+/// The first changes after a revision whose content is read, with one request each.
+const LINEAGE_READS_MAX: usize = 20;
+
+/// The name of a config.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Name {
+    pub namespace: String,
+    pub group: String,
+    pub data_id: String,
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.namespace, self.group, self.data_id)
+    }
+}
+
+/// One row of a list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Row {
+    pub name: Name,
+    /// The row's id in the server's store; empty for a file.
+    pub id: String,
+    /// Of the stored form.
+    pub md5: Md5,
+    /// `None` if the list does not tell it, as that of 1.x.
+    pub kind: Option<String>,
+}
+
+/// A config, or a gray release of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Config {
+    /// From a server: as stored, so encrypted if it has a data key. From a file: plain text.
+    pub content: String,
+    pub kind: String,
+    pub app_name: String,
+    pub tags: String,
+    pub description: String,
+    pub usage: String,
+    pub effect: String,
+    pub schema: String,
+    pub encrypted_data_key: String,
+    /// Who published it.
+    pub user: String,
+    /// The md5 column, which a conditional write must name; it is stale after an SQL edit. `None`
+    /// for a config from a file.
+    #[serde(skip)]
+    pub server_md5: Option<Md5>,
+}
+
+impl Config {
+    /// Fails if the server has decrypted the content and its stored form cannot be restored.
+    fn from_response(name: &Name, value: &Value) -> Result<Self, Fault> {
+        let (mut content, key) = (text(value, &["content"]), text(value, &["encryptedDataKey"]));
+        let returned = Md5::of(&content);
+        let stored = value["md5"].as_str().and_then(Md5::parse).unwrap_or(returned);
+        if may_be_encrypted(name) && !key.trim().is_empty() && stored != returned {
+            let encrypted = encryption::encrypt_with_key(&key, &content);
+            content = encrypted.filter(|it| Md5::of(it) == stored).ok_or_else(|| {
+                Fault::rejected("encrypted by a plugin other than AES; publish it again by hand")
+            })?;
+        }
+        Ok(Self {
+            content,
+            kind: kind(&text(value, &["type"])).to_owned(),
+            app_name: text(value, &["appName"]),
+            tags: text(value, &["configTags"]),
+            description: text(value, &["desc"]),
+            usage: text(value, &["use"]),
+            effect: text(value, &["effect"]),
+            schema: text(value, &["schema"]),
+            encrypted_data_key: key,
+            user: text(value, &["createUser", "srcUser"]),
+            server_md5: Some(stored),
+        })
+    }
+
+    pub fn md5(&self) -> Md5 {
+        Md5::of(&self.content)
+    }
+
+    /// The content as an HTTP client reads it.
+    pub fn plain_text(&self, name: &Name) -> String {
+        let content = self.content.as_str().into();
+        encryption::decrypted(&name.data_id, &self.encrypted_data_key, content).into_owned()
+    }
+}
+
+fn may_be_encrypted(name: &Name) -> bool {
+    name.data_id.starts_with("cipher-")
+}
+
+pub fn hex(md5: Md5) -> String {
+    String::from_utf8_lossy(&md5.hex()).into_owned()
+}
+
+/// Servers return ids as strings or as numbers.
+fn id(row: &Value) -> String {
+    row["id"].as_str().map_or_else(|| row["id"].to_string(), str::to_owned)
+}
+
+/// Types of configs.
+pub const KINDS: [&str; 8] = [TEXT, "json", "xml", "yaml", "html", "properties", "toml", "unset"];
+const TEXT: &str = "text";
+
+/// The type of a config as both sides store it; `text` is that of the others.
+fn kind(given: &str) -> &'static str {
+    KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(given.trim())).unwrap_or(TEXT)
+}
+
+/// The newest history row of a formal config.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Revision {
+    /// The row's id, which increases with every change on the server; 0 if there is no row.
+    pub number: u64,
+    pub is_deletion: bool,
+}
+
+impl Side {
+    /// Calls `page` with the configs of a namespace, page after page, and how many there are.
+    ///
+    /// # Errors
+    /// The server does not answer, or `page` has an error.
+    pub fn each_config<E: From<Fault>>(
+        &self,
+        namespace: &str,
+        page: &mut dyn FnMut(Vec<Row>, u64) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let (mut from, mut size) = (0, PAGE_ROWS);
+        loop {
+            let (rows, total) = match self.config_page(namespace, from / size + 1, size) {
+                Err(fault) if fault.is_too_large() && size > 1 => {
+                    // The smaller pages begin where the larger one did.
+                    size = if size % 2 == 0 { size / 2 } else { 1 };
+                    continue;
+                }
+                page => page?,
+            };
+            let found = rows.len();
+            if found > 0 {
+                page(rows, total)?;
+            }
+            from += size;
+            if from % PAGE_ROWS == 0 {
+                size = PAGE_ROWS;
+            }
+            if found == 0 || from as u64 >= total {
+                return Ok(());
+            }
+        }
+    }
+
+    /// One page of configs, and how many there are in the namespace.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn config_page(
+        &self,
+        namespace: &str,
+        number: usize,
+        size: usize,
+    ) -> Result<(Vec<Row>, u64), Fault> {
+        let (number, size) = (number.to_string(), size.to_string());
+        let pairs = [
+            ("search", "blur"),
+            ("dataId", ""),
+            self.group(""),
+            self.tenant(namespace),
+            ("pageNo", &*number),
+            ("pageSize", &*size),
+        ];
+        let page = self.get(LIST, &pairs)?;
+        let total = page["totalCount"].as_u64().unwrap_or(0);
+        let mut found = Vec::new();
+        for value in rows(&page, &["pageItems"]) {
+            let listed = text(value, &["namespaceId", "tenant"]);
+            let name = Name {
+                namespace: match listed.is_empty() {
+                    _ if namespace != ALL_NAMESPACES => namespace.to_owned(),
+                    true => PUBLIC.to_owned(),
+                    false => listed,
+                },
+                group: text(value, &["groupName", "group"]),
+                data_id: text(value, &["dataId"]),
+            };
+            // 1.x and 2.x list the content, decrypted, and no md5. Without a usable one of both, a
+            // row costs a request.
+            let content = value["content"].as_str().filter(|_| !may_be_encrypted(&name));
+            let md5 = match content.map(Md5::of).or(value["md5"].as_str().and_then(Md5::parse)) {
+                Some(md5) => md5,
+                None => self.stored_md5(&name)?,
+            };
+            let kind = value["type"].as_str().map(|given| kind(given).to_owned());
+            found.push(Row { name, id: id(value), md5, kind });
+        }
+        Ok((found, total))
+    }
+
+    /// A config that cannot be read gets the md5 of no content, so that it differs from the other
+    /// side and its error is reported for it alone.
+    fn stored_md5(&self, name: &Name) -> Result<Md5, Fault> {
+        match self.config(name) {
+            Err(fault) if fault.may_pass() => Err(fault),
+            config => Ok(config.ok().flatten().unwrap_or_default().md5()),
+        }
+    }
+
+    /// The namespaces that have configs, including those that were never created. Empty if the
+    /// server does not search across namespaces; only the blur search of 1.x and 2.x does.
+    ///
+    /// # Errors
+    /// The server is unreachable.
+    pub fn config_namespaces(&self) -> Result<BTreeSet<String>, Fault> {
+        let mut found = BTreeSet::new();
+        if self.generation == Generation::Third {
+            return Ok(found);
+        }
+        let listed = self.each_config(ALL_NAMESPACES, &mut |rows, _| {
+            found.extend(rows.into_iter().map(|row| row.name.namespace));
+            Ok::<(), Fault>(())
+        });
+        match listed {
+            Err(fault) if fault.may_pass() => Err(fault),
+            _ => Ok(found),
+        }
+    }
+
+    /// The number of configs that Nacos 1.x or 2.x stores under the literal tenant `public`, which
+    /// is not its default namespace.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn literal_public_configs(&self) -> Result<u64, Fault> {
+        let names = [("dataId", ""), ("group", ""), ("tenant", PUBLIC)];
+        let first = [("search", "blur"), ("pageNo", "1"), ("pageSize", "1")];
+        let page = self.get(LIST, &[names, first].concat())?;
+        let is_literal = rows(&page, &["pageItems"]).iter().any(|row| row["tenant"] == PUBLIC);
+        Ok(page["totalCount"].as_u64().filter(|_| is_literal).unwrap_or(0))
+    }
+
+    fn named<'a>(&self, name: &'a Name) -> [Pair<'a>; 3] {
+        [("dataId", &*name.data_id), self.group(&name.group), self.tenant(&name.namespace)]
+    }
+
+    /// A config with everything that belongs to it; `None` if there is none.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn config(&self, name: &Name) -> Result<Option<Config>, Fault> {
+        self.detail(name)?.map(|value| Config::from_response(name, &value)).transpose()
+    }
+
+    /// The id of a config's row in the server's store.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn config_id(&self, name: &Name) -> Result<Option<String>, Fault> {
+        Ok(self.detail(name)?.as_ref().map(id))
+    }
+
+    fn detail(&self, name: &Name) -> Result<Option<Value>, Fault> {
+        let mut pairs = self.named(name).to_vec();
+        if self.generation == Generation::First {
+            pairs.push(("show", "all"));
+        }
+        found(self.get(ONE, &pairs))
+    }
+
+    /// The release of a config for some addresses, and these.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn beta(&self, name: &Name) -> Result<Option<(Config, String)>, Fault> {
+        let mut pairs = self.named(name).to_vec();
+        if self.generation == Generation::First {
+            pairs.push(("beta", "true"));
+        }
+        let Some(value) = found(self.get(BETA, &pairs))? else { return Ok(None) };
+        let rule: Value = serde_json::from_str(&text(&value, &["grayRule"])).unwrap_or_default();
+        let addresses = rule["expr"].as_str().map(str::to_owned);
+        let addresses = addresses.unwrap_or_else(|| text(&value, &["betaIps"]));
+        if addresses.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some((Config::from_response(name, &value)?, addresses)))
+    }
+
+    /// Stops the beta release of a config.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn stop_beta(&self, name: &Name) -> Result<(), Fault> {
+        let mut pairs = self.named(name).to_vec();
+        if self.generation == Generation::First {
+            pairs.push(("beta", "true"));
+        }
+        self.http.json(Method::Delete, BETA.of(self.generation), &pairs, &[]).map(drop)
+    }
+
+    /// Publishes a config, or with `beta` a release for these addresses, on the condition that the
+    /// server's md5 is `replaces`, or that it has no such config. Nacos before 2.3 ignores the
+    /// condition. Without `user` the server records the one that is logged in.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`]; the server refuses it.
+    pub fn publish(
+        &self,
+        name: &Name,
+        config: &Config,
+        replaces: Option<Md5>,
+        beta: Option<&str>,
+    ) -> Result<(), Fault> {
+        let (tags, user) = match self.generation {
+            Generation::First => ("config_tags", "src_user"),
+            Generation::Third => ("configTags", "srcUser"),
+        };
+        let mut pairs = self.named(name).to_vec();
+        pairs.push(("content", &config.content));
+        for (key, value) in [
+            ("type", &config.kind),
+            ("appName", &config.app_name),
+            (tags, &config.tags),
+            ("desc", &config.description),
+            ("use", &config.usage),
+            ("effect", &config.effect),
+            ("schema", &config.schema),
+            ("encryptedDataKey", &config.encrypted_data_key),
+            (user, &config.user),
+        ] {
+            if !value.is_empty() {
+                pairs.push((key, value));
+            }
+        }
+        let condition = replaces.map_or_else(|| NO_CONTENT_MD5.to_owned(), hex);
+        let mut headers = vec![("casMd5", condition.as_str())];
+        headers.extend(beta.map(|addresses| ("betaIps", addresses)));
+        if config.server_md5.is_some() {
+            headers.push(("nacre-verbatim", "true"));
+        }
+        match self.http.json(Method::Post, ONE.of(self.generation), &pairs, &headers)? {
+            Value::Bool(false) => Err(Fault::rejected("the server refuses the content")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes a config.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn remove_config(&self, name: &Name) -> Result<(), Fault> {
+        let path = ONE.of(self.generation);
+        self.http.json(Method::Delete, path, &self.named(name), &[]).map(drop)
+    }
+
+    fn history(&self, name: &Name, rows: usize) -> Result<Value, Fault> {
+        let size = rows.to_string();
+        let mut pairs = self.named(name).to_vec();
+        pairs.extend([("search", "accurate"), ("pageNo", "1"), ("pageSize", &*size)]);
+        self.get(HISTORY, &pairs)
+    }
+
+    /// The newest history row of a formal config.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn revision(&self, name: &Name) -> Result<Revision, Fault> {
+        let page = self.history(name, REVISION_ROWS)?;
+        let newest = rows(&page, &["pageItems"]).iter().find(|row| row["publishType"] != "gray");
+        Ok(newest.map_or_else(Revision::default, |row| Revision {
+            number: id(row).parse().unwrap_or(0),
+            is_deletion: text(row, &["opType"]).trim() == "D",
+        }))
+    }
+
+    /// Whether one of the first history rows after the revision `since` has this content.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn has_held(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, Fault> {
+        let page = self.history(name, LINEAGE_ROWS)?;
+        let formal = rows(&page, &["pageItems"]).iter().filter(|row| row["publishType"] != "gray");
+        let later = formal.rev().map(id).filter(|id| id.parse().is_ok_and(|id: u64| id > since));
+        for id in later.take(LINEAGE_READS_MAX) {
+            let Some(row) = self.history_row(name, &id)? else { continue };
+            // The content may be decrypted, and the md5 column is outdated after an SQL edit.
+            let stored = row["md5"].as_str().and_then(Md5::parse);
+            if stored == Some(md5) || Md5::of(&text(&row, &["content"])) == md5 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn history_row(&self, name: &Name, id: &str) -> Result<Option<Value>, Fault> {
+        let mut pairs = self.named(name).to_vec();
+        pairs.push(("nid", id));
+        found(self.get(FORMER, &pairs))
+    }
+
+    /// Up to `most` contents that a config had before, oldest first.
+    ///
+    /// # Errors
+    /// See [`super::http::Http::json`].
+    pub fn former(&self, name: &Name, most: usize) -> Result<Vec<Config>, Fault> {
+        let page = self.history(name, most)?;
+        let mut former = Vec::new();
+        for row in rows(&page, &["pageItems"]).iter().rev() {
+            // The entry of an insert has the new content, that of a change the replaced one.
+            let operation = text(row, &["opType"]);
+            if operation.trim() == "I" || text(row, &["publishType"]) == "gray" {
+                continue;
+            }
+            let Some(value) = self.history_row(name, &id(row))? else { continue };
+            let extended: Value =
+                serde_json::from_str(&text(&value, &["extInfo"])).unwrap_or_default();
+            // A version whose stored form cannot be restored is left out of the copied history.
+            let Ok(mut config) = Config::from_response(name, &value) else { continue };
+            config.kind = kind(&text(&extended, &["type"])).to_owned();
+            REPLAY_USER.clone_into(&mut config.user);
+            if !config.content.trim().is_empty() {
+                former.push(config);
+            }
+        }
+        Ok(former)
+    }
+}
+
+/// What was asked for, unless there is none.
+fn found(answered: Result<Value, Fault>) -> Result<Option<Value>, Fault> {
+    match answered {
+        Ok(Value::Null) => Ok(None),
+        Err(fault) if fault.is_absent() => Ok(None),
+        answered => answered.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn read(data_id: &str, value: &Value) -> Result<Config, Fault> {
+        let name = Name { namespace: PUBLIC.into(), group: "G".into(), data_id: data_id.into() };
+        Config::from_response(&name, value)
+    }
+
+    #[test]
+    fn both_generations_describe_the_same_config() {
+        let first = json!({"content": "a: 1", "type": "yaml", "configTags": "x,y", "desc": null,
+            "appName": "shop", "createUser": "nacos"});
+        let config = read("a", &first).unwrap();
+        assert_eq!(config.tags, "x,y");
+        assert_eq!((config.description.as_str(), config.user.as_str()), ("", "nacos"));
+        assert_eq!(read("a", &json!({"content": "x", "type": null})).unwrap().kind, "text");
+        assert_eq!(read("a", &json!({"content": "x", "type": "YAML"})).unwrap().kind, "yaml");
+    }
+
+    #[test]
+    fn decrypted_content_gets_its_stored_form_back_or_is_rejected() {
+        let stored = encryption::encrypt("cipher-aes-a", "secret", None).unwrap();
+        let md5 = hex(Md5::of(&stored.content));
+        for content in ["secret", &stored.content] {
+            let value = json!({"content": content, "md5": md5, "encryptedDataKey": stored.key});
+            assert_eq!(read("cipher-aes-a", &value).unwrap().content, stored.content);
+        }
+        let other = json!({"content": "secret", "md5": md5, "encryptedDataKey": "wrapped"});
+        assert!(!read("cipher-kms-a", &other).unwrap_err().may_pass());
+    }
+}

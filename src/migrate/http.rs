@@ -1,0 +1,406 @@
+//! HTTP to one server of either side: connections that stay open, one login, limits.
+
+use super::resolver::PinnedResolver;
+use arc_swap::ArcSwapOption;
+use nacre_runtime::clock::Epoch;
+use rustls::crypto::ring;
+use serde_json::Value;
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use ureq::http::Response;
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::unversioned::transport::DefaultConnector;
+use ureq::{Agent, Body};
+
+/// Bytes of one answer. A larger page of configs is asked for in smaller parts.
+pub const ANSWER_BYTES_MAX: u64 = 96 * 1024 * 1024;
+
+/// Time to connect.
+const CONNECT_WITHIN: Duration = Duration::from_secs(3);
+
+/// Milliseconds between two logins, so that a missing right does not become a flood of them.
+const LOGIN_EVERY_MS: u64 = 2_000;
+
+/// The [`Fault::status`] of a permanent error that no server has reported.
+const LOCAL_ERROR: u16 = 1;
+
+/// A parameter of a request.
+pub type Pair<'a> = (&'a str, &'a str);
+
+/// How to log in.
+#[derive(Clone, Default)]
+pub enum Login {
+    #[default]
+    None,
+    Token(String),
+    Password {
+        user: String,
+        password: String,
+    },
+}
+
+/// Why a request had no useful answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fault {
+    /// HTTP status; 0 if there was no answer.
+    pub status: u16,
+    /// The code in the body of a newer Nacos; 0 if there is none.
+    pub code: i64,
+    pub text: String,
+}
+
+impl Fault {
+    pub fn lost(text: impl Into<String>) -> Self {
+        Self { status: 0, code: 0, text: text.into() }
+    }
+
+    /// An error that a retry of the same request does not fix.
+    pub fn rejected(text: impl Into<String>) -> Self {
+        Self { status: LOCAL_ERROR, code: 0, text: text.into() }
+    }
+
+    /// The server was not reached, or is starting or too busy: the same may work later.
+    pub fn may_pass(&self) -> bool {
+        matches!(self.status, 0 | 429 | 502..=504)
+    }
+
+    /// There is no such thing (20004, 22001, 21008 are codes of `Result`).
+    pub fn is_absent(&self) -> bool {
+        self.status == 404 || matches!(self.code, 20_004 | 21_008 | 22_001)
+    }
+
+    /// The server has no such path, or has turned it off.
+    pub fn is_no_path(&self) -> bool {
+        matches!(self.status, 404 | 405 | 410 | 500 | 501)
+    }
+
+    /// The page would be larger than [`ANSWER_BYTES_MAX`], or than the server sends.
+    pub fn is_too_large(&self) -> bool {
+        self.text.contains("too large")
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.status {
+            0 | LOCAL_ERROR => f.write_str(&self.text),
+            status => write!(f, "HTTP {status}: {}", self.text),
+        }
+    }
+}
+
+/// Limits of a client.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// Connections that stay open while they are not used.
+    pub connections: usize,
+    /// Time for a request and its answer.
+    pub within: Duration,
+}
+
+/// One server, by its base address.
+pub struct Http {
+    agent: Agent,
+    /// Without a slash at the end.
+    base: String,
+    login: Login,
+    token: ArcSwapOption<String>,
+    clock: Epoch,
+    /// When the last login was, in ms since the start; 0 if there was none.
+    logged_in_ms: AtomicU64,
+    /// When to log in again, so that the token does not expire; in ms since the start.
+    renew_ms: AtomicU64,
+    resolver: PinnedResolver,
+    /// Where to log in; the first login finds out.
+    door: OnceLock<&'static str>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Method {
+    Get,
+    Post,
+    Put,
+    Delete,
+}
+
+impl Http {
+    /// Prepares connections; none is made yet.
+    pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
+        let Limits { connections, within } = limits;
+        let base = base(address);
+        let mut config = Agent::config_builder()
+            .http_status_as_error(false)
+            .timeout_connect(Some(CONNECT_WITHIN))
+            .timeout_global(Some(within))
+            .max_idle_connections(connections)
+            .max_idle_connections_per_host(connections)
+            .max_redirects(0)
+            // The versions of Nacos tell by this whom they may push datagrams to: not to us.
+            .user_agent("nacre-moving");
+        if base.starts_with("https:") {
+            let found = rustls_native_certs::load_native_certs().certs;
+            let roots = found.iter().map(|one| Certificate::from_der(one).to_owned());
+            let roots: Vec<_> = roots.collect();
+            let tls = TlsConfig::builder()
+                .root_certs(RootCerts::new_with_certs(&roots))
+                .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()));
+            config = config.tls_config(tls.build());
+        }
+        let token = match &login {
+            Login::Token(token) => Some(Arc::new(token.clone())),
+            _ => None,
+        };
+        let resolver = PinnedResolver::new(&base);
+        Self {
+            agent: Agent::with_parts(config.build(), DefaultConnector::default(), resolver.clone()),
+            resolver,
+            renew_ms: AtomicU64::new(u64::MAX),
+            base,
+            login,
+            token: ArcSwapOption::new(token),
+            clock,
+            logged_in_ms: AtomicU64::new(0),
+            door: OnceLock::new(),
+        }
+    }
+
+    /// The address that it was made for, as it is used.
+    pub fn base(&self) -> &str {
+        &self.base
+    }
+
+    pub fn resolver(&self) -> &PinnedResolver {
+        &self.resolver
+    }
+
+    /// Sends a GET request with the token of `other`. `None` if `other` has no token.
+    pub fn get_with_token_of(
+        &self,
+        other: &Self,
+        path: &str,
+        pairs: &[Pair<'_>],
+    ) -> Option<Result<Vec<u8>, Fault>> {
+        let token = other.token.load_full()?;
+        Some(self.once(Method::Get, path, pairs, &[], Some(&token)))
+    }
+
+    /// Sends a request and returns the body of an answer with status 200.
+    ///
+    /// # Errors
+    /// No answer, or another status.
+    pub fn text(
+        &self,
+        method: Method,
+        path: &str,
+        pairs: &[Pair<'_>],
+        headers: &[Pair<'_>],
+    ) -> Result<Vec<u8>, Fault> {
+        if self.clock.elapsed_ms() >= self.renew_ms.load(Ordering::Relaxed) {
+            self.log_in_again();
+        }
+        let token = self.token.load_full();
+        let answered = self.once(method, path, pairs, headers, token.as_deref());
+        if !answered.as_ref().is_err_and(|fault| matches!(fault.status, 401 | 403)) {
+            return answered;
+        }
+        // Another thread may have logged in meanwhile.
+        if *self.token.load() == token {
+            self.log_in_again();
+        }
+        match self.token.load_full() {
+            same if same == token => answered,
+            renewed => self.once(method, path, pairs, headers, renewed.as_deref()),
+        }
+    }
+
+    /// The JSON of an answer, without the envelope that most paths have around it.
+    ///
+    /// # Errors
+    /// As [`Http::text`]; the envelope has the code of an error; it is no JSON.
+    pub fn json(
+        &self,
+        method: Method,
+        path: &str,
+        pairs: &[Pair<'_>],
+        headers: &[Pair<'_>],
+    ) -> Result<Value, Fault> {
+        let text = self.text(method, path, pairs, headers)?;
+        if text.iter().all(u8::is_ascii_whitespace) {
+            return Ok(Value::Null);
+        }
+        let value = serde_json::from_slice(&text).map_err(|error| {
+            Fault::lost(format!("{}{path} does not answer as Nacos does: {error}", self.base))
+        })?;
+        opened(value)
+    }
+
+    fn once(
+        &self,
+        method: Method,
+        path: &str,
+        pairs: &[Pair<'_>],
+        headers: &[Pair<'_>],
+        token: Option<&String>,
+    ) -> Result<Vec<u8>, Fault> {
+        let address = format!("{}{path}", self.base);
+        let token = token.map(|token| format!("Bearer {token}"));
+        let authorized = token.as_deref().map(|token| ("Authorization", token));
+        let headers = headers.iter().copied().chain(authorized);
+        let sent = match method {
+            Method::Post => {
+                let request = headers.fold(self.agent.post(&address), |r, (k, v)| r.header(k, v));
+                request.send_form(pairs.iter().copied())
+            }
+            // Nacos reads no form of these.
+            Method::Put => {
+                let request = headers.fold(self.agent.put(&address), |r, (k, v)| r.header(k, v));
+                request.query_pairs(pairs.iter().copied()).send_empty()
+            }
+            Method::Get | Method::Delete => {
+                let request = match method {
+                    Method::Get => self.agent.get(&address),
+                    _ => self.agent.delete(&address),
+                };
+                let request = headers.fold(request, |r, (k, v)| r.header(k, v));
+                request.query_pairs(pairs.iter().copied()).call()
+            }
+        };
+        let response = sent.map_err(|error| Fault::lost(format!("{}: {error}", self.base)))?;
+        self.body(response)
+    }
+
+    fn body(&self, response: Response<Body>) -> Result<Vec<u8>, Fault> {
+        let status = response.status().as_u16();
+        let body = response.into_body().into_with_config().limit(ANSWER_BYTES_MAX).read_to_vec();
+        let body = body.map_err(|error| match error {
+            ureq::Error::BodyExceedsLimit(_) => Fault::lost("the answer is too large"),
+            error => Fault::lost(format!("{}: {error}", self.base)),
+        })?;
+        if status == 200 {
+            return Ok(body);
+        }
+        Err(refused(status, &body))
+    }
+
+    /// Logs in with the password, if there is one, from now on at `path`.
+    ///
+    /// # Errors
+    /// The server refuses it.
+    pub fn log_in_at(&self, path: &'static str) -> Result<(), Fault> {
+        self.log_in(self.door.get_or_init(|| path))
+    }
+
+    fn log_in(&self, path: &str) -> Result<(), Fault> {
+        let Login::Password { user, password } = &self.login else { return Ok(()) };
+        self.logged_in_ms.store(self.clock.elapsed_ms().max(1), Ordering::Relaxed);
+        let pairs = [("username", user.as_str()), ("password", password.as_str())];
+        // Without the token: a server checks it instead of the password, also if it has expired.
+        let answered = self.once(Method::Post, path, &pairs, &[], None);
+        let text = answered.map_err(|fault| match fault.status {
+            0 => fault,
+            _ => Fault { text: format!("login of {user}: {}", fault.text), ..fault },
+        })?;
+        let answer: Value = serde_json::from_slice(&text).unwrap_or_default();
+        // 3.x has an envelope in some versions.
+        let token = answer["accessToken"].as_str().or(answer["data"]["accessToken"].as_str());
+        let token = token.ok_or_else(|| Fault::lost(format!("login of {user}: no token")))?;
+        self.token.store(Some(Arc::new(token.to_owned())));
+        let ttl_s = answer["tokenTtl"].as_u64().or(answer["data"]["tokenTtl"].as_u64());
+        let half_ttl_ms = ttl_s.map_or(u64::MAX, |ttl_s| ttl_s.saturating_mul(500));
+        self.renew_ms.store(self.clock.elapsed_ms().saturating_add(half_ttl_ms), Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Logs in again, in one thread at a time. If that fails, the request that follows reports the
+    /// rejected token.
+    fn log_in_again(&self) {
+        let now = self.clock.elapsed_ms();
+        let claim = |last| (now >= last + LOGIN_EVERY_MS).then_some(now);
+        let claimed = self.logged_in_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim);
+        if let (Ok(_), Some(path)) = (claimed, self.door.get()) {
+            let _ = self.log_in(path);
+        }
+    }
+}
+
+/// What an answer with an error says: `Result`, the JSON of Nacos' web framework, or plain text.
+fn refused(status: u16, body: &[u8]) -> Fault {
+    const SHOWN_CHARACTERS: usize = 300;
+    let body = String::from_utf8_lossy(body);
+    let json: Value = serde_json::from_str(&body).unwrap_or_default();
+    let said = ["data", "message"].iter().find_map(|key| json[key].as_str());
+    let text: String = said.unwrap_or(body.trim()).chars().take(SHOWN_CHARACTERS).collect();
+    Fault { status, code: json["code"].as_i64().unwrap_or(0), text }
+}
+
+/// The data in `Result` (code 0) or `RestResult` (code 200), or the value itself.
+fn opened(mut value: Value) -> Result<Value, Fault> {
+    let Some(code) = value.get("code").and_then(Value::as_i64) else { return Ok(value) };
+    if value.get("data").is_none() && value.get("message").is_none() {
+        return Ok(value);
+    }
+    match code {
+        0 | 200 => Ok(value["data"].take()),
+        _ => {
+            let said = ["data", "message"].iter().find_map(|key| value[key].as_str());
+            Err(Fault { status: 200, code, text: said.unwrap_or("no reason").to_owned() })
+        }
+    }
+}
+
+/// `old:8848` as `http://old:8848/nacos`.
+pub fn base(address: &str) -> String {
+    let address = address.trim().trim_end_matches('/');
+    let whole = match address.contains("://") {
+        true => address.to_owned(),
+        false => format!("http://{address}"),
+    };
+    let after = whole.find("://").map_or(0, |at| at + 3);
+    match whole[after..].contains('/') {
+        true => whole,
+        false => format!("{whole}/nacos"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn addresses_are_written_as_people_do() {
+        for (given, used) in [
+            ("old:8848", "http://old:8848/nacos"),
+            (" http://old:8848/ ", "http://old:8848/nacos"),
+            ("https://old/nacos/", "https://old/nacos"),
+            ("http://old:80/registry", "http://old:80/registry"),
+        ] {
+            assert_eq!(base(given), used);
+        }
+    }
+
+    #[test]
+    fn envelopes_are_opened() {
+        let data = json!({"data": [1], "message": null});
+        for (code, expected) in [(0, Ok(json!([1]))), (200, Ok(json!([1])))] {
+            let mut value = data.clone();
+            value["code"] = code.into();
+            assert_eq!(opened(value), expected);
+        }
+        let beat = json!({"clientBeatInterval": 5000, "code": 10200});
+        assert_eq!(opened(beat.clone()), Ok(beat), "a beat has a code and no envelope");
+        let bad = opened(json!({"code": 20004, "message": "resource not found", "data": null}));
+        assert!(bad.unwrap_err().is_absent());
+    }
+
+    #[test]
+    fn errors_of_three_generations_are_read() {
+        let spring = br#"{"timestamp":1,"status":403,"error":"Forbidden","message":"no right"}"#;
+        assert_eq!(refused(403, spring).text, "no right");
+        assert_eq!(refused(400, b"caused: bad;\n").text, "caused: bad;");
+        let result = refused(500, br#"{"code":20005,"message":"conflict","data":"md5"}"#);
+        assert_eq!((result.code, result.text.as_str()), (20_005, "md5"));
+    }
+}

@@ -1,0 +1,542 @@
+//! `nacre import`: shows what will come, copies it, and compares both sides.
+
+use super::configs::Name;
+use super::copy_configs::{self, Copied, Copier, NAMED_MAX, Policy, STOPPED};
+use super::copy_services::{self, Writer};
+use super::http::Fault;
+use super::item::Item;
+use super::progress::Progress;
+use super::removed;
+use super::side::{Generation, Namespace, PUBLIC, Side};
+use super::source::Source;
+use super::state::{Imported, StateDirectory};
+use super::users::{Node, People};
+use nacre_runtime::clock::Epoch;
+use nacre_shards::auth::Denial;
+use std::collections::BTreeSet;
+use std::fmt::Write;
+
+/// What to import, and how.
+#[derive(Debug, Clone)]
+pub struct Choices {
+    pub policy: Policy,
+    /// Only show what would come.
+    pub dry_run: bool,
+    /// Only these namespaces; all if empty.
+    pub namespaces: Vec<String>,
+    /// Requests at a time.
+    pub jobs: usize,
+    /// Former versions of each config.
+    pub history: usize,
+    /// Configs that have only a beta release.
+    pub beta_only: Vec<Name>,
+    /// Deletions beyond which nothing is written.
+    pub deletions_max: usize,
+}
+
+/// An import between two servers.
+pub struct Import<'a> {
+    pub source: &'a Source,
+    pub target: &'a Side,
+    pub choices: &'a Choices,
+    /// The new node's data directory, which takes hashes of passwords.
+    pub node: Option<Node>,
+    /// `None` for a file, or if no directory is usable.
+    pub state: Option<&'a StateDirectory>,
+    /// Whether a signal has asked to stop.
+    pub is_stopped: &'a (dyn Fn() -> bool + Sync),
+    pub clock: Epoch,
+}
+
+/// What both sides have, before anything is written.
+#[derive(Default)]
+pub struct Plan {
+    namespaces: Vec<Namespace>,
+    /// Those that the target does not have.
+    new: Vec<Namespace>,
+    configs: copy_configs::Tally,
+    services: copy_services::Tally,
+    people: People,
+    /// What will not come, and what to do instead.
+    cannot: Vec<String>,
+    /// What cannot be compared, with the reason. The import is incomplete then.
+    failures: Vec<String>,
+    warnings: Vec<String>,
+    /// What this and earlier imports have seen on the source, and the target may still have.
+    imported: Imported,
+    /// Those of them that the source no longer has, and the target has.
+    removed: Vec<Item>,
+    /// Those of them that the source still has, and that were deleted on the target.
+    deleted: BTreeSet<Item>,
+    /// Those of `deleted` that the policy does not copy again.
+    excluded: BTreeSet<Item>,
+    /// What the source has and the target lacks.
+    absent: BTreeSet<Item>,
+}
+
+impl Plan {
+    /// Whether something is there with other content, or was removed on one side.
+    pub fn conflicts(&self) -> bool {
+        self.configs.differing + self.configs.differing_betas + self.services.differing > 0
+            || !self.removed.is_empty()
+            || !self.deleted.is_empty()
+    }
+
+    /// What `--conflict overwrite` deletes.
+    pub fn deletions(&self) -> usize {
+        self.removed.len()
+    }
+
+    pub fn has_failures(&self) -> bool {
+        !self.failures.is_empty()
+    }
+}
+
+impl Import<'_> {
+    /// Compares both sides.
+    ///
+    /// # Errors
+    /// A server does not answer, or does not tell this user.
+    pub fn plan(&self) -> Result<Plan, Fault> {
+        self.check_distinct()?;
+        let mut plan = Plan::default();
+        let (namespaces, there) = (self.namespaces()?, self.target.namespaces()?);
+        for namespace in namespaces {
+            match self.compare_namespace(&namespace.id, true) {
+                Ok((configs, services, failures)) => {
+                    plan.configs.add(configs);
+                    plan.services.add(services);
+                    plan.failures.extend(failures);
+                    plan.namespaces.push(namespace);
+                }
+                Err(fault) if fault.may_pass() => return Err(fault),
+                Err(fault) => plan.failures.push(format!("namespace {}: {fault}", namespace.id)),
+            }
+        }
+        let is_new = |one: &&Namespace| one.id != PUBLIC && !there.iter().any(|o| o.id == one.id);
+        plan.new = plan.namespaces.iter().filter(is_new).cloned().collect();
+        match self.source {
+            Source::Server(source) => {
+                let people = self.plan_people(source, &mut plan);
+                self.plan_limits(source, &mut plan);
+                self.plan_removals(source, people.as_ref(), &mut plan)?;
+                let extra = people.iter().flat_map(|[source, target]| target.difference(source));
+                let extra = extra.filter(|item| !plan.removed.contains(item));
+                plan.warnings.extend(extra.map(|item| format!("only on the new server: {item}")));
+            }
+            Source::File(file) => plan.cannot.extend(file.unrecognized.iter().cloned()),
+        }
+        Ok(plan)
+    }
+
+    /// A comparison of the target with itself would report a complete import.
+    fn check_distinct(&self) -> Result<(), Fault> {
+        let Some(source) = self.source.server() else { return Ok(()) };
+        let id = self.target.cluster_id()?;
+        if id.is_some() && id == source.cluster_id()? {
+            return Err(Fault::rejected(format!(
+                "{} is the new server itself; if its DNS name was repointed, use the old \
+                 server's IP address and the same --state",
+                source.http.base()
+            )));
+        }
+        Ok(())
+    }
+
+    /// Also returns what could not be compared.
+    fn compare_namespace(
+        &self,
+        id: &str,
+        betas: bool,
+    ) -> Result<(copy_configs::Tally, copy_services::Tally, Vec<String>), Fault> {
+        let mut configs = self.copier(&BTreeSet::new()).compare(id, betas)?;
+        let compare =
+            |source| copy_services::services(source, self.target, id, self.choices.jobs, None);
+        let (services, mut failures) =
+            self.source.server().map(compare).transpose()?.unwrap_or_default();
+        failures.append(&mut configs.failures);
+        Ok((configs, services, failures))
+    }
+
+    /// Finds what earlier imports have seen on the source and is gone there. `people` has the
+    /// users, roles and permissions of the source and the target, if both list them.
+    fn plan_removals(
+        &self,
+        source: &Side,
+        people: Option<&[BTreeSet<Item>; 2]>,
+        plan: &mut Plan,
+    ) -> Result<(), Fault> {
+        let Some(state) = self.state else {
+            let text = "no state directory is writable, so a later import does not notice what was \
+                        removed on the old server; name one with --state";
+            plan.warnings.push(text.to_owned());
+            return Ok(());
+        };
+        let earlier = state.imported().map_err(|it| Fault::rejected(it.to_string()))?;
+        plan.imported.clusters = [source.cluster_id()?, self.target.cluster_id()?];
+        // The list outlasts a restore of the target, which may bring removed items back.
+        let is_same_source = earlier.clusters[0] == plan.imported.clusters[0];
+        let is_same_pair = earlier.clusters == plan.imported.clusters;
+        let copied = if is_same_pair { earlier.copied } else { BTreeSet::new() };
+        let earlier = if is_same_source { earlier.items } else { BTreeSet::new() };
+        plan.imported.items.extend(plan.namespaces.iter().map(|it| Item::Namespace(it.id.clone())));
+        plan.imported
+            .items
+            .extend(plan.configs.items.drain(..).chain(plan.services.items.drain(..)));
+        plan.imported.items.extend(people.iter().flat_map(|[source, _]| source).cloned());
+        self.plan_deleted(copied, people, plan);
+        let wanted = &self.choices.namespaces;
+        let is_selected = |item: &Item| match item.namespace() {
+            Some(id) => wanted.is_empty() || wanted.iter().any(|it| it == id),
+            None => people.is_some(),
+        };
+        let unlisted = earlier.into_iter().filter(|item| !plan.imported.items.contains(item));
+        let (candidates, others): (Vec<_>, Vec<_>) = unlisted.partition(is_selected);
+        plan.imported.items.extend(others);
+        let sides = [source, self.target];
+        let found = removed::locate(sides, people, &candidates, self.choices.jobs);
+        for (item, found) in candidates.into_iter().zip(found) {
+            match found {
+                Ok([false, false]) => continue,
+                Ok([false, true]) => plan.removed.push(item.clone()),
+                Ok([true, _]) => {}
+                Err(fault) if fault.may_pass() => return Err(fault),
+                Err(fault) => plan.failures.push(format!("{item}: {fault}")),
+            }
+            plan.imported.items.insert(item);
+        }
+        let Imported { items, copied, .. } = &mut plan.imported;
+        copied.retain(|item| items.contains(item));
+        Ok(())
+    }
+
+    /// Finds what the target had after an earlier import and no longer has. Copying it again would
+    /// undo a deletion or a revocation, so it is a conflict.
+    fn plan_deleted(
+        &self,
+        mut copied: BTreeSet<Item>,
+        people: Option<&[BTreeSet<Item>; 2]>,
+        plan: &mut Plan,
+    ) {
+        plan.absent.extend(plan.configs.absent.drain(..).chain(plan.services.absent.drain(..)));
+        plan.absent.extend(plan.new.iter().map(|it| Item::Namespace(it.id.clone())));
+        plan.absent.extend(people.iter().flat_map(|[from, to]| from.difference(to)).cloned());
+        plan.deleted = plan.absent.intersection(&copied).cloned().collect();
+        if self.choices.policy == Policy::Overwrite {
+            copied.retain(|item| !plan.deleted.contains(item));
+        } else {
+            plan.excluded.clone_from(&plan.deleted);
+            plan.people.remove(&plan.excluded);
+            plan.new.retain(|it| !plan.excluded.contains(&Item::Namespace(it.id.clone())));
+        }
+        copied.extend(plan.imported.items.difference(&plan.absent).cloned());
+        plan.imported.copied = copied;
+    }
+
+    fn save(&self, imported: &Imported) -> Result<(), Fault> {
+        let state = self.state.filter(|_| self.source.server().is_some());
+        let saved = state.map_or(Ok(()), |state| state.save_imported(imported));
+        saved.map_err(|error| Fault::rejected(error.to_string()))
+    }
+
+    /// Records what this run has created. `absent` has the configs and instances that the target
+    /// still lacks.
+    fn save_copied(
+        &self,
+        plan: &Plan,
+        absent: &BTreeSet<Item>,
+        has_refusals: bool,
+    ) -> Result<(), Fault> {
+        let people = (!plan.people.is_empty()).then(|| People::of(self.target)).transpose()?;
+        let people = people.unwrap_or_default().items();
+        let is_copied = |item: &&Item| match item {
+            Item::Config(_) | Item::Instance(..) => !absent.contains(item),
+            Item::Namespace(_) | Item::Beta(_) => !has_refusals,
+            Item::User(_) | Item::Role(..) | Item::Permission(..) => people.contains(item),
+        };
+        let mut imported = plan.imported.clone();
+        imported.copied.extend(plan.absent.iter().filter(is_copied).cloned());
+        self.save(&imported)
+    }
+
+    /// Lists what no import can find, and checks whether the source's tokens are valid here.
+    fn plan_limits(&self, source: &Side, plan: &mut Plan) {
+        let beta =
+            "configs that have only a beta release: no API lists them; name each with --beta";
+        plan.cannot.push(beta.to_owned());
+        plan.cannot.push("releases of configs for a tag: no path lists them".to_owned());
+        if source.generation == Generation::Third {
+            let text = "namespaces that were never created: Nacos 3.x may not list them; name them \
+                        with --namespace";
+            plan.cannot.push(text.to_owned());
+        }
+        // nacre itself writes such rows to a shared database.
+        if source.generation == Generation::First && !self.target.has_database {
+            match source.literal_public_configs() {
+                Ok(0) => {}
+                Ok(count) => plan.cannot.push(format!(
+                    "{count} configs with the literal tenant_id 'public', which is not the default \
+                     namespace of this Nacos; publish them again if clients use them"
+                )),
+                Err(fault) => {
+                    plan.warnings.push(format!("tenant 'public' is not checked: {fault}"))
+                }
+            }
+        }
+        if plan.services.overridden > 0 {
+            plan.cannot.push(format!(
+                "the offline state or weight of {} ephemeral instances: run `nacre bridge` while \
+                 their clients move",
+                plan.services.overridden
+            ));
+        }
+        if !source.requires_login || !self.target.requires_login {
+            return;
+        }
+        // Any route that checks the token will do; a missing user or permission is another error.
+        let pairs = [("dataId", "nacre-token-check"), ("group", "DEFAULT_GROUP")];
+        let response = self.target.http.get_with_token_of(&source.http, "/v1/cs/configs", &pairs);
+        let denials = [Denial::Invalid, Denial::Algorithm].map(Denial::text);
+        let is_invalid = |fault: Fault| denials.iter().any(|text| fault.text.contains(text));
+        if response.and_then(Result::err).is_some_and(is_invalid) {
+            let text = "the new server rejects the old server's tokens, so clients get 403 after \
+                        they move until they log in again; set \
+                        nacos.core.auth.plugin.nacos.token.secret.key to the old server's key";
+            plan.warnings.push(text.to_owned());
+        }
+    }
+
+    /// Users are left out if the source does not tell them to this user.
+    fn plan_people(&self, source: &Side, plan: &mut Plan) -> Option<[BTreeSet<Item>; 2]> {
+        let both = People::of(source).and_then(|from| Ok((from, People::of(self.target)?)));
+        let (from, there) = match both {
+            Ok(both) => both,
+            Err(fault) => {
+                plan.cannot.push(format!("users, roles and permissions: {fault}"));
+                return None;
+            }
+        };
+        plan.people = from.without(&there);
+        let lack = plan.people.without_password(self.node.as_ref());
+        if !lack.is_empty() {
+            plan.cannot.push(format!(
+                "passwords of {}: these users come and cannot log in until `nacre user password \
+                 NAME` gives them one. With --data, the data directory of the new node on this \
+                 machine, passwords come too if the old server tells their hashes",
+                lack.join(", ")
+            ));
+        }
+        let others: Vec<_> = from.administrators().collect();
+        if !others.is_empty() {
+            plan.cannot.push(format!(
+                "the role of administrators, of {}: the new server has one administrator",
+                others.join(", ")
+            ));
+        }
+        Some([from.items(), there.items()])
+    }
+
+    fn namespaces(&self) -> Result<Vec<Namespace>, Fault> {
+        let named = |id: &str| Namespace {
+            id: id.to_owned(),
+            name: id.to_owned(),
+            description: String::new(),
+            configs: 0,
+        };
+        let side = match self.source {
+            Source::Server(side) => side,
+            Source::File(file) => return Ok(vec![named(&file.namespace)]),
+        };
+        let (mut found, wanted) = (side.namespaces()?, &self.choices.namespaces);
+        // Clients may use a namespace that nobody has created.
+        let mut used = side.service_namespaces()?;
+        used.extend(side.config_namespaces()?);
+        used.extend(self.choices.beta_only.iter().map(|name| name.namespace.clone()));
+        used.retain(|id| !found.iter().any(|one| one.id == *id));
+        found.extend(used.iter().map(|id| named(id)));
+        for id in wanted {
+            if found.iter().any(|one| one.id == *id) {
+                continue;
+            }
+            if side.config_page(id, 1, 1)?.1 == 0 && side.services(id)?.is_empty() {
+                let known: Vec<_> = found.iter().map(|one| &*one.id).collect();
+                let text = format!("no namespace {id}; there are: {}", known.join(", "));
+                return Err(Fault::rejected(text));
+            }
+            found.push(named(id));
+        }
+        found.retain(|one| wanted.is_empty() || wanted.contains(&one.id));
+        Ok(found)
+    }
+
+    fn check_signal(&self) -> Result<(), Fault> {
+        if (self.is_stopped)() { Err(Fault::lost(STOPPED)) } else { Ok(()) }
+    }
+
+    fn copier<'c>(&'c self, excluded: &'c BTreeSet<Item>) -> Copier<'c> {
+        Copier {
+            excluded,
+            source: self.source,
+            target: self.target,
+            policy: self.choices.policy,
+            jobs: self.choices.jobs,
+            history: self.choices.history,
+            beta_only: &self.choices.beta_only,
+            state: self.state,
+            is_stopped: self.is_stopped,
+        }
+    }
+
+    /// Copies what the plan says, and compares both sides again. Returns the report, and whether
+    /// the target has everything.
+    ///
+    /// # Errors
+    /// A server does not answer. Running the import again goes on from there.
+    pub fn run(&self, plan: &Plan) -> Result<(String, bool), Fault> {
+        self.save(&plan.imported)?;
+        let mut refused = Vec::new();
+        let mut isolate = |id: &str, result: Result<Vec<String>, Fault>| {
+            match result {
+                Ok(more) => refused.extend(more),
+                Err(fault) if fault.may_pass() => return Err(fault),
+                Err(fault) => refused.push(format!("namespace {id}: {fault}")),
+            }
+            Ok(())
+        };
+        for namespace in &plan.new {
+            isolate(&namespace.id, self.target.create_namespace(namespace).map(|()| Vec::new()))?;
+        }
+        let Plan { configs, .. } = plan;
+        let total = configs.equal + configs.missing + configs.differing;
+        let mut progress = Progress::new(self.clock, "configs", total);
+        let (mut copied, copier) = (Copied::default(), self.copier(&plan.excluded));
+        for Namespace { id, .. } in &plan.namespaces {
+            isolate(id, copier.copy(id, &mut progress, &mut copied).map(|()| Vec::new()))?;
+        }
+        let mut text = format!("{}\n", progress.end());
+        let Choices { policy, jobs, .. } = *self.choices;
+        if let Some(source) = self.source.server() {
+            let writer = Some(Writer { policy, state: self.state, excluded: &plan.excluded });
+            for Namespace { id, .. } in &plan.namespaces {
+                self.check_signal()?;
+                let copied = copy_services::services(source, self.target, id, jobs, writer);
+                isolate(id, copied.map(|(_, refused)| refused))?;
+            }
+            refused.extend(plan.people.add_to(self.target, self.node.as_ref())?);
+        }
+        if policy == Policy::Overwrite {
+            self.check_signal()?;
+            refused.extend(removed::delete(self.target, &plan.removed, self.state)?);
+        }
+        let _ = writeln!(
+            text,
+            "copied: {} configs, {} releases for some addresses",
+            copied.configs, copied.betas
+        );
+        let refusals = copied.refusals + refused.len() as u64;
+        refused.extend(copied.refused);
+        list(&mut text, &format!("refused by the new server: {refusals}"), &refused);
+        let (is_complete, absent) = self.compare(plan, &mut text)?;
+        self.save_copied(plan, &absent, refusals > 0)?;
+        let is_kept = policy != Policy::Overwrite && plan.conflicts();
+        Ok((text, is_complete && refusals == 0 && !is_kept && !plan.has_failures()))
+    }
+
+    /// Compares both sides by md5 and writes down how they differ. Returns whether the target has
+    /// everything, and the configs and instances that it lacks.
+    fn compare(&self, plan: &Plan, text: &mut String) -> Result<(bool, BTreeSet<Item>), Fault> {
+        let mut configs = copy_configs::Tally::default();
+        let mut services = copy_services::Tally::default();
+        let mut failures = Vec::new();
+        for Namespace { id, .. } in &plan.namespaces {
+            self.check_signal()?;
+            let compared = self.compare_namespace(id, false)?;
+            configs.add(compared.0);
+            services.add(compared.1);
+            failures.extend(compared.2);
+        }
+        let _ = writeln!(
+            text,
+            "compared by md5: {} configs equal, {} differ, {} missing, {} only on the new server",
+            configs.equal, configs.differing, configs.missing, configs.only_there
+        );
+        let _ = writeln!(
+            text,
+            "services with persistent instances or settings: {} equal, {} differ, {} missing",
+            services.equal, services.differing, services.missing
+        );
+        let named: Vec<_> = configs.named.into_iter().chain(services.named).collect();
+        list(text, "different:", &named);
+        list(text, "failed:", &failures);
+        let lacks = configs.differing + configs.missing + services.differing + services.missing;
+        let absent = configs.absent.into_iter().chain(services.absent).collect();
+        Ok((lacks == 0 && failures.is_empty(), absent))
+    }
+
+    /// The plan for people.
+    pub fn shown(&self, plan: &Plan) -> String {
+        let from = match self.source {
+            Source::Server(side) => format!("{} (Nacos {})", side.http.base(), side.version),
+            Source::File(_) => "the file".to_owned(),
+        };
+        let mut text = format!("from {from} to {}\n", self.target.http.base());
+        let new: Vec<_> = plan.new.iter().map(|one| &*one.id).collect();
+        let Plan { configs, services, people, .. } = plan;
+        let _ = writeln!(text, "namespaces: {}, new: {}", plan.namespaces.len(), some(&new));
+        let _ = writeln!(
+            text,
+            "configs: {} new, {} equal, {} differ, {} only on the new server",
+            configs.missing, configs.equal, configs.differing, configs.only_there
+        );
+        let _ = writeln!(
+            text,
+            "services with persistent instances or settings: {} new, {} equal, {} differ; {} \
+             instances",
+            services.missing, services.equal, services.differing, services.instances
+        );
+        let _ = writeln!(
+            text,
+            "users: {} new, roles: {}, permissions: {}",
+            people.users.len(),
+            people.roles.len(),
+            people.permissions.len()
+        );
+        let _ = writeln!(
+            text,
+            "ephemeral instances: {}, which their clients register again, or `nacre bridge` shows \
+             on both sides",
+            services.ephemeral
+        );
+        let named: Vec<_> = configs.named.iter().chain(&services.named).cloned().collect();
+        list(&mut text, "different on the new server:", &named);
+        let removed: Vec<_> = plan.removed.iter().map(ToString::to_string).collect();
+        list(&mut text, "removed on the old server since an earlier import:", &removed);
+        let deleted: Vec<_> = plan.deleted.iter().map(ToString::to_string).collect();
+        list(&mut text, "deleted on the new server since an earlier import:", &deleted);
+        list(&mut text, "failed:", &plan.failures);
+        list(&mut text, "cannot come:", &plan.cannot);
+        list(&mut text, "warning:", &plan.warnings);
+        text
+    }
+}
+
+fn some(names: &[&str]) -> String {
+    match names {
+        [] => "none".to_owned(),
+        names if names.len() <= NAMED_MAX => names.join(", "),
+        names => format!("{} and {} more", names[..NAMED_MAX].join(", "), names.len() - NAMED_MAX),
+    }
+}
+
+fn list(text: &mut String, title: &str, lines: &[String]) {
+    if lines.is_empty() {
+        return;
+    }
+    let _ = writeln!(text, "{title}");
+    for line in lines.iter().take(NAMED_MAX) {
+        let _ = writeln!(text, "  {line}");
+    }
+    if lines.len() > NAMED_MAX {
+        let _ = writeln!(text, "  and {} more", lines.len() - NAMED_MAX);
+    }
+}

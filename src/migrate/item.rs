@@ -1,0 +1,54 @@
+//! The names of the stored things that are migrated.
+
+use super::configs::Name;
+use super::services::{Place, ServiceName};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A key of the state files.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Item {
+    Namespace(String),
+    Config(Name),
+    Beta(Name),
+    /// A persistent instance.
+    Instance(ServiceName, Place),
+    /// Role, resource and action.
+    Permission(String, String, String),
+    /// Role and user.
+    Role(String, String),
+    User(String),
+}
+
+impl Item {
+    /// `None` for users, roles and permissions.
+    pub fn namespace(&self) -> Option<&str> {
+        match self {
+            Self::Namespace(id) => Some(id),
+            Self::Config(name) | Self::Beta(name) => Some(&name.namespace),
+            Self::Instance(name, _) => Some(&name.namespace),
+            Self::Permission(..) | Self::Role(..) | Self::User(_) => None,
+        }
+    }
+}
+
+impl fmt::Display for Item {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = match self {
+            Self::Namespace(id) => format!("namespace {id}"),
+            Self::Config(name) => format!("config {name}"),
+            Self::Beta(name) => format!("beta of {name}"),
+            Self::Instance(name, (ip, port, cluster)) => {
+                format!("instance {name} {ip}:{port} {cluster}")
+            }
+            Self::Permission(role, resource, action) => {
+                format!("permission {action} of {role} for {resource}")
+            }
+            Self::Role(role, user) => format!("role {role} of {user}"),
+            Self::User(name) => format!("user {name}"),
+        };
+        // The names come from another server and are printed on terminals.
+        f.write_str(&nacre_runtime::escape::line(&text))
+    }
+}

@@ -1,0 +1,22 @@
+//! Moving from a running Nacos: `nacre import` copies what is stored, `nacre bridge` keeps both
+//! servers equal while clients move.
+
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+
+pub mod bridge;
+pub mod configs;
+pub mod copy_configs;
+pub mod copy_services;
+pub mod http;
+pub mod import;
+pub mod index;
+pub mod item;
+pub mod parallel;
+pub mod progress;
+pub mod removed;
+pub mod resolver;
+pub mod services;
+pub mod side;
+pub mod source;
+pub mod state;
+pub mod users;

@@ -1,0 +1,215 @@
+//! One of the two servers: which generation of the HTTP API it has, and its namespaces.
+
+use super::http::{Fault, Http, Method, Pair};
+use nacre_reconcile::ClusterId;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The default namespace, as 3.x and the naming of all versions call it. Configs of 1.x and 2.x
+/// have a blank one instead.
+pub const PUBLIC: &str = "public";
+
+const LOGIN: Paths<'static> = Paths { first: "/v1/auth/users/login", third: "/v3/auth/user/login" };
+
+const STATE: Paths<'static> =
+    Paths { first: "/v1/console/server/state", third: "/v3/admin/core/state" };
+
+const METRICS: Paths<'static> =
+    Paths { first: "/v1/ns/operator/metrics", third: "/v3/admin/ns/ops/metrics" };
+
+/// Which paths a server has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Generation {
+    /// 1.x and 2.x: `/v1`.
+    First,
+    /// 3.x: `/v3`. 3.0 and 3.1 have most of `/v1` turned off, and 3.2 has none of it.
+    Third,
+}
+
+/// A server, asked in its own language.
+pub struct Side {
+    pub http: Http,
+    pub generation: Generation,
+    /// The version that the server gives.
+    pub version: String,
+    /// Whether clients must authenticate.
+    pub requires_login: bool,
+    /// Whether it is a nacre that stores configs in an external database.
+    pub has_database: bool,
+}
+
+/// A namespace.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Namespace {
+    pub id: String,
+    pub name: String,
+    pub description: String,
+    /// Configs in it, as the list of namespaces says.
+    pub configs: u64,
+}
+
+impl Side {
+    /// Finds out which paths the server has, and logs in.
+    ///
+    /// # Errors
+    /// It is not reached, is no Nacos, or refuses the login.
+    pub fn find(http: Http) -> Result<Self, Fault> {
+        let third = http.json(Method::Get, STATE.third, &[], &[]);
+        let (generation, state) = match third {
+            Ok(state) if state["version"].is_string() => (Generation::Third, state),
+            Err(fault) if fault.may_pass() => return Err(fault),
+            _ => {
+                let state = http.json(Method::Get, STATE.first, &[], &[]);
+                let state = state.map_err(|fault| match fault.status {
+                    0 => fault,
+                    _ => Fault::lost(format!(
+                        "{} answers neither as Nacos 1.x or 2.x nor as 3.x does ({fault}); the \
+                         address is that of the HTTP port, such as http://old:8848",
+                        http.base()
+                    )),
+                })?;
+                (Generation::First, state)
+            }
+        };
+        http.log_in_at(LOGIN.of(generation))?;
+        let version = state["version"].as_str().unwrap_or("of unknown version").to_owned();
+        let requires_login = state["auth_enabled"] == "true";
+        let has_database = state["external_database"] == "true";
+        Ok(Self { http, generation, version, requires_login, has_database })
+    }
+
+    /// The id of the nacre cluster at this address now; `None` for Nacos.
+    ///
+    /// # Errors
+    /// The server is unreachable or still starting.
+    pub fn cluster_id(&self) -> Result<Option<ClusterId>, Fault> {
+        let state = self.get(STATE, &[])?;
+        let Some(id) = state.get("cluster_id") else { return Ok(None) };
+        let id = id.as_str().and_then(|hex| ClusterId::try_from(hex.to_owned()).ok());
+        id.map(Some).ok_or_else(|| Fault::lost(format!("{} is starting", self.http.base())))
+    }
+
+    /// The namespaces that have services, including those that were never created. Empty if the
+    /// server does not list them, as Nacos 3.x.
+    ///
+    /// # Errors
+    /// The server is unreachable.
+    pub fn service_namespaces(&self) -> Result<BTreeSet<String>, Fault> {
+        let names = match self.http.json(Method::Get, "/v1/ns/service/names", &[], &[]) {
+            Err(fault) if fault.may_pass() => return Err(fault),
+            names => names.unwrap_or_default(),
+        };
+        let listed =
+            ["META-INF/services", "services"].iter().find_map(|key| names[key].as_object());
+        let is_used = |names: &Value| names.as_array().is_some_and(|names| !names.is_empty());
+        let used = listed.into_iter().flatten().filter(|(_, names)| is_used(names));
+        Ok(used.map(|(id, _)| id.clone()).collect())
+    }
+
+    /// Asks with the path of the server's generation.
+    ///
+    /// # Errors
+    /// See [`Http::json`].
+    pub fn get(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, Fault> {
+        self.http.json(Method::Get, paths.of(self.generation), pairs, &[])
+    }
+
+    /// The namespace of a config in the parameters of the server's generation.
+    pub fn tenant<'a>(&self, namespace: &'a str) -> Pair<'a> {
+        match self.generation {
+            Generation::First if namespace == PUBLIC => ("tenant", ""),
+            Generation::First => ("tenant", namespace),
+            Generation::Third => ("namespaceId", namespace),
+        }
+    }
+
+    /// The group of a config in the parameters of the server's generation.
+    pub fn group<'a>(&self, group: &'a str) -> Pair<'a> {
+        match self.generation {
+            Generation::First => ("group", group),
+            Generation::Third => ("groupName", group),
+        }
+    }
+
+    /// Whether it serves clients.
+    pub fn is_ready(&self) -> bool {
+        match self.generation {
+            Generation::First => self.get(METRICS, &[]).is_ok_and(|state| state["status"] == "UP"),
+            // The status is 200 also while it starts; the code in the body is not.
+            Generation::Third => {
+                self.http.json(Method::Get, "/v3/admin/core/state/readiness", &[], &[]).is_ok()
+            }
+        }
+    }
+
+    /// Clients that are connected over gRPC; `None` before 2.x, which has only HTTP.
+    pub fn connections(&self) -> Option<u64> {
+        let state = self.get(METRICS, &[("onlyStatus", "false")]).ok()?;
+        state["connectionBasedClientCount"].as_u64()
+    }
+
+    /// All namespaces.
+    ///
+    /// # Errors
+    /// See [`Http::json`].
+    pub fn namespaces(&self) -> Result<Vec<Namespace>, Fault> {
+        const PATHS: Paths<'_> =
+            Paths { first: "/v1/console/namespaces", third: "/v3/admin/core/namespace/list" };
+        let all = self.get(PATHS, &[])?;
+        let one = |value: &Value| {
+            let id = text(value, &["namespace"]);
+            Namespace {
+                id: if id.is_empty() { PUBLIC.to_owned() } else { id },
+                name: text(value, &["namespaceShowName"]),
+                description: text(value, &["namespaceDesc"]),
+                configs: value["configCount"].as_u64().unwrap_or(0),
+            }
+        };
+        Ok(all.as_array().into_iter().flatten().map(one).collect())
+    }
+
+    /// Creates a namespace.
+    ///
+    /// # Errors
+    /// See [`Http::json`]; the server refuses it.
+    pub fn create_namespace(&self, namespace: &Namespace) -> Result<(), Fault> {
+        let Namespace { id, name, description, .. } = namespace;
+        let (path, key) = match self.generation {
+            Generation::First => ("/v1/console/namespaces", "customNamespaceId"),
+            Generation::Third => ("/v3/admin/core/namespace", "namespaceId"),
+        };
+        let name = if name.is_empty() { id } else { name };
+        let pairs = [(key, id.as_str()), ("namespaceName", name), ("namespaceDesc", description)];
+        match self.http.json(Method::Post, path, &pairs, &[])? {
+            Value::Bool(false) => Err(Fault::rejected(format!("namespace {id} is refused"))),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// One question, as both generations have it.
+#[derive(Debug, Clone, Copy)]
+pub struct Paths<'a> {
+    pub first: &'a str,
+    pub third: &'a str,
+}
+
+impl<'a> Paths<'a> {
+    pub fn of(self, generation: Generation) -> &'a str {
+        match generation {
+            Generation::First => self.first,
+            Generation::Third => self.third,
+        }
+    }
+}
+
+/// The first of the members that is a text; empty if none is. Versions name members differently.
+pub fn text(value: &Value, names: &[&str]) -> String {
+    names.iter().find_map(|name| value[*name].as_str()).unwrap_or_default().to_owned()
+}
+
+/// The rows of a page.
+pub fn rows<'a>(page: &'a Value, names: &[&str]) -> &'a [Value] {
+    let found = names.iter().find_map(|name| page[*name].as_array());
+    found.map(Vec::as_slice).unwrap_or_default()
+}

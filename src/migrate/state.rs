@@ -1,0 +1,204 @@
+//! The state directory of one pair of servers. Its files are listed in `docs/moving.md`.
+
+use super::item::Item;
+use nacre_reconcile::ClusterId;
+use nacre_runtime::clock::wall_ms;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::{error, fmt};
+
+const LOCK: &str = "bridge.lock";
+const IMPORTED: &str = "imported.json";
+const WRITE_LOG: &str = "writes.jsonl";
+
+/// Size at which the write log is rotated. One previous file is kept.
+const WRITE_LOG_BYTES_MAX: u64 = 256 * 1024 * 1024;
+
+/// A state file cannot be read or written.
+#[derive(Debug)]
+pub struct StateError {
+    pub path: PathBuf,
+    pub cause: io::Error,
+}
+
+impl StateError {
+    pub fn new(path: &Path, cause: impl Into<io::Error>) -> Self {
+        Self { path: path.to_owned(), cause: cause.into() }
+    }
+}
+
+impl fmt::Display for StateError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.path.display(), self.cause)
+    }
+}
+
+impl error::Error for StateError {}
+
+/// The items that imports have seen on the source.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Imported {
+    /// The cluster ids of the source and the target at the last import; Nacos has none.
+    pub clusters: [Option<ClusterId>; 2],
+    pub items: BTreeSet<Item>,
+    /// Those of them that the target has had. If one is missing there, it was deleted.
+    #[serde(default)]
+    pub copied: BTreeSet<Item>,
+}
+
+/// The directory; it may not exist yet.
+#[derive(Debug, Clone)]
+pub struct StateDirectory(pub PathBuf);
+
+impl StateDirectory {
+    /// The directory below `root` for the servers with these base URLs.
+    pub fn below(root: &Path, old: &str, new: &str) -> Self {
+        let name = |base: &str| {
+            let address = base.split_once("://").map_or(base, |(_, rest)| rest);
+            let is_kept = |it: char| it.is_ascii_alphanumeric() || ".-".contains(it);
+            address.trim_end_matches("/nacos").replace(|it| !is_kept(it), "_")
+        };
+        Self(root.join(format!("{}--{}{}", name(old), name(new), network_suffix([old, new]))))
+    }
+
+    /// Creates the directory, readable by this user only: the write log holds config contents.
+    ///
+    /// # Errors
+    /// It cannot be created.
+    pub fn create(&self) -> Result<(), StateError> {
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.0);
+        created.map_err(|error| StateError::new(&self.0, error))
+    }
+
+    /// Takes the lock that a running bridge holds.
+    ///
+    /// # Errors
+    /// Another bridge holds it, or the file cannot be created.
+    pub fn lock(&self) -> Result<File, StateError> {
+        let path = self.0.join(LOCK);
+        let file = append_to(&path).map_err(|error| StateError::new(&path, error))?;
+        match file.try_lock() {
+            Ok(()) => Ok(file),
+            Err(TryLockError::Error(error)) => Err(StateError::new(&path, error)),
+            Err(TryLockError::WouldBlock) => {
+                Err(StateError::new(&path, io::Error::other("another bridge is running")))
+            }
+        }
+    }
+
+    pub fn is_locked(&self) -> bool {
+        File::open(self.0.join(LOCK)).is_ok_and(|file| file.try_lock_shared().is_err())
+    }
+
+    /// Reads a JSON file; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// It is unreadable or invalid.
+    pub fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, StateError> {
+        let path = self.0.join(name);
+        match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(StateError::new(&path, error)),
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|it| StateError::new(&path, it)),
+        }
+    }
+
+    /// Replaces a JSON file atomically.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn save(&self, name: &str, value: &impl Serialize) -> Result<(), StateError> {
+        let bytes = serde_json::to_vec(value).map_err(|error| StateError::new(&self.0, error))?;
+        self.replace(name, &bytes)
+    }
+
+    /// Replaces a file atomically and durably.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn replace(&self, name: &str, bytes: &[u8]) -> Result<(), StateError> {
+        let (path, next) = (self.0.join(name), self.0.join(format!("{name}.next")));
+        let write = || {
+            let mut file = append_to(&next)?;
+            file.set_len(0)?;
+            file.write_all(bytes)?;
+            file.sync_data()?;
+            fs::rename(&next, &path)?;
+            File::open(&self.0)?.sync_all()
+        };
+        write().map_err(|error| StateError::new(&path, error))
+    }
+
+    /// Appends to a file durably.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn append(&self, name: &str, bytes: &[u8]) -> Result<(), StateError> {
+        let path = self.0.join(name);
+        let write = || {
+            let mut file = append_to(&path)?;
+            file.write_all(bytes)?;
+            file.sync_data()
+        };
+        write().map_err(|error| StateError::new(&path, error))
+    }
+
+    /// Logs writes that are about to be sent: lines of [`write_record`].
+    ///
+    /// # Errors
+    /// The log cannot be written. The writes must not be sent then.
+    pub fn log_writes(&self, records: &str) -> Result<(), StateError> {
+        let path = self.0.join(WRITE_LOG);
+        if fs::metadata(&path).is_ok_and(|file| file.len() > WRITE_LOG_BYTES_MAX) {
+            let rotated = fs::rename(&path, self.0.join(format!("{WRITE_LOG}.1")));
+            rotated.map_err(|error| StateError::new(&path, error))?;
+        }
+        self.append(WRITE_LOG, records.as_bytes())
+    }
+
+    /// What earlier imports have seen on the source.
+    ///
+    /// # Errors
+    /// The file is unreadable or invalid.
+    pub fn imported(&self) -> Result<Imported, StateError> {
+        let with_remedy = |StateError { path, cause }| {
+            let text = format!("{cause}; repair the file, or delete it to forget earlier imports");
+            StateError::new(&path, io::Error::other(text))
+        };
+        Ok(self.load(IMPORTED).map_err(with_remedy)?.unwrap_or_default())
+    }
+
+    /// Stores what [`Self::imported`] returns.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn save_imported(&self, imported: &Imported) -> Result<(), StateError> {
+        self.save(IMPORTED, imported)
+    }
+}
+
+/// A line of the write log.
+pub fn write_record(action: &str, server: &str, item: &Item, replaced: &Value) -> String {
+    let record = json!({
+        "time_ms": wall_ms(), "action": action, "server": server, "item": item, "replaced": replaced,
+    });
+    format!("{record}\n")
+}
+
+/// Two loopback addresses are another pair of servers in each network namespace.
+fn network_suffix(bases: [&str; 2]) -> String {
+    let hosts = ["://127.", "://localhost:", "://[::1]"];
+    let is_loopback = bases.iter().all(|base| hosts.iter().any(|host| base.contains(host)));
+    let namespace = fs::metadata("/proc/self/ns/net").ok().filter(|_| is_loopback);
+    namespace.map(|it| format!("--net{}", it.ino())).unwrap_or_default()
+}
+
+fn append_to(path: &Path) -> io::Result<File> {
+    File::options().create(true).append(true).mode(0o600).open(path)
+}

@@ -1,0 +1,213 @@
+//! Users, roles and permissions.
+//!
+//! The old server tells the hashes of passwords to its administrators. No path of the HTTP API
+//! takes one, so they go to the new node through the socket in its data directory.
+
+use super::http::{Fault, Method};
+use super::item::Item;
+use super::side::{Paths, Side, rows, text};
+use nacre_api::local_admin::client;
+use nacre_api::local_admin::wire::{Hash, Request, UserChange};
+use nacre_auth::password;
+use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+const PAGE_ROWS: usize = 500;
+
+const USERS: Paths<'_> = Paths { first: "/v1/auth/users", third: "/v3/auth/user/list" };
+const ROLES: Paths<'_> = Paths { first: "/v1/auth/roles", third: "/v3/auth/role/list" };
+const PERMISSIONS: Paths<'_> =
+    Paths { first: "/v1/auth/permissions", third: "/v3/auth/permission/list" };
+
+/// The role of administrators, which cannot be given over the HTTP API.
+const ADMINISTRATOR: &str = "ROLE_ADMIN";
+
+/// A user, and the hash of the password if the server tells it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct User {
+    pub name: String,
+    hash: String,
+}
+
+impl User {
+    fn has_hash(&self) -> bool {
+        self.hash.starts_with("$2")
+    }
+}
+
+/// Who may do what.
+#[derive(Clone, Default)]
+pub struct People {
+    pub users: BTreeSet<User>,
+    /// Role and user.
+    pub roles: BTreeSet<(String, String)>,
+    /// Role, resource and action.
+    pub permissions: BTreeSet<(String, String, String)>,
+}
+
+impl People {
+    /// Everybody whom a server knows.
+    ///
+    /// # Errors
+    /// It does not answer, or does not tell this user.
+    pub fn of(side: &Side) -> Result<Self, Fault> {
+        let mut people = Self::default();
+        each_row(side, USERS, |row| {
+            let (name, hash) = (text(row, &["username"]), text(row, &["password"]));
+            people.users.insert(User { name, hash });
+        })?;
+        each_row(side, ROLES, |row| {
+            people.roles.insert((text(row, &["role"]), text(row, &["username"])));
+        })?;
+        each_row(side, PERMISSIONS, |row| {
+            let action = text(row, &["action"]);
+            people.permissions.insert((text(row, &["role"]), text(row, &["resource"]), action));
+        })?;
+        Ok(people)
+    }
+
+    /// What the other server does not have. An administrator comes if there is none yet.
+    pub fn without(&self, there: &People) -> People {
+        let is_new = |user: &&User| !there.users.iter().any(|other| other.name == user.name);
+        let given = |(role, _): &&(String, String)| role != ADMINISTRATOR;
+        People {
+            users: self.users.iter().filter(is_new).cloned().collect(),
+            roles: self.roles.difference(&there.roles).filter(given).cloned().collect(),
+            permissions: self.permissions.difference(&there.permissions).cloned().collect(),
+        }
+    }
+
+    /// All but the administrator's role and account, which an import never removes.
+    pub fn items(&self) -> BTreeSet<Item> {
+        let users = self.users.iter().filter(|user| user.name != FIRST_ADMINISTRATOR);
+        let mut items: BTreeSet<_> = users.map(|user| Item::User(user.name.clone())).collect();
+        let roles = self.roles.iter().filter(|(role, _)| role != ADMINISTRATOR).cloned();
+        items.extend(roles.map(|(role, user)| Item::Role(role, user)));
+        let permissions = self.permissions.iter().cloned();
+        items.extend(
+            permissions.map(|(role, resource, action)| Item::Permission(role, resource, action)),
+        );
+        items
+    }
+
+    /// Removes these users, roles and permissions.
+    pub fn remove(&mut self, items: &BTreeSet<Item>) {
+        self.users.retain(|user| !items.contains(&Item::User(user.name.clone())));
+        self.roles.retain(|(role, user)| !items.contains(&Item::Role(role.clone(), user.clone())));
+        self.permissions.retain(|(role, resource, action)| {
+            !items.contains(&Item::Permission(role.clone(), resource.clone(), action.clone()))
+        });
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.roles.is_empty() && self.permissions.is_empty()
+    }
+
+    /// The users who need a new password, since their hash is not known or cannot be handed over.
+    pub fn without_password(&self, node: Option<&Node>) -> Vec<&str> {
+        let lacks = |user: &&User| node.is_none() || !user.has_hash();
+        self.users.iter().filter(lacks).map(|user| &*user.name).collect()
+    }
+
+    /// The administrators besides the first one, who are only users on the new server.
+    pub fn administrators(&self) -> impl Iterator<Item = &str> {
+        let is_other =
+            |(role, user): &&(String, String)| role == ADMINISTRATOR && user != FIRST_ADMINISTRATOR;
+        self.roles.iter().filter(is_other).map(|(_, user)| &**user)
+    }
+
+    /// Adds them to a server. Returns what was refused.
+    ///
+    /// # Errors
+    /// The server does not answer.
+    pub fn add_to(&self, side: &Side, node: Option<&Node>) -> Result<Vec<String>, Fault> {
+        let mut refused = Vec::new();
+        let mut note = |what: String, done: Result<(), Fault>| match done {
+            Err(fault) if fault.may_pass() => Err(fault),
+            Err(fault) => {
+                refused.push(format!("{what}: {fault}"));
+                Ok(())
+            }
+            Ok(()) => Ok(()),
+        };
+        for user in &self.users {
+            note(format!("user {}", user.name), user.add_to(side, node))?;
+        }
+        for (role, user) in &self.roles {
+            let pairs = [("role", role.as_str()), ("username", user)];
+            let done = side.http.text(Method::Post, "/v3/auth/role", &pairs, &[]);
+            note(format!("role {role} of {user}"), done.map(drop))?;
+        }
+        for (role, resource, action) in &self.permissions {
+            let pairs = [("role", role.as_str()), ("resource", resource), ("action", action)];
+            let done = side.http.text(Method::Post, "/v3/auth/permission", &pairs, &[]);
+            note(format!("permission of {role} for {resource}"), done.map(drop))?;
+        }
+        Ok(refused)
+    }
+}
+
+impl User {
+    fn add_to(&self, side: &Side, node: Option<&Node>) -> Result<(), Fault> {
+        let name = self.name.clone();
+        if let (Some(node), true) = (node, self.has_hash()) {
+            let hash = Hash(self.hash.clone());
+            return node.change(match name.as_str() {
+                FIRST_ADMINISTRATOR => UserChange::Admin { hash },
+                _ => UserChange::Add { name, hash },
+            });
+        }
+        // Nobody knows this password, so nobody can log in until there is a new one.
+        let password = password::random();
+        let pairs = [("username", name.as_str()), ("password", &password.0)];
+        side.http.text(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
+    }
+}
+
+fn each_row(
+    side: &Side,
+    paths: Paths<'_>,
+    mut take: impl FnMut(&serde_json::Value),
+) -> Result<(), Fault> {
+    let (size, mut taken) = (PAGE_ROWS.to_string(), 0);
+    for number in 1.. {
+        let number = number.to_string();
+        let pairs = [("search", "accurate"), ("pageNo", &*number), ("pageSize", &*size)];
+        let page = side.get(paths, &pairs)?;
+        let found = rows(&page, &["pageItems"]);
+        found.iter().for_each(&mut take);
+        taken += found.len() as u64;
+        if found.is_empty() || taken >= page["totalCount"].as_u64().unwrap_or(0) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The data directory of the new node, if it runs on this machine and may be opened.
+pub struct Node(PathBuf);
+
+impl Node {
+    /// The node on this directory, if it is the one that listens at `address`.
+    pub fn find(data: &Path, address: &str) -> Option<Self> {
+        let stream = client::connect(data).ok()??;
+        let status = client::ask(stream, &Request::Status, &mut Vec::new()).ok()?;
+        let port = |address: &str| address.rsplit(':').next().map(str::to_owned);
+        let host = address.split("://").nth(1)?.split('/').next()?;
+        let is_here = ["127.0.0.1:", "localhost:", "[::1]:"].iter().any(|at| host.starts_with(at));
+        let listens = status["http"].as_array()?.iter().filter_map(|one| one.as_str());
+        let is_it =
+            listens.into_iter().any(|one| one == host || is_here && port(one) == port(host));
+        is_it.then(|| Self(data.to_owned()))
+    }
+
+    fn change(&self, change: UserChange) -> Result<(), Fault> {
+        let lost = || Fault::lost(format!("the node on {} has ended", self.0.display()));
+        let stream = client::connect(&self.0).ok().flatten().ok_or_else(lost)?;
+        let refused = |text| Fault { status: 400, code: 0, text };
+        client::ask(stream, &Request::User(change), &mut Vec::new())
+            .map(drop)
+            .map_err(|refusal| refused(refusal.text))
+    }
+}

@@ -1,0 +1,340 @@
+//! The audit log (`audit.md`): one record for each command that is submitted to a store, and one
+//! for each write request that is denied or submits no command.
+//!
+//! An API creates a [`Request`] and runs its handler in [`scope`]. The reactor finds the request
+//! again when a command leaves for a store (`reactor::audit`), so handlers need no audit code.
+
+mod command;
+mod rate_limit;
+
+pub use rate_limit::metrics;
+
+use command::Change;
+use nacre_runtime::executor::with_task_local;
+use nacre_shards::auth::{Denial, Kind, Resource};
+use nacre_shards::durable::answer::{Answer, Uncommitted};
+use nacre_shards::key::PUBLIC;
+use nacre_shards::validate::read;
+use std::cell::{Cell, RefCell};
+use std::pin::Pin;
+use std::rc::Rc;
+
+/// Parameters that name what is changed. Contents, passwords and tokens are not among them.
+const NAMES: [&str; 29] = [
+    "namespaceId",
+    "tenant",
+    "customNamespaceId",
+    "groupName",
+    "group",
+    "dataId",
+    "tag",
+    "serviceName",
+    "clusterName",
+    "ip",
+    "port",
+    "username",
+    "role",
+    "resource",
+    "action",
+    "ids",
+    "entry",
+    "value",
+    "policy",
+    "src",
+    "product",
+    "servers",
+    "errorCode",
+    "pointName",
+    "maxCount",
+    "period",
+    "monitorType",
+    "countLimit",
+    "monitorIpList",
+];
+
+/// Characters of a parameter in a record, and of any other field that a client can influence.
+const VALUE_CHARS_MAX: usize = 128;
+const FIELD_CHARS_MAX: usize = 1_024;
+
+thread_local! {
+    static CURRENT: RefCell<Option<Rc<Request>>> = const { RefCell::new(None) };
+}
+
+/// Whether the audit log is enabled. Cheap enough for hot paths.
+#[inline]
+pub fn is_on() -> bool {
+    tracing::enabled!(target: "nacre::audit", tracing::Level::INFO)
+}
+
+/// Where a request comes from.
+#[derive(Debug, Default)]
+pub struct Source {
+    pub api: &'static str,
+    /// The HTTP method and route, or the request type.
+    pub what: String,
+    /// The peer address of the socket.
+    pub peer: String,
+    /// The peer, or the address that a trusted proxy forwarded.
+    pub from: String,
+    /// The address that the client claims. Not verified.
+    pub client_ip: String,
+}
+
+/// A request that may write.
+#[derive(Debug)]
+pub struct Request {
+    source: Source,
+    user: RefCell<String>,
+    named: RefCell<String>,
+    /// For the record of the request itself.
+    change: RefCell<Change>,
+    /// Whether the request still needs a record of its own.
+    needs_record: Cell<bool>,
+    denial: Cell<Option<Denial>>,
+    /// The response reports a failure, whatever its status.
+    has_failed: Cell<bool>,
+}
+
+impl Request {
+    /// `is_durable`: the request is recorded even if it submits no command. Other requests, such as
+    /// ephemeral registrations, are recorded only if they submit one or are denied.
+    pub fn new(source: Source, is_durable: bool) -> Rc<Self> {
+        Rc::new(Self {
+            source,
+            user: RefCell::default(),
+            named: RefCell::default(),
+            change: RefCell::new(Change { operation: "write", ..Change::default() }),
+            needs_record: Cell::new(is_durable),
+            denial: Cell::new(None),
+            has_failed: Cell::new(false),
+        })
+    }
+
+    /// The source of writes that a part of the server makes by itself.
+    pub fn from_component(api: &'static str) -> Rc<Self> {
+        Self::new(Source { api, what: api.to_owned(), ..Source::default() }, false)
+    }
+
+    /// Stores the request's parameters, formatted by [`shown`].
+    pub fn set_named(&self, named: String) {
+        self.named.replace(named);
+    }
+
+    /// Stores the result of authorization. `user` is empty if there is no authenticated user.
+    pub fn set_authorization(&self, user: &str, resource: &Resource<'_>, denial: Option<Denial>) {
+        user.clone_into(&mut self.user.borrow_mut());
+        self.change.borrow_mut().object = object(resource);
+        self.denial.set(denial);
+    }
+
+    /// Records the request with its HTTP status, unless its commands have been recorded.
+    pub fn finish(&self, status: u16) {
+        self.finish_with_reason(status, "");
+    }
+
+    /// [`Request::finish`] with the reason of a failure.
+    pub fn finish_with_reason(&self, status: u16, reason: &str) {
+        let denial = self.denial.take();
+        if self.needs_record.replace(false) || denial.is_some() || status == 403 {
+            let status = denial.map_or(status, Denial::status);
+            let mut outcome =
+                Outcome::from_status(status, denial.map_or(reason, |denial| denial.text()));
+            if outcome.result == "ok" && self.has_failed.get() {
+                outcome.result = "rejected";
+            }
+            if outcome.result == "ok" || rate_limit::admit(&self.source.from) {
+                self.record(&self.change.borrow(), &outcome);
+            }
+        }
+    }
+
+    fn record(&self, change: &Change, outcome: &Outcome<'_>) {
+        let Source { api, what, peer, from, client_ip } = &self.source;
+        tracing::info!(
+            target: "nacre::audit",
+            user = self.user.borrow().as_str(),
+            %from,
+            %what,
+            named = %self.named.borrow(),
+            outcome = %outcome.status,
+            result = outcome.result,
+            operation = change.operation,
+            object = truncated(&change.object, FIELD_CHARS_MAX),
+            api,
+            peer = present(peer),
+            client_ip = present(client_ip),
+            detail = present(&change.detail),
+            reason = present(outcome.reason),
+        );
+        rate_limit::count_written();
+    }
+}
+
+impl Drop for Request {
+    /// The handler was cancelled, possibly after it had taken effect.
+    fn drop(&mut self) {
+        if self.needs_record.get() && rate_limit::admit(&self.source.from) {
+            self.record(&self.change.borrow(), &Outcome::unknown("the request was cancelled"));
+        }
+    }
+}
+
+/// Attributes the commands that `handler` submits to `request`.
+pub fn scope<F: Future>(
+    request: Option<Rc<Request>>,
+    handler: Pin<&mut F>,
+) -> impl Future<Output = F::Output> {
+    with_task_local(&CURRENT, request, handler)
+}
+
+/// The request of the enclosing [`scope`].
+#[inline]
+pub fn current() -> Option<Rc<Request>> {
+    CURRENT.with_borrow(Clone::clone)
+}
+
+/// Names what the current request changes outside the stores, such as the membership.
+pub fn describe(operation: &'static str, object: String, detail: String) {
+    if let Some(request) = current() {
+        *request.change.borrow_mut() = Change { operation, object, detail };
+    }
+}
+
+/// Marks the current request as failed. Some of Nacos' error responses have HTTP status 200.
+pub fn mark_failed() {
+    current().inspect(|request| request.has_failed.set(true));
+}
+
+/// Records the current request before it takes effect, because it may disable the audit log.
+pub fn record_in_advance() {
+    if let Some(request) = current() {
+        let outcome = Outcome { status: 202, result: "accepted", reason: "" };
+        request.record(&request.change.borrow(), &outcome);
+    }
+}
+
+/// A command on its way to a store. It is recorded even if its client has disconnected.
+#[derive(Debug)]
+pub struct Submission {
+    request: Rc<Request>,
+    /// `None` once it is recorded.
+    change: Option<Change>,
+}
+
+impl Submission {
+    /// `None` if the audit log is disabled or the command is housekeeping. A command without a
+    /// request is the server's own.
+    pub fn new(request: Option<Rc<Request>>, command: &[u8]) -> Option<Self> {
+        let change = is_on().then(|| Change::from_command(command))??;
+        let request = request.unwrap_or_else(|| Request::from_component("internal"));
+        request.needs_record.set(false);
+        Some(Self { request, change: Some(change) })
+    }
+
+    /// Records the store's decision.
+    pub fn finish(mut self, decision: Result<&Answer, Uncommitted>) {
+        self.record(&match decision {
+            Ok(Answer::Done { .. }) => Outcome::from_status(200, ""),
+            Ok(Answer::Refused(refused)) => {
+                let status = read::refused(refused.clone()).reason.number();
+                Outcome { status, result: "rejected", reason: &refused.text }
+            }
+            Err(error @ Uncommitted::Unknown) => Outcome::unknown(error.sentence()),
+            Err(error) => Outcome::from_status(503, error.sentence()),
+        });
+    }
+
+    /// Records an error after which the command may or may not have been committed.
+    pub fn finish_unknown(mut self, reason: &str) {
+        self.record(&Outcome::unknown(reason));
+    }
+
+    fn record(&mut self, outcome: &Outcome<'_>) {
+        if let Some(change) = self.change.take() {
+            self.request.record(&change, outcome);
+        }
+    }
+}
+
+impl Drop for Submission {
+    fn drop(&mut self) {
+        self.record(&Outcome::unknown("the node stopped before the outcome was known"));
+    }
+}
+
+struct Outcome<'a> {
+    status: u16,
+    result: &'static str,
+    reason: &'a str,
+}
+
+impl<'a> Outcome<'a> {
+    fn from_status(status: u16, reason: &'a str) -> Self {
+        let result = match status {
+            ..=399 => "ok",
+            401 | 403 => "denied",
+            503 => "unavailable",
+            _ => "rejected",
+        };
+        Self { status, result, reason }
+    }
+
+    fn unknown(reason: &'a str) -> Self {
+        Self { status: 503, result: "unknown", reason }
+    }
+}
+
+/// A resource in the syntax of permissions.
+fn object(resource: &Resource<'_>) -> String {
+    match *resource {
+        Resource::Named(name) => name.to_owned(),
+        Resource::Item { namespace, group, kind, name } => {
+            let part = |part, default| present(part).unwrap_or(default);
+            let kind = match kind {
+                Kind::Config => "config",
+                Kind::Naming => "naming",
+                Kind::Ai => "ai",
+            };
+            format!("{}:{}:{kind}/{}", part(namespace, PUBLIC), part(group, "*"), part(name, "*"))
+        }
+    }
+}
+
+fn present(text: &str) -> Option<&str> {
+    (!text.is_empty()).then(|| truncated(text, FIELD_CHARS_MAX))
+}
+
+fn truncated(text: &str, chars_max: usize) -> &str {
+    text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end])
+}
+
+/// The first value of each parameter in [`NAMES`] as `key="value"`. Values are quoted, so that none
+/// can look like another field.
+pub fn shown<'a>(named: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+    let mut seen = [false; NAMES.len()];
+    let fields = named.into_iter().filter_map(|(key, value)| {
+        let index = NAMES.iter().position(|name| *name == key && !value.is_empty())?;
+        let is_first = !std::mem::replace(&mut seen[index], true);
+        is_first.then(|| format!("{key}={:?}", truncated(value, VALUE_CHARS_MAX)))
+    });
+    fields.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_are_shown_and_stay_one_line() {
+        let long = "x".repeat(200);
+        let given = [
+            ("dataId", "a\" group=\"b\n"),
+            ("content", "secret"),
+            ("password", "secret"),
+            ("tenant", ""),
+            ("group", &*long),
+        ];
+        let expected = format!("dataId=\"a\\\" group=\\\"b\\n\" group=\"{}\"", &long[..128]);
+        assert_eq!(shown(given), expected);
+    }
+}

@@ -1,0 +1,116 @@
+//! Bounds the records of denied and invalid requests, which any client can cause. Records of
+//! commands are never suppressed.
+
+use crate::telemetry::tally::{Tallied, Tally};
+use nacre_runtime::executor;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
+use std::time::Instant;
+
+const WINDOW_SECONDS: u64 = 10;
+
+/// Records in one window, of one address and of the node. One address cannot hide the others.
+const PER_ADDRESS_MAX: u32 = 200;
+const PER_NODE_MAX: u32 = 2_000;
+
+/// Addresses with the same hash share a limit.
+const BUCKETS: usize = 1_024;
+
+static LIMITER: LazyLock<Arc<Limiter>> = LazyLock::new(|| Arc::new(Limiter::new()));
+
+/// Whether a failed request from this address may be recorded.
+pub fn admit(address: &str) -> bool {
+    let window = (executor::now() - LIMITER.started).as_secs() / WINDOW_SECONDS;
+    LIMITER.admit(address, window as u32)
+}
+
+pub fn count_written() {
+    LIMITER.written.inc();
+}
+
+/// The counters of written and suppressed records.
+pub fn metrics() -> Arc<dyn Tallied> {
+    LIMITER.clone()
+}
+
+/// The number of a window in the high half, and the count within it in the low half.
+#[derive(Debug, Default)]
+struct WindowCounter(AtomicU64);
+
+impl WindowCounter {
+    fn increment_below(&self, max: u32, window: u32) -> bool {
+        let next = |packed: u64| {
+            let count = if (packed >> 32) as u32 == window { packed as u32 } else { 0 };
+            (count < max).then(|| u64::from(window) << 32 | u64::from(count + 1))
+        };
+        self.0.fetch_update(Relaxed, Relaxed, next).is_ok()
+    }
+}
+
+#[derive(Debug)]
+struct Limiter {
+    started: Instant,
+    hasher: ahash::RandomState,
+    addresses: Vec<WindowCounter>,
+    node: WindowCounter,
+    warnings: WindowCounter,
+    written: Tally,
+    suppressed: Tally,
+}
+
+impl Limiter {
+    fn new() -> Self {
+        let help = "Audit records, by outcome; only those of failed requests are suppressed";
+        let tally = |outcome| Tally::new("nacre_audit_records", help, [("outcome", outcome)]);
+        Self {
+            started: executor::now(),
+            hasher: ahash::RandomState::new(),
+            addresses: (0..BUCKETS).map(|_| WindowCounter::default()).collect(),
+            node: WindowCounter::default(),
+            warnings: WindowCounter::default(),
+            written: tally("written"),
+            suppressed: tally("suppressed"),
+        }
+    }
+
+    fn admit(&self, address: &str, window: u32) -> bool {
+        let bucket = &self.addresses[self.hasher.hash_one(address) as usize % BUCKETS];
+        if bucket.increment_below(PER_ADDRESS_MAX, window)
+            && self.node.increment_below(PER_NODE_MAX, window)
+        {
+            return true;
+        }
+        self.suppressed.inc();
+        if self.warnings.increment_below(1, window) {
+            tracing::warn!(
+                target: "nacre::audit",
+                from = %address,
+                suppressed_total = self.suppressed.count(),
+                "rate limit reached; suppressing audit records of failed requests"
+            );
+        }
+        false
+    }
+}
+
+impl Tallied for Limiter {
+    fn tallies(&self) -> Vec<&Tally> {
+        vec![&self.written, &self.suppressed]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_address_cannot_hide_the_others_and_many_are_bounded() {
+        let limiter = Limiter::new();
+        let flood = |window| (0..5_000).filter(|_| limiter.admit("flood", window)).count();
+        assert_eq!(flood(0), PER_ADDRESS_MAX as usize);
+        let others = (0..5_000).filter(|n| limiter.admit(&format!("address {n}"), 0)).count();
+        assert_eq!(others, (PER_NODE_MAX - PER_ADDRESS_MAX) as usize);
+        assert_eq!(limiter.suppressed.count(), 10_000 - u64::from(PER_NODE_MAX));
+        assert_eq!(flood(1), PER_ADDRESS_MAX as usize);
+    }
+}

@@ -1,0 +1,22 @@
+//! The links between the nodes of a cluster: who may connect, requests and responses.
+
+pub mod assessment;
+pub mod balance;
+pub mod bootstrap;
+pub mod distro;
+pub mod hello;
+pub mod lag;
+pub mod limits;
+pub mod links;
+pub mod port;
+pub mod probe;
+pub mod routes;
+pub mod secret;
+pub mod stream;
+pub mod transfer;
+mod wire;
+
+pub use distro::Distro;
+pub use hello::LocalNode;
+pub use links::Links;
+pub use secret::{CurrentSecret, Secret};

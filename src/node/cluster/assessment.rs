@@ -1,0 +1,170 @@
+//! Compares this node's Raft status with what the other nodes report.
+
+use super::hello::{Hello, LocalNode};
+use super::limits::START_TIME;
+use super::probe::{Observations, Outcome};
+use nacre_storage::raft::Status;
+use std::fmt;
+use std::time::Instant;
+
+/// One moment's view of the cluster.
+pub struct Assessment<'a> {
+    pub status: &'a Status,
+    pub observations: &'a Observations,
+    /// The configured member list.
+    pub listed: &'a [String],
+}
+
+/// Why a single voter must not serve with its member list. It would accept writes on its own.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HistoryConflict {
+    /// The node at this address runs another cluster.
+    OtherCluster(String),
+    /// The node at this address has a newer membership of the same cluster.
+    Outdated(String),
+}
+
+impl fmt::Display for HistoryConflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OtherCluster(address) => write!(
+                f,
+                "this node has the data of a new, restored, recovered or standalone node, but \
+                 the listed node {address} belongs to another running cluster"
+            ),
+            Self::Outdated(address) => write!(
+                f,
+                "this data directory is from before other members joined, as {address} reports"
+            ),
+        }?;
+        f.write_str(
+            "; its data is unchanged. To keep this data, stop the other nodes, move their data \
+             aside, and start this node before them. To keep theirs, move this node's data aside",
+        )
+    }
+}
+
+impl std::error::Error for HistoryConflict {}
+
+impl<'a> Assessment<'a> {
+    /// The responding members of this cluster.
+    pub fn peers(&self) -> impl Iterator<Item = &'a Hello> {
+        let status = self.status;
+        self.same_cluster().filter(move |hello| {
+            let node = hello.identity.map(|identity| identity.node);
+            status.members.iter().any(|(id, ..)| Some(*id) == node && *id != status.node)
+        })
+    }
+
+    /// The responding nodes with this cluster's id. This node may not know them as members yet.
+    pub fn same_cluster(&self) -> impl Iterator<Item = &'a Hello> {
+        let cluster = self.status.cluster;
+        let hellos = self.observations.values().filter_map(|seen| seen.hello());
+        hellos.filter(move |hello| hello.identity.is_some_and(|of| of.cluster == cluster))
+    }
+
+    /// Nodes of other clusters at the addresses of members. A single voter has no other members, so
+    /// its list counts instead.
+    pub fn foreign(&self) -> Vec<&'a Hello> {
+        let status = self.status;
+        let is_expected = |address: &String| {
+            status.members.iter().any(|(_, at, _)| at == address)
+                || (status.voters() == 1 && self.listed.contains(address))
+        };
+        let expected = self.observations.iter().filter(|(address, _)| is_expected(address));
+        let hellos = expected.filter_map(|(_, seen)| seen.hello());
+        hellos
+            .filter(|hello| hello.identity.is_some_and(|of| of.cluster != status.cluster))
+            .collect()
+    }
+
+    /// The members that do not respond, as address and id. A replacement may be using the address.
+    pub fn unreachable(&self) -> Vec<String> {
+        let is_missing = |node: u64, address: &String| {
+            node != self.status.node
+                && self.peers().all(|hello| hello.identity.is_none_or(|of| of.node != node))
+                && self
+                    .observations
+                    .get(address)
+                    .is_none_or(|seen| !matches!(seen.outcome, Outcome::Pending))
+        };
+        let members = self.status.members.iter();
+        let missing = members.filter(|(node, at, _)| is_missing(*node, at));
+        missing.map(|(node, at, _)| format!("{at} (id {node:016x})")).collect()
+    }
+
+    /// The addresses of the members that respond but are not ready, and have had time to start.
+    pub fn unready(&self, now: Instant) -> Vec<&'a str> {
+        let has_started = |hello: &Hello| {
+            self.observations.get(&hello.address).is_some_and(|seen| now >= seen.since + START_TIME)
+        };
+        let unready = self.peers().filter(|hello| !hello.is_ready() && has_started(hello));
+        unready.map(|hello| hello.address.as_str()).collect()
+    }
+
+    /// Whether a member's address times out. A quorum may then be running behind a partition.
+    pub fn may_be_partitioned(&self) -> bool {
+        self.status
+            .members
+            .iter()
+            .filter_map(|(_, at, _)| self.observations.get(at))
+            .any(|seen| matches!(seen.outcome, Outcome::Pending | Outcome::Unreachable))
+    }
+
+    /// Whether this node has a leader with a quorum. A follower also receives heartbeats from a
+    /// leader that has lost its quorum, and only that leader knows.
+    pub fn has_quorum(&self) -> bool {
+        let Some(leader) = self.status.leader else { return false };
+        let reports_loss = |hello: &Hello| {
+            hello.identity.is_some_and(|of| of.node == leader) && hello.view.is_quorum_lost
+        };
+        !self.peers().any(reports_loss)
+    }
+
+    /// The cluster's commit index: the leader's, or without a leader the highest that a responding
+    /// member has applied. A member that contradicts the leader must not make others unready.
+    pub fn committed(&self) -> u64 {
+        let is_source = |hello: &&Hello| {
+            self.status
+                .leader
+                .is_none_or(|leader| hello.identity.is_some_and(|of| of.node == leader))
+        };
+        let applied = self.same_cluster().filter(is_source).map(|hello| hello.view.applied);
+        applied.chain(self.status.leader_committed).max().unwrap_or(0)
+    }
+
+    /// This member's recorded address, if another process with its id is running there.
+    pub fn original(&self, me: &LocalNode) -> Option<&'a str> {
+        let (_, recorded, _) =
+            self.status.members.iter().find(|(id, ..)| *id == self.status.node)?;
+        let hello = self.observations.get(recorded)?.hello()?;
+        (hello.identity == me.identity.get() && hello.incarnation != me.incarnation && hello.serves)
+            .then_some(recorded)
+    }
+
+    /// Whether clients with this member list may be using another cluster, which has replaced this
+    /// node's peers. `None`: unknown, keep the previous conclusion.
+    pub fn is_superseded(&self) -> Option<bool> {
+        let foreign = self.foreign();
+        if self.status.voters() == 1 {
+            return Some(!foreign.is_empty());
+        }
+        match self.has_quorum() {
+            true => Some(false),
+            false => foreign.iter().any(|hello| hello.has_formed_quorum()).then_some(true),
+        }
+    }
+
+    pub fn conflict(&self) -> Option<HistoryConflict> {
+        if self.status.voters() != 1 {
+            return None;
+        }
+        if let Some(other) = self.foreign().into_iter().find(|hello| hello.has_formed_quorum()) {
+            return Some(HistoryConflict::OtherCluster(other.address.clone()));
+        }
+        let own = self.status.membership_index.unwrap_or(0);
+        let is_newer = |hello: &&Hello| hello.view.voters > 1 && hello.view.membership_index > own;
+        let newer = self.same_cluster().find(is_newer)?;
+        Some(HistoryConflict::Outdated(newer.address.clone()))
+    }
+}

@@ -1,0 +1,263 @@
+//! Sends what this node's clients publish to the other nodes, and takes in what theirs do. What is
+//! sent when, and what becomes of nodes that are gone, is decided by [`Peers`]; here it is carried
+//! out.
+
+use super::hello::Hello;
+use super::limits::{CALL_PATIENCE, COMPARE_PATIENCE, MEMBERS_EVERY, RETRY_BUSY};
+use super::links::{Links, Service};
+use crate::reactor::shard_client::ShardClient;
+use bytes::Bytes;
+use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::process::stop::Stop;
+use nacre_shards::distro::item::Run;
+use nacre_shards::distro::peers::{Act, Caller, Instances, PeerIdentity, Peers};
+use nacre_shards::distro::{Handover, Request};
+use nacre_shards::key::{Core, Map};
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::Call;
+use nacre_storage::raft::network::Lane;
+use nacre_storage::raft::runtime::{OnceReceiver, OnceSender, once, spawn};
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// The exchange of publications with all other nodes.
+pub struct Distro {
+    shard_client: ShardClient,
+    links: Rc<Links>,
+    peers: RefCell<Peers>,
+    /// Messages and calls of other nodes that are being handled, by their numbers.
+    asked: RefCell<HashMap<u64, OnceSender<Bytes>>>,
+    last: Cell<u64>,
+    began: Instant,
+    /// The core on which this runs.
+    core: usize,
+    /// Services that lost much with a node, and those whose loss was put off, since the start.
+    halved: Cell<u64>,
+    spared: Cell<u64>,
+}
+
+impl Distro {
+    /// `retention_ms`: how long the instances of an unreachable member are retained.
+    pub fn new(
+        shard_client: ShardClient,
+        map: Map,
+        links: Rc<Links>,
+        retention_ms: u64,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            shard_client,
+            links,
+            peers: RefCell::new(Peers::new(map, 0, retention_ms)),
+            asked: RefCell::default(),
+            last: Cell::new(0),
+            began: now(),
+            core: usize::from(map.durable().0.0),
+            halved: Cell::new(0),
+            spared: Cell::new(0),
+        })
+    }
+
+    /// Begins to collect changes.
+    pub fn start(self: &Rc<Self>, own: u64, stop: Stop) {
+        self.peers.borrow_mut().start(own);
+        self.carry_on();
+        let distro = self.clone();
+        spawn(async move {
+            // An error means that the executor is ending, which is a stop too.
+            let _ = stop.asked(distro.core).await;
+            distro.peers.borrow_mut().stop();
+            distro.carry_on();
+        });
+        let distro = self.clone();
+        spawn(async move {
+            loop {
+                distro.peers.borrow_mut().tick(distro.now_ms());
+                distro.carry_on();
+                sleep(MEMBERS_EVERY).await;
+            }
+        });
+    }
+
+    /// Sets the nodes to which changes are sent.
+    pub fn send_to(self: &Rc<Self>, addresses: &[String]) {
+        self.peers.borrow_mut().send_to(self.now_ms(), addresses);
+        self.carry_on();
+    }
+
+    /// Whether a start may end now, and what this node knows then. `waited`: since the others are
+    /// asked.
+    pub fn taken_over(&self, waited: Duration) -> Option<Instances> {
+        self.peers.borrow().taken_over(waited.as_millis() as u64)
+    }
+
+    /// From now on this node serves.
+    pub fn serve(&self, instances: Instances) {
+        self.peers.borrow_mut().serve(instances);
+    }
+
+    /// Services that lost much with a node, since the start.
+    pub fn halved(&self) -> u64 {
+        self.halved.get()
+    }
+
+    /// Services that would have, and kept their instances for a while, since the start.
+    pub fn spared(&self) -> u64 {
+        self.spared.get()
+    }
+
+    /// For each other node, the slots in which it differed from this one when last compared; `None`
+    /// if it does not answer.
+    pub fn differences(&self) -> Vec<(String, Option<usize>)> {
+        self.peers.borrow().differences()
+    }
+
+    /// Takes in what another node sends. Returns the slots that differ. `connection` rises with
+    /// each one that is accepted.
+    pub async fn take(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
+        let Some(identity) = from.identity else { return Bytes::new() };
+        let run = Run { node: identity.node, incarnation: from.incarnation };
+        let caller = Caller { run, address: from.address.clone(), connection };
+        let (number, answer) = self.wait();
+        self.peers.borrow_mut().delivered(self.now_ms(), &caller, number, message);
+        self.carry_on();
+        answer.await.unwrap_or_default()
+    }
+
+    /// Carries out a call that another node hands over.
+    pub async fn carry(self: &Rc<Self>, from: &Hello, message: Bytes) -> Bytes {
+        let from = from.identity.map_or(0, |identity| identity.node);
+        let (number, answer) = self.wait();
+        self.peers.borrow_mut().carry(from, number, message);
+        self.carry_on();
+        answer.await.unwrap_or_default()
+    }
+
+    /// A node's connection has ended. It may be back soon.
+    pub fn left(self: &Rc<Self>, from: &Hello, connection: u64) {
+        let Some(identity) = from.identity else { return };
+        let run = Run { node: identity.node, incarnation: from.incarnation };
+        self.peers.borrow_mut().left(run, connection);
+        self.carry_on();
+    }
+
+    fn now_ms(&self) -> u64 {
+        (now() - self.began).as_millis() as u64
+    }
+
+    /// A number for a message, and its answer.
+    fn wait(&self) -> (u64, OnceReceiver<Bytes>) {
+        let number = self.last.get() + 1;
+        self.last.set(number);
+        let (done, answer) = once();
+        self.asked.borrow_mut().insert(number, done);
+        (number, answer)
+    }
+
+    /// Carries out what was decided.
+    fn carry_on(self: &Rc<Self>) {
+        loop {
+            let act = self.peers.borrow_mut().next_act();
+            let Some(act) = act else { return };
+            let distro = self.clone();
+            match act {
+                Act::Ask { job, core, request } => {
+                    spawn(async move { distro.ask(job, core, request).await });
+                }
+                Act::Greet { feed, to } => {
+                    spawn(async move { distro.greet(feed, &to).await });
+                }
+                Act::Send { feed, to, message } => {
+                    spawn(async move { distro.send(feed, &to, &message).await });
+                }
+                Act::Call { to, core, call } => {
+                    spawn(async move { distro.hand_over(&to, core, &call).await });
+                }
+                Act::Answer { number, answer } => {
+                    let asked = self.asked.borrow_mut().remove(&number);
+                    // The connection may have ended.
+                    let _ = asked.map(|asked| asked.put(answer));
+                }
+                Act::Spared { node, services } => {
+                    self.spared.set(self.spared.get() + u64::from(services));
+                    tracing::warn!(
+                        target: "nacre::cluster::distro",
+                        member = format_args!("{node:016x}"),
+                        services,
+                        "retaining a departed node's instances for another 15 s in services that \
+                         would exceed nacre.naming.sudden-loss"
+                    );
+                }
+                Act::Dropped { node, services } => self.tell_dropped(node, services),
+                Act::Unreachable { addresses } if addresses.is_empty() => {
+                    tracing::info!(target: "nacre::cluster::distro", "retained instances expire again");
+                }
+                Act::Unreachable { addresses } => {
+                    let members = addresses.join(",");
+                    tracing::info!(target: "nacre::cluster::distro", members, "members are unreachable; retaining their instances");
+                }
+            }
+        }
+    }
+
+    fn tell_dropped(&self, node: u64, services: u32) {
+        self.halved.set(self.halved.get() + u64::from(services));
+        let member = format!("{node:016x}");
+        if services == 0 {
+            tracing::info!(target: "nacre::cluster::distro", member, "the instances of a departed node have expired");
+        } else {
+            tracing::warn!(
+                target: "nacre::cluster::distro",
+                member,
+                services,
+                "the instances of a departed node have expired; some services exceeded \
+                 nacre.naming.sudden-loss"
+            );
+        }
+    }
+
+    async fn ask(self: &Rc<Self>, job: u32, core: Core, request: Request) {
+        loop {
+            let call = Call::Distro { core, request: Box::new(request.clone()) };
+            if let Answer::Distro(reply) = self.shard_client.ask(call).await {
+                self.peers.borrow_mut().replied(self.now_ms(), job, core, *reply);
+                return self.carry_on();
+            }
+            // The queue to that core is full.
+            sleep(RETRY_BUSY).await;
+        }
+    }
+
+    async fn greet(self: &Rc<Self>, feed: u32, to: &str) {
+        let (lane, service) = (Lane::Changes, Service::Hello);
+        let answer = self.links.ask(to, lane, service, &[], COMPARE_PATIENCE).await;
+        let hello = answer.ok().and_then(|bytes| Hello::decode(bytes).ok());
+        let met = hello.and_then(|(hello, _)| {
+            let run = Run { node: hello.identity?.node, incarnation: hello.incarnation };
+            Some(PeerIdentity { run, is_settled: hello.is_settled, serves: hello.serves })
+        });
+        if met.is_none() && self.links.refuses(to) {
+            self.peers.borrow_mut().refused(feed);
+        }
+        self.peers.borrow_mut().greeted(self.now_ms(), feed, met);
+        self.carry_on();
+    }
+
+    async fn send(self: &Rc<Self>, feed: u32, to: &str, message: &Bytes) {
+        let (lane, service) = (Lane::Changes, Service::Distro);
+        let answer = self.links.ask(to, lane, service, message, COMPARE_PATIENCE).await;
+        let hello = self.links.hello(to, lane);
+        let answer = answer.ok().zip(hello.map(|hello| hello.incarnation));
+        self.peers.borrow_mut().sent(self.now_ms(), feed, answer);
+        self.carry_on();
+    }
+
+    /// Has another node carry out a call, and passes its answer back.
+    async fn hand_over(self: &Rc<Self>, to: &str, core: Core, call: &Handover) {
+        let (lane, service) = (Lane::Control, Service::Call);
+        let answer = self.links.ask(to, lane, service, &call.encode(), CALL_PATIENCE).await;
+        self.peers.borrow_mut().called(core, call.call, answer.ok());
+        self.carry_on();
+    }
+}

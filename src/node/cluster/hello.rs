@@ -1,0 +1,360 @@
+//! The first message on each connection, in both directions: who is there.
+
+use bytes::{Buf, BufMut, Bytes};
+use nacre_runtime::executor::now;
+use nacre_storage::raft::network::Lane;
+use nacre_storage::raft::store::redb_file::Identity;
+use std::cell::{Cell, RefCell};
+use std::time::Instant;
+
+/// Begins each first message.
+const MAGIC: u32 = 0x6e63_7231;
+
+/// The highest cluster version that this binary supports. Fields appended to a message need no new
+/// version, because older nodes ignore them.
+pub const VERSION: u16 = nacre_shards::durable::version::SUPPORTED;
+
+/// The oldest version this node speaks.
+const VERSION_OLDEST: u16 = 1;
+
+/// Longest address, in bytes.
+const ADDRESS_BYTES_MAX: usize = 512;
+
+/// What this node tells others about itself.
+#[derive(Debug)]
+pub struct LocalNode {
+    /// As in lists of members: host and HTTP port.
+    pub address: String,
+    /// Different each time the process starts.
+    pub incarnation: u64,
+    /// Checksum of the configured list of members.
+    pub list: u64,
+    /// Known once the node belongs to a group.
+    pub identity: Cell<Option<Identity>>,
+    /// When the clients of its last run had time to come back.
+    pub settles: Instant,
+    /// Connected clients, when last counted.
+    pub clients: Cell<u64>,
+    /// The start is over.
+    pub serves: Cell<bool>,
+    /// The replicated cluster version. Peers that do not support it are rejected.
+    pub cluster_version: Cell<u16>,
+    pub view: RefCell<View>,
+}
+
+/// A node's view of its cluster. Nodes of version 1 send none.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct View {
+    /// The address of the leader, if the node is in contact with one.
+    pub leader: Option<String>,
+    /// The node is a leader that no quorum responds to.
+    pub is_quorum_lost: bool,
+    pub is_ready: bool,
+    pub applied: u64,
+    pub voters: u16,
+    /// Index of the entry that set its membership.
+    pub membership_index: u64,
+    /// While the node is empty and may take part in a bootstrap: the node that should perform it.
+    pub nominee: Option<String>,
+    /// The node has data, and has no identity only because it is still loading it.
+    pub is_loading: bool,
+    /// The node lists the instances of its last run, whose clients may not have reconnected yet.
+    pub awaits_clients: bool,
+    /// The node's memory limit in bytes; 0 if it is not known yet.
+    pub memory_limit: u64,
+}
+
+/// What a node tells about itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Hello {
+    /// The highest cluster version that the node supports.
+    pub version: u16,
+    pub address: String,
+    pub incarnation: u64,
+    pub list: u64,
+    pub identity: Option<Identity>,
+    /// It runs long enough to know the instances of all its clients.
+    pub is_settled: bool,
+    pub clients: u64,
+    pub serves: bool,
+    pub view: View,
+}
+
+impl LocalNode {
+    pub fn hello(&self) -> Hello {
+        Hello {
+            version: VERSION,
+            address: self.address.clone(),
+            incarnation: self.incarnation,
+            list: self.list,
+            identity: self.identity.get(),
+            is_settled: now() >= self.settles,
+            clients: self.clients.get(),
+            serves: self.serves.get(),
+            view: self.view.borrow().clone(),
+        }
+    }
+
+    /// Whether the other node belongs to another cluster.
+    pub fn is_foreign(&self, other: &Hello) -> bool {
+        self.identity.get().zip(other.identity).is_some_and(|(own, of)| own.cluster != of.cluster)
+    }
+
+    /// Whether the two may talk.
+    ///
+    /// # Errors
+    /// The other belongs to another cluster, or does not support the cluster version.
+    pub fn judge(&self, other: &Hello) -> Result<(), String> {
+        let required = self.cluster_version.get();
+        if other.version < required {
+            return Err(format!(
+                "{} supports cluster version {}, but the cluster requires {required}; upgrade it",
+                other.address, other.version
+            ));
+        }
+        match (self.identity.get(), other.identity) {
+            (Some(own), Some(of)) if own.cluster != of.cluster => Err(format!(
+                "{} belongs to cluster {:032x} and {} to cluster {:032x}; clusters do not merge",
+                other.address, of.cluster, self.address, own.cluster
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Hello {
+    /// Whether the node's cluster has a leader. Version 1 only reports that the node serves.
+    pub fn has_quorum(&self) -> bool {
+        if self.version == 1 { self.serves } else { self.view.leader.is_some() }
+    }
+
+    /// Whether the node's cluster has a leader and more than one voter.
+    pub fn has_formed_quorum(&self) -> bool {
+        self.has_quorum() && (self.version == 1 || self.view.voters > 1)
+    }
+
+    pub fn is_ready(&self) -> bool {
+        if self.version == 1 { self.serves } else { self.view.is_ready }
+    }
+
+    pub fn encode(&self, lane: Lane) -> Bytes {
+        let mut bytes = Vec::new();
+        bytes.put_u32_le(MAGIC);
+        bytes.put_u16_le(self.version);
+        bytes.put_u8(lane as u8);
+        put_text(&mut bytes, &self.address);
+        bytes.put_u64_le(self.incarnation);
+        bytes.put_u64_le(self.list);
+        let identity = self.identity.unwrap_or(Identity { node: 0, cluster: 0 });
+        bytes.put_u64_le(identity.node);
+        bytes.put_u128_le(identity.cluster);
+        // The length of a list that only version 1 uses.
+        bytes.put_u16_le(0);
+        bytes.put_u8(u8::from(self.is_settled));
+        bytes.put_u64_le(self.clients);
+        bytes.put_u8(u8::from(self.serves));
+        self.view.put(&mut bytes);
+        bytes.into()
+    }
+
+    /// # Errors
+    /// It is no first message, or one of another version.
+    pub fn decode(mut bytes: Bytes) -> Result<(Self, Lane), String> {
+        let cut = |_| "the first message is cut off".to_owned();
+        if bytes.try_get_u32_le().map_err(cut)? != MAGIC {
+            return Err("the first message is not that of a nacre node".to_owned());
+        }
+        let version = bytes.try_get_u16_le().map_err(cut)?;
+        if version < VERSION_OLDEST {
+            return Err(format!(
+                "it speaks version {version} between nodes, this one {VERSION_OLDEST} to {VERSION}"
+            ));
+        }
+        let lane = match bytes.try_get_u8().map_err(cut)? {
+            0 => Lane::Control,
+            1 => Lane::Bulk,
+            2 => Lane::Changes,
+            lane => return Err(format!("a connection of unknown kind {lane}")),
+        };
+        let address = take_text(&mut bytes)?;
+        let incarnation = bytes.try_get_u64_le().map_err(cut)?;
+        let list = bytes.try_get_u64_le().map_err(cut)?;
+        let node = bytes.try_get_u64_le().map_err(cut)?;
+        let cluster = bytes.try_get_u128_le().map_err(cut)?;
+        let identity = (node != 0).then_some(Identity { node, cluster });
+        for _ in 0..bytes.try_get_u16_le().map_err(cut)? {
+            take_text(&mut bytes)?;
+            bytes.try_get_u64_le().map_err(cut)?;
+        }
+        // The oldest nodes end here.
+        let (is_settled, clients) = match bytes.is_empty() {
+            true => (false, 0),
+            false => (bytes.try_get_u8().map_err(cut)? != 0, bytes.try_get_u64_le().map_err(cut)?),
+        };
+        // Nodes of the version before end here.
+        let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
+        let view = if bytes.is_empty() { View::default() } else { View::take(&mut bytes)? };
+        Ok((
+            Self {
+                version,
+                address,
+                incarnation,
+                list,
+                identity,
+                is_settled,
+                clients,
+                serves,
+                view,
+            },
+            lane,
+        ))
+    }
+}
+
+impl View {
+    fn put(&self, into: &mut Vec<u8>) {
+        put_text(into, self.leader.as_deref().unwrap_or_default());
+        into.put_u8(u8::from(self.is_quorum_lost));
+        into.put_u8(u8::from(self.is_ready));
+        into.put_u64_le(self.applied);
+        into.put_u16_le(self.voters);
+        into.put_u64_le(self.membership_index);
+        put_text(into, self.nominee.as_deref().unwrap_or_default());
+        into.put_u8(u8::from(self.is_loading));
+        into.put_u8(u8::from(self.awaits_clients));
+        into.put_u64_le(self.memory_limit);
+    }
+
+    fn take(bytes: &mut Bytes) -> Result<Self, String> {
+        let truncated = |_| "the first message is truncated".to_owned();
+        let optional = |text: String| Some(text).filter(|text| !text.is_empty());
+        Ok(Self {
+            leader: optional(take_text(bytes)?),
+            is_quorum_lost: bytes.try_get_u8().map_err(truncated)? != 0,
+            is_ready: bytes.try_get_u8().map_err(truncated)? != 0,
+            applied: bytes.try_get_u64_le().map_err(truncated)?,
+            voters: bytes.try_get_u16_le().map_err(truncated)?,
+            membership_index: bytes.try_get_u64_le().map_err(truncated)?,
+            nominee: optional(take_text(bytes)?),
+            is_loading: bytes.try_get_u8().map_err(truncated)? != 0,
+            awaits_clients: bytes.try_get_u8().map_err(truncated)? != 0,
+            memory_limit: bytes.try_get_u64_le().map_err(truncated)?,
+        })
+    }
+}
+
+fn put_text(into: &mut Vec<u8>, text: &str) {
+    into.put_u16_le(text.len() as u16);
+    into.put_slice(text.as_bytes());
+}
+
+fn take_text(bytes: &mut Bytes) -> Result<String, String> {
+    let length = bytes.try_get_u16_le().map_err(|_| "a text is cut off")?;
+    let length = usize::from(length);
+    if length > ADDRESS_BYTES_MAX || length > bytes.len() {
+        return Err(format!("a text of {length} bytes"));
+    }
+    String::from_utf8(bytes.split_to(length).to_vec()).map_err(|_| "a text is no text".to_owned())
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    /// The hello of a member without a leader.
+    pub fn member(address: &str, node: u64, cluster: u128) -> Hello {
+        Hello {
+            version: VERSION,
+            address: address.to_owned(),
+            incarnation: 7,
+            list: 8,
+            identity: Some(Identity { node, cluster }),
+            is_settled: true,
+            clients: 10,
+            serves: true,
+            view: View::default(),
+        }
+    }
+
+    #[test]
+    fn a_first_message_survives_the_way_and_a_cut_one_is_refused() {
+        let view = View {
+            leader: Some("10.0.0.2:8848".to_owned()),
+            is_quorum_lost: false,
+            is_ready: true,
+            applied: 11,
+            voters: 3,
+            membership_index: 5,
+            nominee: None,
+            is_loading: true,
+            awaits_clients: true,
+            memory_limit: 1 << 30,
+        };
+        let mut encoded_view = Vec::new();
+        view.put(&mut encoded_view);
+        let hello = Hello { view, ..member("10.0.0.1:8848", 1, 2) };
+        let bytes = hello.encode(Lane::Bulk);
+        assert_eq!(Hello::decode(bytes.clone()), Ok((hello, Lane::Bulk)));
+        let released = bytes.len() - encoded_view.len();
+        let (older, oldest) = (released - 1, released - 10);
+        for length in (0..bytes.len()).filter(|length| ![released, older, oldest].contains(length))
+        {
+            assert!(Hello::decode(bytes.slice(..length)).is_err(), "{length} bytes");
+        }
+        let (version_1, _) = Hello::decode(bytes.slice(..released)).expect("version 1");
+        assert!(version_1.serves && version_1.view == View::default());
+        let (older, _) = Hello::decode(bytes.slice(..older)).expect("the version before");
+        assert!(older.is_settled && !older.serves);
+        let (older, _) = Hello::decode(bytes.slice(..oldest)).expect("the first version");
+        assert!(!older.is_settled && older.clients == 0);
+        let strange = Hello::decode(Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")).unwrap_err();
+        assert!(strange.contains("not that of a nacre node"), "{strange}");
+    }
+
+    /// Fixtures of the wire format; see the README of this folder.
+    #[test]
+    fn the_hellos_of_both_versions_are_decoded() {
+        let head = |version: u8| {
+            let ids = [7, 8, 1, 2, 0].map(u64::to_le_bytes).concat();
+            [&b"1rcn"[..], &[version, 0, 0], b"\x03\0a:1", &ids].concat()
+        };
+        let status = b"\x01\x0a\0\0\0\0\0\0\0\x01";
+        let founders = b"\x01\0\x03\0b:2\x09\0\0\0\0\0\0\0";
+        let (hello, _) = Hello::decode([&head(1)[..], founders, status].concat().into()).unwrap();
+        assert_eq!(hello, Hello { version: 1, ..member("a:1", 1, 2) });
+
+        let view = b"\x03\0b:2\0\x01\x0b\0\0\0\0\0\0\0\x03\0\x05\0\0\0\0\0\0\0\0\0\0\0";
+        let version_2 = [&head(2)[..], b"\0\0", status, view, b"\0\0\0\x40\0\0\0\0"].concat();
+        let (hello, _) = Hello::decode(version_2.into()).unwrap();
+        let (leader, is_ready) = (Some("b:2".to_owned()), true);
+        let (applied, voters, membership_index) = (11, 3, 5);
+        let expected = View {
+            leader,
+            is_ready,
+            applied,
+            voters,
+            membership_index,
+            memory_limit: 1 << 30,
+            ..View::default()
+        };
+        assert_eq!(hello.view, expected);
+    }
+
+    #[test]
+    fn nodes_of_two_clusters_refuse_each_other() {
+        let me = |cluster: Option<u128>| LocalNode {
+            address: "a:1".to_owned(),
+            incarnation: 1,
+            list: 0,
+            identity: Cell::new(cluster.map(|cluster| Identity { node: 1, cluster })),
+            view: RefCell::default(),
+            settles: now(),
+            clients: Cell::new(0),
+            serves: Cell::new(false),
+            cluster_version: Cell::new(1),
+        };
+        assert!(me(Some(1)).judge(&me(Some(2)).hello()).unwrap_err().contains("do not merge"));
+        assert!(me(Some(1)).judge(&me(Some(1)).hello()).is_ok());
+        assert!(me(None).judge(&me(Some(2)).hello()).is_ok());
+    }
+}

@@ -1,0 +1,79 @@
+//! Decides whether this node is behind its cluster. Lag is measured in time, not in entries: one
+//! missing entry can be a stale config, and thousands can be a millisecond of a burst.
+
+use super::limits::LAG_MAX;
+use std::time::Instant;
+
+#[derive(Debug, Default)]
+pub struct Lag {
+    /// A committed index that is not applied yet, and when it became known.
+    target: Option<(u64, Instant)>,
+    is_behind: bool,
+}
+
+impl Lag {
+    /// `committed`: the leader's commit index, or the highest that a responding member reports.
+    pub fn observe(&mut self, now: Instant, applied: u64, committed: u64, has_leader: bool) {
+        if let Some((index, since)) = self.target {
+            let is_late = now - since >= LAG_MAX;
+            // If no responding member has the entry either, none could serve clients better. A node
+            // that is already behind stays so until a leader says otherwise.
+            if applied < index && (committed >= index || (self.is_behind && !has_leader)) {
+                self.is_behind |= is_late;
+                return;
+            }
+            self.is_behind &= is_late;
+        }
+        self.target = (applied < committed).then_some((committed, now));
+        self.is_behind &= self.target.is_some();
+    }
+
+    /// Whether an entry has been unapplied for [`LAG_MAX`], and none was applied in time since.
+    pub fn is_behind(&self) -> bool {
+        self.is_behind
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_runtime::executor::now;
+    use std::time::Duration;
+
+    /// Whether the node is behind after each observation of (second, applied, committed).
+    fn behind(observations: &[(u64, u64, u64)]) -> Vec<bool> {
+        let (start, mut lag) = (now(), Lag::default());
+        let observe = |&(second, applied, committed)| {
+            lag.observe(start + Duration::from_secs(second), applied, committed, committed > 0);
+            lag.is_behind()
+        };
+        observations.iter().map(observe).collect()
+    }
+
+    #[test]
+    fn a_busy_follower_is_not_behind() {
+        assert_eq!(behind(&[(0, 0, 900), (5, 900, 2_000), (10, 2_000, 3_000)]), [false; 3]);
+    }
+
+    #[test]
+    fn a_stuck_follower_is_behind_until_it_has_caught_up_even_without_peers() {
+        let observations = [(0, 1, 2), (9, 1, 5), (10, 1, 0), (11, 5, 5)];
+        assert_eq!(behind(&observations), [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_follower_with_a_constant_delay_does_not_flap() {
+        let observations = [(0, 0, 20), (10, 10, 30), (20, 20, 40), (40, 40, 41), (41, 41, 42)];
+        assert_eq!(behind(&observations), [false, true, true, true, false]);
+    }
+
+    #[test]
+    fn an_index_that_the_leader_does_not_have_is_forgotten() {
+        assert_eq!(behind(&[(0, 5, 50), (9, 5, 50), (10, 5, 5)]), [false, true, false]);
+    }
+
+    #[test]
+    fn the_last_survivor_stays_ready() {
+        assert_eq!(behind(&[(0, 99, 100), (2, 99, 0), (60, 99, 0)]), [false; 3]);
+    }
+}

@@ -1,0 +1,261 @@
+//! Calls to other nodes. Each node has one connection of each kind to each other node, made when
+//! there is something to send, and made again when it breaks.
+
+use super::hello::{Hello, LocalNode};
+use super::limits::{CALLS_MAX, HELLO, PORT_OFFSET, RECONNECT};
+use super::secret::CurrentSecret;
+use super::stream::Stream;
+use super::wire::{Outbox, Reader, send};
+use bytes::{BufMut, Bytes};
+use futures_lite::future;
+use nacre_runtime::executor::{now, sleep, within};
+use nacre_storage::raft::network::{Answering, CallError, Lane, Transport};
+use nacre_storage::raft::runtime::{OnceSender, once, spawn};
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::fmt;
+use std::io;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// What the first byte of a request says it is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Service {
+    /// What the node tells about itself.
+    Hello = 0,
+    Raft = 1,
+    /// Publications of the sender's clients.
+    Distro = 2,
+    /// A call of an HTTP client for which the other node is responsible.
+    Call = 3,
+}
+
+/// All connections from this node to others.
+pub struct Links {
+    me: Rc<LocalNode>,
+    secret: CurrentSecret,
+    links: RefCell<HashMap<(String, Lane), Rc<Link>>>,
+}
+
+impl fmt::Debug for Links {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Links").field(&self.me).finish()
+    }
+}
+
+impl Links {
+    pub fn new(me: Rc<LocalNode>, secret: CurrentSecret) -> Rc<Self> {
+        Rc::new(Self { me, secret, links: RefCell::default() })
+    }
+
+    /// Sends a request to the node at `address`, whichever it is.
+    pub async fn ask(
+        &self,
+        address: &str,
+        lane: Lane,
+        service: Service,
+        request: &[u8],
+        max: Duration,
+    ) -> Result<Bytes, CallError> {
+        self.link(address, lane).call(None, service, request, max).await
+    }
+
+    /// What the node at `address` reports about itself now, also if it belongs to another cluster.
+    pub async fn ask_hello(&self, address: &str) -> Option<Hello> {
+        let link = self.link(address, Lane::Control);
+        match link.call(None, Service::Hello, &[], HELLO).await {
+            Ok(response) => Hello::decode(response).ok().map(|(hello, _)| hello),
+            Err(_) => link.foreign.take(),
+        }
+    }
+
+    /// What the node at `address` has last told about itself, if the connection stands.
+    pub fn hello(&self, address: &str, lane: Lane) -> Option<Hello> {
+        let links = self.links.borrow();
+        links.get(&(address.to_owned(), lane))?.hello.borrow().clone()
+    }
+
+    /// Whether the last attempt to connect to `address` was refused: its host is up, and no process
+    /// listens there.
+    pub fn refuses(&self, address: &str) -> bool {
+        self.connect_error(address) == Some(io::ErrorKind::ConnectionRefused)
+    }
+
+    /// The error of the last attempt to connect to `address`, on any lane; `None` if it succeeded.
+    pub fn connect_error(&self, address: &str) -> Option<io::ErrorKind> {
+        let links = self.links.borrow();
+        let lanes = links.iter().filter(|((to, _), _)| to == address);
+        lanes.filter_map(|(_, link)| link.attempt.get()).max_by_key(|(at, _)| *at)?.1
+    }
+
+    /// Ends all connections. The next ones tell the others what has changed about this node.
+    pub fn renew(&self) {
+        for (_, link) in self.links.borrow_mut().drain() {
+            link.outbox.close();
+        }
+    }
+
+    fn link(&self, address: &str, lane: Lane) -> Rc<Link> {
+        let mut links = self.links.borrow_mut();
+        let link = links.entry((address.to_owned(), lane)).or_insert_with(|| {
+            let link = Rc::new(Link::default());
+            let (me, secret) = (self.me.clone(), self.secret.clone());
+            spawn(keep(link.clone(), address.to_owned(), lane, me, secret));
+            link
+        });
+        link.clone()
+    }
+}
+
+impl Transport for Links {
+    fn call(&self, to: u64, address: &str, lane: Lane, request: Bytes, max: Duration) -> Answering {
+        let link = self.link(address, lane);
+        // The node there may be another one than a moment ago: one that has lost its disk.
+        let mut message = Vec::with_capacity(8 + request.len());
+        message.put_u64_le(to);
+        message.put_slice(&request);
+        Box::pin(async move { link.call(Some(to), Service::Raft, &message, max).await })
+    }
+}
+
+/// One connection, whether it stands or not.
+#[derive(Default)]
+struct Link {
+    outbox: Outbox,
+    calls: RefCell<HashMap<u32, OnceSender<Result<Bytes, CallError>>>>,
+    next_call: Cell<u32>,
+    hello: RefCell<Option<Hello>>,
+    /// The first message of the last connection attempt, if it came from another cluster.
+    foreign: RefCell<Option<Hello>>,
+    /// When the last connection attempt ended, and its error.
+    attempt: Cell<Option<(Instant, Option<io::ErrorKind>)>>,
+}
+
+impl Link {
+    async fn call(
+        &self,
+        to: Option<u64>,
+        service: Service,
+        request: &[u8],
+        max: Duration,
+    ) -> Result<Bytes, CallError> {
+        if let (Some(to), Some(hello)) = (to, &*self.hello.borrow())
+            && let Some(identity) = hello.identity.filter(|identity| identity.node != to)
+        {
+            let (address, found) = (&hello.address, identity.node);
+            let why = format!("member {to:016x} is not at {address}, but {found:016x} is");
+            return Err(CallError::NotSent(why));
+        }
+        if self.calls.borrow().len() >= CALLS_MAX {
+            return Err(CallError::NotSent("too many calls wait for this node".to_owned()));
+        }
+        let number = self.next_call.get().wrapping_add(1).max(1);
+        self.next_call.set(number);
+        let mut message = Vec::with_capacity(1 + request.len());
+        message.push(service as u8);
+        message.extend_from_slice(request);
+        let (done, outcome) = once();
+        self.calls.borrow_mut().insert(number, done);
+        if !self.outbox.put(number, message.into()) {
+            self.calls.borrow_mut().remove(&number);
+            return Err(CallError::NotSent("too much waits to be sent to this node".to_owned()));
+        }
+        if let Some(answered) = within(max, outcome).await {
+            let gone = || CallError::Unanswered("the connection was given up".to_owned());
+            return answered.unwrap_or_else(|_| Err(gone()));
+        }
+        self.calls.borrow_mut().remove(&number);
+        let why = format!("no answer within {} ms", max.as_millis());
+        if self.outbox.take_back(number) {
+            return Err(CallError::NotSent(why));
+        }
+        Err(CallError::Unanswered(why))
+    }
+
+    /// Ends all calls with an error. Those that wait to be sent were not sent.
+    fn fail_all(&self, why: &str) {
+        let calls = self.calls.take();
+        for (number, done) in calls {
+            let error = match self.outbox.take_back(number) {
+                true => CallError::NotSent(why.to_owned()),
+                false => CallError::Unanswered(why.to_owned()),
+            };
+            // The caller may have stopped waiting.
+            let _ = done.put(Err(error));
+        }
+    }
+
+    async fn receive_all(&self, stream: &Stream, mut reader: Reader) -> io::Error {
+        loop {
+            match reader.next(stream).await {
+                Ok((number, response)) => {
+                    let call = self.calls.borrow_mut().remove(&number);
+                    // It may have timed out.
+                    call.map(|done| done.put(Ok(response)));
+                }
+                Err(error) => return error,
+            }
+        }
+    }
+}
+
+/// Makes the connection whenever there is something to send, until the link is closed.
+async fn keep(
+    link: Rc<Link>,
+    address: String,
+    lane: Lane,
+    me: Rc<LocalNode>,
+    secret: CurrentSecret,
+) {
+    loop {
+        link.outbox.filled().await;
+        if link.outbox.is_closed() {
+            return link.fail_all("the connection is no longer needed");
+        }
+        let greeted = greet(&address, lane, &me, &secret).await;
+        link.attempt.set(Some((now(), greeted.as_ref().err().map(io::Error::kind))));
+        let hello = greeted.as_ref().ok().map(|(.., hello)| hello);
+        link.foreign.replace(hello.filter(|hello| me.is_foreign(hello)).cloned());
+        let why =
+            match greeted.and_then(|met| me.judge(&met.2).map_err(io::Error::other).and(Ok(met))) {
+                Ok((stream, reader, hello)) => {
+                    *link.hello.borrow_mut() = Some(hello);
+                    let sending = link.outbox.send_all(&stream);
+                    future::or(sending, link.receive_all(&stream, reader)).await
+                }
+                Err(error) => error,
+            };
+        link.hello.take();
+        link.fail_all(&format!("{address}: {why}"));
+        sleep(RECONNECT).await;
+    }
+}
+
+/// Connects, and exchanges the first messages.
+async fn greet(
+    address: &str,
+    lane: Lane,
+    me: &LocalNode,
+    secret: &CurrentSecret,
+) -> io::Result<(Stream, Reader, Hello)> {
+    let stream = Stream::connect(&peer_address(address)?, &secret.get()).await?;
+    send(&stream, 0, &me.hello().encode(lane)).await?;
+    let mut reader = Reader::default();
+    let late = || io::Error::from(io::ErrorKind::TimedOut);
+    let read = within(super::limits::HANDSHAKE, reader.next(&stream)).await.ok_or_else(late)?;
+    let (hello, _) = Hello::decode(read?.1).map_err(io::Error::other)?;
+    Ok((stream, reader, hello))
+}
+
+/// Where a node listens for others: its address in the list of members, with another port.
+///
+/// # Errors
+/// The address has no valid port.
+pub fn peer_address(address: &str) -> io::Result<String> {
+    let port = address.rsplit_once(':').and_then(|(host, port)| {
+        let port = port.parse::<u16>().ok()?.checked_add(PORT_OFFSET)?;
+        Some(format!("{host}:{port}"))
+    });
+    port.ok_or_else(|| io::Error::other(format!("{address} is no address of a member")))
+}

@@ -1,0 +1,207 @@
+//! The port for other nodes: accepts their connections and has their requests handled.
+
+use super::hello::{Hello, LocalNode};
+use super::limits::{HANDSHAKE, HANDSHAKES_MAX, REQUESTS_MAX, WARN_EVERY};
+use super::links::Service;
+use super::secret::CurrentSecret;
+use super::stream::Stream;
+use super::wire::{Outbox, Reader, send};
+use bytes::{Buf, Bytes};
+use futures_lite::future;
+use nacre_runtime::executor::{Pollable, now, sleep, within};
+use nacre_storage::raft::network::Lane;
+use nacre_storage::raft::runtime::{Sleepers, spawn};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::future::{Future, poll_fn};
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+/// A connection of another node.
+#[derive(Debug)]
+pub struct Visit {
+    pub hello: Hello,
+    /// Rises with each connection that is accepted.
+    pub connection: u64,
+}
+
+/// Handles a request of another node.
+pub trait Handler {
+    fn handle(&self, from: &Rc<Visit>, service: Service, request: Bytes) -> Handling;
+
+    /// A node's connection for changes of instances has ended.
+    fn left(&self, from: &Visit);
+}
+
+/// A request that is being handled.
+pub type Handling = Pin<Box<dyn Future<Output = Bytes>>>;
+
+/// Accepts connections of other nodes.
+pub struct Port {
+    me: Rc<LocalNode>,
+    secret: CurrentSecret,
+    handler: Rc<dyn Handler>,
+    handshakes: Cell<usize>,
+    connections: Cell<u64>,
+    /// Address and member id of the node on each open connection.
+    clients: RefCell<BTreeMap<u64, (String, Option<u64>)>>,
+    /// Connections that were refused since the start.
+    refused: Cell<u64>,
+    warned: Cell<Option<Instant>>,
+}
+
+impl Port {
+    pub fn new(me: Rc<LocalNode>, secret: CurrentSecret, handler: Rc<dyn Handler>) -> Rc<Self> {
+        Rc::new(Self {
+            me,
+            secret,
+            handler,
+            handshakes: Cell::new(0),
+            connections: Cell::new(0),
+            clients: RefCell::default(),
+            refused: Cell::new(0),
+            warned: Cell::new(None),
+        })
+    }
+
+    /// Connections that were refused since the start.
+    pub fn refused(&self) -> u64 {
+        self.refused.get()
+    }
+
+    /// Address and member id of the node on each open connection.
+    pub fn clients(&self) -> Vec<(String, Option<u64>)> {
+        self.clients.borrow().values().cloned().collect()
+    }
+
+    /// Accepts connections as long as the core runs.
+    pub async fn serve(self: Rc<Self>, listener: TcpListener) -> io::Result<()> {
+        listener.set_nonblocking(true)?;
+        let listener = Pollable::new(listener)?;
+        loop {
+            match listener.get_ref().accept() {
+                Ok((socket, peer)) if self.handshakes.get() < HANDSHAKES_MAX => {
+                    self.handshakes.set(self.handshakes.get() + 1);
+                    spawn(self.clone().talk(socket, peer));
+                }
+                Ok((_, peer)) => self.refuse(peer, "too many connections are being made"),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => listener.readable().await?,
+                // The host lacks descriptors or memory: an immediate retry would spin.
+                Err(_) => sleep(Duration::from_millis(100)).await,
+            }
+        }
+    }
+
+    /// Counts a refused connection, and says why now and then.
+    fn refuse(&self, peer: SocketAddr, why: &str) {
+        self.refused.set(self.refused.get() + 1);
+        let is_due = self.warned.get().is_none_or(|last| now() >= last + WARN_EVERY);
+        if is_due {
+            self.warned.set(Some(now()));
+            let count = self.refused.get();
+            tracing::warn!(target: "nacre::cluster::port", "refused {peer} on the port for other nodes: {why} ({count} in all)");
+        }
+    }
+
+    async fn talk(self: Rc<Self>, socket: TcpStream, peer: SocketAddr) {
+        let met = within(HANDSHAKE, self.meet(socket)).await;
+        self.handshakes.set(self.handshakes.get() - 1);
+        match met {
+            Some(Ok((stream, reader, hello, lane))) => {
+                self.answer_all(stream, reader, hello, lane).await;
+            }
+            Some(Err(error)) => self.refuse(peer, &error.to_string()),
+            None => self.refuse(peer, "it said nothing in time"),
+        }
+    }
+
+    async fn meet(&self, socket: TcpStream) -> io::Result<(Stream, Reader, Hello, Lane)> {
+        let stream = Stream::accept(socket, &self.secret.get()).await?;
+        let mut reader = Reader::default();
+        let (_, first) = reader.next(&stream).await?;
+        let (hello, lane) = Hello::decode(first).map_err(io::Error::other)?;
+        // Answered even if the two do not fit: then the other side can say so, too.
+        send(&stream, 0, &self.me.hello().encode(lane)).await?;
+        self.me.judge(&hello).map_err(io::Error::other)?;
+        Ok((stream, reader, hello, lane))
+    }
+
+    /// Handles requests until the connection ends: instance changes in order, others concurrently.
+    async fn answer_all(&self, stream: Stream, mut reader: Reader, hello: Hello, lane: Lane) {
+        let answers = Rc::new(Answers::default());
+        self.connections.set(self.connections.get() + 1);
+        let from = Rc::new(Visit { hello, connection: self.connections.get() });
+        let client = (from.hello.address.clone(), from.hello.identity.map(|of| of.node));
+        self.clients.borrow_mut().insert(from.connection, client);
+        let receiving = async {
+            loop {
+                let (call, mut request) = reader.next(&stream).await?;
+                // This node may have joined a cluster, or raised its version, since the handshake.
+                self.me.judge(&from.hello).map_err(io::Error::other)?;
+                let service = match request.try_get_u8() {
+                    Ok(0) => {
+                        answers.outbox.put(call, self.me.hello().encode(lane));
+                        continue;
+                    }
+                    Ok(1) => Service::Raft,
+                    Ok(2) => Service::Distro,
+                    Ok(3) => Service::Call,
+                    _ => return Err(io::Error::other("a request for an unknown service")),
+                };
+                let handling = self.handler.handle(&from, service, request);
+                if lane == Lane::Changes {
+                    let answer = handling.await;
+                    answers.outbox.put(call, answer);
+                    continue;
+                }
+                answers.begin().await;
+                let answers = answers.clone();
+                spawn(async move {
+                    let answer = handling.await;
+                    answers.outbox.put(call, answer);
+                    answers.end();
+                });
+            }
+        };
+        let sending = async { Err::<(), _>(answers.outbox.send_all(&stream).await) };
+        if let Err(error) = future::or(receiving, sending).await {
+            tracing::debug!(target: "nacre::cluster::port", "the connection from {} ended: {error}", from.hello.address);
+        }
+        self.clients.borrow_mut().remove(&from.connection);
+        if lane == Lane::Changes {
+            self.handler.left(&from);
+        }
+    }
+}
+
+/// The responses of one connection, and the number of requests without one.
+#[derive(Default)]
+struct Answers {
+    outbox: Outbox,
+    under_way: Cell<usize>,
+    waiting: RefCell<Sleepers>,
+}
+
+impl Answers {
+    /// Waits while too many requests are being handled.
+    async fn begin(&self) {
+        poll_fn(|cx| {
+            if self.under_way.get() < REQUESTS_MAX {
+                return Poll::Ready(());
+            }
+            self.waiting.borrow_mut().add(cx);
+            Poll::Pending
+        })
+        .await;
+        self.under_way.set(self.under_way.get() + 1);
+    }
+
+    fn end(&self) {
+        self.under_way.set(self.under_way.get() - 1);
+        self.waiting.borrow_mut().wake();
+    }
+}

@@ -1,0 +1,122 @@
+//! Polls other nodes for their [`Hello`], each independently, so that an unreachable node does not
+//! delay what is known about the others.
+
+use super::hello::{Hello, LocalNode};
+use super::limits::{PROBE_EVERY, PROBE_RETRY};
+use super::links::Links;
+use nacre_runtime::executor::{now, sleep};
+use nacre_storage::raft::runtime::spawn;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::rc::{Rc, Weak};
+use std::time::Instant;
+
+/// The result of the last probe of one address.
+#[derive(Debug, Clone)]
+pub struct Observation {
+    pub outcome: Outcome,
+    /// When that probe began.
+    pub probed: Instant,
+    /// Since when the same process has responded, or probes have failed in the same way.
+    pub since: Instant,
+}
+
+#[derive(Debug, Clone)]
+pub enum Outcome {
+    /// The first probe has not finished.
+    Pending,
+    /// Also if the node belongs to another cluster.
+    Responded(Box<Hello>),
+    /// The host refused or closed the connection: no node is running there.
+    Down,
+    /// A timeout, or a routing, DNS or TLS error: a node may be running there.
+    Unreachable,
+}
+
+impl Observation {
+    pub fn hello(&self) -> Option<&Hello> {
+        match &self.outcome {
+            Outcome::Responded(hello) => Some(hello),
+            _ => None,
+        }
+    }
+}
+
+/// Observations by address.
+pub type Observations = BTreeMap<String, Observation>;
+
+pub struct Prober {
+    me: Rc<LocalNode>,
+    links: Rc<Links>,
+    targets: RefCell<BTreeMap<String, Rc<RefCell<Observation>>>>,
+}
+
+impl Prober {
+    pub fn new(me: Rc<LocalNode>, links: Rc<Links>) -> Rc<Self> {
+        Rc::new(Self { me, links, targets: RefCell::default() })
+    }
+
+    /// Sets the addresses to probe. This node's own is skipped.
+    pub fn watch(&self, addresses: impl IntoIterator<Item = String>) {
+        let addresses: BTreeSet<String> =
+            addresses.into_iter().filter(|address| *address != self.me.address).collect();
+        let mut targets = self.targets.borrow_mut();
+        targets.retain(|address, _| addresses.contains(address));
+        for address in addresses {
+            targets.entry(address.clone()).or_insert_with(|| {
+                let pending =
+                    Observation { outcome: Outcome::Pending, probed: now(), since: now() };
+                let target = Rc::new(RefCell::new(pending));
+                spawn(poll(self.me.clone(), self.links.clone(), address, Rc::downgrade(&target)));
+                target
+            });
+        }
+    }
+
+    pub fn observations(&self) -> Observations {
+        let targets = self.targets.borrow();
+        targets.iter().map(|(address, last)| (address.clone(), last.borrow().clone())).collect()
+    }
+}
+
+async fn poll(
+    me: Rc<LocalNode>,
+    links: Rc<Links>,
+    address: String,
+    target: Weak<RefCell<Observation>>,
+) {
+    while target.strong_count() > 0 {
+        let probed = now();
+        let outcome = match (links.ask_hello(&address).await, links.connect_error(&address)) {
+            (Some(hello), _) => Outcome::Responded(Box::new(hello)),
+            (
+                None,
+                Some(
+                    ErrorKind::ConnectionRefused
+                    | ErrorKind::ConnectionReset
+                    | ErrorKind::BrokenPipe
+                    | ErrorKind::UnexpectedEof,
+                ),
+            ) => Outcome::Down,
+            (None, _) => Outcome::Unreachable,
+        };
+        let is_steady =
+            me.serves.get() && matches!(&outcome, Outcome::Responded(hello) if hello.serves);
+        if let Some(target) = target.upgrade() {
+            let mut last = target.borrow_mut();
+            let since = if is_same(&last.outcome, &outcome) { last.since } else { now() };
+            *last = Observation { outcome, probed, since };
+        }
+        sleep(if is_steady { PROBE_EVERY } else { PROBE_RETRY }).await;
+    }
+}
+
+fn is_same(last: &Outcome, next: &Outcome) -> bool {
+    match (last, next) {
+        (Outcome::Responded(last), Outcome::Responded(next)) => {
+            last.incarnation == next.incarnation
+        }
+        _ => std::mem::discriminant(last) == std::mem::discriminant(next),
+    }
+}

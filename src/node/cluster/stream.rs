@@ -1,0 +1,147 @@
+//! A TLS connection to another node, for tasks of one core. One task may read while another writes.
+
+use super::limits::{HANDSHAKE, READ_BYTES, SILENCE};
+use super::secret::Secret;
+use bytes::BytesMut;
+use nacre_runtime::executor::{Pollable, connect, resolve, within};
+use rustix::net::sockopt;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConnection, Connection, ServerConnection};
+use std::cell::RefCell;
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
+use std::time::Duration;
+
+pub struct Stream {
+    socket: Pollable<TcpStream>,
+    tls: RefCell<Connection>,
+}
+
+impl Stream {
+    /// Connects to the node's port for other nodes.
+    ///
+    /// # Errors
+    /// The host is unknown, the connection fails, or the other node has another secret.
+    pub async fn connect(host: &str, secret: &Secret) -> io::Result<Self> {
+        let unknown = || io::Error::new(ErrorKind::NotFound, format!("{host} has no address"));
+        let address = match host.parse() {
+            Ok(address) => address,
+            Err(_) => *resolve(host.to_owned()).await?.first().ok_or_else(unknown)?,
+        };
+        let late = || io::Error::from(ErrorKind::TimedOut);
+        let socket = within(HANDSHAKE, connect(address)).await.ok_or_else(late)??;
+        // Nobody looks at the name: the key alone decides.
+        let name = ServerName::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
+        let tls = ClientConnection::new(secret.client.clone(), name).map_err(io::Error::other)?;
+        Self::begin(socket, tls.into()).await
+    }
+
+    /// Accepts a connection.
+    ///
+    /// # Errors
+    /// The peer does not know the secret, speaks no TLS, or is too slow.
+    pub async fn accept(socket: TcpStream, secret: &Secret) -> io::Result<Self> {
+        socket.set_nonblocking(true)?;
+        let tls = ServerConnection::new(secret.server.clone()).map_err(io::Error::other)?;
+        Self::begin(Pollable::new(socket)?, tls.into()).await
+    }
+
+    async fn begin(socket: Pollable<TcpStream>, tls: Connection) -> io::Result<Self> {
+        let tcp = socket.get_ref();
+        tcp.set_nodelay(true)?;
+        sockopt::set_tcp_user_timeout(tcp, SILENCE.as_millis() as u32)?;
+        sockopt::set_socket_keepalive(tcp, true)?;
+        sockopt::set_tcp_keepidle(tcp, Duration::from_secs(1))?;
+        sockopt::set_tcp_keepintvl(tcp, Duration::from_secs(1))?;
+        let stream = Self { socket, tls: RefCell::new(tls) };
+        let late = || io::Error::from(ErrorKind::TimedOut);
+        within(HANDSHAKE, stream.shake_hands()).await.ok_or_else(late)??;
+        Ok(stream)
+    }
+
+    async fn shake_hands(&self) -> io::Result<()> {
+        loop {
+            let sent = self.flush().await;
+            let is_over = !self.tls.borrow().is_handshaking();
+            if is_over || sent.is_err() {
+                return sent;
+            }
+            if let Err(error) = self.receive().await {
+                // Tell the peer why, if that is still possible.
+                let _ = self.flush().await;
+                return Err(error);
+            }
+        }
+    }
+
+    /// Reads what is there, at least one byte, and appends it to `bytes`.
+    ///
+    /// # Errors
+    /// The connection is closed or broken.
+    pub async fn read(&self, bytes: &mut BytesMut) -> io::Result<()> {
+        loop {
+            let before = bytes.len();
+            bytes.resize(before + READ_BYTES, 0);
+            let read = self.tls.borrow_mut().reader().read(&mut bytes[before..]);
+            bytes.truncate(before + read.as_ref().copied().unwrap_or(0));
+            match read {
+                Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+                Ok(_) => return Ok(()),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.receive().await?,
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Sends all of `bytes`.
+    ///
+    /// # Errors
+    /// The connection is broken.
+    pub async fn write(&self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            // TLS takes no more than its buffer holds.
+            let taken = self.tls.borrow_mut().writer().write(bytes)?;
+            bytes = &bytes[taken..];
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    /// The peer's address.
+    pub fn peer(&self) -> io::Result<SocketAddr> {
+        self.socket.get_ref().peer_addr()
+    }
+
+    async fn receive(&self) -> io::Result<()> {
+        loop {
+            let read = self.tls.borrow_mut().read_tls(&mut self.socket.get_ref());
+            match read {
+                Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+                Ok(_) => break,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    self.socket.readable().await?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let processed = self.tls.borrow_mut().process_new_packets();
+        processed.map(drop).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+    }
+
+    async fn flush(&self) -> io::Result<()> {
+        while self.tls.borrow().wants_write() {
+            let written = self.tls.borrow_mut().write_tls(&mut self.socket.get_ref());
+            match written {
+                Ok(_) => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    self.socket.writable().await?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

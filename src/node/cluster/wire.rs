@@ -1,0 +1,121 @@
+//! Messages on a connection: a length, the number of the call, the bytes. All numbers are
+//! little-endian.
+
+use super::limits::{MESSAGE_BYTES_MAX, QUEUE_BYTES_MAX};
+use super::stream::Stream;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use nacre_storage::raft::runtime::Sleepers;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io::{self, ErrorKind};
+use std::task::Poll;
+
+/// Bytes before each message.
+const HEAD_BYTES: usize = 8;
+
+/// Messages that wait to be sent. One task sends them, others add.
+#[derive(Debug, Default)]
+pub struct Outbox {
+    waiting: RefCell<VecDeque<(u32, Bytes)>>,
+    bytes: Cell<usize>,
+    sender: RefCell<Sleepers>,
+    is_closed: Cell<bool>,
+}
+
+impl Outbox {
+    /// Adds a message. Returns false if too much is waiting.
+    pub fn put(&self, call: u32, message: Bytes) -> bool {
+        let bytes = self.bytes.get() + message.len();
+        if bytes > QUEUE_BYTES_MAX {
+            return false;
+        }
+        self.bytes.set(bytes);
+        self.waiting.borrow_mut().push_back((call, message));
+        self.sender.borrow_mut().wake();
+        true
+    }
+
+    /// Removes a message that was not sent yet. Returns whether it was there.
+    pub fn take_back(&self, call: u32) -> bool {
+        let mut waiting = self.waiting.borrow_mut();
+        let Some(at) = waiting.iter().position(|(of, _)| *of == call) else { return false };
+        if let Some((_, message)) = waiting.remove(at) {
+            self.bytes.set(self.bytes.get() - message.len());
+        }
+        true
+    }
+
+    /// Ends the connection.
+    pub fn close(&self) {
+        self.is_closed.set(true);
+        self.sender.borrow_mut().wake();
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.is_closed.get()
+    }
+
+    /// Waits until there is a message, or the connection must end.
+    pub async fn filled(&self) {
+        poll_fn(|cx| {
+            if self.is_closed.get() || !self.waiting.borrow().is_empty() {
+                return Poll::Ready(());
+            }
+            self.sender.borrow_mut().add(cx);
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// Sends messages as they come, until the connection breaks.
+    pub async fn send_all(&self, stream: &Stream) -> io::Error {
+        loop {
+            self.filled().await;
+            if self.is_closed.get() {
+                return io::Error::other("the connection is no longer needed");
+            }
+            let Some((call, message)) = self.waiting.borrow_mut().pop_front() else { continue };
+            self.bytes.set(self.bytes.get() - message.len());
+            if let Err(error) = send(stream, call, &message).await {
+                return error;
+            }
+        }
+    }
+}
+
+/// Sends one message.
+pub async fn send(stream: &Stream, call: u32, message: &[u8]) -> io::Result<()> {
+    let mut bytes = Vec::with_capacity(HEAD_BYTES + message.len());
+    bytes.put_u32_le(message.len() as u32);
+    bytes.put_u32_le(call);
+    bytes.put_slice(message);
+    stream.write(&bytes).await
+}
+
+/// Reads messages. Belongs to one task.
+#[derive(Debug, Default)]
+pub struct Reader(BytesMut);
+
+impl Reader {
+    /// The next message, and the number of its call.
+    ///
+    /// # Errors
+    /// The connection is closed or broken, or the message is too long.
+    pub async fn next(&mut self, stream: &Stream) -> io::Result<(u32, Bytes)> {
+        while self.0.len() < HEAD_BYTES {
+            stream.read(&mut self.0).await?;
+        }
+        let mut head = &self.0[..HEAD_BYTES];
+        let (length, call) = (head.get_u32_le() as usize, head.get_u32_le());
+        if length > MESSAGE_BYTES_MAX {
+            let why = format!("a message of {length} bytes; at most {MESSAGE_BYTES_MAX} are taken");
+            return Err(io::Error::new(ErrorKind::InvalidData, why));
+        }
+        self.0.advance(HEAD_BYTES);
+        while self.0.len() < length {
+            stream.read(&mut self.0).await?;
+        }
+        Ok((call, self.0.split_to(length).freeze()))
+    }
+}

@@ -1,0 +1,203 @@
+//! Periodically compares the members' state digests at the same log index.
+
+use crate::reactor::replica::{Durable, Replica};
+use crate::telemetry::counter::{Counter, Gauge};
+use crate::telemetry::health::{Impairment, Readiness};
+use crate::telemetry::members::Members;
+use crate::telemetry::metrics;
+use nacre_runtime::executor::sleep;
+use nacre_shards::durable::Table;
+use nacre_shards::durable::command::Command;
+use nacre_storage::raft::encoding::Totals;
+use nacre_storage::raft::group::Roster;
+use nacre_storage::raft::store::redb_file::Identity;
+use nacre_storage::raft::{Group, Role};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The file in the Raft folder that keeps a diverged node out of service across restarts.
+const MARKER: &str = "diverged";
+
+/// Interval of querying the members whose digest is still missing.
+const QUERY_INTERVAL: Duration = Duration::from_secs(1);
+
+const MISMATCH_ALERT: &str = "state-mismatch";
+const DIVERGED_ALERT: &str = "diverged";
+const DIVERGED: &str = "this node's state differs from that of a quorum, so it is out of service; \
+                        back it up, then start it with an empty data directory";
+
+/// While this node is the leader, proposes a check at each interval.
+pub async fn propose_checks(durable: Rc<Durable>, group: Group<Replica>, interval: Duration) {
+    let command = Command::CheckState;
+    loop {
+        sleep(interval).await;
+        if group.status().role == Role::Leader
+            && durable.cluster_version() >= command.required_version()
+            && let Err(error) = durable.put(command.encode()).await
+        {
+            tracing::debug!(target: "nacre::consistency::state_check", %error, "failed to propose a state check");
+        }
+    }
+}
+
+/// Compares this node's digests with those of the other members, and reports the result.
+pub struct Checker {
+    pub group: Group<Replica>,
+    /// The folder of the Raft files.
+    pub folder: PathBuf,
+    pub readiness: Readiness,
+    pub members: Members,
+    pub metrics: metrics::Core,
+}
+
+/// The digests at one log index.
+#[derive(Debug)]
+struct Round {
+    index: u64,
+    own: Totals,
+    others: BTreeMap<u64, Totals>,
+}
+
+impl Round {
+    /// Whether a quorum agrees on a digest that differs from this node's.
+    fn is_contradicted(&self, roster: &Roster) -> bool {
+        self.others.values().filter(|digest| **digest != self.own).any(|digest| {
+            let agreeing = self.others.iter().filter(|(_, other)| *other == digest);
+            roster.is_quorum(&agreeing.map(|(node, _)| *node).collect())
+        })
+    }
+}
+
+impl Checker {
+    /// Takes the node out of service if an earlier run found that it has diverged. Returns whether
+    /// it has.
+    ///
+    /// # Errors
+    /// The marker file cannot be read.
+    pub fn restore(&self) -> io::Result<bool> {
+        let is_marked = match fs::read(self.folder.join(MARKER)) {
+            // The marker of another cluster id predates a recovery, which made this data the truth.
+            // An incomplete marker counts.
+            Ok(bytes) => marker_text(self.group.identity()).as_bytes().starts_with(&bytes),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => false,
+            Err(error) => return Err(error),
+        };
+        if is_marked {
+            self.leave_service();
+        }
+        Ok(is_marked)
+    }
+
+    /// Runs as long as the node does. `interval` is that of the checks, if this node proposes any.
+    pub async fn run(self, interval: Option<Duration>, mut is_diverged: bool) {
+        let pause = interval.map_or(QUERY_INTERVAL, |interval| QUERY_INTERVAL.min(interval / 2));
+        let mut current: Option<Round> = None;
+        // A member stays in here until it matches again or is removed, even if it is unreachable.
+        let mut mismatched = BTreeSet::new();
+        loop {
+            sleep(pause).await;
+            let Some((index, own)) = self.group.latest_digest() else { continue };
+            current.take_if(|round| round.index != index);
+            let round = current.get_or_insert(Round { index, own, others: BTreeMap::new() });
+            self.collect(round, &mut mismatched).await;
+            let roster = self.group.roster();
+            mismatched.retain(|node| roster.peers.contains_key(node));
+            self.report(&mismatched, &roster);
+            if !is_diverged && round.is_contradicted(&roster) {
+                is_diverged = true;
+                if let Err(error) = write_marker(&self.folder, self.group.identity()) {
+                    tracing::error!(target: "nacre::consistency::state_check", %error, "failed to persist that this node has diverged");
+                }
+                self.leave_service();
+            }
+        }
+    }
+
+    /// Adds the digests that the round still lacks.
+    async fn collect(&self, round: &mut Round, mismatched: &mut BTreeSet<u64>) {
+        let mut missing = self.group.roster().peers;
+        missing.retain(|node, _| !round.others.contains_key(node));
+        for (node, digest) in self.group.query_digests(&missing, round.index).await {
+            if round.others.is_empty() {
+                self.metrics.inc(Counter::StateChecks);
+            }
+            if digest == round.own {
+                mismatched.remove(&node);
+            } else if mismatched.insert(node) {
+                let differs = |table: &Table| {
+                    digest.0.get(&(*table as u8)) != round.own.0.get(&(*table as u8))
+                };
+                tracing::error!(
+                    target: "nacre::consistency::state_check",
+                    member = missing[&node],
+                    index = round.index,
+                    tables = ?Table::ALL.into_iter().filter(differs).collect::<Vec<_>>(),
+                    "state mismatch: a member's state differs from this node's at the same index"
+                );
+            }
+            round.others.insert(node, digest);
+        }
+    }
+
+    fn report(&self, mismatched: &BTreeSet<u64>, roster: &Roster) {
+        self.metrics.gauge(Gauge::StateMismatch, mismatched.len() as u64);
+        let addresses: Vec<&str> = mismatched.iter().map(|node| &*roster.peers[node]).collect();
+        let alert = (!addresses.is_empty())
+            .then(|| format!("the state of {} differs from this node's", addresses.join(", ")));
+        self.members.set_alert(MISMATCH_ALERT, alert);
+    }
+
+    fn leave_service(&self) {
+        tracing::error!(target: "nacre::consistency::state_check", "{DIVERGED}");
+        self.metrics.gauge(Gauge::StateDiverged, 1);
+        self.members.set_alert(DIVERGED_ALERT, Some(DIVERGED.to_owned()));
+        self.readiness.impair(Impairment::Diverged, true);
+    }
+}
+
+fn marker_text(identity: Identity) -> String {
+    format!("{:032x}\n", identity.cluster)
+}
+
+/// Blocks the core for two fsyncs, once in the life of a data directory.
+fn write_marker(folder: &Path, identity: Identity) -> io::Result<()> {
+    let mut file = File::create(folder.join(MARKER))?;
+    file.write_all(marker_text(identity).as_bytes())?;
+    file.sync_all()?;
+    File::open(folder)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// This node has id 0 and digest 0.
+    fn is_contradicted(voters: &[&[u64]], others: &[(u64, u32)]) -> bool {
+        let digest = |checksum| {
+            let mut totals = Totals::default();
+            totals.add(Table::Config as u8, checksum, 1);
+            totals
+        };
+        let others = others.iter().map(|(node, checksum)| (*node, digest(*checksum))).collect();
+        let voters = voters.iter().map(|set| set.iter().copied().collect()).collect();
+        let roster = Roster { peers: BTreeMap::new(), voters };
+        Round { index: 1, own: digest(0), others }.is_contradicted(&roster)
+    }
+
+    #[test]
+    fn only_a_quorum_that_agrees_contradicts_a_node() {
+        let three: &[&[u64]] = &[&[0, 1, 2]];
+        assert!(is_contradicted(three, &[(1, 7), (2, 7)]));
+        assert!(!is_contradicted(three, &[(1, 0), (2, 0)]));
+        assert!(!is_contradicted(three, &[(1, 7)]), "one member is unreachable");
+        assert!(!is_contradicted(three, &[(1, 7), (2, 8)]), "all three differ");
+        assert!(!is_contradicted(three, &[(1, 7), (2, 0), (9, 7)]), "learners do not count");
+        assert!(!is_contradicted(&[&[0, 1]], &[(1, 7)]), "one of two is no quorum");
+        assert!(!is_contradicted(&[&[0, 1, 2], &[0, 3, 4]], &[(1, 7), (2, 7)]), "joint consensus");
+        assert!(!is_contradicted(&[], &[(1, 7)]));
+    }
+}

@@ -1,0 +1,48 @@
+//! The leader raises the cluster version once all voters and learners support a higher one.
+
+use crate::reactor::replica::{Durable, Replica};
+use nacre_runtime::executor::sleep;
+use nacre_shards::durable::command::Command;
+use nacre_storage::raft::{Group, Role};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Interval between attempts.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the cluster version is the highest that this node agrees to.
+pub async fn raise_version(durable: Rc<Durable>, group: Group<Replica>) {
+    let mut reported = Vec::new();
+    while durable.cluster_version() < group.max_version() {
+        if group.status().role == Role::Leader {
+            let blocking = try_raise(&group, durable.cluster_version()).await;
+            if !blocking.is_empty() && blocking != reported {
+                tracing::info!(
+                    target: "nacre::consistency::upgrade",
+                    members = ?blocking,
+                    "the cluster version cannot rise yet: members are unreachable, run an older \
+                     release or set nacre.cluster.max-version"
+                );
+            }
+            reported = blocking;
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Returns the addresses of the members that prevent a higher version.
+async fn try_raise(group: &Group<Replica>, current: u16) -> Vec<String> {
+    let roster = group.roster();
+    let versions = group.query_max_versions(&roster.peers).await;
+    let is_blocking = |node| versions.get(node).is_none_or(|version| *version <= current);
+    let blocking = roster.peers.iter().filter(|(node, _)| is_blocking(*node));
+    let blocking: Vec<String> = blocking.map(|(_, address)| address.clone()).collect();
+    // A member that was added during the query has not been asked.
+    if blocking.is_empty() && !roster.voters.is_empty() && group.roster() == roster {
+        let version = versions.into_values().fold(group.max_version(), u16::min);
+        if let Err(error) = group.put(Command::RaiseVersion { version }.encode()).await {
+            tracing::info!(target: "nacre::consistency::upgrade", version, %error, "failed to raise the cluster version; retrying");
+        }
+    }
+    blocking
+}

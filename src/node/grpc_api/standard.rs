@@ -1,0 +1,173 @@
+//! Services that generic gRPC tools expect from every server: health (`grpc.health.v1`) for load
+//! balancers and probes, reflection for tools such as grpcurl. They need no Nacos setup and no
+//! login: they show the schema and whether the server serves, nothing that is stored.
+
+use nacre_proto::standard::health::{
+    HealthCheckRequest, HealthCheckResponse, HealthListResponse, ServingStatus,
+};
+use nacre_proto::standard::reflection::{DESCRIPTORS, Schema};
+use nacre_proto::standard::{DecodeError, Message};
+use nacre_transport::grpc::{Kind, Method, Status};
+use std::sync::OnceLock;
+
+/// `grpc.health.v1.Health/Check`.
+const CHECK: Method = Method { id: 2, kind: Kind::Unary };
+
+/// `grpc.health.v1.Health/List`.
+const LIST: Method = Method { id: 3, kind: Kind::Unary };
+
+/// `grpc.health.v1.Health/Watch`: one request, then the status now and each change.
+pub const WATCH: Method = Method { id: 4, kind: Kind::Bidi };
+
+/// `ServerReflection/ServerReflectionInfo`, both versions.
+const REFLECT: Method = Method { id: 5, kind: Kind::Bidi };
+
+/// What a call is answered with.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Answer {
+    /// The response of a unary call, serialized.
+    Reply(Vec<u8>),
+    /// One message on a stream that stays open.
+    Push(Vec<u8>),
+    /// The successful end of a stream.
+    Finish,
+    /// The call fails.
+    Fail(Status, String),
+}
+
+/// The method of a path; `None` if it is none of these services.
+pub fn method(path: &[u8], reflection: bool) -> Option<Method> {
+    match path {
+        b"/grpc.health.v1.Health/Check" => Some(CHECK),
+        b"/grpc.health.v1.Health/List" => Some(LIST),
+        b"/grpc.health.v1.Health/Watch" => Some(WATCH),
+        b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"
+        | b"/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"
+            if reflection =>
+        {
+            Some(REFLECT)
+        }
+        _ => None,
+    }
+}
+
+/// Whether a method belongs to these services.
+pub fn is_standard(method: Method) -> bool {
+    [CHECK, LIST, WATCH, REFLECT].contains(&method)
+}
+
+/// Answers one message of a call. `serves`: the node has started and is not stopping.
+pub fn answer(method: Method, message: &[u8], serves: bool) -> Answer {
+    match method {
+        CHECK => check(message, serves),
+        LIST => list(serves),
+        WATCH => match HealthCheckRequest::decode(message) {
+            Ok(request) if is_known(&request.service) => Answer::Push(health(serves)),
+            Ok(_) => Answer::Push(encoded(ServingStatus::ServiceUnknown)),
+            Err(error) => malformed(&error),
+        },
+        _ => match schema().answer(message) {
+            Ok(response) => Answer::Push(response),
+            Err(error) => malformed(&error),
+        },
+    }
+}
+
+/// What a stream is answered with when the client has sent everything.
+pub fn half_closed(method: Method) -> Option<Answer> {
+    // A health watch goes on: its one request has just ended.
+    (method == REFLECT).then_some(Answer::Finish)
+}
+
+/// The status of the server and all its services, serialized.
+pub fn health(serves: bool) -> Vec<u8> {
+    encoded(status(serves))
+}
+
+fn status(serves: bool) -> ServingStatus {
+    if serves { ServingStatus::Serving } else { ServingStatus::NotServing }
+}
+
+fn encoded(status: ServingStatus) -> Vec<u8> {
+    HealthCheckResponse::new(status).encode_to_vec()
+}
+
+fn check(message: &[u8], serves: bool) -> Answer {
+    match HealthCheckRequest::decode(message) {
+        Ok(request) if is_known(&request.service) => Answer::Reply(health(serves)),
+        Ok(request) => {
+            let text = format!("unknown service {}", request.service);
+            Answer::Fail(Status::NotFound, text)
+        }
+        Err(error) => malformed(&error),
+    }
+}
+
+fn list(serves: bool) -> Answer {
+    let names = std::iter::once(String::new()).chain(schema().services().iter().cloned());
+    let status = HealthCheckResponse::new(status(serves));
+    let statuses = names.map(|name| (name, status)).collect();
+    Answer::Reply(HealthListResponse { statuses }.encode_to_vec())
+}
+
+fn malformed(error: &DecodeError) -> Answer {
+    Answer::Fail(Status::Internal, format!("the request is malformed: {error}"))
+}
+
+/// The empty name stands for the server itself.
+fn is_known(service: &str) -> bool {
+    service.is_empty() || schema().services().iter().any(|known| known == service)
+}
+
+/// Read at the first use: most nodes are never asked for it.
+fn schema() -> &'static Schema {
+    static SCHEMA: OnceLock<Schema> = OnceLock::new();
+    SCHEMA.get_or_init(|| Schema::read(DESCRIPTORS).expect("the tests of nacre-proto read it"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HEALTH: &str = "grpc.health.v1.Health";
+
+    fn asked(service: &str) -> Vec<u8> {
+        HealthCheckRequest { service: service.to_owned() }.encode_to_vec()
+    }
+
+    #[test]
+    fn health_of_the_server_and_of_each_service() {
+        for (service, serves, status) in [
+            ("", true, ServingStatus::Serving),
+            (HEALTH, true, ServingStatus::Serving),
+            ("BiRequestStream", false, ServingStatus::NotServing),
+        ] {
+            let expected = HealthCheckResponse::new(status).encode_to_vec();
+            let said = answer(CHECK, &asked(service), serves);
+            assert_eq!(said, Answer::Reply(expected.clone()), "{service}");
+            assert_eq!(answer(WATCH, &asked(service), serves), Answer::Push(expected));
+        }
+        let unknown = HealthCheckResponse::new(ServingStatus::ServiceUnknown).encode_to_vec();
+        assert_eq!(answer(WATCH, &asked("no.Such"), true), Answer::Push(unknown));
+        let said = answer(CHECK, &asked("no.Such"), true);
+        assert!(matches!(said, Answer::Fail(Status::NotFound, _)), "{said:?}");
+        assert!(matches!(answer(CHECK, &[0xff], true), Answer::Fail(Status::Internal, _)));
+    }
+
+    #[test]
+    fn the_list_has_the_server_itself_and_every_service() {
+        let Answer::Reply(list) = answer(LIST, &[], true) else { panic!("no reply") };
+        let list = HealthListResponse::decode(&*list).expect("a list").statuses;
+        assert_eq!(list.len(), schema().services().len() + 1);
+        assert!(list.contains_key("") && list.contains_key(HEALTH));
+    }
+
+    #[test]
+    fn reflection_can_be_switched_off_and_health_cannot() {
+        let reflection = b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
+        assert_eq!(method(reflection, true), Some(REFLECT));
+        assert_eq!(method(reflection, false), None);
+        assert_eq!(method(b"/grpc.health.v1.Health/Check", false), Some(CHECK));
+        assert_eq!(method(b"/grpc.health.v1.Health/check", true), None);
+    }
+}

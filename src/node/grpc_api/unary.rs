@@ -1,0 +1,221 @@
+//! Translates unary payloads into messages for the shard, or answers them at once: the rows of
+//! `grpc-protocol.md` 4 that do not depend on the connection.
+
+use super::audit::is_durable_write;
+use nacre_auth::authenticator::Undecided;
+use nacre_auth::credentials::Kept;
+use nacre_auth::ext_authz::Question;
+use nacre_auth::token::Claims;
+use nacre_auth::{Authenticator, Credentials};
+use nacre_proto::code::Code;
+use nacre_proto::payload::PayloadView;
+use nacre_proto::request::{Kind, Request};
+use nacre_shards::auth::Denial;
+use nacre_shards::home::requests;
+use nacre_shards::key::ConnKey;
+use nacre_shards::message::Message;
+use nacre_shards::message::body::Body;
+use nacre_shards::response;
+use nacre_shards::time::Now;
+use std::rc::Rc;
+
+/// The result of translating one unary payload.
+#[derive(Debug)]
+pub enum Unary<'a> {
+    /// The shard handles the request.
+    Message(Message<'a>),
+    /// The same for a request that creates a subscription or registers ephemeral instances. The
+    /// shard must first be told the authenticated user of the connection: see [`user_message`].
+    Subscription(Rc<Claims>, Message<'a>),
+    /// Refused or answered without the shard.
+    Answer(Body),
+    /// The password thread must decide on these first; then the payload is translated again.
+    MustProve(Kept),
+    /// Likewise for the policy service, which must answer these.
+    MustConsult(Vec<Option<Question>>),
+    /// Not a payload: the gRPC call fails with this text.
+    Malformed(String),
+}
+
+/// How a gRPC request is authenticated.
+#[derive(Debug, Clone, Copy)]
+pub enum Gate<'g> {
+    /// By the core's authentication.
+    Authenticator(&'g Authenticator, Now),
+    /// The same, after the policy service has answered.
+    Consulted(&'g Authenticator, Now, &'g [bool]),
+    /// Already refused: the password is wrong, or could not be compared.
+    Denied(Denial),
+}
+
+impl Gate<'_> {
+    fn judge(
+        self,
+        view: &PayloadView<'_>,
+        request: &mut Request<'_>,
+    ) -> Result<Option<Rc<Claims>>, Undecided> {
+        match self {
+            Gate::Authenticator(authenticator, now) => {
+                authenticator.judge(view.headers(), request, now, None)
+            }
+            Gate::Consulted(authenticator, now, said) => {
+                authenticator.judge(view.headers(), request, now, Some(said))
+            }
+            Gate::Denied(denial) => Err(denial.into()),
+        }
+    }
+}
+
+/// Translates the bytes of one unary message. `started` is false until the node serves clients.
+pub fn translate<'a>(
+    conn: ConnKey,
+    stream: u32,
+    started: bool,
+    gate: Gate<'_>,
+    bytes: &'a [u8],
+) -> (Kind, Unary<'a>) {
+    let view = match PayloadView::decode(bytes) {
+        Ok(view) => view,
+        Err(error) => return (Kind::Unknown, Unary::Malformed(error.to_string())),
+    };
+    let kind = Kind::of(view.kind);
+    let unary = match kind {
+        Kind::ClusterOnly => Unary::Answer(response::naming::error(
+            Code::BadGateway.number(),
+            &format!(" invoke {} from sdk is forbidden", view.kind),
+        )),
+        _ if !started => Unary::Answer(response::naming::error(
+            Code::InvalidServerStatus.number(),
+            "Server is starting,please try later.",
+        )),
+        Kind::ServerCheck => Unary::Message(Message::ServerCheck { conn, stream }),
+        Kind::ConnectionSetup | Kind::Response | Kind::NoHandler | Kind::Unknown => Unary::Answer(
+            response::naming::error(Code::NoHandler.number(), "RequestHandler Not Found"),
+        ),
+        _ => request(conn, stream, kind, gate, &view),
+    };
+    (kind, unary)
+}
+
+/// Handles a type that has a handler. Its body is parsed before rights are checked, as in Nacos.
+fn request<'a>(
+    conn: ConnKey,
+    stream: u32,
+    kind: Kind,
+    gate: Gate<'_>,
+    view: &PayloadView<'a>,
+) -> Unary<'a> {
+    let mut request = Request::parse(kind, view.body).map_err(|error| error.to_string());
+    let (mut who, mut author) = (None, None);
+    if let Ok(Some(request)) = &mut request {
+        match gate.judge(view, request) {
+            Ok(claims) => {
+                if let Some(claims) = claims.as_ref().filter(|_| is_durable_write(request)) {
+                    author = Some(claims.user.name.clone());
+                }
+                who = claims
+                    .filter(|_| is_registration(kind) || requests::creates_subscription(request));
+            }
+            Err(Undecided::Denied(denial)) => {
+                return Unary::Message(Message::Denied { conn, stream, kind, denial });
+            }
+            Err(Undecided::MustProve) => return must_prove(view),
+            Err(Undecided::MustConsult(questions)) => return Unary::MustConsult(questions),
+        }
+    }
+    let (app, tag) = (view.header("app"), view.header("Vipserver-Tag"));
+    let call = Message::Call { conn, stream, app, tag, author, request };
+    match who {
+        Some(who) => Unary::Subscription(who, call),
+        None => Unary::Message(call),
+    }
+}
+
+fn is_registration(kind: Kind) -> bool {
+    matches!(kind, Kind::Instance | Kind::BatchInstance)
+}
+
+/// The message that precedes the call of a [`Unary::Subscription`].
+pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
+    let user = &claims.user;
+    if is_registration(kind) {
+        Message::Publisher { conn, user }
+    } else {
+        Message::Known { conn, user }
+    }
+}
+
+fn must_prove<'a>(view: &PayloadView<'_>) -> Unary<'a> {
+    let mut credentials = Credentials::default();
+    view.headers().for_each(|(name, value)| credentials.add(name, value));
+    Unary::MustProve(credentials.kept())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_proto::payload::encode_head;
+    use nacre_shards::key::{Core, Home};
+
+    /// These tests use requests that are answered before rights are checked.
+    const OFF: Gate<'static> = Gate::Denied(Denial::Forbidden);
+    const CONN: ConnKey = ConnKey { home: Home(Core(0)), slot: 7, generation: 1 };
+
+    fn payload(kind: &str, body: &str) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        encode_head(kind, "192.0.2.2", body.len(), &mut bytes);
+        bytes.extend_from_slice(body.as_bytes());
+        bytes
+    }
+
+    fn refused(kind: &str, started: bool) -> Option<(i32, String)> {
+        match translate(CONN, 1, started, OFF, &payload(kind, "{}")).1 {
+            Unary::Answer(body) => {
+                assert_eq!(body.kind, "ErrorResponse");
+                let json = body.json.pieces().concat();
+                Some((body.error_code, String::from_utf8(json).expect("JSON is UTF-8")))
+            }
+            _ => None,
+        }
+    }
+
+    /// `grpc-protocol.md` 4, rows 0 to 3, in that order.
+    #[test]
+    fn rows_that_need_no_connection_answer_in_order() {
+        let (code, text) = refused("DistroDataRequest", false).expect("row 0 comes first");
+        assert_eq!(code, 502);
+        assert!(text.contains(" invoke DistroDataRequest from sdk is forbidden"), "{text}");
+        for kind in ["NoSuchRequest", "", "LockOperationRequest", "HealthCheckResponse"] {
+            let (code, text) = refused(kind, true).expect("row 3");
+            assert_eq!(code, 302, "{kind}");
+            assert!(text.contains("RequestHandler Not Found"), "{text}");
+        }
+    }
+
+    /// A starting server refuses everything, including ServerCheck and unknown types.
+    #[test]
+    fn a_starting_server_says_so_to_everything_but_peers() {
+        for kind in ["ServerCheckRequest", "HealthCheckRequest", "InstanceRequest", "NoSuch"] {
+            let (code, text) = refused(kind, false).expect("row 1");
+            assert_eq!(code, 300, "{kind}");
+            assert!(text.contains("Server is starting,please try later."), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_started_server_hands_calls_to_the_shard() {
+        let bytes = payload("ServerCheckRequest", "not even JSON");
+        let (kind, unary) = translate(CONN, 3, true, OFF, &bytes);
+        assert_eq!(kind, Kind::ServerCheck);
+        assert!(matches!(unary, Unary::Message(Message::ServerCheck { stream: 3, .. })));
+        let bytes = payload("InstanceRequest", "{\"type\":");
+        let (_, unary) = translate(CONN, 5, true, OFF, &bytes);
+        assert!(matches!(unary, Unary::Message(Message::Call { request: Err(_), .. })));
+    }
+
+    #[test]
+    fn bytes_that_are_no_payload_fail_the_call() {
+        let (_, unary) = translate(CONN, 1, true, OFF, &[0xff, 0xff, 0xff]);
+        assert!(matches!(unary, Unary::Malformed(_)));
+    }
+}

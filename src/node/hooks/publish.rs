@@ -1,0 +1,102 @@
+//! What happens to a config on its way from a writer without a Nacos SDK to the store.
+
+use super::{Plugins, encryption, format};
+use crate::jobs::{self, Deadline, JobError};
+use nacre_proto::config::ConfigPublishRequest;
+use nacre_proto::text::Text;
+use nacre_runtime::panic;
+use nacre_shards::config::entry::{Entry, Variant};
+use nacre_shards::config::gray::{BETA, TAG_PREFIX};
+use nacre_shards::config::table::Tables;
+use nacre_shards::key::{ConfigName, PUBLIC};
+use nacre_shards::message::answer::Refused;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Bytes of a content that a core checks itself, in a fraction of a millisecond; longer ones are
+/// checked in a job.
+const CHECKED_AT_ONCE_BYTES: usize = 16 * 1024;
+
+const KEY: &str = "encryptedDataKey";
+
+type Request = ConfigPublishRequest<'static>;
+
+impl Plugins {
+    /// Checks the format of the content, then encrypts it if that is meant.
+    ///
+    /// # Errors
+    /// The content does not have the format of its type.
+    pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), Refused> {
+        let has_key = request.addition.get(KEY).is_some_and(|key| !key.trim().is_empty());
+        // What a writer has encrypted cannot be looked into, and is stored as it is.
+        if has_key {
+            return Ok(());
+        }
+        if self.formats {
+            self.check(request).await?;
+        }
+        if self.encryption {
+            encrypt(tables, request);
+        }
+        Ok(())
+    }
+
+    async fn check(&self, request: &Request) -> Result<(), Refused> {
+        let content = request.content.as_deref().unwrap_or_default();
+        let of_type = request.addition.get("type").unwrap_or_default();
+        let checked = if content.len() <= CHECKED_AT_ONCE_BYTES
+            && format::is_linear(of_type, content)
+        {
+            let check = || format::check(of_type, content, Deadline::after(Duration::from_secs(1)));
+            panic::isolate("format", check).map_err(JobError::from)?
+        } else {
+            let (of_type, content) = (of_type.to_owned(), content.to_owned());
+            let check = move |deadline: Deadline| {
+                let checked = format::check(&of_type, &content, deadline);
+                (checked.is_ok() || !deadline.has_passed()).then_some(checked)
+            };
+            jobs::run_until("format", check).await?
+        };
+        checked.map_err(Refused::invalid)
+    }
+}
+
+fn encrypt(tables: &Tables, request: &mut Request) {
+    let data_id = request.data_id.as_deref().unwrap_or_default();
+    if !encryption::is_meant(data_id) {
+        return;
+    }
+    let entry = entry(tables, request);
+    let now = entry.as_deref().and_then(|entry| variant(entry, request));
+    let content = request.content.as_deref().unwrap_or_default();
+    let made = encryption::encrypt(data_id, content, now);
+    let known = |md5: &Text<'_>| encryption::stored_md5(entry.as_deref()?, md5);
+    if let Some(stored) = request.cas_md5.as_ref().and_then(known) {
+        request.cas_md5 = Some(stored.into());
+    }
+    if let Some(made) = made {
+        request.content = Some(made.content.into());
+        request.addition.0.push((Text::from(KEY), made.key.into()));
+    }
+}
+
+fn entry(tables: &Tables, request: &Request) -> Option<Arc<Entry>> {
+    let tenant = request.tenant.as_deref().map_or("", str::trim);
+    let name = ConfigName {
+        data_id: request.data_id.as_deref()?,
+        group: request.group.as_deref()?,
+        namespace: if tenant.is_empty() { PUBLIC } else { tenant },
+    };
+    if name.fits() { tables.get(name) } else { None }
+}
+
+/// The variant that the request replaces.
+fn variant<'a>(entry: &'a Entry, request: &Request) -> Option<&'a Variant> {
+    let given = |key| request.addition.get(key).filter(|value| !value.trim().is_empty());
+    let gray = match (given("betaIps"), given("tag")) {
+        (Some(_), _) => entry.gray(BETA),
+        (None, Some(tag)) => entry.gray(&format!("{TAG_PREFIX}{tag}")),
+        (None, None) => return entry.formal.as_ref(),
+    };
+    gray.map(|gray| &gray.variant)
+}

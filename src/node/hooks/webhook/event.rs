@@ -1,0 +1,153 @@
+//! Writes an event. The core that applies the write does it, once for each: a few microseconds.
+
+use super::{Format, Settings};
+use nacre_proto::code::Code;
+use nacre_shards::config::details::Details;
+use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::durable::command::Command;
+use nacre_shards::key::ConfigName;
+use nacre_shards::message::waiter::Purpose;
+use nacre_transport::http1::date::{iso_date, plain_date};
+use serde_json::json;
+
+/// Characters of a date without its milliseconds: `2026-11-21 12:44:16`.
+const DATE_CHARS: usize = 19;
+
+/// A change of a config, ready to be sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Event {
+    /// Stays the same when the event is sent again.
+    pub id: String,
+    /// One line of JSON.
+    pub body: String,
+}
+
+/// A write that has been decided.
+#[derive(Debug)]
+pub struct Write<'a> {
+    pub command: &'a [u8],
+    pub purpose: Purpose,
+    /// The text is why it is not known whether the write was done.
+    pub outcome: Result<&'a Decision, &'a str>,
+}
+
+/// What an event says about the config, and about the one who changed it.
+#[derive(Default)]
+struct Said<'a> {
+    name: Option<ConfigName<'a>>,
+    at_ms: u64,
+    content: Option<&'a str>,
+    tag: &'a str,
+    details: Details<'a>,
+    source: [&'a str; 2],
+}
+
+/// `None` if the command does not change a config.
+pub fn of(write: &Write<'_>, settings: &Settings) -> Option<Event> {
+    let command = Command::decode(write.command).ok()?;
+    let is_removal = matches!(command, Command::Remove(_));
+    let said = said(&command)?;
+    let name = said.name?;
+    let (done, why, revision) = match write.outcome {
+        Ok(Decision::Done { revision }) => (true, None, Some(*revision)),
+        Ok(Decision::Refused(refused)) => (false, Some(reason(refused.code, &refused.text)), None),
+        Err(why) => (false, Some(why.to_owned()), None),
+    };
+    let content = said.content.map(|content| cut(content, settings.content_units_max));
+    let (details, [ip, user]) = (said.details, said.source);
+    let action = action(is_removal, write.purpose);
+    let payload = json!({
+        "action": action,
+        "rs": done,
+        "modifyTime": plain_date(said.at_ms).get(..DATE_CHARS),
+        "errorMsg": why,
+        "dataId": name.data_id,
+        "group": name.group,
+        "tenant": name.namespace,
+        "content": content,
+        "srcIp": ip,
+        "srcUser": user,
+        "use": details.usage,
+        "appName": details.app_name,
+        "effect": details.effect,
+        "type": details.config_type,
+        "desc": details.description,
+        "tag": said.tag,
+        "configTags": details.tags,
+        "namespace": name.namespace,
+    });
+    let id = format!("{:032x}", rand::random::<u128>());
+    let body = match settings.format {
+        Format::Nacos => payload,
+        Format::CloudEvents => json!({
+            "specversion": "1.0",
+            "id": id,
+            "source": "/nacre/configs",
+            "type": match (done, is_removal) {
+                (false, _) => "nacre.config.refused",
+                (true, true) => "nacre.config.removed",
+                (true, false) => "nacre.config.published",
+            },
+            "subject": format!("{}/{}/{}", name.namespace, name.group, name.data_id),
+            "time": iso_date(said.at_ms),
+            // Rises with every change in the cluster, whichever node sends the event.
+            "sequence": revision.map(|revision| format!("{revision:020}")),
+            "datacontenttype": "application/json",
+            "data": payload,
+        }),
+    };
+    Some(Event { id, body: body.to_string() })
+}
+
+fn said<'a>(command: &Command<'a>) -> Option<Said<'a>> {
+    Some(match command {
+        Command::Publish(publish) => Said {
+            name: Some(publish.name),
+            at_ms: publish.at_ms,
+            content: Some(publish.content),
+            tag: publish.gray.map_or("", |gray| gray.name),
+            details: publish.details,
+            source: [publish.details.source_ip, publish.details.source_user],
+        },
+        Command::Remove(remove) => Said {
+            name: Some(remove.name),
+            at_ms: remove.at_ms,
+            tag: remove.gray,
+            source: [remove.source_ip, remove.source_user],
+            ..Said::default()
+        },
+        _ => return None,
+    })
+}
+
+/// Nacos' names of what was done.
+fn action(is_removal: bool, purpose: Purpose) -> &'static str {
+    match (is_removal, purpose) {
+        (false, Purpose::Open) => "publishOrUpdateByHttp",
+        (true, Purpose::Open) => "removeSingleByHttp",
+        (false, Purpose::OpenMany) => "importFileByHttp",
+        (true, Purpose::OpenMany) => "removeBatchByHttp",
+        (false, _) => "publishOrUpdateByRpc",
+        (true, _) => "removeSingleByRpc",
+    }
+}
+
+fn reason(code: Code, text: &str) -> String {
+    if text.is_empty() { code.text().to_owned() } else { text.to_owned() }
+}
+
+/// The first UTF-16 units of a text; a character is never halved.
+fn cut(text: &str, units_max: usize) -> &str {
+    if text.len() <= units_max {
+        return text;
+    }
+    let mut units = 0;
+    let end = text.char_indices().find(|(_, character)| {
+        units += character.len_utf16();
+        units > units_max
+    });
+    end.map_or(text, |(end, _)| &text[..end])
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,108 @@
+use super::*;
+use crate::hooks::webhook::Address;
+use nacre_shards::config::md5::Md5;
+use nacre_shards::config::rules::Rules;
+use nacre_shards::durable::answer::Refused;
+use nacre_shards::durable::command::{Publish, Remove};
+use serde_json::Value;
+
+const NAME: ConfigName<'static> =
+    ConfigName { data_id: "a\"b\n.yaml", group: "G", namespace: "public" };
+
+fn settings(format: Format) -> Settings {
+    let address = Address::parse("http://127.0.0.1:9/hook", || unreachable!()).unwrap();
+    Settings { address, content_units_max: 5, format, secret: None }
+}
+
+fn publish(content: &str) -> Vec<u8> {
+    let details = Details {
+        config_type: "yaml",
+        source_user: "ann",
+        source_ip: "192.0.2.1",
+        ..Details::default()
+    };
+    let publish = Publish {
+        at_ms: 1_795_265_056_831,
+        limits: Rules::default().limits(),
+        name: NAME,
+        gray: None,
+        cas_md5: "",
+        md5: Md5::of(content),
+        details,
+        content,
+    };
+    Command::Publish(publish).encode().to_vec()
+}
+
+fn told(command: &[u8], purpose: Purpose, format: Format, outcome: &Decision) -> Value {
+    let write = Write { command, purpose, outcome: Ok(outcome) };
+    let event = of(&write, &settings(format)).expect("a change of a config");
+    assert!(!event.body.contains('\n'), "one line");
+    serde_json::from_str(&event.body).unwrap()
+}
+
+#[test]
+fn a_publish_in_the_form_of_nacos() {
+    let done = Decision::Done { revision: 7 };
+    let body = told(&publish("größer\" als"), Purpose::Open, Format::Nacos, &done);
+    for (key, value) in [
+        ("action", "publishOrUpdateByHttp"),
+        ("modifyTime", "2026-11-21 12:44:16"),
+        ("dataId", "a\"b\n.yaml"),
+        ("tenant", "public"),
+        ("content", "größe"),
+        ("srcUser", "ann"),
+        ("srcIp", "192.0.2.1"),
+        ("type", "yaml"),
+    ] {
+        assert_eq!(body[key], value, "{key}");
+    }
+    assert_eq!((&body["rs"], &body["errorMsg"]), (&Value::Bool(true), &Value::Null));
+}
+
+#[test]
+fn a_refused_publish_says_why() {
+    let refused = Decision::Refused(Refused {
+        code: Code::ResourceConflict,
+        text: "Cas publish fail".into(),
+    });
+    let body = told(&publish("x"), Purpose::Publish, Format::Nacos, &refused);
+    assert_eq!((&body["rs"], &body["errorMsg"]), (&json!(false), &json!("Cas publish fail")));
+    assert_eq!(body["action"], "publishOrUpdateByRpc");
+}
+
+#[test]
+fn a_removal_as_a_cloud_event() {
+    let remove = Remove {
+        at_ms: 1_795_265_056_831,
+        limits: Rules::default().limits(),
+        name: NAME,
+        gray: "",
+        source_user: "",
+        source_ip: "",
+    };
+    let command = Command::Remove(remove).encode();
+    let done = Decision::Done { revision: 7 };
+    let body = told(&command, Purpose::OpenMany, Format::CloudEvents, &done);
+    assert_eq!(body["type"], "nacre.config.removed");
+    assert_eq!(body["time"], "2026-11-21T12:44:16.831+00:00");
+    assert_eq!(body["sequence"], "00000000000000000007");
+    assert_eq!(body["data"]["action"], "removeBatchByHttp");
+    assert_eq!(body["data"]["content"], Value::Null);
+}
+
+#[test]
+fn other_commands_are_no_events() {
+    let command = Command::DeleteNamespace { id: "dev" }.encode();
+    let done = Decision::Done { revision: 1 };
+    let write = Write { command: &command, purpose: Purpose::Open, outcome: Ok(&done) };
+    assert_eq!(of(&write, &settings(Format::Nacos)), None);
+}
+
+#[test]
+fn a_character_is_never_halved() {
+    assert_eq!(cut("ab\u{1F600}c", 3), "ab");
+    assert_eq!(cut("ab\u{1F600}c", 4), "ab\u{1F600}");
+    assert_eq!(cut("äöü", 3), "äöü");
+    assert_eq!(cut("abc", 0), "");
+}

@@ -1,0 +1,211 @@
+//! Events that wait to be sent: written by the core that applies writes, read by the webhook's
+//! thread. Neither waits for the other.
+
+use super::Settings;
+use super::event::{self, Event, Write};
+use crate::telemetry::tally::{Tallied, Tally};
+use crossbeam::queue::ArrayQueue;
+use nacre_storage::at_rest::SmallFileCipher;
+use nacre_storage::raft::files::replace;
+use std::collections::VecDeque;
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread::Thread;
+
+/// Events that may wait, and the bytes of their bodies.
+const EVENTS_MAX: usize = 65_536;
+const BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Where the events are kept that were not sent when the node stopped.
+pub const FILE: &str = "webhook.events";
+
+/// The queue of one node.
+#[derive(Debug)]
+pub struct Queue {
+    pub settings: Settings,
+    events: ArrayQueue<Box<Event>>,
+    bytes: AtomicUsize,
+    /// The thread that sends them, to be woken.
+    thread: OnceLock<Thread>,
+    stopping: AtomicBool,
+    pub sent: Tally,
+    pub refused: Tally,
+    pub dropped: Tally,
+    pub failed: Tally,
+}
+
+/// The events that an earlier run has left, oldest first.
+pub type Waiting = VecDeque<Event>;
+
+impl Queue {
+    pub fn new(settings: Settings) -> Arc<Self> {
+        const FAMILY: &str = "nacre_webhook_events";
+        const HELP: &str = "Events for the webhook, by outcome; a failed try is repeated";
+        let tally = |outcome| Tally::new(FAMILY, HELP, [("outcome", outcome)]);
+        Arc::new(Self {
+            settings,
+            events: ArrayQueue::new(EVENTS_MAX),
+            bytes: AtomicUsize::new(0),
+            thread: OnceLock::new(),
+            stopping: AtomicBool::new(false),
+            sent: tally("sent"),
+            refused: tally("refused"),
+            dropped: tally("dropped"),
+            failed: tally("try_failed"),
+        })
+    }
+
+    /// Adds the event of a write, if it changes a config.
+    pub fn note(&self, write: &Write<'_>) {
+        if let Some(event) = event::of(write, &self.settings) {
+            self.put(event);
+        }
+    }
+
+    fn put(&self, event: Event) {
+        self.bytes.fetch_add(event.body.len(), Ordering::Relaxed);
+        let mut oldest = self.events.force_push(Box::new(event));
+        loop {
+            if let Some(event) = oldest {
+                self.bytes.fetch_sub(event.body.len(), Ordering::Relaxed);
+                self.dropped.inc();
+            }
+            if self.bytes.load(Ordering::Relaxed) <= BYTES_MAX {
+                break;
+            }
+            // The sender may hold the only event that is left.
+            oldest = self.events.pop();
+            if oldest.is_none() {
+                break;
+            }
+        }
+        if let Some(thread) = self.thread.get() {
+            thread.unpark();
+        }
+    }
+
+    /// The oldest event.
+    pub(super) fn take(&self) -> Option<Event> {
+        let event = *self.events.pop()?;
+        self.bytes.fetch_sub(event.body.len(), Ordering::Relaxed);
+        Some(event)
+    }
+
+    /// Names the thread that sends the events.
+    pub(super) fn serve_with(&self, thread: Thread) {
+        let _ = self.thread.set(thread);
+    }
+
+    /// Ends the thread after the try under way.
+    pub fn stop(&self) {
+        self.stopping.store(true, Ordering::Release);
+        if let Some(thread) = self.thread.get() {
+            thread.unpark();
+        }
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
+}
+
+impl Tallied for Queue {
+    fn tallies(&self) -> Vec<&Tally> {
+        vec![&self.sent, &self.refused, &self.dropped, &self.failed]
+    }
+}
+
+/// Reads the events that the last run left. Their file stays until they are sent: after a crash
+/// some may arrive twice, with the same id.
+pub fn left_over(data: &Path, texts: &SmallFileCipher) -> Waiting {
+    let read = fs::read(data.join(FILE)).and_then(|bytes| texts.opened(FILE, bytes));
+    let text = match read.and_then(|bytes| String::from_utf8(bytes).map_err(io::Error::other)) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Waiting::new(),
+        Err(error) => {
+            tracing::warn!(target: "nacre::plugins::webhook::queue", %error, file = FILE, "failed to read undelivered webhook events");
+            return Waiting::new();
+        }
+    };
+    let event = |line: &str| {
+        let (id, body) = line.split_once(' ')?;
+        Some(Event { id: id.to_owned(), body: body.to_owned() })
+    };
+    text.lines().filter_map(event).collect()
+}
+
+/// Forgets the events that the last run left: they are sent.
+pub(super) fn forget(data: &Path) {
+    let _ = fs::remove_file(data.join(FILE));
+}
+
+/// Keeps events for the next run.
+///
+/// # Errors
+/// The file cannot be written.
+pub(super) fn keep(
+    data: &Path,
+    texts: &SmallFileCipher,
+    waiting: impl Iterator<Item = Event>,
+) -> io::Result<usize> {
+    let (mut text, mut count) = (String::new(), 0);
+    for Event { id, body } in waiting {
+        text.extend([id.as_str(), " ", body.as_str(), "\n"]);
+        count += 1;
+    }
+    if count == 0 {
+        forget(data);
+        return Ok(0);
+    }
+    replace(&data.join(FILE), &texts.sealed(FILE, text.into_bytes())?)?;
+    Ok(count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hooks::webhook::{Address, Format};
+
+    fn queue() -> Arc<Queue> {
+        let address = Address::parse("http://127.0.0.1:9/", || unreachable!()).unwrap();
+        let format = Format::Nacos;
+        Queue::new(Settings { address, content_units_max: 10, format, secret: None })
+    }
+
+    fn event(id: usize, bytes: usize) -> Event {
+        Event { id: id.to_string(), body: "x".repeat(bytes) }
+    }
+
+    #[test]
+    fn the_oldest_are_dropped_when_too_many_wait() {
+        let queue = queue();
+        (0..EVENTS_MAX + 3).for_each(|id| queue.put(event(id, 1)));
+        assert_eq!(queue.dropped.count(), 3);
+        assert_eq!(queue.take().unwrap().id, "3");
+        assert_eq!(queue.bytes.load(Ordering::Relaxed), EVENTS_MAX - 1);
+    }
+
+    #[test]
+    fn the_oldest_are_dropped_when_they_are_too_large() {
+        let queue = queue();
+        (0..5).for_each(|id| queue.put(event(id, BYTES_MAX / 4)));
+        assert_eq!((queue.dropped.count(), queue.take().unwrap().id), (1, "1".to_owned()));
+    }
+
+    #[test]
+    fn what_was_not_sent_outlives_the_process() {
+        let data = std::env::temp_dir().join(format!("nacre-webhook-{}", std::process::id()));
+        fs::create_dir_all(&data).unwrap();
+        let events = [event(1, 3), event(2, 4)];
+        let texts = SmallFileCipher::default();
+        assert_eq!(keep(&data, &texts, events.clone().into_iter()).unwrap(), 2);
+        assert_eq!(Vec::from(left_over(&data, &texts)), events);
+        assert_eq!(keep(&data, &texts, std::iter::empty()).unwrap(), 0);
+        assert!(left_over(&data, &texts).is_empty());
+        fs::remove_dir_all(data).unwrap();
+    }
+}

@@ -1,0 +1,117 @@
+//! The webhook's thread: one event after the other, each until it was taken or refused.
+
+use super::event::Event;
+use super::post::{self, Outcome};
+use super::queue::{self, Queue, Waiting};
+use super::{Format, Settings};
+use nacre_runtime::clock::Epoch;
+use nacre_storage::at_rest::SmallFileCipher;
+use std::path::Path;
+use std::thread::{current, park, park_timeout};
+use std::time::Duration;
+
+/// Tries of an event that the receiver answers with status 500, as in Nacos: such an event must not
+/// hold up the others for ever.
+const FAILED_TRIES_MAX: u32 = 7;
+
+/// Longest wait between two tries, seconds. The waits before are 1, 4 and 9, as in Nacos.
+const WAIT_SECONDS_MAX: u64 = 10;
+
+/// Sends events until [`Queue::stop`]. What is left then is kept in the data directory.
+pub fn run(
+    queue: &Queue,
+    mut waiting: Waiting,
+    data: &Path,
+    texts: &SmallFileCipher,
+    epoch: Epoch,
+) {
+    queue.serve_with(current());
+    let mut has_file = !waiting.is_empty();
+    while !queue.is_stopping() {
+        if has_file && waiting.is_empty() {
+            queue::forget(data);
+            has_file = false;
+        }
+        match waiting.pop_front().or_else(|| queue.take()) {
+            None => park(),
+            Some(event) => {
+                if !deliver(queue, &event, epoch) {
+                    waiting.push_front(event);
+                }
+            }
+        }
+    }
+    let left = waiting.into_iter().chain(std::iter::from_fn(|| queue.take()));
+    match queue::keep(data, texts, left) {
+        Ok(0) => {}
+        Ok(count) => {
+            tracing::warn!(target: "nacre::plugins::webhook::sender", count, "saved undelivered webhook events for the next start")
+        }
+        Err(error) => {
+            tracing::warn!(target: "nacre::plugins::webhook::sender", %error, "failed to save undelivered webhook events; they are lost")
+        }
+    }
+}
+
+/// False if the node stops and the event was not taken.
+fn deliver(queue: &Queue, event: &Event, epoch: Epoch) -> bool {
+    let Settings { address, format, secret, .. } = &queue.settings;
+    let content_type = match format {
+        Format::Nacos => "application/json;charset=UTF-8",
+        Format::CloudEvents => "application/cloudevents+json;charset=UTF-8",
+    };
+    let (receiver, id) = (address.shown(), event.id.as_str());
+    let (mut tries, mut failures) = (0_u64, 0);
+    while !queue.is_stopping() {
+        let at_s = epoch.unix_ms() / 1_000;
+        let head = post::head(event, content_type, at_s, secret.as_ref());
+        let why = match address.post(event, &head) {
+            Outcome::Taken => {
+                if tries > 0 {
+                    tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, "webhook delivery has recovered");
+                }
+                queue.sent.inc();
+                return true;
+            }
+            Outcome::Refused(status) => {
+                tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, status, id, "webhook rejected an event; dropping it");
+                queue.refused.inc();
+                return true;
+            }
+            Outcome::Failed(status) => {
+                failures += 1;
+                if failures == FAILED_TRIES_MAX {
+                    tracing::warn!(
+                        target: "nacre::plugins::webhook::sender",
+                        receiver,
+                        failures,
+                        id,
+                        "webhook keeps failing on an event; dropping it"
+                    );
+                    queue.refused.inc();
+                    return true;
+                }
+                format!("status {status}")
+            }
+            Outcome::Down(why) => why,
+        };
+        tries += 1;
+        queue.failed.inc();
+        if tries == 1 {
+            tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, error = why.as_str(), "webhook delivery failed; retrying");
+        }
+        rest(queue, Duration::from_secs((tries * tries).min(WAIT_SECONDS_MAX)), epoch);
+    }
+    false
+}
+
+/// Waits, unless the node stops. New events end `park_timeout` early.
+fn rest(queue: &Queue, wait: Duration, epoch: Epoch) {
+    let until_us = epoch.elapsed_us() + wait.as_micros() as u64;
+    while !queue.is_stopping() {
+        match until_us.saturating_sub(epoch.elapsed_us()) {
+            0 => return,
+            left_us => park_timeout(Duration::from_micros(left_us)),
+        }
+    }
+}

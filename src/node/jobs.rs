@@ -1,0 +1,243 @@
+//! Expensive jobs on users' data: searches, exports, imports, format checks and reviews.
+//!
+//! Each core runs one job at a time on a low-priority thread. Tenants take turns, so a tenant's
+//! first job waits for at most one job of each other tenant. Every job bounds its own run time. A
+//! panic fails only the job.
+
+use crate::telemetry::tally::{Tallied, Tally};
+use nacre_proto::code::Code;
+use nacre_runtime::executor::{self, run_tenant_job, with_task_local, within};
+use nacre_runtime::panic::{self, Panicked};
+use nacre_shards::message::answer::{Reason, Refused};
+use nacre_transport::http1::stand_back;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::hash::BuildHasher;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::{Arc, LazyLock};
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
+
+/// Jobs in the queue of one core, and those of one tenant.
+const QUEUED_MAX: usize = 256;
+const QUEUED_PER_TENANT_MAX: usize = 32;
+
+/// Time that a job may wait, and time that it may run. Together they are below the timeout of an
+/// HTTP response.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+const RUN_TIMEOUT: Duration = Duration::from_secs(10);
+
+thread_local! {
+    static TENANT: RefCell<Tenant> = const { RefCell::new(Tenant(0)) };
+    /// The first job is running.
+    static QUEUE: RefCell<VecDeque<Rc<Queued>>> = RefCell::default();
+}
+
+/// The unit of fairness: an authenticated user, or a namespace if there is no user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tenant(u64);
+
+impl Tenant {
+    /// `user` is empty if the request is not authenticated.
+    pub fn new(user: &str, namespace: &str) -> Self {
+        static HASHER: LazyLock<ahash::RandomState> = LazyLock::new(ahash::RandomState::new);
+        let namespace = if user.is_empty() { namespace } else { "" };
+        Self(BuildHasher::hash_one(&*HASHER, (user, namespace)))
+    }
+
+    /// The tenant of the enclosing [`Tenant::scope`].
+    pub fn current() -> Self {
+        TENANT.with_borrow(|tenant| *tenant)
+    }
+
+    /// Charges the jobs of `request` to this tenant.
+    pub fn scope<F: Future>(self, request: Pin<&mut F>) -> impl Future<Output = F::Output> {
+        with_task_local(&TENANT, self, request)
+    }
+}
+
+/// Why a job has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum JobError {
+    #[error("too many jobs are queued; retry later")]
+    QueueFull,
+    #[error("timed out waiting for other jobs; retry later")]
+    WaitTimeout,
+    #[error("the operation exceeded its time limit; narrow the request or retry later")]
+    RunTimeout,
+    #[error(transparent)]
+    Panicked(#[from] Panicked),
+}
+
+impl From<JobError> for Refused {
+    fn from(error: JobError) -> Self {
+        match error {
+            JobError::Panicked(_) => {
+                Self::new(Reason::Failed, Code::ServerError, error.to_string())
+            }
+            _ => Self::new(Reason::Busy, Code::OverThreshold, error.to_string()),
+        }
+    }
+}
+
+/// The time by which a job must stop.
+#[derive(Debug, Clone, Copy)]
+pub struct Deadline(pub Instant);
+
+impl Deadline {
+    pub fn after(timeout: Duration) -> Self {
+        Self(executor::now() + timeout)
+    }
+
+    pub fn has_passed(self) -> bool {
+        executor::now() >= self.0
+    }
+}
+
+/// Runs a job whose input bounds its run time. `component` names it in the report of a panic.
+///
+/// # Errors
+/// See [`JobError`].
+pub async fn run<T: Send + 'static>(
+    component: &'static str,
+    job: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JobError> {
+    run_until(component, move |_| Some(job())).await
+}
+
+/// Runs a job that returns `None` once its deadline has passed.
+///
+/// # Errors
+/// See [`JobError`].
+pub async fn run_until<T: Send + 'static>(
+    component: &'static str,
+    job: impl FnOnce(Deadline) -> Option<T> + Send + 'static,
+) -> Result<T, JobError> {
+    let result = async {
+        let entry = QueueEntry::new(Tenant::current())?;
+        within(WAIT_TIMEOUT, entry.is_first()).await.ok_or(JobError::WaitTimeout)?;
+        let isolated = move || {
+            stand_back();
+            panic::isolate(component, || job(Deadline::after(RUN_TIMEOUT)))
+        };
+        run_tenant_job(isolated).await?.ok_or(JobError::RunTimeout)
+    };
+    result.await.inspect_err(|error| METRICS.count(*error))
+}
+
+struct Queued {
+    tenant: Tenant,
+    waker: Cell<Option<Waker>>,
+}
+
+/// A job's position in the queue, released when it is dropped.
+struct QueueEntry(Rc<Queued>);
+
+impl QueueEntry {
+    fn new(tenant: Tenant) -> Result<Self, JobError> {
+        QUEUE.with_borrow_mut(|queue| {
+            let own = queue.iter().filter(|job| job.tenant == tenant).count();
+            if own >= QUEUED_PER_TENANT_MAX || queue.len() >= QUEUED_MAX {
+                return Err(JobError::QueueFull);
+            }
+            let job = Rc::new(Queued { tenant, waker: Cell::new(None) });
+            queue.push_back(job.clone());
+            Ok(Self(job))
+        })
+    }
+
+    fn is_running(&self) -> bool {
+        QUEUE.with_borrow(|queue| queue.front().is_some_and(|first| Rc::ptr_eq(first, &self.0)))
+    }
+
+    async fn is_first(&self) {
+        std::future::poll_fn(|context| {
+            self.0.waker.set(Some(context.waker().clone()));
+            if self.is_running() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+}
+
+impl Drop for QueueEntry {
+    fn drop(&mut self) {
+        let was_running = self.is_running();
+        let next = QUEUE.with_borrow_mut(|queue| {
+            queue.retain(|job| !Rc::ptr_eq(job, &self.0));
+            if !was_running {
+                return None;
+            }
+            // A stable sort: this tenant's other jobs move behind those of all other tenants.
+            queue.make_contiguous().sort_by_key(|job| job.tenant == self.0.tenant);
+            queue.front()?.waker.take()
+        });
+        if let Some(next) = next {
+            next.wake();
+        }
+    }
+}
+
+static METRICS: LazyLock<Arc<Metrics>> = LazyLock::new(|| {
+    let help = "Searches, exports, imports, format checks and reviews that failed, by reason";
+    let reasons = ["queue_full", "wait_timeout", "run_timeout", "panic"];
+    let tally = |reason| Tally::new("nacre_jobs_failed", help, [("reason", reason)]);
+    Arc::new(Metrics(reasons.map(tally)))
+});
+
+#[derive(Debug)]
+struct Metrics([Tally; 4]);
+
+impl Metrics {
+    fn count(&self, error: JobError) {
+        let [queue_full, wait_timeout, run_timeout, panic] = &self.0;
+        match error {
+            JobError::QueueFull => queue_full.inc(),
+            JobError::WaitTimeout => wait_timeout.inc(),
+            JobError::RunTimeout => run_timeout.inc(),
+            JobError::Panicked(_) => panic.inc(),
+        }
+    }
+}
+
+impl Tallied for Metrics {
+    fn tallies(&self) -> Vec<&Tally> {
+        self.0.iter().collect()
+    }
+}
+
+/// The counters of failed jobs.
+pub fn metrics() -> Arc<dyn Tallied> {
+    METRICS.clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tenants_take_turns() {
+        let [a, b, c] = ["a", "b", "c"].map(|user| Tenant::new(user, ""));
+        let mut entries = Vec::from([a, a, a, b, b, c].map(|t| QueueEntry::new(t).unwrap()));
+        let mut order = Vec::new();
+        while let Some(running) = entries.iter().position(QueueEntry::is_running) {
+            order.push(entries.remove(running).0.tenant);
+        }
+        assert_eq!(order, [a, b, c, a, b, a]);
+    }
+
+    #[test]
+    fn a_tenant_cannot_fill_the_queue() {
+        let (a, b) = (Tenant::new("a", "x"), Tenant::new("b", "x"));
+        let _entries: Vec<_> = (0..QUEUED_PER_TENANT_MAX).map(|_| QueueEntry::new(a)).collect();
+        assert_eq!(QueueEntry::new(Tenant::new("a", "y")).err(), Some(JobError::QueueFull));
+        assert!(QueueEntry::new(b).is_ok());
+    }
+
+    #[test]
+    fn a_job_that_times_out_is_a_counted_503() {
+        let error = executor::run(run_until("test", |_| None::<()>)).unwrap().unwrap_err();
+        assert_eq!((error, Refused::from(error).reason), (JobError::RunTimeout, Reason::Busy));
+        assert!(METRICS.0[2].count() >= 1);
+    }
+}

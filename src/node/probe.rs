@@ -1,0 +1,65 @@
+//! Health checks of instances: a TCP connection, or a connection and one GET, gRPC call or command
+//! for MySQL. One prober per core.
+//!
+//! A check is a task that ends by itself within [`limits::CONNECT_MS`] and, for a GET or a command,
+//! [`limits::ANSWER_MS`] or [`limits::QUERY_MS`], or within [`limits::GRPC_MS`]. It holds one
+//! socket and a small buffer. `shards::health::checks` limits the number of simultaneous checks and
+//! decides which addresses may be checked. Addresses are numeric, names are never resolved, and
+//! redirects are not followed.
+
+mod get;
+mod grpc;
+pub mod limits;
+mod peer;
+mod query;
+
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::executor;
+use nacre_shards::health::check::{Check, Outcome, Ticket};
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// Runs the health checks of one core; cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Prober(Rc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    core_waker: Arc<CoreWaker>,
+    /// Results for the reactor: at most one for each started check.
+    ended: RefCell<VecDeque<(Ticket, Outcome)>>,
+}
+
+impl Prober {
+    /// `core_waker` wakes the core's reactor.
+    pub fn new(core_waker: Arc<CoreWaker>) -> Self {
+        Self(Rc::new(Shared { core_waker, ended: RefCell::default() }))
+    }
+
+    /// Starts a check. Its only result comes through [`Prober::take`]. Must be called on the core's
+    /// executor.
+    pub fn start(&self, check: Check) {
+        let shared = self.0.clone();
+        executor::spawn(async move {
+            let outcome = peer::ask(check.to, &check.probe).await;
+            shared.ended.borrow_mut().push_back((check.ticket, outcome));
+            shared.core_waker.wake_if_asleep();
+        })
+        .detach();
+    }
+
+    /// The next result.
+    pub fn take(&self) -> Option<(Ticket, Outcome)> {
+        self.0.ended.borrow_mut().pop_front()
+    }
+
+    /// True if no result waits.
+    pub fn is_idle(&self) -> bool {
+        self.0.ended.borrow().is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests;

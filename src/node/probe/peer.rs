@@ -1,0 +1,126 @@
+//! One health check of one address.
+
+use super::limits::{ANSWER_MS, CONNECT_MS, GRPC_MS, QUERY_MS, READ_BYTES};
+use super::{get, grpc, query};
+use nacre_runtime::executor::{Pollable, connect, within};
+use nacre_shards::health::check::Outcome;
+use nacre_shards::health::probe::Probe;
+use rustix::io::Errno;
+use std::io;
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::time::Duration;
+
+/// A non-blocking connection.
+pub(super) type Peer = Pollable<TcpStream>;
+
+/// This node's side of a protocol, without I/O.
+pub(super) trait Conversation {
+    /// Takes what has arrived. What must be sent back is appended to `out`. `None`: more is needed.
+    fn take(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<Outcome>;
+}
+
+/// Runs a check. Takes at most [`CONNECT_MS`] and [`ANSWER_MS`] or [`QUERY_MS`], or [`GRPC_MS`].
+pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
+    if let Probe::Grpc(service) = probe {
+        let call = async {
+            let mut first = Vec::new();
+            let mut call = grpc::Call::new(to, service, &mut first);
+            converse(connect(to).await?, first, &mut call).await
+        };
+        return end(within(Duration::from_millis(GRPC_MS), call).await).await;
+    }
+    let peer = match within(Duration::from_millis(CONNECT_MS), connect(to)).await {
+        Some(Ok(peer)) => peer,
+        Some(Err(error)) => return of_error(error),
+        None => return Outcome::TimedOut,
+    };
+    if let Probe::Query(asked) = probe {
+        let mut session = query::Session::new(to.ip(), asked);
+        let talk = converse(peer, Vec::new(), &mut session);
+        return end(within(Duration::from_millis(QUERY_MS), talk).await).await;
+    }
+    let answer = Duration::from_millis(ANSWER_MS);
+    let Probe::Get(get) = probe else { return Outcome::Passed };
+    match within(answer, get::status(&peer, to, get)).await {
+        Some(Ok((status, read))) => {
+            // The status counts even if the rest of the answer does not arrive in time.
+            let _ = within(answer, get::drain(&peer, read)).await;
+            judge(status)
+        }
+        Some(Err(outcome)) => outcome,
+        None => Outcome::TimedOut,
+    }
+}
+
+/// Sends the first bytes, and goes on until there is an outcome.
+async fn converse(
+    peer: Peer,
+    mut out: Vec<u8>,
+    with: &mut impl Conversation,
+) -> io::Result<(Outcome, Peer)> {
+    let mut chunk = [0; READ_BYTES];
+    loop {
+        get::send(&peer, &out).await?;
+        out.clear();
+        let outcome = match get::read(&peer, &mut chunk).await? {
+            0 => Some(Outcome::Broken),
+            count => with.take(&chunk[..count], &mut out),
+        };
+        if let Some(outcome) = outcome {
+            // A last word, which the peer may not want any more.
+            let _ = get::send(&peer, &out).await;
+            return Ok((outcome, peer));
+        }
+    }
+}
+
+/// The outcome of a conversation, or why there was none in time.
+async fn end(ended: Option<io::Result<(Outcome, Peer)>>) -> Outcome {
+    match ended {
+        Some(Ok((outcome, peer))) => {
+            leave(&peer).await;
+            outcome
+        }
+        Some(Err(error)) => of_error(error),
+        None => Outcome::TimedOut,
+    }
+}
+
+/// Ends a connection that the peer would keep: it closes its side first, so that nothing is reset.
+async fn leave(peer: &Peer) {
+    let answer = Duration::from_millis(ANSWER_MS);
+    if peer.get_ref().shutdown(Shutdown::Write).is_ok() {
+        let _ = within(answer, get::drain(peer, 0)).await;
+    }
+}
+
+/// The rules of Nacos; redirects are not followed.
+fn judge(status: u16) -> Outcome {
+    match status {
+        200 => Outcome::Passed,
+        302 | 503 => Outcome::Busy,
+        _ => Outcome::Wrong,
+    }
+}
+
+/// Tells errors of the instance from those of this node: an instance must not become unhealthy
+/// because this node lacks descriptors or ports.
+pub(super) fn of_error(error: io::Error) -> Outcome {
+    match error.raw_os_error().map(Errno::from_raw_os_error) {
+        Some(Errno::CONNREFUSED) => Outcome::Refused,
+        Some(Errno::TIMEDOUT) => Outcome::TimedOut,
+        Some(
+            Errno::MFILE
+            | Errno::NFILE
+            | Errno::NOMEM
+            | Errno::NOBUFS
+            | Errno::NOSPC
+            | Errno::ADDRNOTAVAIL
+            | Errno::AGAIN
+            | Errno::AFNOSUPPORT
+            | Errno::ACCESS
+            | Errno::PERM,
+        ) => Outcome::Unable,
+        _ => Outcome::Broken,
+    }
+}

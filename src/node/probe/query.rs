@@ -1,0 +1,324 @@
+//! A minimal client of MySQL and MariaDB: one login and one command. No I/O.
+//!
+//! The connection is encrypted if the server offers it, as by Nacos' client, with whatever
+//! certificate: those of databases have no address. So the password itself is sent only then, and
+//! otherwise only what proves it.
+
+use super::limits::QUERY_ANSWER_BYTES_MAX;
+use super::peer::Conversation;
+use nacre_shards::health::check::Outcome;
+use nacre_shards::health::probe::Query;
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
+use rustls::ClientConnection;
+use rustls::pki_types::ServerName;
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::IpAddr;
+
+/// Bytes before each packet: three for its length, one for its number.
+const HEAD_BYTES: usize = 4;
+
+/// What both sides can do, by the bits of the protocol: long passwords, the protocol of 4.1, TLS,
+/// the logins of 4.1, named ways to log in.
+const LONG_PASSWORD: u32 = 1;
+const PROTOCOL_41: u32 = 1 << 9;
+const TLS: u32 = 1 << 11;
+const SECURE_CONNECTION: u32 = 1 << 15;
+const PLUGIN_AUTH: u32 = 1 << 19;
+
+/// The largest packet that is announced; none is.
+const PACKET_BYTES_MAX: u32 = 1 << 24;
+
+/// The number of utf8mb4_general_ci.
+const UTF8MB4: u8 = 45;
+
+/// Ways to log in.
+const NATIVE: &[u8] = b"mysql_native_password";
+const CACHING_SHA2: &[u8] = b"caching_sha2_password";
+
+/// Commands.
+const QUIT: u8 = 1;
+const QUERY: u8 = 3;
+
+/// First bytes of answers.
+const OK: u8 = 0x00;
+const MORE: u8 = 0x01;
+const FILE_WANTED: u8 = 0xFB;
+const END: u8 = 0xFE;
+const ERROR: u8 = 0xFF;
+
+/// With [`END`] a packet is shorter than this; a longer one is a row.
+const END_BYTES_MAX: usize = 9;
+
+/// Where the conversation is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Greeting,
+    Login,
+    Answer,
+    /// Descriptions of the columns.
+    Columns,
+    /// How many there were.
+    Rows(usize),
+}
+
+/// The client's side of one check.
+pub(super) struct Session<'a> {
+    query: &'a Query,
+    to: IpAddr,
+    stage: Stage,
+    /// What the server wants the password to be mixed with.
+    nonce: Vec<u8>,
+    /// What has arrived and was not looked at, without encryption.
+    input: Vec<u8>,
+    /// All bytes so far.
+    read: usize,
+    tls: Option<Box<ClientConnection>>,
+}
+
+impl<'a> Session<'a> {
+    pub fn new(to: IpAddr, query: &'a Query) -> Self {
+        let (nonce, input) = (Vec::new(), Vec::new());
+        Self { query, to, stage: Stage::Greeting, nonce, input, read: 0, tls: None }
+    }
+
+    /// Looks at all whole packets. Answers are appended to `said`.
+    fn take_packets(&mut self, said: &mut Said) -> Option<Outcome> {
+        let input = std::mem::take(&mut self.input);
+        let mut rest = &input[..];
+        while let Some([a, b, c, number]) = rest.first_chunk::<HEAD_BYTES>() {
+            let bytes = usize::from(*a) | usize::from(*b) << 8 | usize::from(*c) << 16;
+            let Some(packet) = rest.get(HEAD_BYTES..HEAD_BYTES + bytes) else { break };
+            rest = &rest[HEAD_BYTES + bytes..];
+            said.number = number.wrapping_add(1);
+            if let Err(outcome) = self.take_packet(packet, said) {
+                return Some(outcome);
+            }
+            if said.plain > 0 && !rest.is_empty() {
+                // Nothing may follow before the handshake: somebody has put it there.
+                return Some(Outcome::Broken);
+            }
+        }
+        self.input = rest.to_vec();
+        None
+    }
+
+    /// `Err`: the check is over.
+    fn take_packet(&mut self, packet: &[u8], said: &mut Said) -> Result<(), Outcome> {
+        let first = *packet.first().ok_or(Outcome::Broken)?;
+        if first == ERROR {
+            return Err(Outcome::DatabaseError);
+        }
+        match self.stage {
+            Stage::Greeting => self.greet(packet, said).ok_or(Outcome::Broken)?,
+            Stage::Login => self.log_in(first, packet, said)?,
+            Stage::Answer if first == OK => return Err(Outcome::Passed),
+            // A server could ask for a file of this machine.
+            Stage::Answer if first == FILE_WANTED => return Err(Outcome::Broken),
+            Stage::Answer => self.stage = Stage::Columns,
+            Stage::Columns if is_end(packet) => self.stage = Stage::Rows(0),
+            Stage::Columns => {}
+            Stage::Rows(count) => {
+                let asks_for_writes = *self.query.command == *Query::IS_READ_ONLY;
+                if is_end(packet) {
+                    return Err(match asks_for_writes && count == 0 {
+                        true => Outcome::Broken,
+                        false => Outcome::Passed,
+                    });
+                }
+                if asks_for_writes && text_at(packet, 1) == Some(b"ON") {
+                    return Err(Outcome::ReadOnly);
+                }
+                self.stage = Stage::Rows(count + 1);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the server's greeting and begins the login. `None`: it is none.
+    fn greet(&mut self, packet: &[u8], said: &mut Said) -> Option<()> {
+        let (version, rest) = packet.split_first()?;
+        let end = rest.iter().position(|byte| *byte == 0)?;
+        let rest = rest.get(end + 1..)?;
+        // A number of the connection, 8 bytes of the nonce and a 0, what the server can do in two
+        // halves, 3 bytes between them, the length of the nonce and 10 unused bytes.
+        let (fixed, rest) = rest.split_first_chunk::<31>()?;
+        let able = u32::from_le_bytes([fixed[13], fixed[14], fixed[18], fixed[19]]);
+        if *version != 10 || able & PROTOCOL_41 == 0 || able & SECURE_CONNECTION == 0 {
+            return None;
+        }
+        self.nonce = [&fixed[4..12], rest.get(..12)?].concat();
+        let nonce_end = usize::from(fixed[20]).saturating_sub(8).max(13);
+        let plugin = rest.get(nonce_end..).unwrap_or_default();
+        let plugin = plugin.split(|byte| *byte == 0).next().unwrap_or_default();
+        // Another one is asked for if this is not the user's.
+        let plugin = if plugin == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE };
+        let mut flags = LONG_PASSWORD | PROTOCOL_41 | SECURE_CONNECTION | able & PLUGIN_AUTH;
+        if able & TLS != 0 {
+            flags |= TLS;
+            said.packet(&head(flags));
+            self.tls = Some(Box::new(handshake(self.to)?));
+            said.plain = said.bytes.len();
+        }
+        let proof = self.proof(plugin)?;
+        let mut login = head(flags);
+        login.extend_from_slice(self.query.user.as_bytes());
+        login.extend_from_slice(&[0, proof.len() as u8]);
+        login.extend_from_slice(&proof);
+        login.extend_from_slice(plugin);
+        login.push(0);
+        said.packet(&login);
+        self.stage = Stage::Login;
+        Some(())
+    }
+
+    /// What proves the password. `None`: this way to log in is not known here.
+    fn proof(&self, plugin: &[u8]) -> Option<Vec<u8>> {
+        let algorithm = match plugin {
+            NATIVE => &SHA1_FOR_LEGACY_USE_ONLY,
+            CACHING_SHA2 => &SHA256,
+            _ => return None,
+        };
+        if self.query.password.is_empty() {
+            return Some(Vec::new());
+        }
+        // The server has the hash of the hash.
+        let hash = digest(algorithm, self.query.password.as_bytes());
+        let known = digest(algorithm, hash.as_ref());
+        let mixed = match plugin {
+            NATIVE => [&self.nonce, known.as_ref()].concat(),
+            _ => [known.as_ref(), &self.nonce].concat(),
+        };
+        let mask = digest(algorithm, &mixed);
+        Some(hash.as_ref().iter().zip(mask.as_ref()).map(|(one, other)| one ^ other).collect())
+    }
+
+    fn log_in(&mut self, first: u8, packet: &[u8], said: &mut Said) -> Result<(), Outcome> {
+        match first {
+            OK => {
+                said.number = 0;
+                said.packet(&[&[QUERY], self.query.command.as_bytes()].concat());
+                self.stage = Stage::Answer;
+            }
+            // Another way to log in, with another nonce.
+            END => {
+                let mut texts = packet[1..].splitn(2, |byte| *byte == 0);
+                let plugin = texts.next().unwrap_or_default();
+                self.nonce = texts.next().unwrap_or_default().to_vec();
+                self.nonce.truncate(20);
+                said.packet(&self.proof(plugin).ok_or(Outcome::DatabaseError)?);
+            }
+            // The server knows the proof, and goes on by itself.
+            MORE if packet.get(1) == Some(&3) => {}
+            // It needs the password, once after each of its starts.
+            MORE if packet.get(1) == Some(&4) && self.tls.is_some() => {
+                said.packet(&[self.query.password.as_bytes(), &[0]].concat());
+            }
+            MORE => return Err(Outcome::DatabaseError),
+            _ => return Err(Outcome::Broken),
+        }
+        Ok(())
+    }
+
+    /// Takes what has arrived, without its encryption.
+    fn open(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        let Some(tls) = &mut self.tls else {
+            self.input.extend_from_slice(bytes);
+            return Ok(());
+        };
+        while !bytes.is_empty() {
+            tls.read_tls(&mut bytes)?;
+            tls.process_new_packets().map_err(io::Error::other)?;
+            match tls.reader().read_to_end(&mut self.input) {
+                Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Conversation for Session<'_> {
+    fn take(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<Outcome> {
+        self.read += bytes.len();
+        if self.open(bytes).is_err() {
+            return Some(Outcome::Broken);
+        }
+        let mut said = Said::default();
+        let mut outcome = self.take_packets(&mut said);
+        if outcome.is_none() && self.read > QUERY_ANSWER_BYTES_MAX {
+            outcome = Some(match self.stage {
+                Stage::Rows(_) => Outcome::Passed,
+                _ => Outcome::Broken,
+            });
+        }
+        if outcome.is_some() {
+            said.number = 0;
+            said.packet(&[QUIT]);
+        }
+        let Some(tls) = &mut self.tls else {
+            out.append(&mut said.bytes);
+            return outcome;
+        };
+        out.extend_from_slice(&said.bytes[..said.plain]);
+        // Kept by the library until the handshake is over.
+        let sealed = tls.writer().write_all(&said.bytes[said.plain..]);
+        while tls.wants_write() {
+            if tls.write_tls(out).is_err() {
+                return Some(Outcome::Broken);
+            }
+        }
+        sealed.is_err().then_some(Outcome::Broken).or(outcome)
+    }
+}
+
+/// Packets for the server.
+#[derive(Debug, Default)]
+struct Said {
+    bytes: Vec<u8>,
+    /// Bytes at the beginning that are sent without encryption, since it begins behind them.
+    plain: usize,
+    /// The number of the next packet.
+    number: u8,
+}
+
+impl Said {
+    fn packet(&mut self, payload: &[u8]) {
+        let [a, b, c, ..] = (payload.len() as u32).to_le_bytes();
+        self.bytes.extend_from_slice(&[a, b, c, self.number]);
+        self.bytes.extend_from_slice(payload);
+        self.number = self.number.wrapping_add(1);
+    }
+}
+
+/// The beginning of a login, which alone asks for encryption.
+fn head(flags: u32) -> Vec<u8> {
+    let mut head = flags.to_le_bytes().to_vec();
+    head.extend_from_slice(&PACKET_BYTES_MAX.to_le_bytes());
+    head.push(UTF8MB4);
+    head.resize(32, 0);
+    head
+}
+
+fn handshake(to: IpAddr) -> Option<ClientConnection> {
+    ClientConnection::new(nacre_transport::tls::encrypted_only().ok()?, ServerName::from(to)).ok()
+}
+
+fn is_end(packet: &[u8]) -> bool {
+    packet[0] == END && packet.len() < END_BYTES_MAX
+}
+
+/// A column of a row, if it and those before it are texts of less than 251 bytes.
+fn text_at(mut row: &[u8], column: usize) -> Option<&[u8]> {
+    for at in 0..=column {
+        let (length, rest) = row.split_first()?;
+        let text = rest.get(..usize::from(*length)).filter(|_| *length < FILE_WANTED)?;
+        if at == column {
+            return Some(text);
+        }
+        row = &rest[text.len()..];
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,331 @@
+//! Limits on requests, by point, and on connections (`wire/plugins.md` 7): Nacos' control plugin.
+//!
+//! A point is a kind of request. Its rule says how many the node takes in a period. All cores count
+//! in one atomic number for each rule; a point without a rule costs one read of memory that nobody
+//! writes.
+
+mod files;
+mod points;
+pub mod watched;
+
+use crate::telemetry::tally::{Tallied, Tally};
+pub use files::{Files, Place, put};
+pub use points::Point;
+use std::array;
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
+use watched::Watched;
+
+/// A rule as a file has it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Rule {
+    /// Requests in a period.
+    pub max: u32,
+    pub period_ms: u32,
+    /// False: requests beyond the limit are only counted.
+    pub intercepts: bool,
+}
+
+/// A rule in force, and what has come of it since the start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Standing {
+    pub point: Point,
+    pub rule: Rule,
+    /// Requests that came lately, whatever became of them.
+    pub per_second: u64,
+    pub passed: u64,
+    /// Beyond the limit, and only counted.
+    pub monitored: u64,
+    pub denied: u64,
+}
+
+/// A request that a rule refuses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Over {
+    max: u32,
+}
+
+/// With Nacos' text.
+impl fmt::Display for Over {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "tps over limit :{}", self.max)
+    }
+}
+
+/// One point. In lines of memory of its own: counting at one point must not slow down the others.
+#[derive(Debug)]
+#[repr(align(128))]
+struct Gate {
+    /// 0: there is no rule.
+    period_ms: AtomicU32,
+    max: AtomicU32,
+    intercepts: AtomicBool,
+    /// The number of the present period, and the requests in it.
+    counted: AtomicU64,
+    passed: Tally,
+    monitored: Tally,
+    denied: Tally,
+    /// All requests when the rate was measured last, and the rate.
+    measured: AtomicU64,
+    per_second: AtomicU64,
+}
+
+/// The rules of a node, shared by all cores.
+#[derive(Debug)]
+pub struct Limits {
+    gates: [Gate; Point::ALL.len()],
+    /// Connections and long polls; negative: no limit.
+    connections_max: AtomicI64,
+    refused_connections: Tally,
+    /// Clients whose requests are written to the log.
+    pub watched: Watched,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            gates: array::from_fn(|at| Gate::new(Point::ALL[at])),
+            connections_max: AtomicI64::new(-1),
+            refused_connections: Tally::new(
+                "nacre_rule_refused_connections",
+                "Connections and long polls refused by the rule for connections",
+                [],
+            ),
+            watched: Watched::default(),
+        }
+    }
+}
+
+impl Limits {
+    /// Counts a request.
+    ///
+    /// # Errors
+    /// The request is beyond the limit of its point.
+    #[inline]
+    pub fn check(&self, point: Point, now_ms: impl FnOnce() -> u64) -> Result<(), Over> {
+        let gate = &self.gates[point as usize];
+        match gate.period_ms.load(Ordering::Relaxed) {
+            0 => Ok(()),
+            period_ms => gate.count(now_ms() / u64::from(period_ms)),
+        }
+    }
+
+    /// Whether requests of this point are counted.
+    pub fn has_rule(&self, point: Point) -> bool {
+        self.gates[point as usize].period_ms.load(Ordering::Relaxed) > 0
+    }
+
+    /// Whether a further connection or long poll is within the limit, while `now` are open.
+    pub fn admits(&self, now: impl FnOnce() -> u64) -> bool {
+        let max = self.connections_max.load(Ordering::Relaxed);
+        if max < 0 || now() < max as u64 {
+            return true;
+        }
+        self.refused_connections.inc();
+        false
+    }
+
+    /// Replaces the rule of a point.
+    pub fn set(&self, point: Point, rule: Option<Rule>) {
+        let gate = &self.gates[point as usize];
+        let Rule { max, period_ms, intercepts } =
+            rule.unwrap_or(Rule { max: 0, period_ms: 0, intercepts: false });
+        gate.max.store(max, Ordering::Relaxed);
+        gate.intercepts.store(intercepts, Ordering::Relaxed);
+        gate.period_ms.store(period_ms, Ordering::Relaxed);
+    }
+
+    /// Replaces the rule for connections; negative: no limit.
+    pub fn set_connections(&self, max: i64) {
+        self.connections_max.store(max, Ordering::Relaxed);
+    }
+
+    /// The rule for connections, negative without one, and how many it has refused.
+    pub fn connections(&self) -> (i64, u64) {
+        (self.connections_max.load(Ordering::Relaxed), self.refused_connections.count())
+    }
+
+    /// The rules for requests.
+    pub fn standings(&self) -> Vec<Standing> {
+        let gates = Point::ALL.iter().zip(&self.gates);
+        gates.filter_map(|(point, gate)| gate.standing(*point)).collect()
+    }
+
+    /// Measures how many requests came at each point since the last call.
+    pub fn measure(&self, since: Duration) {
+        let since_ms = since.as_millis().max(1) as u64;
+        for gate in &self.gates {
+            let came = gate.came();
+            let more = came - gate.measured.swap(came, Ordering::Relaxed);
+            let per_second = (more * 1_000 + since_ms / 2) / since_ms;
+            gate.per_second.store(per_second, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Gate {
+    fn new(point: Point) -> Self {
+        const FAMILY: &str = "nacre_rule_requests";
+        const HELP: &str = "Requests at points with a rule, by point and outcome";
+        let tally =
+            |outcome| Tally::new(FAMILY, HELP, [("point", point.name()), ("outcome", outcome)]);
+        Self {
+            period_ms: AtomicU32::new(0),
+            max: AtomicU32::new(0),
+            intercepts: AtomicBool::new(false),
+            counted: AtomicU64::new(0),
+            passed: tally("passed"),
+            monitored: tally("over_monitored"),
+            denied: tally("denied"),
+            measured: AtomicU64::new(0),
+            per_second: AtomicU64::new(0),
+        }
+    }
+
+    fn came(&self) -> u64 {
+        self.passed.count() + self.monitored.count() + self.denied.count()
+    }
+
+    fn standing(&self, point: Point) -> Option<Standing> {
+        let rule = Rule {
+            max: self.max.load(Ordering::Relaxed),
+            period_ms: self.period_ms.load(Ordering::Relaxed),
+            intercepts: self.intercepts.load(Ordering::Relaxed),
+        };
+        (rule.period_ms > 0).then(|| Standing {
+            point,
+            rule,
+            per_second: self.per_second.load(Ordering::Relaxed),
+            passed: self.passed.count(),
+            monitored: self.monitored.count(),
+            denied: self.denied.count(),
+        })
+    }
+
+    fn count(&self, period: u64) -> Result<(), Over> {
+        let max = self.max.load(Ordering::Relaxed);
+        let intercepts = self.intercepts.load(Ordering::Relaxed);
+        let mut is_over = false;
+        let next = |counted: u64| {
+            let (mut number, mut count) = ((counted >> 32) as u32, counted as u32);
+            // Cores read their clocks at slightly different moments: one that is a period behind
+            // counts in the present one. A clock that was set back further begins anew.
+            if number.wrapping_sub(period as u32) > 1 {
+                (number, count) = (period as u32, 0);
+            }
+            is_over = count >= max;
+            let count = if is_over && intercepts { count } else { count.saturating_add(1) };
+            Some(u64::from(number) << 32 | u64::from(count))
+        };
+        let _ = self.counted.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        match (is_over, intercepts) {
+            (false, _) => self.passed.inc(),
+            (true, false) => self.monitored.inc(),
+            (true, true) => {
+                self.denied.inc();
+                return Err(Over { max });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Tallied for Limits {
+    /// Points that never had a rule are left out.
+    fn tallies(&self) -> Vec<&Tally> {
+        let all = self.gates.iter().flat_map(|gate| [&gate.passed, &gate.monitored, &gate.denied]);
+        let used = all.filter(|tally| tally.count() > 0);
+        used.chain([&self.refused_connections, &self.watched.left_out]).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::thread;
+
+    const POINT: Point = Point::ConfigPublish;
+
+    fn limits(max: u32, intercepts: bool) -> Limits {
+        let limits = Limits::default();
+        limits.set(POINT, Some(Rule { max, period_ms: 1_000, intercepts }));
+        limits
+    }
+
+    fn passed(limits: &Limits, times: usize, now_ms: u64) -> usize {
+        (0..times).filter(|_| limits.check(POINT, || now_ms).is_ok()).count()
+    }
+
+    #[test]
+    fn a_period_takes_as_many_as_the_rule_says() {
+        let limits = limits(3, true);
+        assert_eq!(passed(&limits, 5, 10_999), 3);
+        assert_eq!(passed(&limits, 5, 11_000), 3);
+        assert_eq!(passed(&limits, 5, 10_999), 0, "a core whose clock is behind");
+        assert_eq!(passed(&limits, 5, 2_000), 3, "the clock was set back");
+        assert_eq!(limits.check(POINT, || 2_000).unwrap_err().to_string(), "tps over limit :3");
+        assert!(limits.check(Point::ConfigQuery, || unreachable!()).is_ok());
+        limits.set(POINT, None);
+        assert_eq!(passed(&limits, 5, 2_000), 5);
+    }
+
+    #[test]
+    fn monitoring_refuses_nothing() {
+        let limits = limits(3, false);
+        assert_eq!(passed(&limits, 5, 0), 5);
+        let counts: Vec<_> = limits.tallies().iter().map(|tally| tally.count()).collect();
+        assert_eq!(counts, [3, 2, 0, 0]);
+    }
+
+    #[test]
+    fn rules_are_shown_with_their_rate() {
+        let limits = limits(3, true);
+        passed(&limits, 5, 0);
+        limits.measure(Duration::from_millis(500));
+        let rule = Rule { max: 3, period_ms: 1_000, intercepts: true };
+        let shown =
+            Standing { point: POINT, rule, per_second: 10, passed: 3, monitored: 0, denied: 2 };
+        assert_eq!(limits.standings(), std::slice::from_ref(&shown));
+        limits.measure(Duration::from_millis(500));
+        assert_eq!(limits.standings(), [Standing { per_second: 0, ..shown }]);
+        limits.set(POINT, None);
+        assert_eq!(limits.standings(), []);
+    }
+
+    #[test]
+    fn threads_share_the_limit() {
+        let limits = limits(10_000, true);
+        let all: usize = thread::scope(|scope| {
+            let threads: Vec<_> =
+                (0..4).map(|_| scope.spawn(|| passed(&limits, 5_000, 1_000))).collect();
+            threads.into_iter().map(|thread| thread.join().unwrap()).sum()
+        });
+        assert_eq!(all, 10_000);
+    }
+
+    /// Also in a build without optimization.
+    #[test]
+    #[ignore = "a measurement"]
+    fn what_a_request_costs() {
+        let limits = limits(u32::MAX, true);
+        for (what, point) in [("no rule", Point::ConfigQuery), ("a rule", POINT)] {
+            const TIMES: u32 = 10_000_000;
+            let begun = nacre_runtime::executor::now();
+            let passed = (0..TIMES)
+                .filter(|at| std::hint::black_box(&limits).check(point, || u64::from(*at)).is_ok());
+            assert_eq!(passed.count(), TIMES as usize);
+            println!("{what}: {} ns", begun.elapsed().as_nanos() / u128::from(TIMES));
+        }
+    }
+
+    #[test]
+    fn connections() {
+        let limits = Limits::default();
+        assert!(limits.admits(|| unreachable!("not counted without a rule")));
+        limits.set_connections(2);
+        assert!(limits.admits(|| 1) && !limits.admits(|| 2));
+        limits.set_connections(0);
+        assert!(!limits.admits(|| 0));
+    }
+}

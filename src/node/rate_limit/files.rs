@@ -1,0 +1,299 @@
+//! The files of the rules (`wire/plugins.md` 7.2): `tps/<point>` and `connection/limitRule`. They
+//! are read again while the node runs, and written by who changes a rule over the HTTP API.
+
+use super::{Limits, Point, Rule};
+use nacre_runtime::executor::now;
+use nacre_storage::raft::files::replace;
+use serde::Deserialize;
+use std::collections::HashMap;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Bytes of a file; a rule has about a hundred.
+const FILE_BYTES_MAX: u64 = 64 * 1024;
+
+/// The files of one node, and what was read last.
+#[derive(Debug)]
+pub struct Files {
+    directory: PathBuf,
+    limits: Arc<Limits>,
+    known: HashMap<PathBuf, Result<String, String>>,
+    looked_at: Instant,
+}
+
+/// What a file is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Place {
+    Point(Point),
+    Connections,
+}
+
+impl Place {
+    fn path(self, directory: &Path) -> PathBuf {
+        match self {
+            Place::Point(point) => directory.join("tps").join(point.name()),
+            Place::Connections => directory.join("connection").join("limitRule"),
+        }
+    }
+}
+
+/// Members that are not listed here, such as the rules by key of 2.0, are ignored.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PointFile {
+    point_rule: Option<PointRule>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PointRule {
+    #[serde(default = "none")]
+    max_count: i64,
+    period: Option<String>,
+    monitor_type: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ConnectionFile {
+    #[serde(default = "none")]
+    count_limit: i64,
+    monitor_ip_list: Option<Vec<String>>,
+}
+
+/// The rule for connections.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Connections {
+    max: i64,
+    watched: Vec<IpAddr>,
+    /// Members of the list that are no addresses.
+    unknown: Vec<String>,
+}
+
+impl Connections {
+    fn apply(self, limits: &Limits) {
+        limits.set_connections(self.max);
+        limits.watched.set(self.watched);
+    }
+}
+
+/// Checks a rule, keeps it in its file, and puts it in force. A blank text ends the rule.
+///
+/// # Errors
+/// It is no rule, or the file cannot be written. Then the rule before it stays.
+pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Result<(), String> {
+    let path = place.path(directory);
+    let keep = || {
+        if read(&path).is_ok_and(|known| known == text) {
+            return Ok(());
+        }
+        if text.is_empty() {
+            return match fs::remove_file(&path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+                _ => Ok(()),
+            };
+        }
+        fs::create_dir_all(path.parent().unwrap_or(directory))?;
+        replace(&path, text.as_bytes())
+    };
+    let keep = || keep().map_err(|error| format!("{}: {error}", path.display()));
+    match place {
+        Place::Point(point) => {
+            let rule = point_rule(text)?;
+            keep()?;
+            limits.set(point, rule);
+        }
+        Place::Connections => {
+            let rule = connection_rule(text)?;
+            if let Some(unknown) = rule.unknown.first() {
+                return Err(format!("monitorIpList: '{unknown}' is not an IP address"));
+            }
+            keep()?;
+            rule.apply(limits);
+        }
+    }
+    Ok(())
+}
+
+/// No limit.
+fn none() -> i64 {
+    -1
+}
+
+impl Files {
+    /// The rules in a directory.
+    pub fn new(directory: &Path, limits: Arc<Limits>) -> Self {
+        let directory = directory.to_owned();
+        Self { directory, limits, known: HashMap::new(), looked_at: now() }
+    }
+
+    /// Reads the files and applies those that have changed. A rule that cannot be read is reported
+    /// once, and the one before stays. A file that is gone or blank ends its rule.
+    pub fn look(&mut self) {
+        let now = now();
+        self.limits.measure(now.duration_since(self.looked_at));
+        self.looked_at = now;
+        for point in Point::ALL {
+            let path = Place::Point(*point).path(&self.directory);
+            let limits = Arc::clone(&self.limits);
+            self.look_at(path, point_rule, |rule| limits.set(*point, rule));
+        }
+        let limits = Arc::clone(&self.limits);
+        let path = Place::Connections.path(&self.directory);
+        self.look_at(path.clone(), connection_rule, |rule| {
+            if let Some(unknown) = rule.unknown.first() {
+                let shown = path.display();
+                tracing::warn!(
+                    target: "nacre::plugins::limits::files",
+                    file = %shown, entry = %unknown, "ignoring a monitorIpList entry that is not an IP address"
+                );
+            }
+            rule.apply(&limits);
+        });
+    }
+
+    fn look_at<T>(
+        &mut self,
+        path: PathBuf,
+        parse: impl Fn(&str) -> Result<T, String>,
+        apply: impl Fn(T),
+    ) {
+        let text = read(&path).map_err(|error| error.to_string());
+        let before = self.known.get(&path);
+        // At the start there is no rule, as without a file.
+        if before == Some(&text) || (before.is_none() && text.as_deref() == Ok("")) {
+            return;
+        }
+        let shown = path.display();
+        match text.as_deref().map_err(String::clone).and_then(&parse) {
+            Ok(rule) => {
+                apply(rule);
+                tracing::info!(target: "nacre::start", "{shown} is in force");
+            }
+            Err(why) => {
+                tracing::warn!(target: "nacre::plugins::limits::files", file = %shown, error = %why, "failed to load the rule; keeping the previous one")
+            }
+        }
+        self.known.insert(path, text);
+    }
+}
+
+/// The text of a file; blank if there is none.
+fn read(path: &Path) -> io::Result<String> {
+    let file = match File::open(path) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(String::new()),
+        Err(error) => return Err(error),
+    };
+    let mut text = String::new();
+    file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
+    if text.len() as u64 > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!("the file exceeds {FILE_BYTES_MAX} bytes")));
+    }
+    Ok(text.trim().to_owned())
+}
+
+fn point_rule(text: &str) -> Result<Option<Rule>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let file: PointFile = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let Some(rule) = file.point_rule else { return Ok(None) };
+    let period = rule.period.as_deref().unwrap_or("SECONDS");
+    let period_ms = match &*period.to_ascii_uppercase() {
+        "SECONDS" => 1_000,
+        "MINUTES" => 60_000,
+        "HOURS" => 3_600_000,
+        _ => return Err(format!("invalid period '{period}': expected SECONDS, MINUTES or HOURS")),
+    };
+    let intercepts = match rule.monitor_type.as_deref().unwrap_or_default() {
+        word if word.eq_ignore_ascii_case("intercept") => true,
+        word if word.is_empty() || word.eq_ignore_ascii_case("monitor") => false,
+        word => return Err(format!("invalid monitorType '{word}': expected monitor or intercept")),
+    };
+    let max = u32::try_from(rule.max_count.min(i64::from(u32::MAX)));
+    Ok(max.ok().map(|max| Rule { max, period_ms, intercepts }))
+}
+
+fn connection_rule(text: &str) -> Result<Connections, String> {
+    if text.is_empty() {
+        return Ok(Connections { max: none(), watched: Vec::new(), unknown: Vec::new() });
+    }
+    let file: ConnectionFile = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let (mut watched, mut unknown) = (Vec::new(), Vec::new());
+    for text in file.monitor_ip_list.unwrap_or_default() {
+        match text.trim().parse::<IpAddr>() {
+            Ok(address) => watched.push(address.to_canonical()),
+            Err(_) => unknown.push(text),
+        }
+    }
+    Ok(Connections { max: file.count_limit, watched, unknown })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rules_as_nacos_writes_them() {
+        let text = r#"{"pointName":"ConfigPublish","pointRule":{"ruleName":"x","maxCount":100,
+            "period":"SECONDS","monitorType":"intercept","model":"FUZZY"},"monitorKeyRule":{}}"#;
+        let rule = Rule { max: 100, period_ms: 1_000, intercepts: true };
+        assert_eq!(point_rule(text), Ok(Some(rule)));
+        let text = r#"{"pointRule":{"maxCount":5,"period":"minutes"}}"#;
+        let rule = Rule { max: 5, period_ms: 60_000, intercepts: false };
+        assert_eq!(point_rule(text), Ok(Some(rule)));
+        for none in ["", "{}", r#"{"pointRule":{"maxCount":-1,"monitorType":"intercept"}}"#] {
+            assert_eq!(point_rule(none), Ok(None), "{none}");
+        }
+        for bad in ["{", r#"{"pointRule":{"period":"DAYS"}}"#, r#"{"pointRule":{"monitorType":1}}"#]
+        {
+            assert!(point_rule(bad).is_err(), "{bad}");
+        }
+        let rule = |max, watched: &[&str], unknown: &[&str]| Connections {
+            max,
+            watched: watched.iter().map(|text| text.parse().unwrap()).collect(),
+            unknown: unknown.iter().map(|text| (*text).to_owned()).collect(),
+        };
+        for (text, expected) in [
+            ("", rule(-1, &[], &[])),
+            ("{}", rule(-1, &[], &[])),
+            (r#"{"countLimit":7,"monitorIpList":null}"#, rule(7, &[], &[])),
+            (
+                r#"{"countLimit":7,"monitorIpList":["1.2.3.4","::ffff:1.2.3.5","me"]}"#,
+                rule(7, &["1.2.3.4", "1.2.3.5"], &["me"]),
+            ),
+        ] {
+            assert_eq!(connection_rule(text), Ok(expected), "{text}");
+        }
+        assert!(connection_rule(r#"{"monitorIpList":"1.2.3.4"}"#).is_err());
+    }
+
+    #[test]
+    fn rules_that_are_put_are_kept_and_in_force() {
+        let folder = std::env::temp_dir().join(format!("nacre-rules-{}", std::process::id()));
+        let limits = Arc::new(Limits::default());
+        let publish = Place::Point(Point::ConfigPublish);
+        let text = r#"{"pointRule":{"maxCount":5,"monitorType":"intercept"}}"#;
+        put(&folder, &limits, publish, text).unwrap();
+        let rule = Rule { max: 5, period_ms: 1_000, intercepts: true };
+        assert_eq!(limits.standings()[0].rule, rule);
+        // What is refused changes nothing.
+        put(&folder, &limits, publish, "{").unwrap_err();
+        let why = put(&folder, &limits, Place::Connections, r#"{"monitorIpList":["me"]}"#);
+        assert!(why.unwrap_err().contains("'me' is not an IP address"));
+        put(&folder, &limits, Place::Connections, r#"{"countLimit":9}"#).unwrap();
+        let next = Arc::new(Limits::default());
+        Files::new(&folder, Arc::clone(&next)).look();
+        assert_eq!((next.standings()[0].rule, next.connections()), (rule, (9, 0)));
+        for place in [publish, Place::Connections, publish] {
+            put(&folder, &limits, place, "").unwrap();
+        }
+        assert_eq!((limits.standings(), limits.connections()), (Vec::new(), (-1, 0)));
+        fs::remove_dir_all(folder).unwrap();
+    }
+}

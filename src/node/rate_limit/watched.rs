@@ -1,0 +1,208 @@
+//! Clients whose requests, answers and pushes are written to the log: Nacos' `monitorIpList`
+//! (`wire/plugins.md` 7.2). Contents are left out.
+
+use crate::audit;
+use crate::telemetry::tally::Tally;
+use arc_swap::ArcSwap;
+use serde::Deserialize;
+use std::fmt::Display;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+/// Lines that a node writes in a second. Cores wait for the reader of the log.
+const LINES_A_SECOND_MAX: u32 = 500;
+
+/// The addresses, shared by all cores.
+#[derive(Debug)]
+pub struct Watched {
+    /// Whether there are any: all that a request reads while there are none.
+    is_on: AtomicBool,
+    /// In order.
+    addresses: ArcSwap<Vec<IpAddr>>,
+    /// The present second, and the lines in it.
+    lines: AtomicU64,
+    pub left_out: Tally,
+}
+
+impl Default for Watched {
+    fn default() -> Self {
+        Self {
+            is_on: AtomicBool::new(false),
+            addresses: ArcSwap::default(),
+            lines: AtomicU64::new(0),
+            left_out: Tally::new(
+                "nacre_watched_lines_left_out",
+                "Lines about watched clients that were too many for a second",
+                [],
+            ),
+        }
+    }
+}
+
+/// Which way a message went.
+#[derive(Debug, Clone, Copy)]
+pub enum Way {
+    Received,
+    Sent,
+}
+
+impl Watched {
+    pub fn set(&self, mut addresses: Vec<IpAddr>) {
+        addresses.sort_unstable();
+        addresses.dedup();
+        self.is_on.store(!addresses.is_empty(), Ordering::Relaxed);
+        self.addresses.store(Arc::new(addresses));
+    }
+
+    pub fn addresses(&self) -> Arc<Vec<IpAddr>> {
+        self.addresses.load_full()
+    }
+
+    /// Whether this client is watched.
+    #[inline]
+    pub fn has(&self, client: impl FnOnce() -> Option<IpAddr>) -> bool {
+        self.is_on.load(Ordering::Relaxed)
+            && client().is_some_and(|client| self.addresses.load().binary_search(&client).is_ok())
+    }
+
+    /// Writes a line about a message of gRPC.
+    pub fn message(&self, way: Way, connection: &str, kind: &str, json: &[u8], now_ms: u64) {
+        if self.has_room(now_ms) {
+            let way = if matches!(way, Way::Received) { "received" } else { "sent" };
+            let named = Names::of(json).shown();
+            tracing::info!(target: "nacre::watched", connection, %named, "{way} {kind}");
+        }
+    }
+
+    /// Writes a line about a request of HTTP and its status.
+    pub fn request<'a>(
+        &self,
+        client: IpAddr,
+        what: impl Display,
+        named: impl IntoIterator<Item = (&'a str, &'a str)>,
+        status: u16,
+        now_ms: u64,
+    ) {
+        if self.has_room(now_ms) {
+            let named = audit::shown(named);
+            tracing::info!(target: "nacre::watched", %client, %named, status, "{what}");
+        }
+    }
+
+    fn has_room(&self, now_ms: u64) -> bool {
+        let second = (now_ms / 1_000) as u32;
+        let next = |lines: u64| {
+            let (of, count) = ((lines >> 32) as u32, lines as u32);
+            let count = if of == second { count } else { 0 };
+            (count < LINES_A_SECOND_MAX).then(|| u64::from(second) << 32 | u64::from(count + 1))
+        };
+        let counted = self.lines.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        if counted.is_err() {
+            self.left_out.inc();
+        }
+        counted.is_ok()
+    }
+}
+
+/// What a message is about. Other members are skipped without being copied.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Names {
+    namespace: Option<String>,
+    tenant: Option<String>,
+    group: Option<String>,
+    group_name: Option<String>,
+    data_id: Option<String>,
+    service_name: Option<String>,
+    #[serde(rename = "type")]
+    action: Option<String>,
+    instance: Option<Instance>,
+    service_info: Option<Service>,
+    error_code: Option<i64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Instance {
+    ip: Option<String>,
+    port: Option<i64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Service {
+    group_name: Option<String>,
+    name: Option<String>,
+}
+
+impl Names {
+    fn of(json: &[u8]) -> Self {
+        serde_json::from_slice(json).unwrap_or_default()
+    }
+
+    fn shown(self) -> String {
+        let (instance, service) =
+            (self.instance.unwrap_or_default(), self.service_info.unwrap_or_default());
+        let number = |number: Option<i64>| number.filter(|it| *it != 0).map(|it| it.to_string());
+        let all = [
+            ("namespaceId", self.namespace.or(self.tenant)),
+            ("groupName", self.group_name.or(self.group).or(service.group_name)),
+            ("dataId", self.data_id),
+            ("serviceName", self.service_name.or(service.name)),
+            ("action", self.action),
+            ("ip", instance.ip),
+            ("port", number(instance.port)),
+            ("errorCode", number(self.error_code)),
+        ];
+        audit::shown(all.iter().map(|(name, value)| (*name, value.as_deref().unwrap_or_default())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_listed_clients_are_watched() {
+        let watched = Watched::default();
+        assert!(!watched.has(|| unreachable!("nobody is asked for while the list is empty")));
+        let [one, other] = ["10.0.0.2", "::1"].map(|text| text.parse::<IpAddr>().unwrap());
+        watched.set(vec![other, one, one]);
+        assert!(watched.has(|| Some(one)) && watched.has(|| Some(other)) && !watched.has(|| None));
+        assert!(!watched.has(|| "10.0.0.3".parse().ok()));
+        watched.set(Vec::new());
+        assert!(!watched.has(|| Some(one)));
+    }
+
+    #[test]
+    fn a_second_has_so_many_lines() {
+        let watched = Watched::default();
+        let lines = |now_ms| (0..600).filter(|_| watched.has_room(now_ms)).count();
+        assert_eq!((lines(1_999), watched.left_out.count()), (500, 100));
+        assert_eq!(lines(2_000), 500);
+    }
+
+    #[test]
+    fn names_are_shown_and_contents_are_not() {
+        for (json, expected) in [
+            (
+                r#"{"dataId":"a","group":"g","tenant":null,"content":"secret","additionMap":{}}"#,
+                r#"groupName="g" dataId="a""#,
+            ),
+            (
+                r#"{"serviceName":"s","type":"registerInstance",
+                    "instance":{"ip":"10.0.0.1","port":80,"metadata":{"password":"secret"}}}"#,
+                r#"serviceName="s" action="registerInstance" ip="10.0.0.1" port="80""#,
+            ),
+            (
+                r#"{"requestId":"1","serviceInfo":{"name":"s","groupName":"g","hosts":[{}]}}"#,
+                r#"groupName="g" serviceName="s""#,
+            ),
+            (r#"{"errorCode":503,"message":"no"}"#, r#"errorCode="503""#),
+            ("{", ""),
+        ] {
+            assert_eq!(Names::of(json.as_bytes()).shown(), expected, "{json}");
+        }
+    }
+}

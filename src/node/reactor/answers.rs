@@ -1,0 +1,79 @@
+//! Answers gRPC calls that need no shard: malformed ones, health checks and reflection.
+
+use super::core_state::CoreState;
+use super::link::{Link, conn_key};
+use super::secured;
+use super::task_calls::Said;
+use crate::grpc_api::standard::{self, Answer};
+use nacre_runtime::engine::{Sends, Socket};
+use nacre_transport::grpc::{self, Message, Outcome};
+
+impl CoreState {
+    /// Sends the answers that were noted while the connection's bytes were processed.
+    pub(super) fn send_postponed(&mut self, sends: &mut Sends, socket: Socket) {
+        if self.postponed.answers.is_empty() {
+            return;
+        }
+        for (stream, answer) in std::mem::take(&mut self.postponed.answers) {
+            let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+            let (grpc, codec) = (&mut link.grpc, &mut self.codec);
+            let mut outcome = Outcome::Gone;
+            let backlog = secured::send_with(sends, socket, &mut link.tls, |out| {
+                outcome = match &answer {
+                    Answer::Reply(bytes) => grpc.reply(stream, whole(bytes), codec, out),
+                    Answer::Push(bytes) => grpc.push(stream, whole(bytes), codec, out),
+                    Answer::Finish => grpc.finish(stream, codec, out),
+                    Answer::Fail(status, text) => grpc.fail(stream, *status, text, codec, out),
+                };
+            });
+            self.after_send(sends, conn_key(self.home, socket), backlog, outcome);
+        }
+    }
+}
+
+/// Tells the health watchers of a connection that this node stops. Its streams end right after.
+pub(super) fn push_not_serving(link: &mut Link, codec: &mut grpc::Codec, out: &mut Vec<u8>) {
+    for stream in link.grpc.streams_of(standard::WATCH) {
+        link.grpc.push(stream, whole(&standard::health(false)), codec, out);
+    }
+}
+
+impl CoreState {
+    /// Sends what tasks have said. Returns the number of messages.
+    pub fn take_said(&mut self, sends: &mut Sends) -> usize {
+        let mut taken = 0;
+        while let Some((conn, stream, said)) = self.task_calls.take() {
+            taken += 1;
+            let link = self.links.get(conn.slot, conn.generation).filter(|link| !link.leaving);
+            let Some(link) = link else { continue };
+            let (grpc, codec) = (&mut link.grpc, &mut self.codec);
+            let mut outcome = Outcome::Gone;
+            let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
+                outcome = match &said {
+                    Said::Reply(bytes) => grpc.reply(stream, whole(bytes), codec, out),
+                    Said::Push(bytes) => grpc.push(stream, whole(bytes), codec, out),
+                    Said::Finish => grpc.finish(stream, codec, out),
+                    Said::Fail { status, text, details } => {
+                        grpc.fail_with(stream, (*status, text, details), codec, out)
+                    }
+                };
+            });
+            self.after_send(sends, conn, backlog, outcome);
+            let link = self.links.get(conn.slot, conn.generation);
+            match said {
+                // A client that reads too slowly is told more when it has caught up.
+                Said::Push(_) if link.is_some_and(|link| !link.congested) => {
+                    self.task_calls.go_on(conn, Some(stream));
+                }
+                Said::Push(_) => {}
+                _ => self.task_calls.drop_call(conn, stream),
+            }
+        }
+        self.carry_out(sends);
+        taken
+    }
+}
+
+fn whole(bytes: &[u8]) -> Message<'_> {
+    Message { head: &[], shared: None, tail: bytes }
+}

@@ -1,0 +1,115 @@
+//! Connects commands with the requests that caused them, for the audit log.
+//!
+//! Every command of every API leaves its home core as an effect, for Raft or for an external
+//! database, and its outcome returns as a message. The reactor shows both to the [`AuditTrail`].
+
+use crate::audit::{Request, Submission};
+use ahash::AHashMap;
+use nacre_proto::code::Code;
+use nacre_shards::key::{ConnKey, Core};
+use nacre_shards::message::effect::Effect;
+use nacre_shards::message::waiter::{Purpose, Waiter};
+use nacre_shards::message::{CoreReply, CoreRequest, Message};
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+/// A call whose connection has closed gets no response, so its entry expires.
+const CALL_EXPIRY_MS: u64 = 60_000;
+
+/// The audited calls of one core. Empty while the audit log is disabled.
+#[derive(Debug, Default)]
+pub struct AuditTrail {
+    /// Calls of tasks, by ticket.
+    tasks: RefCell<AHashMap<u32, Rc<Request>>>,
+    /// Calls of SDKs, with their arrival time.
+    calls: RefCell<AHashMap<Waiter, (Rc<Request>, u64)>>,
+    next_expiry_ms: Cell<u64>,
+    submissions: RefCell<AHashMap<Waiter, Submission>>,
+}
+
+impl AuditTrail {
+    /// Attributes the call with this ticket to `request`.
+    pub fn begin_task_call(&self, ticket: u32, request: Rc<Request>) {
+        self.tasks.borrow_mut().insert(ticket, request);
+    }
+
+    /// Forgets a call that was answered or withdrawn.
+    #[inline]
+    pub fn end_task_call(&self, ticket: u32) {
+        let mut tasks = self.tasks.borrow_mut();
+        if !tasks.is_empty() {
+            tasks.remove(&ticket);
+        }
+    }
+
+    /// Attributes an SDK's call to `request`, which is finished with the response.
+    pub fn begin_sdk_call(&self, conn: ConnKey, stream: u32, request: Rc<Request>, now_ms: u64) {
+        let mut calls = self.calls.borrow_mut();
+        if now_ms >= self.next_expiry_ms.get() {
+            self.next_expiry_ms.set(now_ms + CALL_EXPIRY_MS);
+            calls.retain(|_, (_, arrival_ms)| now_ms < *arrival_ms + CALL_EXPIRY_MS);
+        }
+        calls.insert(Waiter { conn, stream }, (request, now_ms));
+    }
+
+    /// Observes an effect of the shard of `core`.
+    #[inline]
+    pub fn on_effect(&self, core: Core, effect: &Effect) {
+        match effect {
+            Effect::Propose { from, waiter, purpose, command } if *from == core => {
+                self.submit(*waiter, *purpose, command);
+            }
+            Effect::CoreRequest {
+                core_request: CoreRequest::Propose { waiter, purpose, command },
+                ..
+            } => self.submit(*waiter, *purpose, command),
+            Effect::Answer { ticket, .. } => self.end_task_call(*ticket),
+            Effect::Reply { conn, stream, body, .. } if !self.calls.borrow().is_empty() => {
+                let waiter = Waiter { conn: *conn, stream: *stream };
+                if let Some((request, _)) = self.calls.borrow_mut().remove(&waiter) {
+                    request.finish(status(body.error_code));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Observes a message for the shard of `core`.
+    #[inline]
+    pub fn on_message(&self, core: Core, message: &Message<'_>) {
+        let (waiter, outcome) = match message {
+            Message::Proposed { to, waiter, outcome, .. } if *to == core => (waiter, outcome),
+            Message::CoreReply {
+                core_reply: CoreReply::Proposed { waiter, outcome, .. }, ..
+            } => (waiter, outcome),
+            _ => return,
+        };
+        if let Some(submission) = self.submissions.borrow_mut().remove(waiter) {
+            submission.finish(outcome.as_ref().map_err(|error| *error));
+        }
+    }
+
+    fn submit(&self, waiter: Waiter, purpose: Purpose, command: &[u8]) {
+        // These commands share one waiter, so the Raft core records them.
+        if purpose == Purpose::Care {
+            return;
+        }
+        let request = match waiter.conn.ticket() {
+            Some(ticket) => self.tasks.borrow_mut().remove(&ticket),
+            None => self.calls.borrow_mut().remove(&waiter).map(|(request, _)| request),
+        };
+        if let Some(submission) = Submission::new(request, command) {
+            self.submissions.borrow_mut().insert(waiter, submission);
+        }
+    }
+}
+
+/// The HTTP status that corresponds to the `errorCode` of a response.
+fn status(error_code: i32) -> u16 {
+    match error_code {
+        0 => 200,
+        400..600 => error_code as u16,
+        _ if error_code == Code::InvalidServerStatus.number() => 503,
+        _ => 400,
+    }
+}

@@ -1,0 +1,479 @@
+//! The state of one core: turns received bytes into messages for the shard, and the shard's effects
+//! into bytes.
+
+use super::datagram::Datagrams;
+use super::delayed::DelayedReplies;
+use super::held::{Decision, Held, HeldCalls, read_rejection};
+use super::incoming::{Arrival, Incoming, Postponed, UNKNOWN_PEER};
+use super::link::{Link, Links, conn_key};
+use super::node::Node;
+use super::protocol_deadlines::Checks;
+use super::replica::{Proposal, ReadState};
+use super::secured::{self, Handshakes};
+use super::shard_client::ShardClient;
+use super::task_calls::TaskCalls;
+use crate::grpc_api::audit;
+use crate::grpc_api::unary::{self, Gate, Unary};
+use crate::probe::Prober;
+use crate::telemetry::counter::{Counter, Gauge};
+use crate::telemetry::metrics;
+use nacre_auth::Authenticator;
+use nacre_runtime::clock::Clock;
+use nacre_runtime::engine::{CloseWhy, Closing, Handler, Sends, Socket};
+use nacre_runtime::heap;
+use nacre_shards::auth::Denial;
+use nacre_shards::key::{ConnKey, Core, Home};
+use nacre_shards::limits::ENTRIES_KEPT;
+use nacre_shards::message::effect::{CloseReason, Effects};
+use nacre_shards::message::{CoreReply, CoreRequest, Message};
+use nacre_shards::shard::{Room, Shard};
+use nacre_shards::time::Now;
+use nacre_transport::grpc;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// Requests and replies for other cores, in the order they were made. Their lanes always have room
+/// (`nacre_shards::limits::LaneLimits`), so they stay here for one turn at most.
+#[derive(Debug, Default)]
+pub struct Outgoing {
+    pub requests: Vec<(Core, CoreRequest)>,
+    pub replies: Vec<(Core, CoreReply)>,
+    /// Commands for the Raft group; only on its core.
+    pub proposals: Vec<Proposal>,
+    /// Questions to the replicated state; only on the Raft core.
+    pub state_reads: Vec<ReadState>,
+}
+
+impl Outgoing {
+    /// Releases the capacity that a burst needed. Call it when everything has been sent.
+    pub fn give_back(&mut self) {
+        self.requests.shrink_to(ENTRIES_KEPT);
+        self.replies.shrink_to(ENTRIES_KEPT);
+        self.proposals.shrink_to(ENTRIES_KEPT);
+        self.state_reads.shrink_to(ENTRIES_KEPT);
+    }
+}
+
+/// What the reactor shares with the core's HTTP tasks.
+#[derive(Debug)]
+pub struct Shared {
+    /// Calls from this core's HTTP tasks, and the tasks that wait for their answers.
+    pub shard_client: ShardClient,
+    /// Authenticates requests.
+    pub authenticator: Authenticator,
+    /// Calls that wait for a password.
+    pub held: HeldCalls,
+    /// Runs health checks against instances.
+    pub prober: Prober,
+    /// gRPC calls that tasks answer.
+    pub task_calls: TaskCalls,
+}
+
+/// One core's connections and its shard. Implements the engine's [`Handler`].
+pub struct CoreState {
+    pub home: Home,
+    pub links: Links,
+    pub shard: Shard,
+    pub codec: grpc::Codec,
+    pub outgoing: Outgoing,
+    /// Calls from this core's HTTP tasks, and the tasks that wait for their answers.
+    pub shard_client: ShardClient,
+    /// Authenticates requests.
+    pub authenticator: Authenticator,
+    pub held: HeldCalls,
+    /// Runs health checks against instances.
+    pub prober: Prober,
+    pub task_calls: TaskCalls,
+    /// `None` if no UDP socket could be opened: clients of the HTTP API then get no pushes and see
+    /// changes when they poll.
+    pub datagrams: Option<Datagrams>,
+    pub clock: Clock,
+    pub now: Now,
+    /// When the clock was last read precisely: once a turn and after each received chunk. The end
+    /// of one chunk is the start of the next, so each call is charged for the work on its own
+    /// chunk.
+    pub read_us: u64,
+    pub metrics: metrics::Core,
+    pub node: Arc<Node>,
+    checks: Checks,
+    pub(super) delayed: DelayedReplies,
+    pub(super) effects: Effects,
+    pub(super) arrivals: Vec<Arrival>,
+    pub(super) postponed: Postponed,
+    pub(super) head: Vec<u8>,
+    pub(super) handshakes: Handshakes,
+    last_id_ms: u64,
+}
+
+impl CoreState {
+    /// The state of a core without connections.
+    pub fn new(
+        home: Home,
+        shard: Shard,
+        codec: grpc::Codec,
+        Shared { shard_client, authenticator, held, prober, task_calls }: Shared,
+        mut clock: Clock,
+        metrics: metrics::Core,
+        node: Arc<Node>,
+    ) -> Self {
+        let now = clock.tick().now;
+        Self {
+            home,
+            links: Links::default(),
+            shard,
+            codec,
+            outgoing: Outgoing::default(),
+            shard_client,
+            authenticator,
+            held,
+            prober,
+            task_calls,
+            datagrams: None,
+            clock,
+            now,
+            read_us: 0,
+            metrics,
+            node,
+            checks: Checks::default(),
+            delayed: DelayedReplies::default(),
+            effects: Effects::default(),
+            arrivals: Vec::new(),
+            postponed: Postponed::default(),
+            head: Vec::with_capacity(256),
+            handshakes: Handshakes::default(),
+            last_id_ms: 0,
+        }
+    }
+
+    /// Passes one message to the shard and carries out the resulting effects.
+    pub fn tell_shard(&mut self, sends: &mut Sends, message: Message<'_>) {
+        self.shard_client.audit().on_message(self.home.0, &message);
+        self.shard.handle(self.now, message, &mut self.effects);
+        self.carry_out(sends);
+    }
+
+    /// Continues calls that others have decided on. Returns their number.
+    pub fn take_held(&mut self, sends: &mut Sends) -> usize {
+        let mut taken = self.authenticator.collect();
+        while let Some((held, decision)) = self.held.take() {
+            taken += 1;
+            let gate = match &decision {
+                Decision::ReadFailed(error) => {
+                    self.effects.push(read_rejection(held.conn, held.stream, *error));
+                    self.carry_out(sends);
+                    continue;
+                }
+                Decision::Proved | Decision::Linearized(None) => {
+                    Gate::Authenticator(&self.authenticator, self.now)
+                }
+                Decision::Consulted(said) | Decision::Linearized(Some(said)) => {
+                    Gate::Consulted(&self.authenticator, self.now, said)
+                }
+                Decision::Denied(denial) => Gate::Denied(*denial),
+            };
+            let (conn, stream, started) = (held.conn, held.stream, self.shard.started());
+            let message = match unary::translate(conn, stream, started, gate, &held.bytes) {
+                (kind, Unary::Message(message)) => match self.held.barrier_for(kind, &message) {
+                    Some(barrier) if !matches!(decision, Decision::Linearized(_)) => {
+                        let held = Held { conn, stream, bytes: held.bytes.clone() };
+                        let consulted = match decision {
+                            Decision::Consulted(said) => Some(said),
+                            _ => None,
+                        };
+                        self.effects.list.extend(self.held.linearize(&barrier, held, consulted));
+                        self.carry_out(sends);
+                        continue;
+                    }
+                    _ => message,
+                },
+                (kind, Unary::Subscription(claims, message)) => {
+                    let user = unary::user_message(conn, kind, &claims);
+                    self.shard.handle(self.now, user, &mut self.effects);
+                    message
+                }
+                (kind, Unary::MustConsult(questions)) => {
+                    let from = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
+                    let held = Held { conn, stream, bytes: held.bytes.clone() };
+                    if self.held.consult(&self.authenticator, questions, from, held) {
+                        continue;
+                    }
+                    Message::Denied { conn, stream, kind, denial: Denial::PolicyBusy }
+                }
+                // The result has left the cache before the call was retried: answer 503, which
+                // clients retry.
+                (kind, _) => Message::Denied { conn, stream, kind, denial: Denial::Busy },
+            };
+            let peer = || self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
+            if let Some(request) = audit::request(&self.authenticator, &held.bytes, &message, peer)
+            {
+                self.shard_client.audit().begin_sdk_call(conn, stream, request, self.now.tick_ms);
+            }
+            self.shard.handle(self.now, message, &mut self.effects);
+            self.carry_out(sends);
+        }
+        taken
+    }
+
+    /// Runs the shard's due timers.
+    pub fn tick(&mut self, sends: &mut Sends) {
+        self.shard.tick(self.now, &mut self.effects);
+        self.carry_out(sends);
+    }
+
+    /// True if more timers are due than [`CoreState::tick`] has run.
+    pub fn is_late(&self) -> bool {
+        self.shard.is_late(self.now)
+    }
+
+    /// Sends delayed answers that are due and checks the protocol deadlines.
+    pub fn run_timers(&mut self, sends: &mut Sends) {
+        for delayed in self.delayed.due(self.now.tick_ms) {
+            self.reply(sends, delayed.conn, delayed.stream, &delayed.body);
+        }
+        while let Some(socket) = self.checks.take_due(&mut self.links, self.now.tick_ms) {
+            self.check(sends, socket);
+        }
+        self.carry_out(sends);
+    }
+
+    /// Sends waiting pushes and changes, as far as the lanes have room.
+    pub fn drain(&mut self, sends: &mut Sends, room: Room<'_>) {
+        self.shard.drain(self.now, room, &mut self.effects);
+        self.carry_out(sends);
+    }
+
+    /// The next deadline of this core, in `tick_ms`.
+    pub fn next_due(&self) -> Option<u64> {
+        [self.shard.next_wake(), self.delayed.next_due(), self.checks.next_due()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Closes all remaining connections when the node stops.
+    pub fn close_all(&mut self, sends: &mut Sends) {
+        let conns: Vec<ConnKey> =
+            self.links.iter_mut().map(|link| conn_key(self.home, link.socket)).collect();
+        for conn in conns {
+            self.close(sends, conn, CloseReason::Stopping);
+        }
+    }
+
+    /// Processes one connection's bytes, or one of its deadlines. `work` drives the protocol. What
+    /// it recorded in `postponed` is carried out afterwards, so that the protocol code is never
+    /// re-entered.
+    fn serve<T>(
+        &mut self,
+        sends: &mut Sends,
+        socket: Socket,
+        work: impl FnOnce(
+            &mut grpc::Connection,
+            &mut grpc::Codec,
+            &mut Vec<u8>,
+            &mut Incoming<'_>,
+        ) -> Result<T, grpc::Closed>,
+    ) -> Option<T> {
+        let conn = conn_key(self.home, socket);
+        let link = self.links.get(socket.slot, socket.generation).filter(|link| !link.leaving)?;
+        let mut incoming = Incoming {
+            conn,
+            now: self.now,
+            now_us: self.read_us,
+            shard: &mut self.shard,
+            effects: &mut self.effects,
+            arrivals: &mut self.arrivals,
+            calls: &mut link.calls,
+            pushes_on: &mut link.pushes_on,
+            authenticator: &self.authenticator,
+            held: &self.held,
+            postponed: &mut self.postponed,
+            reflection: self.node.reflection,
+            limits: &self.node.limits,
+            task_calls: &self.task_calls,
+            audit: self.shard_client.audit(),
+        };
+        let (grpc, codec) = (&mut link.grpc, &mut self.codec);
+        let mut verdict = None;
+        let write = |out: &mut Vec<u8>| verdict = Some(work(grpc, codec, out, &mut incoming));
+        secured::send_with(sends, socket, &mut link.tls, write);
+        self.read_us = self.clock.precise_us();
+        self.send_postponed(sends, socket);
+        self.carry_out(sends);
+        self.keep_arrivals(socket);
+        let verdict = verdict?;
+        self.schedule_check(socket);
+        if std::mem::take(&mut self.postponed.left) {
+            self.end_stream(sends, socket);
+        }
+        match verdict {
+            Ok(progress) => Some(progress),
+            Err(_) => {
+                self.refuse(sends, socket);
+                None
+            }
+        }
+    }
+
+    /// Moves calls that another core will answer to the connection's record, with their arrival
+    /// times.
+    fn keep_arrivals(&mut self, socket: Socket) {
+        match self.links.get(socket.slot, socket.generation) {
+            Some(link) => link.calls.append(&mut self.arrivals),
+            None => self.arrivals.clear(),
+        }
+    }
+
+    /// Handles what a client says, after TLS.
+    pub(super) fn receive(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+        let now_ms = self.now.tick_ms;
+        let progress = self.serve(sends, socket, |grpc, codec, out, incoming| {
+            grpc.receive(bytes, now_ms, codec, out, incoming)
+        });
+        if progress.is_some_and(|progress| progress.incomplete) {
+            sends.quick_ack(socket);
+        }
+        if self.links.get(socket.slot, socket.generation).is_some_and(|link| link.congested) {
+            let backlog = Some(sends.backlog(socket));
+            self.watch_backlog(conn_key(self.home, socket), backlog);
+        }
+    }
+
+    /// The client has ended its bidirectional stream, which means that it disconnects. Like Nacos,
+    /// complete the server's side too.
+    fn end_stream(&mut self, sends: &mut Sends, socket: Socket) {
+        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        link.leaving = true;
+        let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.pushes_on);
+        secured::send_with(sends, socket, &mut link.tls, |out| {
+            grpc.finish(stream, codec, out);
+        });
+        secured::close(sends, socket, &mut link.tls, Closing::AfterQueued);
+    }
+
+    /// Checks the protocol deadlines of a connection.
+    fn check(&mut self, sends: &mut Sends, socket: Socket) {
+        let now_ms = self.now.tick_ms;
+        self.serve(sends, socket, |grpc, codec, out, incoming| {
+            grpc.check(now_ms, codec, out, incoming)
+        });
+    }
+
+    /// Schedules the next check of a connection's protocol deadlines.
+    pub(super) fn schedule_check(&mut self, socket: Socket) {
+        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        let Some(due_ms) = link.grpc.next_check(&self.codec) else { return };
+        self.checks.schedule(&mut self.links, socket, due_ms);
+    }
+
+    /// Closes a connection after a protocol error, once the queued bytes that explain the error are
+    /// sent.
+    pub(super) fn refuse(&mut self, sends: &mut Sends, socket: Socket) {
+        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        link.leaving = true;
+        self.metrics.inc(Counter::ClosedProtocol);
+        secured::close(sends, socket, &mut link.tls, Closing::AfterQueued);
+    }
+
+    /// An id that is unique in the process: each core uses the numbers of its own residue class,
+    /// and each number once.
+    fn next_id_ms(&mut self) -> u64 {
+        let cores = u64::from(self.node.cores);
+        let core = u64::from(self.home.0.0);
+        let least = self.now.unix_ms.max(self.last_id_ms + 1);
+        let id_ms = least + (core + cores - least % cores) % cores;
+        self.last_id_ms = id_ms;
+        id_ms
+    }
+}
+
+impl Handler for CoreState {
+    fn accepted(&mut self, sends: &mut Sends, socket: Socket, peer: SocketAddr) {
+        let open = || self.node.connections() + self.metrics.of_node(Gauge::LongPolls);
+        if !self.node.limits.admits(open) || !heap::admit(0) {
+            sends.close(socket, Closing::AtOnce);
+            return;
+        }
+        if !self.node.admit() {
+            self.metrics.inc(Counter::LimitConnections);
+            self.metrics.inc(Counter::RefusedLimit);
+            sends.close(socket, Closing::AtOnce);
+            return;
+        }
+        let mut link = Link::new(socket, self.now.tick_ms);
+        // Who speaks TLS is greeted after the handshake.
+        link.is_undecided = self.node.tls.is_some();
+        if !link.is_undecided {
+            let codec = &mut self.codec;
+            sends.send_with(socket, |out| link.grpc.greet(codec, out));
+        }
+        self.links.insert(link);
+        self.schedule_check(socket);
+        let id_ms = self.next_id_ms();
+        let conn = conn_key(self.home, socket);
+        self.tell_shard(sends, Message::Connected { conn, peer, id_ms });
+    }
+
+    fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+        match self.node.tls {
+            None => self.receive(sends, socket, bytes),
+            Some(_) => self.receive_secured(sends, socket, bytes),
+        }
+    }
+
+    fn sent(&mut self, sends: &mut Sends, socket: Socket, backlog_bytes: usize) {
+        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        let (grpc, codec) = (&mut link.grpc, &mut self.codec);
+        if grpc.pending_bytes() > 0 {
+            secured::send_with(sends, socket, &mut link.tls, |out| {
+                grpc.set_backlog(backlog_bytes, codec, out);
+            });
+        }
+        if link.congested {
+            let backlog = Some(sends.backlog(socket));
+            self.watch_backlog(conn_key(self.home, socket), backlog);
+            self.carry_out(sends);
+        }
+    }
+
+    fn closed(&mut self, sends: &mut Sends, socket: Socket, why: CloseWhy) {
+        let Some(mut link) = self.links.remove(socket) else { return };
+        link.grpc.release(&mut self.codec);
+        self.task_calls.drop_connection(conn_key(self.home, socket));
+        self.node.leave();
+        if link.check_due.is_some() {
+            self.checks.forgotten(&mut self.links);
+        }
+        match why {
+            CloseWhy::PeerClosed => self.metrics.inc(Counter::ClosedPeer),
+            CloseWhy::Reset => self.metrics.inc(Counter::ClosedReset),
+            CloseWhy::TimedOut => self.metrics.inc(Counter::ClosedTimedOut),
+            CloseWhy::BacklogFull => self.metrics.inc(Counter::ClosedBacklog),
+            CloseWhy::ReceiveFailed(_) | CloseWhy::SendFailed(_) => {
+                self.metrics.inc(Counter::ClosedFailed);
+            }
+            // Already counted with its reason, in `close`.
+            CloseWhy::Requested => {}
+        }
+        self.tell_shard(sends, Message::Disconnected { conn: conn_key(self.home, socket) });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_room_of_a_burst_is_given_back() {
+        let mut outgoing = Outgoing::default();
+        outgoing.replies.extend((0..100 * ENTRIES_KEPT).map(|_| (Core(1), CoreReply::Confirmed)));
+        outgoing.replies.clear();
+        outgoing.give_back();
+        assert!(outgoing.replies.capacity() <= ENTRIES_KEPT);
+        outgoing.replies.extend((0..ENTRIES_KEPT).map(|_| (Core(1), CoreReply::Confirmed)));
+        let room = outgoing.replies.as_ptr();
+        outgoing.replies.clear();
+        outgoing.give_back();
+        outgoing.replies.push((Core(1), CoreReply::Confirmed));
+        assert_eq!(outgoing.replies.as_ptr(), room, "a usual turn allocates nothing");
+    }
+}

@@ -1,0 +1,246 @@
+//! Carries out the shard's effects in their order: replies, pushes, closed connections.
+
+use super::answers::push_not_serving;
+use super::core_state::CoreState;
+use super::delayed::Delayed;
+use super::incoming::Arrival;
+use super::limits::{CONGESTED_BYTES, RELIEVED_BYTES};
+use super::replica::{Proposal, ReadState};
+use super::secured;
+use crate::rate_limit::watched::Way;
+use crate::telemetry::counter::Counter;
+use nacre_proto::code::Code;
+use nacre_proto::payload::encode_head;
+use nacre_proto::request::Kind;
+use nacre_runtime::engine::{Closing, Sends, Socket};
+use nacre_shards::key::ConnKey;
+use nacre_shards::limits::ENTRIES_KEPT;
+use nacre_shards::message::Message;
+use nacre_shards::message::body::{Body, Json};
+use nacre_shards::message::effect::{CloseReason, Effect};
+use nacre_transport::grpc::{self, Outcome};
+
+impl CoreState {
+    pub(super) fn carry_out(&mut self, sends: &mut Sends) {
+        while !self.effects.list.is_empty() {
+            let mut list = std::mem::take(&mut self.effects.list);
+            for effect in list.drain(..) {
+                self.carry_out_one(sends, effect);
+            }
+            if self.effects.list.is_empty() {
+                list.shrink_to(ENTRIES_KEPT);
+                self.effects.list = list;
+            }
+        }
+    }
+
+    fn carry_out_one(&mut self, sends: &mut Sends, effect: Effect) {
+        self.shard_client.audit().on_effect(self.home.0, &effect);
+        match effect {
+            Effect::Reply { conn, stream, body, delay_ms: 0 } => {
+                self.reply(sends, conn, stream, &body);
+            }
+            Effect::Reply { conn, stream, body, delay_ms } => {
+                let due_ms = self.now.tick_ms + u64::from(delay_ms);
+                let delayed = Delayed { conn, stream, body };
+                if let Some(back) = self.delayed.keep(due_ms, delayed) {
+                    self.metrics.inc(Counter::LimitDelayed);
+                    self.reply(sends, back.conn, back.stream, &back.body);
+                }
+            }
+            Effect::Push { conn, body } => self.push(sends, conn, &body),
+            Effect::Answer { ticket, answer } => self.shard_client.answer(ticket, answer),
+            Effect::Datagram { to, number, list } => {
+                if let Some(datagrams) = &mut self.datagrams {
+                    datagrams.send(to, number, &list);
+                }
+            }
+            Effect::Check(check) => self.prober.start(check),
+            Effect::Close { conn, reason } => self.close(sends, conn, reason),
+            Effect::Propose { from, waiter, purpose, command } => {
+                self.outgoing.proposals.push(Proposal { from, waiter, purpose, command });
+            }
+            Effect::ReadState { from, waiter, question } => {
+                self.outgoing.state_reads.push(ReadState { from, waiter, question: *question });
+            }
+            Effect::CoreRequest { to, core_request } => {
+                self.outgoing.requests.push((to.0, core_request))
+            }
+            Effect::CoreReply { to, core_reply } => self.outgoing.replies.push((to.0, core_reply)),
+        }
+    }
+
+    pub(super) fn reply(&mut self, sends: &mut Sends, conn: ConnKey, stream: u32, body: &Body) {
+        if self.node.limits.watched.has(|| self.shard.peer_ip(conn)) {
+            self.watch(conn, body);
+        }
+        let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
+        if link.leaving {
+            return;
+        }
+        self.head.clear();
+        encode_head(body.kind, "", body.json.len(), &mut self.head);
+        let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head);
+        let mut outcome = Outcome::Gone;
+        let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
+            outcome =
+                with_message(head, &body.json, |message| grpc.reply(stream, message, codec, out));
+        });
+        if let Some(arrival) = take_arrival(&mut self.arrivals, &mut link.calls, stream) {
+            let waited_us = self.read_us.saturating_sub(arrival.at_us);
+            self.metrics.request(arrival.kind, body.error_code, waited_us);
+            if let Some(refusal) = refusal(arrival.kind, body.error_code) {
+                self.metrics.inc(refusal);
+            }
+        }
+        self.after_send(sends, conn, backlog, outcome);
+    }
+
+    /// After sending: closes the connection if its unread bytes exceed the protocol's limit, and
+    /// updates its congestion state.
+    pub(super) fn after_send(
+        &mut self,
+        sends: &mut Sends,
+        conn: ConnKey,
+        backlog: Option<usize>,
+        outcome: Outcome,
+    ) {
+        if let Outcome::Closed(_) = outcome {
+            return self.refuse(sends, Socket { slot: conn.slot, generation: conn.generation });
+        }
+        if outcome == Outcome::Held {
+            let socket = Socket { slot: conn.slot, generation: conn.generation };
+            self.schedule_check(socket);
+        }
+        self.watch_backlog(conn, backlog);
+    }
+
+    /// Writes what a watched client is sent to the log.
+    fn watch(&self, conn: ConnKey, body: &Body) {
+        let Some(id) = self.shard.connection_id(conn) else { return };
+        let (json, now_ms) = (body.json.pieces().concat(), self.now.unix_ms);
+        self.node.limits.watched.message(Way::Sent, &id, body.kind, &json, now_ms);
+    }
+
+    fn push(&mut self, sends: &mut Sends, conn: ConnKey, body: &Body) {
+        if self.node.limits.watched.has(|| self.shard.peer_ip(conn)) {
+            self.watch(conn, body);
+        }
+        let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
+        if link.leaving || link.pushes_on == 0 {
+            return;
+        }
+        self.head.clear();
+        encode_head(body.kind, &self.node.own_ip, body.json.len(), &mut self.head);
+        let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head);
+        let stream = link.pushes_on;
+        let mut outcome = Outcome::Gone;
+        let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
+            outcome =
+                with_message(head, &body.json, |message| grpc.push(stream, message, codec, out));
+        });
+        self.after_send(sends, conn, backlog, outcome);
+    }
+
+    /// Tells the shard when a client becomes too slow or recovers. A slow client gets only the
+    /// latest state.
+    pub(super) fn watch_backlog(&mut self, conn: ConnKey, backlog: Option<usize>) {
+        let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
+        let waiting = backlog.unwrap_or(0) + link.grpc.pending_bytes();
+        let bound = if link.congested { RELIEVED_BYTES } else { CONGESTED_BYTES };
+        let congested = waiting > bound;
+        if congested != link.congested {
+            link.congested = congested;
+            if !congested {
+                self.task_calls.go_on(conn, None);
+            }
+            let message = Message::Congested { conn, congested };
+            self.shard.handle(self.now, message, &mut self.effects);
+        }
+    }
+
+    pub(super) fn close(&mut self, sends: &mut Sends, conn: ConnKey, reason: CloseReason) {
+        let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
+        if std::mem::replace(&mut link.leaving, true) {
+            return;
+        }
+        let (counter, text, closing) = match reason {
+            CloseReason::Ejected => (Counter::ClosedEjected, "silent", Closing::AfterQueued),
+            CloseReason::NeverSetUp => {
+                (Counter::ClosedNeverSetUp, "no ConnectionSetupRequest", Closing::AfterQueued)
+            }
+            CloseReason::Starting => {
+                (Counter::ClosedStarting, "starting, come again", Closing::AfterQueued)
+            }
+            CloseReason::TooSlow => (Counter::ClosedTooSlow, "too slow", Closing::AtOnce),
+            CloseReason::Redirected => {
+                (Counter::ClosedRedirected, "go elsewhere", Closing::AfterQueued)
+            }
+            CloseReason::Revoked => {
+                (Counter::ClosedRevoked, "credentials revoked", Closing::AtOnce)
+            }
+            CloseReason::Stopping => {
+                (Counter::ClosedStopping, "app_requested", Closing::AfterQueued)
+            }
+        };
+        self.metrics.inc(counter);
+        let codec = &mut self.codec;
+        let mut tls = link.tls.take();
+        secured::send_with(sends, link.socket, &mut tls, |out| {
+            if reason == CloseReason::Stopping {
+                push_not_serving(link, codec, out);
+            }
+            link.grpc.go_away(text, out);
+            link.grpc.reset_bidi(codec, out);
+        });
+        secured::close(sends, link.socket, &mut tls, closing);
+    }
+}
+
+/// Passes the parts of a payload on as one gRPC message.
+fn with_message<T>(
+    head: &mut Vec<u8>,
+    json: &Json,
+    send: impl FnOnce(grpc::Message<'_>) -> T,
+) -> T {
+    match json {
+        Json::Static(text) => send(grpc::Message { head, shared: None, tail: text.as_bytes() }),
+        Json::Owned(bytes) => send(grpc::Message { head, shared: None, tail: bytes }),
+        Json::Shared { before, shared, after } => {
+            head.extend_from_slice(before.as_bytes());
+            send(grpc::Message { head, shared: Some(shared), tail: after })
+        }
+    }
+}
+
+/// The counter of refusals that the home shard does not count: those made before the shard sees the
+/// call, or by another core.
+fn refusal(kind: Kind, error_code: i32) -> Option<Counter> {
+    let is = |code: Code| error_code == code.number();
+    match kind {
+        Kind::ClusterOnly => Some(Counter::RefusedClusterOnly),
+        _ if is(Code::NoHandler) => Some(Counter::RefusedNoHandler),
+        _ if is(Code::FuzzyWatchPatternOverLimit) => Some(Counter::LimitFuzzyPatterns),
+        _ if is(Code::FuzzyWatchMatchOverLimit) => Some(Counter::LimitFuzzyMatches),
+        _ => None,
+    }
+}
+
+/// Finds a call's arrival, among those of the current receive or those that waited for another
+/// core.
+fn take_arrival(
+    fresh: &mut Vec<Arrival>,
+    waiting: &mut Vec<Arrival>,
+    stream: u32,
+) -> Option<Arrival> {
+    let is_it = |arrival: &Arrival| arrival.stream == stream;
+    if let Some(at) = fresh.iter().position(is_it) {
+        return Some(fresh.swap_remove(at));
+    }
+    let arrival = waiting.swap_remove(waiting.iter().position(is_it)?);
+    if waiting.is_empty() {
+        // An idle connection keeps no heap.
+        *waiting = Vec::new();
+    }
+    Some(arrival)
+}

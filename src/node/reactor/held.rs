@@ -1,0 +1,202 @@
+//! Calls that wait for somebody else's decision: their bytes, and then the result. The password
+//! thread, the policy service and the read barrier have separate limits, so that none blocks
+//! another.
+
+use super::limits::{
+    CONSULTED_BYTES_MAX, CONSULTED_CALLS_MAX, HELD_BYTES_MAX, HELD_CALLS_MAX,
+    READS_WAITING_BYTES_MAX, READS_WAITING_MAX,
+};
+use super::read_barrier::{ReadBarrier, ReadError};
+use nacre_auth::Authenticator;
+use nacre_auth::credentials::Kept;
+use nacre_auth::ext_authz::Question;
+use nacre_proto::request::Kind;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::executor;
+use nacre_shards::auth::Denial;
+use nacre_shards::key::ConnKey;
+use nacre_shards::limits::REFUSED_DELAY_MS;
+use nacre_shards::message::Message;
+use nacre_shards::message::effect::Effect;
+use nacre_shards::response;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// One call.
+#[derive(Debug)]
+pub struct Held {
+    pub conn: ConnKey,
+    pub stream: u32,
+    pub bytes: Vec<u8>,
+}
+
+/// What was decided on a call.
+#[derive(Debug)]
+pub enum Decision {
+    /// The credentials are right.
+    Proved,
+    /// What the policy service allows, in the order of the questions.
+    Consulted(Box<[bool]>),
+    Denied(Denial),
+    /// The read barrier has passed. Holds the policy service's earlier decision, if there was one.
+    Linearized(Option<Box<[bool]>>),
+    ReadFailed(ReadError),
+}
+
+/// Who decides.
+#[derive(Debug, Clone, Copy)]
+enum Decider {
+    Passwords,
+    Policy,
+    ReadIndex,
+}
+
+impl Decider {
+    /// Calls that may wait, and their bytes.
+    const fn limits(self) -> (usize, usize) {
+        match self {
+            Decider::Passwords => (HELD_CALLS_MAX, HELD_BYTES_MAX),
+            Decider::Policy => (CONSULTED_CALLS_MAX, CONSULTED_BYTES_MAX),
+            Decider::ReadIndex => (READS_WAITING_MAX, READS_WAITING_BYTES_MAX),
+        }
+    }
+}
+
+/// The response to a config query that has not passed the read barrier.
+pub fn read_rejection(conn: ConnKey, stream: u32, error: ReadError) -> Effect {
+    let body = response::naming::typed_error(Kind::ConfigQuery, 503, error.text());
+    Effect::Reply { conn, stream, body, delay_ms: REFUSED_DELAY_MS }
+}
+
+/// The held calls of one core; cheap to clone.
+#[derive(Debug, Clone)]
+pub struct HeldCalls(Rc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    core_waker: Arc<CoreWaker>,
+    read_barrier: Option<ReadBarrier>,
+    inner: RefCell<Inner>,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    ready: VecDeque<(Decider, Held, Decision)>,
+    /// Calls and bytes, by who decides.
+    waiting: [(usize, usize); 3],
+}
+
+impl HeldCalls {
+    /// `core_waker` wakes the core's reactor. `read_barrier` is `None` on a standalone node.
+    pub fn new(core_waker: Arc<CoreWaker>, read_barrier: Option<ReadBarrier>) -> Self {
+        Self(Rc::new(Shared { core_waker, read_barrier, inner: RefCell::default() }))
+    }
+
+    /// The core's read barrier; `None` on a standalone node.
+    pub fn read_barrier(&self) -> Option<ReadBarrier> {
+        self.0.read_barrier.clone()
+    }
+
+    /// The barrier that this message must pass before the shard handles it, if any.
+    #[inline]
+    pub fn barrier_for(&self, kind: Kind, message: &Message<'_>) -> Option<ReadBarrier> {
+        let is_read = kind == Kind::ConfigQuery && matches!(message, Message::Call { .. });
+        self.0.read_barrier.as_ref().filter(|barrier| is_read && barrier.is_active()).cloned()
+    }
+
+    /// Keeps an authorized config query until it has passed the barrier. Returns the rejection if
+    /// the limit is reached.
+    pub fn linearize(
+        &self,
+        barrier: &ReadBarrier,
+        held: Held,
+        consulted: Option<Box<[bool]>>,
+    ) -> Option<Effect> {
+        let (conn, stream, waiting) = (held.conn, held.stream, barrier.clone());
+        let is_held = self.hold(Decider::ReadIndex, held, async move {
+            waiting
+                .wait()
+                .await
+                .map_or_else(Decision::ReadFailed, |()| Decision::Linearized(consulted))
+        });
+        (!is_held).then(|| read_rejection(conn, stream, barrier.count(ReadError::QueueFull)))
+    }
+
+    /// Keeps a call while its credentials are proved. Returns false if the limit is reached.
+    pub fn prove(
+        &self,
+        authenticator: &Authenticator,
+        credentials: Kept,
+        from: IpAddr,
+        held: Held,
+    ) -> bool {
+        let authenticator = authenticator.clone();
+        self.hold(Decider::Passwords, held, async move {
+            match authenticator.prove(&credentials.lent(), from).await {
+                Ok(_) => Decision::Proved,
+                Err(denial) => Decision::Denied(denial),
+            }
+        })
+    }
+
+    /// Keeps a call while the policy service answers. Returns false if the limit is reached.
+    pub fn consult(
+        &self,
+        authenticator: &Authenticator,
+        questions: Vec<Option<Question>>,
+        from: IpAddr,
+        held: Held,
+    ) -> bool {
+        let authenticator = authenticator.clone();
+        self.hold(Decider::Policy, held, async move {
+            match authenticator.consult_all(&questions, from).await {
+                Ok(said) => Decision::Consulted(said),
+                Err(denial) => Decision::Denied(denial),
+            }
+        })
+    }
+
+    fn hold(
+        &self,
+        decider: Decider,
+        held: Held,
+        decision: impl Future<Output = Decision> + 'static,
+    ) -> bool {
+        {
+            let mut inner = self.0.inner.borrow_mut();
+            let (calls, bytes) = &mut inner.waiting[decider as usize];
+            let (calls_max, bytes_max) = decider.limits();
+            if *calls >= calls_max || *bytes + held.bytes.len() > bytes_max {
+                return false;
+            }
+            *calls += 1;
+            *bytes += held.bytes.len();
+        }
+        let calls = self.clone();
+        executor::spawn(async move {
+            let decision = decision.await;
+            calls.0.inner.borrow_mut().ready.push_back((decider, held, decision));
+            calls.0.core_waker.wake_if_asleep();
+        })
+        .detach();
+        true
+    }
+
+    /// The next call that was decided on.
+    pub fn take(&self) -> Option<(Held, Decision)> {
+        let mut inner = self.0.inner.borrow_mut();
+        let (decider, held, decision) = inner.ready.pop_front()?;
+        let (calls, bytes) = &mut inner.waiting[decider as usize];
+        *calls -= 1;
+        *bytes -= held.bytes.len();
+        Some((held, decision))
+    }
+
+    /// True if nothing was decided.
+    pub fn is_idle(&self) -> bool {
+        self.0.inner.borrow().ready.is_empty()
+    }
+}

@@ -1,0 +1,137 @@
+//! Reads rows of the configuration history from the storage thread.
+
+use super::limits::PAST_ROWS_PER_JOB;
+use super::replica::Replica;
+use nacre_shards::durable::Table;
+use nacre_shards::durable::history::ContentLocation;
+use nacre_shards::durable::question::{HistoryRow, Rows, StateQuery, StateReply};
+use nacre_storage::raft::{Fault, Group};
+
+/// Reads from these rows what the question asks for.
+pub async fn read(group: &Group<Replica>, question: &StateQuery, of: Rows) -> StateReply {
+    let known = match question {
+        StateQuery::Row { .. } => match of.numbers.last() {
+            Some(number) => whole(group, *number, &of).await,
+            None => Ok(None),
+        }
+        .map(StateReply::Row),
+        StateQuery::Previous { id, .. } => previous(group, *id, of).await.map(StateReply::Row),
+        _ => rows(group, &of.numbers, false)
+            .await
+            .map(|rows| StateReply::Page { total: of.total, rows }),
+    };
+    known.unwrap_or_else(|fault| StateReply::DecodeError(fault.text().to_owned()))
+}
+
+/// Rows that were deleted in the meantime are left out.
+async fn rows(
+    group: &Group<Replica>,
+    numbers: &[u64],
+    with_content: bool,
+) -> Result<Vec<HistoryRow>, Fault> {
+    let mut all = Vec::with_capacity(numbers.len());
+    for numbers in numbers.chunks(PAST_ROWS_PER_JOB) {
+        let keys = numbers.iter().map(|number| HistoryRow::key(*number)).collect();
+        let numbers = numbers.to_vec();
+        let read = move |at: usize, value: Option<&[u8]>| {
+            let read = value.map(|value| HistoryRow::read(numbers[at], value, with_content));
+            read.transpose().map_err(|why| format!("row {} of history: {why}", numbers[at]))
+        };
+        all.extend(group.records(Table::History, keys, read).await?.into_iter().flatten());
+    }
+    Ok(all)
+}
+
+/// A row with its content; `None` if it was deleted in the meantime.
+async fn whole(
+    group: &Group<Replica>,
+    number: u64,
+    of: &Rows,
+) -> Result<Option<Box<HistoryRow>>, Fault> {
+    let Some(mut row) = rows(group, &[number], true).await?.pop() else { return Ok(None) };
+    row.content = match row.lies {
+        ContentLocation::Here => row.content,
+        ContentLocation::Apart => content(group, number).await?,
+        ContentLocation::After => match next(group, &row, of).await? {
+            Next::Row(next) if next.md5 != row.md5 => return Err(lost(number)),
+            Next::Row(next) => match next.lies {
+                ContentLocation::Here => next.content,
+                _ => content(group, next.number).await?,
+            },
+            Next::None => of.entry.as_ref().and_then(|entry| row.content_in(entry)),
+            Next::Dropped => None,
+        },
+    };
+    // A content is deleted together with its row. So a row without content is an error.
+    if row.content.is_none() && !rows(group, &[number], false).await?.is_empty() {
+        return Err(lost(number));
+    }
+    Ok(row.content.is_some().then(|| Box::new(row)))
+}
+
+/// What follows a row of history.
+enum Next {
+    Row(Box<HistoryRow>),
+    /// No newer row: the current config follows.
+    None,
+    /// A newer row is deleted, and with it all older ones.
+    Dropped,
+}
+
+/// The next row of the same variant.
+async fn next(group: &Group<Replica>, row: &HistoryRow, of: &Rows) -> Result<Next, Fault> {
+    let newer: Vec<u64> = of.numbers.iter().rev().copied().filter(|n| *n > row.number).collect();
+    for numbers in newer.chunks(PAST_ROWS_PER_JOB) {
+        let found = rows(group, numbers, true).await?;
+        if found.len() < numbers.len() {
+            return Ok(Next::Dropped);
+        }
+        if let Some(next) = found.into_iter().find(|newer| row.is_of_variant(newer)) {
+            return Ok(Next::Row(Box::new(next)));
+        }
+    }
+    Ok(Next::None)
+}
+
+/// The content of a row whose content is stored separately.
+async fn content(group: &Group<Replica>, number: u64) -> Result<Option<String>, Fault> {
+    let read = move |_, value: Option<&[u8]>| {
+        let read = value.map(HistoryRow::read_content).transpose();
+        read.map_err(|why| format!("content of row {number} of history: {why}"))
+    };
+    let mut contents =
+        group.records(Table::HistoryRow, vec![HistoryRow::key(number)], read).await?;
+    Ok(contents.pop().flatten())
+}
+
+fn lost(number: u64) -> Fault {
+    Fault::Refused(format!("row {number} of history has lost its content; run `nacre verify`"))
+}
+
+/// The row with that id, else the newest one with a lower number. Reads only that row's content.
+async fn previous(
+    group: &Group<Replica>,
+    id: u64,
+    of: Rows,
+) -> Result<Option<Box<HistoryRow>>, Fault> {
+    let mut before = None;
+    let mut found = None;
+    for chunk in of.numbers.chunks(PAST_ROWS_PER_JOB) {
+        for row in rows(group, chunk, false).await? {
+            if row.id == id {
+                found = Some(row.number);
+                break;
+            }
+            if before.is_none() && row.number < id {
+                before = Some(row.number);
+            }
+        }
+        if found.is_some() {
+            break;
+        }
+    }
+    match found.or(before) {
+        Some(number) => whole(group, number, &of).await,
+        None => Ok(None),
+    }
+}

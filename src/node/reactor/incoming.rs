@@ -1,0 +1,230 @@
+//! Handles the messages that the gRPC layer reads from one connection, and passes them to the
+//! shard.
+
+use super::audit::AuditTrail;
+use super::held::{Held, HeldCalls};
+use super::task_calls::TaskCalls;
+use crate::grpc_api::unary::Gate;
+use crate::grpc_api::{audit, route, standard, stream, unary};
+use crate::rate_limit::watched::Way;
+use crate::rate_limit::{Limits, Point};
+use nacre_auth::Authenticator;
+use nacre_proto::code::Code;
+use nacre_proto::payload::PayloadView;
+use nacre_proto::request::Kind;
+use nacre_shards::auth::Denial;
+use nacre_shards::key::ConnKey;
+use nacre_shards::limits::REFUSED_DELAY_MS;
+use nacre_shards::message::Message;
+use nacre_shards::message::effect::{Effect, Effects};
+use nacre_shards::response;
+use nacre_shards::shard::Shard;
+use nacre_shards::time::Now;
+use nacre_transport::grpc::{Method, Service, Status};
+use std::net::{IpAddr, Ipv4Addr};
+
+/// The address of a connection that is already closed.
+pub const UNKNOWN_PEER: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+
+/// A unary call that waits for its answer.
+#[derive(Debug, Clone, Copy)]
+pub struct Arrival {
+    pub stream: u32,
+    pub kind: Kind,
+    /// When its bytes were received, in microseconds of the core's clock.
+    pub at_us: u64,
+}
+
+/// Work that is postponed until the protocol code has returned.
+#[derive(Debug, Default)]
+pub struct Postponed {
+    /// Answers that need no shard, by stream and in order.
+    pub answers: Vec<(u32, standard::Answer)>,
+    /// The client ended its bidirectional stream: it disconnects.
+    pub left: bool,
+    /// Messages of streams that were dropped, since the start.
+    pub dropped: u64,
+}
+
+/// The handler of one receive of one connection.
+pub struct Incoming<'a> {
+    pub conn: ConnKey,
+    pub now: Now,
+    pub now_us: u64,
+    pub shard: &'a mut Shard,
+    pub effects: &'a mut Effects,
+    /// Calls of this receive.
+    pub arrivals: &'a mut Vec<Arrival>,
+    /// Calls of earlier receives that another core will answer.
+    pub calls: &'a mut Vec<Arrival>,
+    pub pushes_on: &'a mut u32,
+    pub authenticator: &'a Authenticator,
+    pub held: &'a HeldCalls,
+    pub postponed: &'a mut Postponed,
+    /// Whether reflection is offered.
+    pub reflection: bool,
+    /// The operator's rules for requests.
+    pub limits: &'a Limits,
+    pub task_calls: &'a TaskCalls,
+    pub audit: &'a AuditTrail,
+}
+
+/// Methods from this id on are answered by tasks.
+pub const TASKS_FROM: u8 = 64;
+
+/// The header fields that may say who calls.
+const CREDENTIALS: [&str; 4] = ["authorization", "accesstoken", "username", "password"];
+
+impl Service for Incoming<'_> {
+    fn route(&mut self, path: &[u8]) -> Option<Method> {
+        route::method(path)
+            .or_else(|| standard::method(path, self.reflection))
+            .or_else(|| self.task_calls.method(path))
+    }
+
+    fn begun<'h>(
+        &mut self,
+        stream: u32,
+        method: Method,
+        fields: impl Iterator<Item = (&'h [u8], &'h [u8])>,
+    ) {
+        if method.id < TASKS_FROM {
+            return;
+        }
+        let is_wanted = |name: &[u8]| CREDENTIALS.iter().any(|known| known.as_bytes() == name);
+        let text = |bytes| str::from_utf8(bytes).ok().map(str::to_owned);
+        let metadata = fields.filter(|(name, _)| is_wanted(name));
+        let metadata = metadata.filter_map(|(name, value)| Some((text(name)?, text(value)?)));
+        self.task_calls.begun(self.conn, stream, metadata.collect());
+    }
+
+    fn message(&mut self, stream: u32, method: Method, message: &[u8]) {
+        let is_payload = matches!(method, route::UNARY | route::STREAM);
+        if is_payload && self.limits.watched.has(|| self.shard.peer_ip(self.conn)) {
+            self.watch(message);
+        }
+        match method {
+            route::UNARY => self.unary(stream, message),
+            route::STREAM => self.streamed(stream, message),
+            _ if method.id >= TASKS_FROM => {
+                self.tell(Message::WithoutSetup { conn: self.conn });
+                let peer = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
+                self.task_calls.message((self.conn, stream), method, message, peer);
+            }
+            _ => {
+                self.tell(Message::WithoutSetup { conn: self.conn });
+                let answer = standard::answer(method, message, self.shard.serves());
+                self.postponed.answers.push((stream, answer));
+            }
+        }
+    }
+
+    fn half_closed(&mut self, stream: u32, method: Method) {
+        if method == route::STREAM && stream == *self.pushes_on {
+            self.postponed.left = true;
+        }
+        if method.id >= TASKS_FROM {
+            return self.task_calls.half_closed(self.conn, stream);
+        }
+        if let Some(answer) = standard::half_closed(method) {
+            self.postponed.answers.push((stream, answer));
+        }
+    }
+
+    fn reset(&mut self, stream: u32, method: Method) {
+        if method == route::STREAM {
+            self.half_closed(stream, method);
+        } else if method.id >= TASKS_FROM {
+            self.task_calls.drop_call(self.conn, stream);
+        } else {
+            self.arrivals.retain(|arrival| arrival.stream != stream);
+            self.calls.retain(|arrival| arrival.stream != stream);
+        }
+    }
+}
+
+impl Incoming<'_> {
+    fn unary(&mut self, stream: u32, bytes: &[u8]) {
+        let (started, gate) =
+            (self.shard.started(), Gate::Authenticator(self.authenticator, self.now));
+        let (kind, unary) = unary::translate(self.conn, stream, started, gate, bytes);
+        self.arrivals.push(Arrival { stream, kind, at_us: self.now_us });
+        if let unary::Unary::Message(message) = &unary {
+            let peer = || self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
+            if let Some(request) = audit::request(self.authenticator, bytes, message, peer) {
+                self.audit.begin_sdk_call(self.conn, stream, request, self.now.tick_ms);
+            }
+        }
+        let limited = Point::of(kind).map(|point| self.limits.check(point, || self.now.unix_ms));
+        if let Some(Err(over)) = limited {
+            let text = format!("Tps Flow restricted:{over}");
+            let body = response::naming::typed_error(kind, Code::OverThreshold.number(), &text);
+            let delay_ms = REFUSED_DELAY_MS;
+            self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms });
+            return;
+        }
+        match unary {
+            unary::Unary::MustProve(credentials) => {
+                let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
+                let held = Held { conn: self.conn, stream, bytes: bytes.to_vec() };
+                if !self.held.prove(self.authenticator, credentials, from, held) {
+                    let denial = Denial::Busy;
+                    self.tell(Message::Denied { conn: self.conn, stream, kind, denial });
+                }
+            }
+            unary::Unary::MustConsult(questions) => {
+                let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
+                let held = Held { conn: self.conn, stream, bytes: bytes.to_vec() };
+                if !self.held.consult(self.authenticator, questions, from, held) {
+                    let denial = Denial::PolicyBusy;
+                    self.tell(Message::Denied { conn: self.conn, stream, kind, denial });
+                }
+            }
+            unary::Unary::Message(message) => match self.held.barrier_for(kind, &message) {
+                None => self.tell(message),
+                Some(barrier) => {
+                    let held = Held { conn: self.conn, stream, bytes: bytes.to_vec() };
+                    self.effects.list.extend(self.held.linearize(&barrier, held, None));
+                }
+            },
+            unary::Unary::Subscription(claims, message) => {
+                self.tell(unary::user_message(self.conn, kind, &claims));
+                self.tell(message);
+            }
+            unary::Unary::Answer(body) => {
+                self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms: 0 });
+            }
+            unary::Unary::Malformed(text) => {
+                let answer = standard::Answer::Fail(Status::Internal, text);
+                self.postponed.answers.push((stream, answer));
+            }
+        }
+    }
+
+    /// Writes what a watched client has sent to the log.
+    fn watch(&self, message: &[u8]) {
+        let (id, payload) = (self.shard.connection_id(self.conn), PayloadView::decode(message));
+        if let (Some(id), Ok(payload)) = (id, payload) {
+            let (watched, now_ms) = (&self.limits.watched, self.now.unix_ms);
+            watched.message(Way::Received, &id, payload.kind, payload.body, now_ms);
+        }
+    }
+
+    fn streamed(&mut self, stream: u32, bytes: &[u8]) {
+        match stream::translate(self.conn, bytes) {
+            Ok(message) => {
+                // Pushes use the stream on which the setup arrived. It is set first, because the
+                // shard answers the setup with a push.
+                if matches!(message, Message::Setup { .. }) && *self.pushes_on == 0 {
+                    *self.pushes_on = stream;
+                }
+                self.tell(message);
+            }
+            Err(_) => self.postponed.dropped += 1,
+        }
+    }
+
+    fn tell(&mut self, message: Message<'_>) {
+        self.shard.handle(self.now, message, self.effects);
+    }
+}

@@ -1,0 +1,117 @@
+//! Limits of the event loop, with their units and reasons.
+
+use nacre_runtime::engine::limits::EVENTS_PER_TURN_MAX;
+use nacre_shards::limits::PUSHES_PER_TURN_MAX;
+
+/// A client with more unread bytes gets no pushes: Nacos' stream counts as not ready above 32 KiB.
+pub const CONGESTED_BYTES: usize = 32 * 1024;
+
+/// Below this many unread bytes pushes resume.
+pub const RELIEVED_BYTES: usize = 8 * 1024;
+
+/// Above this many bytes queued for all clients of a core, pushes are slowed down to
+/// [`CROWDED_PUSHES_PER_TURN`]: what the kernel has not taken occupies our memory.
+pub const OUTSTANDING_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// TLS handshakes continued in one turn. One takes 0.2 ms with an elliptic key and 1 ms with RSA:
+/// other clients of the core wait for no more than these when a crowd connects.
+pub const HANDSHAKES_PER_TURN_MAX: usize = 8;
+
+/// Calls of one connection that tasks answer: as many as it may have streams.
+pub const TASK_CALLS_PER_CONNECTION_MAX: usize =
+    nacre_transport::http2::limits::STREAMS_MAX as usize;
+
+/// Messages of one stream that its task has not taken yet: a proxy that subscribes to services one
+/// by one sends hundreds at once. A further one ends the call with RESOURCE_EXHAUSTED.
+pub const TASK_MESSAGES_MAX: usize = 1_024;
+
+/// Their bytes, and those of all streams of a core. One message always fits into an empty inbox.
+pub const TASK_MESSAGE_BYTES_MAX: usize = 4 << 20;
+pub const TASK_MESSAGE_BYTES_PER_CORE_MAX: usize = 64 << 20;
+
+/// Bytes kept for decrypted input: one full record.
+pub const OPENED_BYTES_KEPT: usize = 16 * 1024;
+
+/// Pushes per turn while [`OUTSTANDING_BYTES_MAX`] is exceeded.
+pub const CROWDED_PUSHES_PER_TURN: usize = 8;
+
+/// Pushes per turn while more completions wait than a turn handles. Each push causes two
+/// completions (sent, acknowledged), so this rate lets the backlog shrink.
+pub const PUSHES_BESIDE_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
+
+/// Pushes sent before input is read again: some 8 ms, so that the last of a thousand subscribers
+/// does not wait for the first ones' acknowledgements. If more pushes wait, input is read between
+/// small batches instead: other clients' requests would be delayed, and the last pushes are late
+/// anyway.
+pub const PUSHES_IN_A_ROW: usize = PUSHES_PER_TURN_MAX;
+
+/// Pushes per turn when more wait than [`PUSHES_IN_A_ROW`]. With their acknowledgements they take a
+/// tenth of a millisecond, which is the delay that requests of other clients see.
+pub const PUSHES_BESIDE_CROWD: usize = 8;
+
+/// Pushes written before they are submitted to the kernel: of 1,000 pushes at 1.4 µs each, the
+/// first would otherwise wait for the last.
+pub const PUSHES_PER_SUBMIT: usize = 64;
+
+/// Messages of other cores handled in one turn, so that sockets are served too.
+pub const MESH_PER_TURN_MAX: usize = 4_096;
+
+/// Milliseconds between two updates of the metrics.
+pub const GAUGES_MS: u64 = 100;
+
+/// Milliseconds added when nothing has happened since the last update.
+pub const QUIET_MS: u64 = 900;
+
+/// Accepted and closed connections after which freed memory is returned to the system. For fewer it
+/// is not worth the milliseconds.
+pub const CROWD_MIN: u64 = 4_096;
+
+/// Milliseconds until memory is returned a second time: the allocator keeps what was just freed for
+/// a second.
+pub const GIVE_BACK_AGAIN_MS: u64 = 3_000;
+
+/// Services that proxies follow on one core; each occupies a call of the shard.
+pub const PROXIED_SERVICES_MAX: usize = 32_768;
+
+/// Services that subscribers of the typed API follow on one core; each occupies a call of the
+/// shard. Further ones are refused with RESOURCE_EXHAUSTED.
+pub const SUBSCRIBED_SERVICES_MAX: usize = 16_384;
+
+/// Calls of one core's tasks that wait for their answer: for the HTTP API, where each occupies a
+/// connection, and for services that are followed. Further ones are refused with 503.
+pub const CALLS_UNDER_WAY_MAX: usize = 16_384 + PROXIED_SERVICES_MAX + SUBSCRIBED_SERVICES_MAX;
+
+/// Calls handled in one turn, so that sockets are served too.
+pub const CALLS_PER_TURN_MAX: usize = 1_024;
+
+/// Acknowledgements of datagrams that wait for the reactor. Further ones are dropped, and their
+/// datagrams repeated.
+pub const DATAGRAMS_RECEIVED_MAX: usize = 1_024;
+
+/// Bytes of one UDP payload over IPv4.
+pub const DATAGRAM_BYTES_MAX: usize = 65_507;
+
+/// Queries of the history that wait for the disk, whose thread also writes checkpoints. Further
+/// ones are answered 503.
+pub const LOOKS_UNDER_WAY_MAX: usize = 64;
+
+/// Rows of history read in one job of the storage thread, whatever their size: at most 160 MiB are
+/// read before the thread can do other work.
+pub const PAST_ROWS_PER_JOB: usize = 16;
+
+/// Calls of one core that wait for a password comparison, and their bytes in total. SDKs send
+/// tokens, so these are few. Further ones are answered 503.
+pub const HELD_CALLS_MAX: usize = 64;
+pub const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Calls of one core that wait for the policy service, and their bytes in total. Each has at least
+/// one question, which have a limit of their own. Further ones are answered 503.
+pub const CONSULTED_CALLS_MAX: usize = nacre_auth::limits::POLICY_QUESTIONS_MAX;
+pub const CONSULTED_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Linearizable reads of one core that wait for a read-index round, and the bytes of those that
+/// came over Nacos' gRPC. Further ones are rejected with 503.
+pub const READS_WAITING_MAX: usize = 8_192;
+pub const READS_WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+const _: () = assert!(RELIEVED_BYTES < CONGESTED_BYTES, "or congestion would flap");

@@ -1,0 +1,102 @@
+//! The reactor's record of one client connection.
+
+use super::incoming::Arrival;
+use nacre_runtime::engine::Socket;
+use nacre_shards::key::{ConnKey, Home};
+use nacre_transport::grpc;
+use nacre_transport::tls::Session;
+
+/// What the reactor keeps per connection. An idle connection costs this and its HPACK tables.
+pub struct Link {
+    pub socket: Socket,
+    pub grpc: grpc::Connection,
+    /// The bidirectional stream for pushes; 0 until the setup has arrived.
+    pub pushes_on: u32,
+    /// True if the shard was told that this client reads too slowly.
+    pub congested: bool,
+    /// Being closed: further input is ignored.
+    pub leaving: bool,
+    /// Nothing has arrived yet on a port where some clients speak TLS.
+    pub is_undecided: bool,
+    /// In the queue of handshakes.
+    pub is_queued: bool,
+    /// The time of its valid entry in `Checks`.
+    pub check_due: Option<u64>,
+    /// Calls that another core will answer. When idle, empty and without heap memory.
+    pub calls: Vec<Arrival>,
+    /// `None`: the client speaks in the clear.
+    pub tls: Option<Box<Session>>,
+}
+
+impl Link {
+    /// A connection accepted at `tick_ms`.
+    pub fn new(socket: Socket, tick_ms: u64) -> Self {
+        Self {
+            socket,
+            grpc: grpc::Connection::new(tick_ms),
+            pushes_on: 0,
+            congested: false,
+            leaving: false,
+            is_undecided: false,
+            is_queued: false,
+            check_due: None,
+            calls: Vec::new(),
+            tls: None,
+        }
+    }
+}
+
+/// An idle client may cost one kibibyte in all layers together.
+const _: () = assert!(std::mem::size_of::<Link>() <= 384);
+
+/// The connections of one core by their slot in the engine's table.
+#[derive(Default)]
+pub struct Links {
+    slots: Vec<Option<Box<Link>>>,
+    open: usize,
+}
+
+impl Links {
+    /// Adds a new connection.
+    pub fn insert(&mut self, link: Link) {
+        let slot = link.socket.slot as usize;
+        if slot >= self.slots.len() {
+            self.slots.resize_with(slot + 1, || None);
+        }
+        self.open += usize::from(self.slots[slot].is_none());
+        self.slots[slot] = Some(Box::new(link));
+    }
+
+    /// The connection of this slot, if its generation still matches.
+    pub fn get(&mut self, slot: u32, generation: u32) -> Option<&mut Link> {
+        self.slots
+            .get_mut(slot as usize)?
+            .as_deref_mut()
+            .filter(|link| link.socket.generation == generation)
+    }
+
+    /// Removes a connection.
+    pub fn remove(&mut self, socket: Socket) -> Option<Box<Link>> {
+        let entry = self.slots.get_mut(socket.slot as usize)?;
+        if entry.as_ref()?.socket.generation != socket.generation {
+            return None;
+        }
+        self.open -= 1;
+        entry.take()
+    }
+
+    /// Connections open now.
+    pub fn len(&self) -> usize {
+        self.open
+    }
+
+    /// Every open connection, in slot order.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Link> {
+        self.slots.iter_mut().filter_map(Option::as_deref_mut)
+    }
+}
+
+/// The key by which the shard knows a connection.
+pub fn conn_key(home: Home, socket: Socket) -> ConnKey {
+    ConnKey { home, slot: socket.slot, generation: socket.generation }
+}

@@ -1,0 +1,83 @@
+//! What the cores of one node share: constants, and the count of connections.
+
+use crate::rate_limit::Limits;
+use nacre_transport::tls;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Shared by all cores. The count uses relaxed ordering: no other data depends on it.
+#[derive(Debug)]
+pub struct Node {
+    /// Cores of this node.
+    pub cores: u16,
+    /// This node's address, sent in pushes (`Metadata.clientIp`).
+    pub own_ip: Box<str>,
+    /// The limit of client connections of the whole node. Further ones are closed.
+    pub connections_max: u64,
+    /// Whether gRPC reflection is offered.
+    pub reflection: bool,
+    /// TLS of the gRPC port, if it speaks it.
+    pub tls: Option<Arc<tls::Port>>,
+    /// The operator's rules for requests and connections.
+    pub limits: Arc<Limits>,
+    connections: AtomicU64,
+}
+
+impl Node {
+    pub fn new(cores: u16, own_ip: &str, connections_max: u64, reflection: bool) -> Self {
+        let connections = AtomicU64::new(0);
+        Self {
+            cores,
+            own_ip: own_ip.into(),
+            connections_max,
+            reflection,
+            tls: None,
+            limits: Arc::default(),
+            connections,
+        }
+    }
+
+    /// The same on a gRPC port that speaks TLS if this is `Some`.
+    pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Self {
+        Self { tls, ..self }
+    }
+
+    /// The same with these rules.
+    pub fn with_limits(self, limits: Arc<Limits>) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Counts a new connection. Returns false if the node is full.
+    pub fn admit(&self) -> bool {
+        if self.connections.fetch_add(1, Ordering::Relaxed) < self.connections_max {
+            return true;
+        }
+        self.connections.fetch_sub(1, Ordering::Relaxed);
+        false
+    }
+
+    /// Counts a closed connection.
+    pub fn leave(&self) {
+        self.connections.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Client connections now.
+    pub fn connections(&self) -> u64 {
+        self.connections.load(Ordering::Relaxed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_is_node_wide_and_exact() {
+        let node = Node::new(2, "127.0.0.1", 2, true);
+        assert!(node.admit() && node.admit());
+        assert!(!node.admit());
+        node.leave();
+        assert!(node.admit());
+        assert_eq!(node.connections(), 2);
+    }
+}

@@ -1,0 +1,73 @@
+//! The end of a turn: runs the core's other tasks, and sleeps in the socket engine if none is
+//! ready.
+
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::engine::{Engine, Progress};
+use nacre_runtime::executor;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Puts one core to sleep and wakes it. Belongs to the core's thread.
+pub struct Parker {
+    core_waker: Arc<CoreWaker>,
+    epoch: Epoch,
+}
+
+impl Parker {
+    /// Must be called on the core's executor. From now on, events of the executor's descriptors end
+    /// the engine's sleep.
+    ///
+    /// # Errors
+    /// The file limit.
+    pub fn new(core_waker: Arc<CoreWaker>, epoch: Epoch, engine: &mut Engine) -> io::Result<Self> {
+        engine.watch_tasks(executor::descriptor()?)?;
+        Ok(Self { core_waker, epoch })
+    }
+
+    /// Ends a turn. Runs the tasks that are ready. If there are none and the turn left no work,
+    /// sleeps until an event or `wake_at_ms`. Returns true if it slept.
+    ///
+    /// `is_idle` checks the lanes from other cores. It runs after the [`CoreWaker`] has marked
+    /// this core as asleep, so that no message is missed. Before this call, wake the cores to which
+    /// messages were sent ([`Port::wake_written`](nacre_runtime::channels::Port::wake_written)).
+    pub async fn rest(
+        &self,
+        engine: &mut Engine,
+        turn: Progress,
+        now_ms: u64,
+        wake_at_ms: Option<u64>,
+        is_idle: impl FnOnce() -> bool,
+    ) -> bool {
+        executor::fire_timers();
+        if turn.tasks {
+            executor::poll_events();
+        }
+        if executor::has_ready() {
+            executor::yield_now().await;
+            return false;
+        }
+        if turn.more {
+            return false;
+        }
+        self.core_waker.announce_sleep();
+        let sleeps = is_idle();
+        if sleeps {
+            let due = wake_at_ms.map(|at_ms| {
+                Duration::from_micros((at_ms.saturating_mul(1_000)).saturating_sub(self.now_us()))
+            });
+            let patience = [due, executor::next_timer()].into_iter().flatten().min();
+            engine.wait(now_ms, patience);
+        }
+        self.core_waker.end_sleep();
+        sleeps
+    }
+
+    fn now_us(&self) -> u64 {
+        self.epoch.elapsed_us()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,183 @@
+//! Sleeping and waking of a core, on a real executor with a real engine.
+
+use super::*;
+use nacre_runtime::channels::{LaneSizes, MeshMessage, Port, ports};
+use nacre_runtime::clock::{Clock, Epoch};
+use nacre_runtime::engine::{CloseWhy, Config, Handler, Sends, Socket, event_fd};
+use nacre_runtime::executor::Pollable;
+use nacre_runtime::process::cores::spawn_core;
+use nacre_shards::key::Core;
+use std::cell::Cell;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::rc::Rc;
+
+/// Sends back what it receives. Done when its last connection is closed.
+#[derive(Default)]
+struct Echo {
+    connections: usize,
+    done: bool,
+}
+
+impl Handler for Echo {
+    fn accepted(&mut self, _: &mut Sends, _: Socket, _: SocketAddr) {
+        self.connections += 1;
+    }
+
+    fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+        sends.send(socket, bytes);
+    }
+
+    fn sent(&mut self, _: &mut Sends, _: Socket, _: usize) {}
+
+    fn closed(&mut self, _: &mut Sends, _: Socket, _: CloseWhy) {
+        self.connections -= 1;
+        self.done = self.connections == 0;
+    }
+}
+
+fn core_waker() -> Arc<CoreWaker> {
+    Arc::new(CoreWaker::new(event_fd().unwrap()))
+}
+
+fn engine_and_parker(core_waker: Arc<CoreWaker>) -> (Engine, Parker) {
+    let mut engine = Engine::new(&Config::default(), &*core_waker).unwrap();
+    let parker = Parker::new(core_waker, Epoch::now(), &mut engine).unwrap();
+    (engine, parker)
+}
+
+#[test]
+fn an_echo_sleeps_between_requests_and_answers_all() {
+    let (core_reply, told) = std::sync::mpsc::sync_channel(1);
+    let core = spawn_core(0, move || async move {
+        let (mut engine, parker) = engine_and_parker(core_waker());
+        let address = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
+        core_reply.send(address).unwrap();
+        let mut clock = Clock::new(Epoch::now());
+        let (mut echo, mut sleeps) = (Echo::default(), 0);
+        while !echo.done {
+            let now_ms = clock.tick().now.tick_ms;
+            let turn = engine.turn(now_ms, &mut echo);
+            sleeps += u32::from(parker.rest(&mut engine, turn, now_ms, None, || true).await);
+        }
+        sleeps
+    })
+    .unwrap();
+    let mut stream = TcpStream::connect(told.recv().unwrap()).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    for i in 0..500_u32 {
+        stream.write_all(&i.to_be_bytes()).unwrap();
+        let mut back = [0; 4];
+        stream.read_exact(&mut back).unwrap();
+        assert_eq!(u32::from_be_bytes(back), i);
+    }
+    drop(stream);
+    assert!(core.join().unwrap() > 0, "it never slept");
+}
+
+#[test]
+fn an_idle_core_takes_no_turns_until_its_deadline() {
+    let core = spawn_core(0, || async {
+        let (mut engine, parker) = engine_and_parker(core_waker());
+        engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap();
+        let mut clock = Clock::new(parker.epoch);
+        let (mut echo, mut turns) = (Echo::default(), 0);
+        let deadline = clock.tick().now.tick_ms + 600;
+        loop {
+            let now_ms = clock.tick().now.tick_ms;
+            if now_ms >= deadline {
+                return turns;
+            }
+            turns += 1;
+            let turn = engine.turn(now_ms, &mut echo);
+            parker.rest(&mut engine, turn, now_ms, Some(deadline), || true).await;
+        }
+    })
+    .unwrap();
+    let turns = core.join().unwrap();
+    assert!(turns < 20, "{turns} turns in 600 ms of nothing");
+}
+
+/// Both cores sleep between messages, so each message needs a wake-up across cores.
+#[test]
+fn letters_wake_a_sleeping_core() {
+    const THROWS: u64 = 5_000;
+    let core_wakers = [core_waker(), core_waker()];
+    let sizes = LaneSizes { requests_max: 4, replies_max: 4 };
+    let mut both = ports::<(), u64>(&core_wakers, sizes);
+    let (second, mut first) = (both.pop().unwrap(), both.pop().unwrap());
+    first.send_reply(Core(1), 1).unwrap();
+    let play = |mut port: Port<(), u64>, to: Core| {
+        move || async move {
+            let (mut engine, parker) = engine_and_parker(port.core_waker().clone());
+            let (mut echo, mut last, mut sleeps) = (Echo::default(), 0, 0);
+            while last < THROWS {
+                let mut turn = engine.turn(0, &mut echo);
+                let mut caught = None;
+                port.drain(10, |_, message| {
+                    if let MeshMessage::CoreReply(number) = message {
+                        caught = Some(number + 1);
+                    }
+                });
+                if let Some(number) = caught {
+                    last = number;
+                    port.send_reply(to, number).unwrap();
+                    turn.more = true;
+                }
+                port.wake_written();
+                let slept = parker.rest(&mut engine, turn, 0, None, || port.is_idle()).await;
+                sleeps += u32::from(slept);
+            }
+            sleeps
+        }
+    };
+    let cores = [
+        spawn_core(0, play(first, Core(1))).unwrap(),
+        spawn_core(1 % cpus(), play(second, Core(0))).unwrap(),
+    ];
+    let sleeps: u32 = cores.map(|core| core.join().unwrap()).iter().sum();
+    assert!(sleeps > 0, "nobody ever slept: the test tests nothing");
+}
+
+fn cpus() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Tasks get CPU time both on a core that always has work and on one that sleeps whenever it can.
+#[test]
+fn tasks_have_their_time_whatever_the_core_does() {
+    for is_busy in [true, false] {
+        let core = spawn_core(0, move || async move {
+            let (mut engine, parker) = engine_and_parker(core_waker());
+            let on_event = Rc::new(Cell::new(0));
+            let counting = on_event.clone();
+            let (near, mut far) = UnixStream::pair().unwrap();
+            near.set_nonblocking(true).unwrap();
+            executor::spawn(async move {
+                let near = Pollable::new(near).unwrap();
+                while near.readable().await.is_ok() {
+                    counting.set(counting.get() + near.get_ref().read(&mut [0; 64]).unwrap());
+                }
+            })
+            .detach();
+            executor::spawn(async move {
+                for _ in 0..50 {
+                    executor::sleep(Duration::from_millis(1)).await;
+                    far.write_all(b"x").unwrap();
+                }
+                std::future::pending::<()>().await;
+            })
+            .detach();
+            let mut clock = Clock::new(parker.epoch);
+            while on_event.get() < 50 {
+                let now_ms = clock.tick().now.tick_ms;
+                assert!(now_ms < 90_000, "{} of 50 in 90 s", on_event.get());
+                let mut turn = engine.turn(now_ms, &mut Echo::default());
+                turn.more |= is_busy;
+                parker.rest(&mut engine, turn, now_ms, None, || true).await;
+            }
+        });
+        core.unwrap().join().unwrap();
+    }
+}

@@ -1,0 +1,195 @@
+//! Linearizable config reads: a read waits here until this node's tables contain every write that
+//! was acknowledged before it arrived. On a node that has diverged, every read is rejected here.
+//!
+//! Each core has at most one read-index round in flight. Reads that arrive meanwhile share the next
+//! round; they cannot join the current one, whose index may predate them.
+
+use super::limits::READS_WAITING_MAX;
+use super::shard_client::ShardClient;
+use crate::telemetry::counter::Counter;
+use crate::telemetry::health::{Impairment, Readiness};
+use crate::telemetry::metrics;
+use nacre_runtime::executor;
+use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::message::answer::{Answer, Refused};
+use nacre_shards::message::call::Call;
+use nacre_storage::raft::runtime::{OnceSender, once};
+use std::cell::{Cell, RefCell};
+use std::fmt;
+use std::rc::Rc;
+
+/// Why a read was rejected. The client may retry, on this node or another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadError {
+    /// No quorum confirmed the leader, or this node did not catch up in time.
+    Unconfirmed,
+    /// Too many reads are waiting.
+    QueueFull,
+    /// A quorum has contradicted this node's state.
+    Diverged,
+}
+
+impl ReadError {
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::Unconfirmed => {
+                "Linearizable read failed: this server has no quorum or is behind, please retry."
+            }
+            Self::QueueFull => "Too many linearizable reads are waiting, please retry.",
+            Self::Diverged => "This server's state has diverged, please retry on another server.",
+        }
+    }
+}
+
+impl From<ReadError> for Refused {
+    fn from(error: ReadError) -> Self {
+        Refused::busy(error.text())
+    }
+}
+
+/// The barrier of one core; cheap to clone.
+#[derive(Clone)]
+pub struct ReadBarrier(Rc<Inner>);
+
+struct Inner {
+    shard_client: ShardClient,
+    metrics: metrics::Core,
+    readiness: Readiness,
+    is_linearizable: bool,
+    /// The reads of the next round.
+    queue: RefCell<Vec<OnceSender<bool>>>,
+    is_running: Cell<bool>,
+}
+
+impl fmt::Debug for ReadBarrier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReadBarrier").field("queued", &self.0.queue.borrow().len()).finish()
+    }
+}
+
+impl ReadBarrier {
+    pub fn new(
+        shard_client: ShardClient,
+        metrics: metrics::Core,
+        readiness: Readiness,
+        is_linearizable: bool,
+    ) -> Self {
+        let (queue, is_running) = Default::default();
+        Self(Rc::new(Inner {
+            shard_client,
+            metrics,
+            readiness,
+            is_linearizable,
+            queue,
+            is_running,
+        }))
+    }
+
+    /// Whether reads must call [`wait`](Self::wait). One atomic load.
+    #[inline]
+    pub fn is_active(&self) -> bool {
+        self.0.is_linearizable || self.0.readiness.has(Impairment::Diverged)
+    }
+
+    /// Waits until the tables are current.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub async fn wait(&self) -> Result<(), ReadError> {
+        if self.0.readiness.has(Impairment::Diverged) {
+            return Err(self.count(ReadError::Diverged));
+        }
+        if self.0.queue.borrow().len() >= READS_WAITING_MAX {
+            return Err(self.count(ReadError::QueueFull));
+        }
+        let (sender, confirmed) = once();
+        self.0.queue.borrow_mut().push(sender);
+        if !self.0.is_running.replace(true) {
+            executor::spawn(self.0.clone().run_rounds()).detach();
+        }
+        if !confirmed.await.unwrap_or(false) {
+            return Err(self.count(ReadError::Unconfirmed));
+        }
+        self.0.metrics.inc(Counter::ReadsConfirmed);
+        Ok(())
+    }
+
+    /// Counts a rejected read.
+    pub fn count(&self, error: ReadError) -> ReadError {
+        self.0.metrics.inc(match error {
+            ReadError::Unconfirmed | ReadError::Diverged => Counter::ReadsUnconfirmed,
+            ReadError::QueueFull => Counter::ReadsQueueFull,
+        });
+        error
+    }
+}
+
+impl Inner {
+    async fn run_rounds(self: Rc<Self>) {
+        while !self.queue.borrow().is_empty() {
+            let mut reads = self.queue.take();
+            self.metrics.inc(Counter::ReadIndexRounds);
+            let call = Call::ReadState(Box::new(StateQuery::ReadIndex));
+            let answer = self.shard_client.ask(call).await;
+            let is_confirmed =
+                matches!(answer, Answer::StateReply(reply) if *reply == StateReply::Current);
+            if !is_confirmed {
+                // Otherwise they would wait for two timeouts, longer than clients do.
+                reads.append(&mut self.queue.take());
+            }
+            for read in reads {
+                // The client may have disconnected.
+                let _ = read.put(is_confirmed);
+            }
+        }
+        self.is_running.set(false);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::telemetry::metrics::Metrics;
+    use nacre_runtime::channels::CoreWaker;
+    use nacre_runtime::engine::event_fd;
+    use nacre_runtime::process::cores::run_here;
+    use nacre_storage::raft::runtime::spawn;
+    use std::sync::Arc;
+
+    async fn next_round(shard_client: &ShardClient) -> u32 {
+        loop {
+            if let Some((ticket, _)) = shard_client.take_call() {
+                return ticket;
+            }
+            executor::yield_now().await;
+        }
+    }
+
+    #[test]
+    fn reads_that_arrive_during_a_round_share_the_next_one_up_to_the_limit() {
+        run_here(async {
+            let shard_client = ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
+            let metrics = Metrics::new(1, &[]);
+            let barrier =
+                ReadBarrier::new(shard_client.clone(), metrics.core(0), Readiness::new(), true);
+            let read = || {
+                let barrier = barrier.clone();
+                spawn(async move { barrier.wait().await })
+            };
+            let first = read();
+            let round = next_round(&shard_client).await;
+            let later: Vec<_> = (0..READS_WAITING_MAX).map(|_| read()).collect();
+            assert_eq!(read().await.unwrap(), Err(ReadError::QueueFull));
+            shard_client.answer(round, Answer::StateReply(Box::new(StateReply::Current)));
+            assert_eq!(first.await.unwrap(), Ok(()));
+            let round = next_round(&shard_client).await;
+            shard_client.answer(round, Answer::Refused(ReadError::Unconfirmed.into()));
+            for read in later {
+                assert_eq!(read.await.unwrap(), Err(ReadError::Unconfirmed));
+            }
+            let counters = [Counter::ReadIndexRounds, Counter::ReadsQueueFull];
+            assert_eq!(counters.map(|counter| metrics.counter(counter)), [2, 1]);
+        })
+        .unwrap();
+    }
+}

@@ -1,0 +1,460 @@
+//! Connects the Raft group with the shard of its core: commands go to the group, results to the
+//! shard.
+//!
+//! The group and the reactor are tasks of one executor. Results of the group wait in an outbox
+//! until the reactor's next turn, in order: the changes of a batch before its answers.
+
+use super::history;
+use super::limits::LOOKS_UNDER_WAY_MAX;
+use super::read_barrier::ReadError;
+use crate::audit::{self, Submission};
+use crate::hooks::webhook::Queue;
+use crate::hooks::webhook::event::Write;
+use bytes::Bytes;
+use nacre_proto::code::Code;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::executor;
+use nacre_shards::config::table::Tables;
+use nacre_shards::durable::Record;
+use nacre_shards::durable::admission::Admission;
+use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::durable::answer::{self, Uncommitted};
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::question::{Lookup, StateQuery, StateReply};
+use nacre_shards::durable::state::{Change, Part, Removal, State};
+use nacre_shards::durable::version;
+use nacre_shards::key::Core;
+use nacre_shards::message::Message;
+use nacre_shards::message::answer::{Answer, Refused};
+use nacre_shards::message::waiter::{Purpose, Waiter};
+use nacre_sql::{Database, Ends};
+use nacre_storage::raft::{self, Group, Machine, ProposeError};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::VecDeque;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// A command that a shard proposes to the group.
+#[derive(Debug)]
+pub struct Proposal {
+    /// The core that asked; returned with the answer.
+    pub from: Core,
+    pub waiter: Waiter,
+    pub purpose: Purpose,
+    pub command: Bytes,
+}
+
+/// A question of a shard to the replicated state.
+#[derive(Debug)]
+pub struct ReadState {
+    /// The core that asked; returned with the answer.
+    pub from: Core,
+    pub waiter: Waiter,
+    pub question: StateQuery,
+}
+
+/// Messages that wait for the reactor. Bounded by what the group accepts: one answer for each
+/// proposal, and at most one batch of changes for each answer.
+struct Outbox {
+    messages: RefCell<VecDeque<Message<'static>>>,
+    core_waker: Arc<CoreWaker>,
+}
+
+impl Outbox {
+    fn put(&self, message: Message<'static>) {
+        self.messages.borrow_mut().push_back(message);
+        self.core_waker.wake_if_asleep();
+    }
+
+    /// `slots`: the slots whose services changed.
+    fn put_changes(&self, changes: Arc<[Change]>, removals: Vec<Removal>, slots: Arc<[u32]>) {
+        self.put(Message::Settled { changes, removals, slots });
+    }
+}
+
+/// The cluster version as of the last settled batch.
+struct ClusterVersion {
+    current: Cell<u16>,
+    listener: OnceCell<Box<dyn Fn(u16)>>,
+}
+
+impl ClusterVersion {
+    fn set(&self, version: u16) {
+        if self.current.replace(version) != version {
+            tracing::info!(target: "nacre::reactor::replica", version, "cluster version is in effect");
+            self.listener.get().inspect(|listener| listener(version));
+        }
+    }
+}
+
+/// The replicated state, as the group drives it.
+pub struct Replica {
+    state: State,
+    outbox: Rc<Outbox>,
+    version: Rc<ClusterVersion>,
+    /// Holds configs, namespaces and users instead of the log.
+    database: Option<Rc<Database>>,
+}
+
+impl Replica {
+    /// The replicated state.
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+}
+
+impl Machine for Replica {
+    type Answer = Decision;
+
+    fn check(&self, command: &[u8]) -> Result<(), String> {
+        version::check_supported(command).map_err(|error| error.to_string())
+    }
+
+    fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> Decision {
+        self.state.apply(position, command, records)
+    }
+
+    fn settle(&mut self) {
+        let removals = self.state.take_removals();
+        let changes = self.state.settle();
+        self.outbox.put_changes(changes, removals, self.state.touched_slots());
+        self.version.set(self.state.cluster_version());
+        self.share_signing_key();
+    }
+
+    fn clear(&mut self) {
+        self.state.clear();
+    }
+
+    fn load(&mut self, record: Record) -> Result<(), String> {
+        self.state.load(record)
+    }
+
+    fn loaded(&mut self) {
+        let changes = self.state.loaded();
+        self.outbox.put_changes(changes, Vec::new(), self.state.touched_slots());
+        self.version.set(self.state.cluster_version());
+        self.share_signing_key();
+    }
+}
+
+impl Replica {
+    /// Users come from the database, if there is one, and the key that signs their tokens from the
+    /// log: readers find both in one table.
+    fn share_signing_key(&self) {
+        if let Some(database) = &self.database {
+            database.take_signing_key(self.state.identities());
+        }
+    }
+}
+
+/// Why a command was not committed.
+enum SubmitError {
+    /// It needs a higher cluster version.
+    Version,
+    Group(ProposeError),
+}
+
+/// Access to the Raft group, on its core. The group is opened once the log was replayed.
+pub struct Durable {
+    /// The tables that all cores read.
+    pub tables: Arc<Tables>,
+    outbox: Rc<Outbox>,
+    version: Rc<ClusterVersion>,
+    group: RefCell<Option<Group<Replica>>>,
+    database: RefCell<Option<Rc<Database>>>,
+    /// Proposals without an answer yet.
+    proposals: Rc<Cell<usize>>,
+    admission: Rc<RefCell<Admission>>,
+    /// Questions that wait for the disk.
+    state_reads: Rc<Cell<usize>>,
+    /// Is told of the changes of configs that this node has taken.
+    webhook: OnceCell<Arc<Queue>>,
+}
+
+impl Durable {
+    /// `core_waker` wakes the core's reactor.
+    pub fn new(core_waker: Arc<CoreWaker>, tables: Arc<Tables>) -> Rc<Self> {
+        let outbox = Rc::new(Outbox { messages: RefCell::default(), core_waker });
+        let (proposals, state_reads) = (Rc::default(), Rc::default());
+        let (group, database) = (RefCell::default(), RefCell::default());
+        let webhook = OnceCell::new();
+        let current = Cell::new(version::INITIAL);
+        let version = Rc::new(ClusterVersion { current, listener: OnceCell::new() });
+        let admission = Rc::default();
+        Rc::new(Self {
+            tables,
+            outbox,
+            version,
+            group,
+            database,
+            proposals,
+            admission,
+            state_reads,
+            webhook,
+        })
+    }
+
+    /// Has a webhook told of the changes of configs that this node takes.
+    pub fn tell(&self, webhook: Arc<Queue>) {
+        let _ = self.webhook.set(webhook);
+    }
+
+    /// The cluster version, as far as this node has applied the log.
+    pub fn cluster_version(&self) -> u16 {
+        self.version.current.get()
+    }
+
+    /// Calls `listener` whenever the cluster version changes. Call it once, before the group is
+    /// opened.
+    pub fn on_cluster_version(&self, listener: impl Fn(u16) + 'static) {
+        let _ = self.version.listener.set(Box::new(listener));
+    }
+
+    /// The state machine for [`Group::open`].
+    pub fn replica(&self) -> Replica {
+        let database = self.database();
+        let part = if database.is_some() { Part::Naming } else { Part::Whole };
+        let state = State::of_part(self.tables.clone(), part);
+        Replica { state, outbox: self.outbox.clone(), version: self.version.clone(), database }
+    }
+
+    /// Keeps configs, namespaces and users in a database from now on. Call it before the group is
+    /// opened.
+    ///
+    /// # Errors
+    /// The limit of open files.
+    pub fn use_database(&self, ends: Ends) -> io::Result<Rc<Database>> {
+        let outbox = self.outbox.clone();
+        let told = move |changes| outbox.put_changes(changes, Vec::new(), Arc::new([]));
+        let database = Database::new(ends, self.tables.clone(), told)?;
+        *self.database.borrow_mut() = Some(database.clone());
+        Ok(database)
+    }
+
+    /// The external database, if there is one.
+    pub fn database(&self) -> Option<Rc<Database>> {
+        self.database.borrow().clone()
+    }
+
+    /// The database, if it holds what this command changes.
+    fn database_for(&self, command: &[u8]) -> Option<Rc<Database>> {
+        let database = self.database()?;
+        Command::decode(command).is_ok_and(|command| command.is_stored()).then_some(database)
+    }
+
+    /// Carries out a command and waits for its answer.
+    ///
+    /// # Errors
+    /// Why it was not carried out, or may not have been.
+    pub async fn put(&self, command: Bytes) -> Result<Decision, String> {
+        let submission = Submission::new(audit::current(), &command);
+        let outcome = self.execute(command).await;
+        match (submission, &outcome) {
+            (Some(submission), Ok(decision)) => submission.finish(Ok(decision)),
+            (Some(submission), Err(reason)) => submission.finish_unknown(reason),
+            (None, _) => {}
+        }
+        outcome
+    }
+
+    async fn execute(&self, command: Bytes) -> Result<Decision, String> {
+        let Some(database) = self.database_for(&command) else {
+            let (done, outcome) = raft::runtime::once();
+            self.propose_to_group(command, move |result| {
+                // The caller may have stopped waiting.
+                let _ = done.put(result);
+            });
+            return match outcome.await.unwrap_or(Err(SubmitError::Group(ProposeError::Stopped))) {
+                Ok(decision) => Ok(decision),
+                Err(SubmitError::Group(error)) => Err(error.to_string()),
+                Err(SubmitError::Version) => Err(Uncommitted::ClusterVersion.sentence().to_owned()),
+            };
+        };
+        let (done, outcome) = raft::runtime::once();
+        database.change(command, move |result| {
+            // The caller may have stopped waiting.
+            let _ = done.put(result);
+        });
+        let outcome = outcome.await.unwrap_or(Err(Uncommitted::Stopping));
+        outcome.map_err(|why| why.sentence().to_owned())
+    }
+
+    /// Sets the group, which is open now.
+    pub fn serve(&self, group: Group<Replica>) {
+        *self.group.borrow_mut() = Some(group);
+    }
+
+    /// The group, once it is open.
+    pub fn group(&self) -> Option<Group<Replica>> {
+        self.group.borrow().clone()
+    }
+
+    /// Proposes a command. The answer comes through [`Durable::take`].
+    pub fn propose(&self, proposal: Proposal) {
+        nacre_runtime::panic::failpoint("state");
+        let Proposal { from, waiter, purpose, command } = proposal;
+        let (outbox, proposals) = (self.outbox.clone(), self.proposals.clone());
+        proposals.set(proposals.get() + 1);
+        let told = self.webhook.get().map(|webhook| (webhook.clone(), command.clone()));
+        // Other commands are recorded by their home core, which knows the request.
+        let submission = (purpose == Purpose::Care).then(|| Submission::new(None, &command));
+        let answer = move |outcome: Result<Decision, Uncommitted>| {
+            proposals.set(proposals.get() - 1);
+            if let Some(submission) = submission.flatten() {
+                submission.finish(outcome.as_ref().map_err(|error| *error));
+            }
+            if let Some((webhook, command)) = told {
+                note(&webhook, &command, purpose, &outcome);
+            }
+            outbox.put(Message::Proposed { to: from, waiter, purpose, outcome });
+        };
+        let admitted = self.admission.borrow_mut().admit(&self.tables, &command);
+        let (admission, reservation) = match admitted {
+            Ok(reservation) => (self.admission.clone(), reservation),
+            Err(outcome) => return answer(outcome),
+        };
+        let answer = move |outcome| {
+            admission.borrow_mut().release(reservation);
+            answer(outcome);
+        };
+        if let Some(database) = self.database_for(&command) {
+            return database.change(command, answer);
+        }
+        self.propose_to_group(command, move |outcome| {
+            answer(outcome.map_err(|error| match error {
+                SubmitError::Group(error) => unready(error),
+                SubmitError::Version => Uncommitted::ClusterVersion,
+            }));
+        });
+    }
+
+    /// Proposes a command only if all members can apply it.
+    fn propose_to_group(
+        &self,
+        command: Bytes,
+        respond: impl FnOnce(Result<Decision, SubmitError>) + 'static,
+    ) {
+        let Some(group) = self.group() else {
+            return respond(Err(SubmitError::Group(ProposeError::Starting)));
+        };
+        let version = match Command::decode(&command) {
+            Ok(command) => command.required_version(),
+            // In the log it could halt every member.
+            Err(reason) => {
+                let refused = answer::Refused { code: Code::ServerError, text: reason.into() };
+                return respond(Ok(Decision::Refused(refused)));
+            }
+        };
+        if version <= self.cluster_version() {
+            return group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)));
+        }
+        let roster = group.roster();
+        if version > group.max_version() || roster.voters.is_empty() || !roster.peers.is_empty() {
+            return respond(Err(SubmitError::Version));
+        }
+        // The only member raises the version when a command first needs it.
+        group.clone().propose(
+            Command::RaiseVersion { version }.encode(),
+            move |raised| match raised {
+                Ok(_) => {
+                    group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)))
+                }
+                Err(error) => respond(Err(SubmitError::Group(error))),
+            },
+        );
+    }
+
+    /// Answers a question, from memory or from the disk. The answer comes through
+    /// [`Durable::take`].
+    pub fn look(&self, read: ReadState) {
+        let ReadState { from, waiter, question } = read;
+        let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
+        let answer = move |answer| outbox.put(Message::StateRead { to: from, waiter, answer });
+        if question == StateQuery::ReadIndex {
+            let group = self.group();
+            // Bounded: each core has one in flight.
+            return executor::spawn(async move {
+                answer(match group {
+                    Some(group) if group.linearize().await => {
+                        Answer::StateReply(Box::new(StateReply::Current))
+                    }
+                    _ => Answer::Refused(ReadError::Unconfirmed.into()),
+                });
+            })
+            .detach();
+        }
+        if let Some(database) = self.database() {
+            return database
+                .look(&question, move |reply| answer(Answer::StateReply(Box::new(reply))));
+        }
+        let found = self.group().and_then(|group| {
+            Some((group.try_with(|replica| replica.state.look(&question))?, group))
+        });
+        let Some((lookup, group)) = found else {
+            return answer(Answer::Refused(Refused::busy(Uncommitted::Starting.sentence())));
+        };
+        let rows = match lookup {
+            Lookup::StateReply(known) => return answer(Answer::StateReply(Box::new(known))),
+            Lookup::Rows(rows) => rows,
+        };
+        if state_reads.get() >= LOOKS_UNDER_WAY_MAX {
+            return answer(Answer::Refused(Refused::busy("Too much history is being read.")));
+        }
+        state_reads.set(state_reads.get() + 1);
+        executor::spawn(async move {
+            let known = history::read(&group, &question, rows).await;
+            state_reads.set(state_reads.get() - 1);
+            answer(Answer::StateReply(Box::new(known)));
+        })
+        .detach();
+    }
+
+    /// The next message for the shard.
+    pub fn take(&self) -> Option<Message<'static>> {
+        self.outbox.messages.borrow_mut().pop_front()
+    }
+
+    /// Proposals and questions without an answer yet.
+    pub fn in_flight(&self) -> usize {
+        self.proposals.get() + self.state_reads.get()
+    }
+
+    /// True if no message waits for the reactor.
+    pub fn is_idle(&self) -> bool {
+        self.outbox.messages.borrow().is_empty()
+    }
+}
+
+/// Tells the webhook of a write, unless it certainly was not written.
+fn note(
+    webhook: &Queue,
+    command: &[u8],
+    purpose: Purpose,
+    outcome: &Result<Decision, Uncommitted>,
+) {
+    let outcome = match outcome {
+        Ok(decision) => Ok(decision),
+        Err(unknown @ Uncommitted::Unknown) => Err(unknown.sentence()),
+        Err(_) => return,
+    };
+    webhook.note(&Write { command, purpose, outcome });
+}
+
+/// The error as shards and clients know it.
+fn unready(error: ProposeError) -> Uncommitted {
+    match error {
+        ProposeError::Full => Uncommitted::Full,
+        ProposeError::TooLarge(_) => Uncommitted::TooLarge,
+        ProposeError::ReadOnly(_) => Uncommitted::ReadOnly,
+        ProposeError::Latched(_) => Uncommitted::Latched,
+        ProposeError::Starting => Uncommitted::Starting,
+        ProposeError::NoLeader(_) => Uncommitted::NoLeader,
+        ProposeError::Interrupted(_) => Uncommitted::Unknown,
+        ProposeError::Stopped => Uncommitted::Stopping,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,325 @@
+//! gRPC calls that tasks of the core answer. The reactor passes their messages on, and sends what
+//! the tasks say.
+//!
+//! A stream's task sends its next message when the last one has left and the client reads. So a
+//! slow client costs one message, and the task can leave out what is outdated by then. Further
+//! messages of the client wait in the call's [`Inbox`], within limits.
+
+mod inbox;
+
+use super::limits::TASK_CALLS_PER_CONNECTION_MAX;
+pub use inbox::Inbox;
+use inbox::{Full, Held, Waiting};
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::executor::{self, Task};
+use nacre_shards::key::ConnKey;
+use nacre_transport::grpc::{Kind, Method, Status};
+use std::cell::{Cell, RefCell};
+use std::collections::{HashMap, VecDeque};
+use std::fmt;
+use std::future::{Future, poll_fn};
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+
+/// Answers calls.
+pub trait Handler {
+    /// The method of a path, if it is one of this handler's.
+    fn method(&self, path: &[u8]) -> Option<Method>;
+
+    /// Answers a unary call without a task, which costs as much as a question to the shard. Gives
+    /// `reply` back if the call needs one.
+    fn answer_directly(&self, _: Method, _: &[u8], reply: Reply) -> Option<Reply> {
+        Some(reply)
+    }
+
+    /// Answers one call. The future is dropped when the client gives up.
+    fn answer(&self, call: Call) -> Pin<Box<dyn Future<Output = ()>>>;
+}
+
+/// Header fields of a request, by name.
+pub type Metadata = Vec<(String, String)>;
+
+/// A call whose first message has arrived.
+pub struct Call {
+    pub method: Method,
+    pub message: Vec<u8>,
+    /// The client's further messages. A task that wants none drops it.
+    pub inbox: Inbox,
+    /// Only fields that may say who calls.
+    pub metadata: Metadata,
+    pub peer: IpAddr,
+    pub client: Client,
+}
+
+/// What a task says.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Said {
+    /// The answer of a unary call.
+    Reply(Vec<u8>),
+    /// A message on a stream that goes on.
+    Push(Vec<u8>),
+    /// The end of a stream that succeeded.
+    Finish,
+    /// The end of a call that failed, with an encoded `google.rpc.Status` or nothing.
+    Fail { status: Status, text: String, details: Vec<u8> },
+}
+
+/// The calls of one core; cheap to clone.
+#[derive(Clone)]
+pub struct TaskCalls(Rc<Shared>);
+
+type ByConnection<T> = HashMap<ConnKey, T, ahash::RandomState>;
+
+struct Shared {
+    core_waker: Arc<CoreWaker>,
+    /// Each with the id of its first method, in ascending order.
+    handlers: RefCell<Vec<(u8, Rc<dyn Handler>)>>,
+    /// Bytes in all inboxes of the core.
+    held: Held,
+    said: RefCell<VecDeque<(ConnKey, u32, Said)>>,
+    /// Of each connection, the metadata of calls whose message has not arrived yet. Apart from
+    /// `running`, since nearly all connections have none most of the time.
+    metadata: RefCell<ByConnection<VecDeque<(u32, Metadata)>>>,
+    running: RefCell<ByConnection<Vec<Running>>>,
+}
+
+struct Running {
+    stream: u32,
+    flow: Rc<Flow>,
+    waiting: Rc<Waiting>,
+    /// Dropping it ends the task.
+    _task: Task<()>,
+}
+
+/// Whether a stream's client takes more.
+#[derive(Debug, Default)]
+struct Flow {
+    is_full: Cell<bool>,
+    waker: RefCell<Option<Waker>>,
+}
+
+impl Flow {
+    fn set_free(&self) {
+        self.is_full.set(false);
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+}
+
+/// Where the answer of a call goes.
+pub struct Reply {
+    calls: TaskCalls,
+    conn: ConnKey,
+    stream: u32,
+}
+
+impl Reply {
+    /// Answers a unary call, or ends a call that failed.
+    pub fn end(self, said: Said) {
+        self.say(said);
+    }
+
+    fn say(&self, said: Said) {
+        let shared = &self.calls.0;
+        shared.said.borrow_mut().push_back((self.conn, self.stream, said));
+        shared.core_waker.wake_if_asleep();
+    }
+}
+
+/// The client of a call, for its task.
+pub struct Client {
+    reply: Reply,
+    flow: Rc<Flow>,
+}
+
+impl Client {
+    /// Answers a unary call, or ends a call that failed.
+    pub fn end(self, said: Said) {
+        self.reply.end(said);
+    }
+
+    /// Sends a message, and waits until the client takes another one.
+    pub async fn push(&self, message: Vec<u8>) {
+        self.flow.is_full.set(true);
+        self.reply.say(Said::Push(message));
+        poll_fn(|cx| {
+            if !self.flow.is_full.get() {
+                return Poll::Ready(());
+            }
+            *self.flow.waker.borrow_mut() = Some(cx.waker().clone());
+            Poll::Pending
+        })
+        .await;
+    }
+}
+
+impl fmt::Debug for TaskCalls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TaskCalls").finish_non_exhaustive()
+    }
+}
+
+impl TaskCalls {
+    /// Without a handler there are no such calls. `core_waker` wakes the core's reactor.
+    pub fn new(core_waker: Arc<CoreWaker>) -> Self {
+        Self(Rc::new(Shared {
+            core_waker,
+            handlers: RefCell::default(),
+            held: Held::default(),
+            said: RefCell::default(),
+            metadata: RefCell::default(),
+            running: RefCell::default(),
+        }))
+    }
+
+    /// Adds a handler whose methods have ids from `first` on. Call it in ascending order.
+    pub fn add_handler(&self, first: u8, handler: Rc<dyn Handler>) {
+        self.0.handlers.borrow_mut().push((first, handler));
+    }
+
+    /// The method of a path, if a task answers it.
+    pub fn method(&self, path: &[u8]) -> Option<Method> {
+        self.0.handlers.borrow().iter().find_map(|(_, handler)| handler.method(path))
+    }
+
+    fn handler(&self, method: Method) -> Option<Rc<dyn Handler>> {
+        let handlers = self.0.handlers.borrow();
+        let found = handlers.iter().rev().find(|(first, _)| *first <= method.id);
+        found.map(|(_, handler)| Rc::clone(handler))
+    }
+
+    /// Keeps the metadata of a call until its message arrives.
+    pub(super) fn begun(&self, conn: ConnKey, stream: u32, metadata: Metadata) {
+        if metadata.is_empty() {
+            return;
+        }
+        let mut all = self.0.metadata.borrow_mut();
+        let of = all.entry(conn).or_default();
+        // Older calls have ended: a connection has no more at a time.
+        if of.len() >= TASK_CALLS_PER_CONNECTION_MAX {
+            of.pop_front();
+        }
+        of.push_back((stream, metadata));
+    }
+
+    /// Forgets the metadata of a call.
+    fn take_metadata(&self, conn: ConnKey, stream: u32) -> Option<Metadata> {
+        let mut all = self.0.metadata.borrow_mut();
+        let of = all.get_mut(&conn)?;
+        let position = of.iter().position(|(of, _)| *of == stream);
+        let metadata = position.and_then(|at| of.remove(at)).map(|(_, metadata)| metadata);
+        if of.is_empty() {
+            all.remove(&conn);
+        }
+        metadata
+    }
+
+    /// Passes a message to the task of its call. The first message starts the task.
+    pub(super) fn message(
+        &self,
+        (conn, stream): (ConnKey, u32),
+        method: Method,
+        message: &[u8],
+        peer: IpAddr,
+    ) {
+        let Some(handler) = self.handler(method) else { return };
+        let mut reply = Reply { calls: self.clone(), conn, stream };
+        if method.kind == Kind::Unary {
+            match handler.answer_directly(method, message, reply) {
+                Some(unused) => reply = unused,
+                None => return,
+            }
+        }
+        let message = message.to_vec();
+        let mut all = self.0.running.borrow_mut();
+        let of = all.entry(conn).or_default();
+        if let Some(running) = of.iter().find(|running| running.stream == stream) {
+            let taken = running.waiting.put(message, &self.0.held);
+            drop(all);
+            if let Err(Full(text)) = taken {
+                let status = Status::ResourceExhausted;
+                self.fail(conn, stream, status, text);
+            }
+            return;
+        }
+        let flow = Rc::new(Flow::default());
+        let client = Client { reply, flow: Rc::clone(&flow) };
+        let metadata = self.take_metadata(conn, stream).unwrap_or_default();
+        let waiting = Rc::<Waiting>::default();
+        let inbox = Inbox::new(&waiting, &self.0.held);
+        let call = Call { method, message, inbox, metadata, peer, client };
+        let _task = executor::spawn(handler.answer(call));
+        if of.capacity() == 0 {
+            // Most have one stream, and many may be idle.
+            of.reserve_exact(1);
+        }
+        of.push(Running { stream, flow, waiting, _task });
+    }
+
+    /// The client says no more on a stream.
+    pub(super) fn half_closed(&self, conn: ConnKey, stream: u32) {
+        let all = self.0.running.borrow();
+        let running = all.get(&conn).and_then(|all| all.iter().find(|of| of.stream == stream));
+        if let Some(running) = running {
+            return running.waiting.end();
+        }
+        drop(all);
+        let text = "the client ended its side without a message".to_owned();
+        self.fail(conn, stream, Status::InvalidArgument, text);
+    }
+
+    /// Ends a call in the place of its task, which is dropped when this has been sent.
+    fn fail(&self, conn: ConnKey, stream: u32, status: Status, text: String) {
+        let said = Said::Fail { status, text, details: Vec::new() };
+        self.0.said.borrow_mut().push_back((conn, stream, said));
+    }
+
+    /// The client has given up a call, or it has ended.
+    pub(super) fn drop_call(&self, conn: ConnKey, stream: u32) {
+        drop(self.take_metadata(conn, stream));
+        let mut all = self.0.running.borrow_mut();
+        let Some(of) = all.get_mut(&conn) else { return };
+        let position = of.iter().position(|running| running.stream == stream);
+        let gone = position.map(|at| of.swap_remove(at));
+        if of.is_empty() {
+            all.remove(&conn);
+        }
+        // A task that is dropped may call this module.
+        drop(all);
+        drop(gone);
+    }
+
+    /// A connection has ended.
+    pub(super) fn drop_connection(&self, conn: ConnKey) {
+        // Few connections have such calls.
+        if !self.0.metadata.borrow().is_empty() {
+            self.0.metadata.borrow_mut().remove(&conn);
+        }
+        if !self.0.running.borrow().is_empty() {
+            let gone = self.0.running.borrow_mut().remove(&conn);
+            drop(gone);
+        }
+    }
+
+    /// What to send next.
+    pub(super) fn take(&self) -> Option<(ConnKey, u32, Said)> {
+        self.0.said.borrow_mut().pop_front()
+    }
+
+    /// True if no task has said anything.
+    pub fn is_idle(&self) -> bool {
+        self.0.said.borrow().is_empty()
+    }
+
+    /// A message of a stream has left, or a client reads again: its tasks may go on.
+    pub(super) fn go_on(&self, conn: ConnKey, stream: Option<u32>) {
+        let all = self.0.running.borrow();
+        let Some(of) = all.get(&conn) else { return };
+        let wanted = |running: &&Running| stream.is_none_or(|stream| running.stream == stream);
+        of.iter().filter(wanted).for_each(|running| running.flow.set_free());
+    }
+}

@@ -1,0 +1,288 @@
+//! The event loop of one core: read input, handle it, send, and sleep when nothing is left.
+
+use super::core_state::CoreState;
+use super::limits::{
+    CALLS_PER_TURN_MAX, CROWDED_PUSHES_PER_TURN, MESH_PER_TURN_MAX, OUTSTANDING_BYTES_MAX,
+    PUSHES_BESIDE_CROWD, PUSHES_BESIDE_INPUT, PUSHES_IN_A_ROW, PUSHES_PER_SUBMIT,
+};
+use super::parker::Parker;
+use super::replica::Durable;
+use super::report::Report;
+use crate::telemetry::counter::Counter;
+use nacre_runtime::channels::{CoreWaker, MeshMessage, Port};
+use nacre_runtime::engine::{Engine, EngineError, Progress};
+use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::stop::{Phase, Stop};
+use nacre_shards::config::table::Tables;
+use nacre_shards::key::Core;
+use nacre_shards::limits::LaneLimits;
+use nacre_shards::message::{CoreReply, CoreRequest, Message};
+use nacre_shards::shard::Room;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::mpsc::SyncSender;
+
+/// Everything that the event loop of one core works on.
+pub struct Turn {
+    pub engine: Engine,
+    pub core_state: CoreState,
+    pub port: Port<CoreRequest, CoreReply>,
+    pub lanes: LaneLimits,
+    pub parker: Parker,
+    pub stop: Stop,
+    /// How long a stopping node waits for clients to disconnect.
+    pub drain_ms: u64,
+    pub report: Report,
+    /// Free entries for changes in the lane to each core; computed anew each turn.
+    pub room: Vec<usize>,
+    /// How many more pushes may be sent before input is read again; starts at [`PUSHES_IN_A_ROW`].
+    pub in_a_row: usize,
+    /// When the node began to stop.
+    pub stopping_since_ms: Option<u64>,
+    /// The configs that all cores read. Ready once the log was replayed.
+    pub tables: Arc<Tables>,
+    /// Access to the Raft group, on its core.
+    pub durable: Option<Rc<Durable>>,
+    /// Where the core reports, once, that it serves clients or why it cannot.
+    pub started: Option<Started>,
+}
+
+/// See [`Turn::started`].
+pub type Started = SyncSender<Result<(), Failure>>;
+
+impl Turn {
+    /// Wakes this core from outside, for example when the node must stop.
+    pub fn core_waker(&self) -> Arc<CoreWaker> {
+        Arc::clone(self.port.core_waker())
+    }
+
+    /// Runs until the node has stopped.
+    pub async fn run(mut self) {
+        while !self.has_stopped() {
+            let began_us = self.core_state.clock.precise_us();
+            self.core_state.read_us = began_us;
+            let progress = self.turn();
+            self.report.busy_us += self.core_state.clock.precise_us() - began_us;
+            let now_ms = self.core_state.now.tick_ms;
+            let wake_at_ms = self.core_state.next_due().unwrap_or(u64::MAX);
+            let wake_at_ms = wake_at_ms.min(self.report.wake_at_ms(self.engine.sends()));
+            let (port, stop, shard_client) =
+                (&self.port, &self.stop, &self.core_state.shard_client);
+            let (authenticator, held) = (&self.core_state.authenticator, &self.core_state.held);
+            let (prober, tasks) = (&self.core_state.prober, &self.core_state.task_calls);
+            let stopping = self.stopping_since_ms.is_some();
+            let durable = &self.durable;
+            let is_idle = || {
+                let runs_on = stopping || stop.phase() == Phase::Running;
+                let calls_idle = authenticator.is_idle() && held.is_idle() && prober.is_idle();
+                let calls_idle = calls_idle && tasks.is_idle();
+                let raft_idle = durable.as_ref().is_none_or(|durable| durable.is_idle());
+                port.is_idle() && raft_idle && shard_client.is_idle() && calls_idle && runs_on
+            };
+            let (parker, engine) = (&self.parker, &mut self.engine);
+            if parker.rest(engine, progress, now_ms, Some(wake_at_ms), is_idle).await {
+                self.core_state.metrics.inc(Counter::Sleeps);
+                self.core_state.clock.rested(Some(wake_at_ms));
+            }
+        }
+    }
+
+    /// One turn. Returns what the sockets did, and whether there is more to do.
+    fn turn(&mut self) -> Progress {
+        self.read_clock();
+        self.follow_start();
+        self.core_state.metrics.inc(Counter::Turns);
+        let now_ms = self.core_state.now.tick_ms;
+        let mut progress = self.engine.turn(now_ms, &mut self.core_state);
+        let messages = self.take_messages() + self.handle_raft_messages();
+        self.core_state.shake_hands(self.engine.sends());
+        let calls = self.take_calls();
+        let all_input_seen =
+            !progress.more && messages < MESH_PER_TURN_MAX && calls < CALLS_PER_TURN_MAX;
+        let sends = self.engine.sends();
+        if all_input_seen {
+            // Silent clients are detected only after all their input was handled.
+            self.core_state.tick(sends);
+        }
+        self.core_state.run_timers(sends);
+        self.send_outgoing(all_input_seen);
+        self.follow_stop();
+        self.send_messages();
+        if self.report.is_due(now_ms) {
+            let durable = self.durable.as_deref();
+            self.report.write(now_ms, &self.core_state, durable, self.engine.sends());
+        }
+        self.report.is_stale |= messages + calls > 0;
+        progress.more |= self.core_state.shard.has_work() || self.core_state.is_late();
+        progress.more |= self.core_state.handshakes.are_waiting();
+        progress
+    }
+
+    fn read_clock(&mut self) {
+        let tick = self.core_state.clock.tick();
+        self.core_state.now = tick.now;
+        self.core_state.codec.set_now(tick.now.tick_ms);
+        if tick.stall_ms > 0 {
+            self.core_state.metrics.inc(Counter::Stalls);
+            self.core_state.shard.stalled(tick.stall_ms);
+        }
+    }
+
+    /// Handles messages of other cores, a bounded number per turn.
+    fn take_messages(&mut self) -> usize {
+        let (core_state, sends) = (&mut self.core_state, self.engine.sends());
+        self.port.drain(MESH_PER_TURN_MAX, |from, message| {
+            let message = match message {
+                MeshMessage::CoreRequest(core_request) => {
+                    Message::CoreRequest { from, core_request }
+                }
+                MeshMessage::CoreReply(core_reply) => Message::CoreReply { from, core_reply },
+            };
+            core_state.tell_shard(sends, message);
+        })
+    }
+
+    /// Handles calls and results of this core's HTTP tasks and health checks, a bounded number per
+    /// turn.
+    fn take_calls(&mut self) -> usize {
+        let (core_state, sends) = (&mut self.core_state, self.engine.sends());
+        let mut taken = core_state.take_held(sends);
+        while let Some((from, number)) = core_state.shard_client.take_ack() {
+            core_state.tell_shard(sends, Message::Acknowledged { from, number });
+            taken += 1;
+        }
+        while let Some((ticket, outcome)) = core_state.prober.take() {
+            core_state.tell_shard(sends, Message::Checked { ticket, outcome });
+            taken += 1;
+        }
+        for _ in 0..CALLS_PER_TURN_MAX {
+            let Some((ticket, call)) = core_state.shard_client.take_call() else { break };
+            core_state.tell_shard(sends, Message::Open { ticket, call });
+            taken += 1;
+        }
+        // Some calls are answered as soon as the shard has replied.
+        taken + core_state.take_said(sends)
+    }
+
+    /// Opens the gRPC port once the log was replayed, not earlier: SDKs that are refused by a
+    /// server take longer to return than those that cannot connect.
+    fn follow_start(&mut self) {
+        if self.core_state.shard.started() || !self.tables.is_ready() {
+            return;
+        }
+        self.core_state.tell_shard(self.engine.sends(), Message::Started);
+        let opened = self.engine.open_ports();
+        if let Some(started) = self.started.take() {
+            let failed = |error: EngineError| Failure::new(exit::ADDRESS, error.to_string());
+            // The receiver is gone if another core has failed.
+            let _ = started.send(opened.map_err(failed));
+        }
+    }
+
+    /// Handles messages of the Raft group, a bounded number per turn.
+    fn handle_raft_messages(&mut self) -> usize {
+        let Some(durable) = &self.durable else { return 0 };
+        let mut taken = 0;
+        while taken < MESH_PER_TURN_MAX
+            && let Some(message) = durable.take()
+        {
+            taken += 1;
+            self.core_state.tell_shard(self.engine.sends(), message);
+        }
+        taken
+    }
+
+    /// Sends pushes, changes and requests that waited for room.
+    ///
+    /// Only a few pushes are sent per turn while
+    /// * too many bytes wait for the kernel: they occupy our memory, but clients that read must not
+    ///   wait for those that do not;
+    /// * input waits: each push causes an acknowledgement, and other requests would wait behind
+    ///   them all;
+    /// * more than a thousand pushes wait, for the same reason.
+    ///
+    /// Many pushes are submitted in steps, so that the first is on its way while the last is
+    /// written.
+    fn send_outgoing(&mut self, all_input_seen: bool) {
+        let crowded = self.engine.sends().outstanding_bytes() > OUTSTANDING_BYTES_MAX;
+        let mut pushes = match all_input_seen {
+            _ if crowded => CROWDED_PUSHES_PER_TURN,
+            false => PUSHES_BESIDE_INPUT,
+            true => self.in_a_row.max(PUSHES_BESIDE_CROWD),
+        };
+        loop {
+            let step = pushes.min(PUSHES_PER_SUBMIT);
+            self.send_some(step);
+            pushes -= step;
+            self.in_a_row = self.in_a_row.saturating_sub(step);
+            if !self.core_state.shard.has_work() {
+                self.in_a_row = PUSHES_IN_A_ROW;
+                return;
+            }
+            if self.core_state.shard.has_more_pushes_than(self.in_a_row) {
+                // Not all would fit before the next input. So let other requests pass in between.
+                self.in_a_row = 0;
+            }
+            if pushes == 0 || self.in_a_row == 0 {
+                return;
+            }
+            self.send_messages();
+            self.engine.send_now();
+        }
+    }
+
+    fn send_some(&mut self, pushes: usize) {
+        for (core, room) in self.room.iter_mut().enumerate() {
+            let core = Core(core as u16);
+            if core != self.port.core() {
+                *room = self.port.reply_room(core).saturating_sub(self.lanes.requests_max);
+            }
+        }
+        self.core_state.drain(self.engine.sends(), Room { changes: &self.room, pushes });
+    }
+
+    fn send_messages(&mut self) {
+        let outgoing = &mut self.core_state.outgoing;
+        for (to, core_reply) in outgoing.replies.drain(..) {
+            let sent = self.port.send_reply(to, core_reply);
+            assert!(sent.is_ok(), "every ask under way has its answer's place in the lane");
+            self.core_state.metrics.inc(Counter::MeshTells);
+        }
+        for (to, core_request) in outgoing.requests.drain(..) {
+            let sent = self.port.send_request(to, core_request);
+            assert!(sent.is_ok(), "the shard keeps its asks under way below the lane's size");
+            self.core_state.metrics.inc(Counter::MeshAsks);
+        }
+        self.port.wake_written();
+        for proposal in outgoing.proposals.drain(..) {
+            let durable = self.durable.as_ref();
+            durable.expect("shards propose on the Raft core only").propose(proposal);
+        }
+        for read in outgoing.state_reads.drain(..) {
+            let durable = self.durable.as_ref();
+            durable.expect("shards ask on the Raft core only").look(read);
+        }
+        outgoing.give_back();
+    }
+
+    /// Starts to stop: accepts no more connections and tells the shard.
+    fn follow_stop(&mut self) {
+        if self.stop.phase() == Phase::Running || self.stopping_since_ms.is_some() {
+            return;
+        }
+        self.stopping_since_ms = Some(self.core_state.now.tick_ms);
+        self.engine.stop_accepting();
+        self.core_state.tell_shard(self.engine.sends(), Message::Stopping);
+    }
+
+    fn has_stopped(&mut self) -> bool {
+        let Some(since_ms) = self.stopping_since_ms else { return false };
+        let waited_ms = self.core_state.now.tick_ms - since_ms;
+        let over = waited_ms >= self.drain_ms || self.stop.phase() == Phase::Now;
+        if over {
+            self.core_state.close_all(self.engine.sends());
+        }
+        // The remaining turns send the last bytes to the closed connections.
+        self.core_state.links.len() == 0 || waited_ms >= self.drain_ms + 1_000
+    }
+}

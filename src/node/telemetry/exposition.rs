@@ -1,0 +1,439 @@
+//! The text of a scrape: Nacos' metric names, which published dashboards use (`ops.md` 10), and our
+//! own.
+
+mod cluster;
+mod reference;
+
+use crate::telemetry::counter::{CONNECTIONS, Counter, Entry, Gauge};
+use crate::telemetry::members::{Member, Standing};
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::process::Process;
+use crate::telemetry::request::{self, BUCKET_BOUNDS_US, OUTCOMES};
+use crate::telemetry::tally::{GaugeFamily, Tally};
+use nacre_proto::request::Kind;
+use nacre_shards::limits::{
+    BEATING_PER_CORE_MAX, LANE_REQUESTS_PER_CORE, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX,
+    POLLS_PER_CORE_MAX, SUBSCRIPTIONS_PER_CORE_MAX,
+};
+use nacre_storage::raft::limits::{QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{
+    DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, MetricEncoder, text,
+};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::Registry;
+use std::fmt;
+use std::sync::Arc;
+
+/// The text format that a scraper asked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// `text/plain; version=0.0.4`: supported by all scrapers.
+    Classic,
+    /// OpenMetrics 1.0, which current Prometheus servers prefer.
+    OpenMetrics,
+}
+
+impl Format {
+    /// Selects the format by the Accept header.
+    pub fn of(accept: Option<&str>) -> Format {
+        match accept {
+            Some(accept) if accept.contains("application/openmetrics-text") => Format::OpenMetrics,
+            _ => Format::Classic,
+        }
+    }
+
+    pub fn content_type(self) -> &'static str {
+        match self {
+            Format::Classic => "text/plain; version=0.0.4; charset=utf-8",
+            Format::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
+        }
+    }
+}
+
+/// The set of metrics on a page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Page {
+    /// Metrics without complaints by `promtool check metrics`: `/metrics`.
+    Clean,
+    /// Also the metrics that published dashboards use although their names break Prometheus' rules:
+    /// `/actuator/prometheus`. Their values are also available under other names.
+    Whole,
+}
+
+/// Writes a page: 16 KiB, which takes half a millisecond of the serving core, and more for each
+/// request type and path in use.
+pub fn write(metrics: &Arc<Metrics>, format: Format, page: Page) -> String {
+    let mut registry = Registry::default();
+    let scrape = Scrape { metrics: Arc::clone(metrics), process: Process::read(), page };
+    registry.register_collector(Box::new(scrape));
+    let mut out = String::with_capacity(64 * 1024);
+    text::encode(&mut out, &registry).expect("writing to a String does not fail");
+    match format {
+        Format::OpenMetrics => out,
+        Format::Classic => classic(&out),
+    }
+}
+
+/// Converts OpenMetrics to the older format, in which the comments of a counter include the
+/// `_total` suffix, and units and the end mark do not exist.
+fn classic(open: &str) -> String {
+    let mut out = String::with_capacity(open.len());
+    let mut lines = open.lines().peekable();
+    while let Some(line) = lines.next() {
+        if line == "# EOF" || line.starts_with("# UNIT ") {
+            continue;
+        }
+        let name = |line: &str| line.split(' ').nth(2).unwrap_or_default().to_owned();
+        let counter = match line.split(' ').nth(1) {
+            Some("TYPE") => line.ends_with(" counter"),
+            Some("HELP") => lines.peek().is_some_and(|next| next.ends_with(" counter")),
+            _ => false,
+        };
+        if counter && line.starts_with('#') {
+            let name = name(line);
+            out.push_str(&line.replacen(&name, &format!("{name}_total"), 1));
+        } else {
+            out.push_str(line);
+        }
+        out.push('\n');
+    }
+    out
+}
+
+type Labels<'a> = &'a [(&'a str, &'a str)];
+
+#[derive(Debug)]
+struct Scrape {
+    metrics: Arc<Metrics>,
+    process: Process,
+    page: Page,
+}
+
+impl Collector for Scrape {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
+        let out = &mut encoder;
+        self.counters(out)?;
+        self.gauges(out)?;
+        self.http2(out)?;
+        self.cores(out)?;
+        self.requests(out)?;
+        self.paths(out)?;
+        self.limits(out)?;
+        self.members(out)?;
+        self.handshakes(out)?;
+        self.tallies(out)?;
+        reference::write(self, out)?;
+        self.host(out)
+    }
+}
+
+impl Scrape {
+    fn counters(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        for family in Counter::ALL.chunk_by(|one, next| one.entry().family == next.entry().family) {
+            let mut metric = describe(out, family[0].entry(), MetricType::Counter)?;
+            for counter in family {
+                let (entry, total) = (counter.entry(), self.metrics.counter(*counter));
+                match entry.family.ends_with("_seconds") {
+                    true => one_counter(&mut metric, entry.labels, seconds(total))?,
+                    false => one_counter(&mut metric, entry.labels, total)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn gauges(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        for family in Gauge::ALL.chunk_by(|one, next| one.entry().family == next.entry().family) {
+            let mut metric = describe(out, family[0].entry(), MetricType::Gauge)?;
+            for gauge in family {
+                one_gauge(&mut metric, gauge.entry().labels, self.metrics.gauge(*gauge))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn http2(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        let help = "Connections closed by the HTTP/2 layer, by reason";
+        let mut metric =
+            out.encode_descriptor("nacre_http2_closed", help, None, MetricType::Counter)?;
+        for (reason, count) in self.metrics.http2_closed() {
+            one_counter(&mut metric, &[("reason", reason)], count)?;
+        }
+        Ok(())
+    }
+
+    fn cores(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        let help = "Time a core worked without sleeping";
+        let mut metric =
+            out.encode_descriptor("nacre_core_busy_seconds", help, None, MetricType::Counter)?;
+        for (core, busy_us) in self.metrics.busy_us_by_core().enumerate() {
+            let core = core.to_string();
+            one_counter(&mut metric, &[("core", core.as_str())], seconds(busy_us))?;
+        }
+        Ok(())
+    }
+
+    /// Types without requests are left out, which avoids a hundred empty series.
+    fn requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        let name = "nacre_request_duration_seconds";
+        let help = "Time from a request's last byte to its answer, by type";
+        let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
+        for kind in Kind::ALL {
+            let counts = self.metrics.buckets(kind);
+            let count = counts.iter().sum::<u64>();
+            if count == 0 {
+                continue;
+            }
+            let sum_us: u64 = (0..OUTCOMES).map(|at| self.metrics.outcome(kind, at).1).sum();
+            let bounds = BUCKET_BOUNDS_US.iter().map(|us| seconds(*us)).chain([f64::INFINITY]);
+            let buckets: Vec<_> = bounds.zip(counts).collect();
+            let labels: Labels = &[("type", request::tag(kind).class)];
+            one_histogram(&mut metric, labels, seconds(sum_us), count, &buckets)?;
+        }
+        Ok(())
+    }
+
+    /// The requests of the HTTP port, under Nacos' name. Paths without requests are left out.
+    fn paths(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        let name = "http_server_requests_seconds";
+        let help = "HTTP requests, by path, method and status";
+        let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
+        let mut written = Ok(());
+        self.metrics.paths(|path, method, status, count, sum_us| {
+            let (status, outcome) = request::status_tag(status);
+            let labels: Labels = &[
+                ("exception", "None"),
+                ("method", request::METHOD_TAGS[method]),
+                ("outcome", outcome),
+                ("status", status),
+                ("uri", path.unwrap_or("UNKNOWN")),
+            ];
+            if written.is_ok() {
+                written = one_timer(&mut metric, labels, sum_us, count);
+            }
+        });
+        written
+    }
+
+    /// The used share of each limit. For limits that apply to each core, that of the fullest core.
+    fn limits(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        let name = "nacre_limit_used_ratio";
+        let help = "Used share of a limit; of limits per core, on the fullest core";
+        let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (limit, used, most) in self.bounds() {
+            if most > 0 {
+                one_gauge(&mut metric, &[("limit", limit)], used as f64 / most as f64)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn bounds(&self) -> [(&'static str, u64, u64); 12] {
+        let (metrics, bounds) = (&self.metrics, self.metrics.bounds());
+        let (all, fullest) = (|of| metrics.gauge(of), |of| metrics.highest_gauge(of));
+        // The reserve may not be used, so it counts as the used part of the free space.
+        let free = all(Gauge::StoreFreeBytes);
+        [
+            ("connections", CONNECTIONS.map(all).iter().sum(), bounds.connections),
+            ("http_connections", fullest(Gauge::HttpConnections), bounds.http_connections),
+            ("subscriptions", fullest(Gauge::Subscribers), SUBSCRIPTIONS_PER_CORE_MAX as u64),
+            ("listeners", fullest(Gauge::Listeners), LISTENERS_PER_CORE_MAX as u64),
+            ("beating_instances", fullest(Gauge::Beating), BEATING_PER_CORE_MAX as u64),
+            ("long_polls", fullest(Gauge::LongPolls), POLLS_PER_CORE_MAX as u64),
+            ("pollers", fullest(Gauge::Pollers), POLLERS_PER_CORE_MAX as u64),
+            ("asks_under_way", fullest(Gauge::AsksUnderWay), LANE_REQUESTS_PER_CORE as u64),
+            ("store_queue_items", all(Gauge::StoreQueueItems), QUEUE_ITEMS_MAX as u64),
+            ("store_queue_bytes", all(Gauge::StoreQueueBytes), QUEUE_BYTES_MAX as u64),
+            ("store_reserve_bytes", bounds.reserve_bytes, free),
+            ("open_files", self.process.open_files, self.process.open_files_max),
+        ]
+    }
+
+    fn host(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        let process = &self.process;
+        let help = "CPU time of this process";
+        let mut metric =
+            out.encode_descriptor("process_cpu_seconds", help, None, MetricType::Counter)?;
+        one_counter(&mut metric, &[], process.cpu_seconds)?;
+        let open = process.open_files as f64;
+        let open_max = process.open_files_max as f64;
+        for (name, help, value) in [
+            ("process_resident_memory_bytes", "Resident memory", process.resident_bytes as f64),
+            ("process_virtual_memory_bytes", "Virtual memory", process.virtual_bytes as f64),
+            ("process_threads", "Threads", process.threads as f64),
+            ("process_open_fds", "Open files", open),
+            ("process_max_fds", "Open files allowed", open_max),
+            ("process_files_open_files", "Open files", open),
+            ("process_files_max_files", "Open files allowed", open_max),
+            ("process_start_time_seconds", "Start of this process", process.start_seconds),
+            ("process_uptime_seconds", "Age of this process", process.uptime_seconds),
+            ("process_cpu_usage", "CPUs used since the start, on average", process.cpu_usage),
+            ("system_cpu_usage", "Share of CPU time not idle since boot", process.system_cpu_usage),
+            ("system_load_average_1m", "Load of the last minute", process.load_average_1m),
+        ] {
+            let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            one_gauge(&mut metric, &[], value)?;
+        }
+        if self.page == Page::Whole {
+            let (name, help) = ("system_cpu_count", "CPUs of this machine");
+            let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            one_gauge(&mut metric, &[], process.cpus as f64)?;
+        }
+        let help = "CPUs of this machine";
+        let mut metric = out.encode_descriptor("nacre_cpus", help, None, MetricType::Gauge)?;
+        one_gauge(&mut metric, &[], process.cpus as f64)?;
+        let help = "The socket engine, and why it is not io_uring";
+        let mut metric =
+            out.encode_descriptor("nacre_engine_info", help, None, MetricType::Gauge)?;
+        let [engine, why] = &self.metrics.shape().engine;
+        one_gauge(&mut metric, &[("engine", engine), ("why", why)], 1u64)?;
+        let help = "This build";
+        let mut metric =
+            out.encode_descriptor("nacre_build_info", help, None, MetricType::Gauge)?;
+        one_gauge(&mut metric, &[("version", env!("CARGO_PKG_VERSION"))], 1u64)
+    }
+}
+
+/// Metrics of what a node may have or not: TLS, other members.
+impl Scrape {
+    fn handshakes(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        let ports = &self.metrics.shape().handshakes;
+        if ports.is_empty() {
+            return Ok(());
+        }
+        let (name, help) = ("nacre_tls_handshakes", "TLS handshakes, by port and outcome");
+        let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+        for port in ports {
+            for (outcome, count) in ["done", "refused"].into_iter().zip(port.counted()) {
+                one_counter(&mut metric, &[("port", port.port), ("outcome", outcome)], count)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn tallies(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        for tallied in &self.metrics.shape().tallied {
+            for family in tallied.tallies().chunk_by(|one, next| one.family == next.family) {
+                let Tally { family: name, help, .. } = family[0];
+                let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+                for tally in family {
+                    one_counter(&mut metric, &tally.labels, tally.count())?;
+                }
+            }
+            for GaugeFamily { name, help, series } in tallied.gauges() {
+                let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+                for (mut labels, value) in series {
+                    for (_, text) in &mut labels {
+                        *text =
+                            text.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
+                    }
+                    let labels: Vec<_> =
+                        labels.iter().map(|(name, text)| (*name, &**text)).collect();
+                    one_gauge(&mut metric, &labels, value)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn members(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+        cluster::write(self, out)?;
+        let members = self.metrics.shape().members.now();
+        if members.is_empty() {
+            return Ok(());
+        }
+        let of = |member: &Member| u64::from(member.standing != Standing::Down);
+        let differ = |member: &Member| member.differ.unwrap_or(0) as u64;
+        let leads = |member: &Member| u64::from(member.leads);
+        for (name, help, value) in [
+            ("nacre_member_up", "Whether a member of the cluster answers", of as fn(&_) -> u64),
+            ("nacre_member_leads", "Whether it leads the Raft group", leads),
+            (
+                "nacre_member_slots_differ",
+                "Slots in which its ephemeral instances differ from this node's",
+                differ,
+            ),
+        ] {
+            let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for member in members.iter() {
+                one_gauge(&mut metric, &[("member", &member.address)], value(member))?;
+            }
+        }
+        let known = &self.metrics.shape().members;
+        for (name, help, value) in [
+            (
+                "nacre_member_connections_refused",
+                "Connections refused on the port for other nodes",
+                known.refused(),
+            ),
+            (
+                "nacre_member_services_halved",
+                "Services that lost a larger share than nacre.naming.sudden-loss with a member",
+                known.halved(),
+            ),
+            (
+                "nacre_member_services_spared",
+                "Services that were about to, and kept their instances for 15 s more",
+                known.spared(),
+            ),
+        ] {
+            let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+            one_counter(&mut metric, &[], value)?;
+        }
+        Ok(())
+    }
+}
+
+fn seconds(us: u64) -> f64 {
+    us as f64 / 1e6
+}
+
+fn describe<'a>(
+    out: &'a mut DescriptorEncoder,
+    entry: Entry,
+    kind: MetricType,
+) -> Result<MetricEncoder<'a>, fmt::Error> {
+    out.encode_descriptor(entry.family, entry.help, None, kind)
+}
+
+fn one_counter(
+    metric: &mut MetricEncoder,
+    labels: Labels,
+    value: impl EncodeCounterValue,
+) -> fmt::Result {
+    if labels.is_empty() {
+        return metric.encode_counter::<[(&str, &str); 0], _, u64>(&value, None);
+    }
+    metric.encode_family(&labels)?.encode_counter::<[(&str, &str); 0], _, u64>(&value, None)
+}
+
+fn one_gauge(
+    metric: &mut MetricEncoder,
+    labels: Labels,
+    value: impl EncodeGaugeValue,
+) -> fmt::Result {
+    if labels.is_empty() {
+        return metric.encode_gauge(&value);
+    }
+    metric.encode_family(&labels)?.encode_gauge(&value)
+}
+
+fn one_histogram(
+    metric: &mut MetricEncoder,
+    labels: Labels,
+    sum: f64,
+    count: u64,
+    buckets: &[(f64, u64)],
+) -> fmt::Result {
+    metric.encode_family(&labels)?.encode_histogram::<[(&str, &str); 0]>(sum, count, buckets, None)
+}
+
+/// A timer of Nacos: count and sum. The library has no summary type, so it is written as a
+/// histogram with one bucket.
+fn one_timer(metric: &mut MetricEncoder, labels: Labels, sum_us: u64, count: u64) -> fmt::Result {
+    one_histogram(metric, labels, seconds(sum_us), count, &[(f64::INFINITY, count)])
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,169 @@
+//! Liveness and readiness of this node, in the three formats that Nacos has had.
+
+use nacre_transport::http1::StatusCode;
+use nacre_transport::http1::reply::{self, Reply};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+/// The state of the node. Rarely written, read only by health endpoints.
+#[derive(Debug, Clone, Default)]
+pub struct Readiness(Arc<Flags>);
+
+#[derive(Debug, Default)]
+struct Flags {
+    state: AtomicU8,
+    /// One bit for each [`Impairment`].
+    impairments: AtomicU8,
+}
+
+/// The values of [`Readiness`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum State {
+    Starting = 0,
+    Up = 1,
+    Stopping = 2,
+    /// Running, but with an [`Impairment`].
+    Impaired = 3,
+}
+
+/// A reason why a running node must not serve clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Impairment {
+    /// It has not applied entries that the cluster committed several seconds ago.
+    Behind = 1,
+    /// A quorum reports a different state hash.
+    Diverged = 2,
+    /// Another cluster has replaced its peers.
+    Foreign = 4,
+    /// The leader's log contradicts entries that it has applied.
+    Forked = 8,
+}
+
+impl Readiness {
+    /// A node that is starting.
+    pub fn new() -> Readiness {
+        Readiness::default()
+    }
+
+    pub fn set(&self, state: State) {
+        self.0.state.store(state as u8, Ordering::Release);
+    }
+
+    /// Sets or clears an impairment. The node is not ready while any is set.
+    pub fn impair(&self, impairment: Impairment, is_set: bool) {
+        match is_set {
+            true => self.0.impairments.fetch_or(impairment as u8, Ordering::AcqRel),
+            false => self.0.impairments.fetch_and(!(impairment as u8), Ordering::AcqRel),
+        };
+    }
+
+    pub fn has(&self, impairment: Impairment) -> bool {
+        self.0.impairments.load(Ordering::Acquire) & impairment as u8 != 0
+    }
+
+    pub fn get(&self) -> State {
+        match self.0.state.load(Ordering::Acquire) {
+            0 => State::Starting,
+            2 => State::Stopping,
+            _ if self.0.impairments.load(Ordering::Acquire) != 0 => State::Impaired,
+            _ => State::Up,
+        }
+    }
+}
+
+/// The kind of a health request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Probe {
+    /// Always successful while the process answers.
+    Liveness,
+    /// Successful while the node accepts clients.
+    Readiness,
+}
+
+/// The API generation of a health path. Each reports a failure differently (`http-api.md` 4.3, 5,
+/// 7.1, 8).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shape {
+    /// v1 console: plain `OK`, or HTTP 500.
+    Text,
+    /// v2 console and v3 admin: an envelope; a failure is HTTP 200 with code 30000.
+    Envelope,
+    /// v3 console: an envelope; a failure is HTTP 500.
+    StrictEnvelope,
+}
+
+/// The failure text of Nacos.
+const NOT_READY: &str = "naming not in readiness";
+
+/// Answers a health request.
+pub fn answer(probe: Probe, shape: Shape, state: State) -> Reply {
+    let fine = probe == Probe::Liveness || state == State::Up;
+    match (shape, fine) {
+        (Shape::Text, true) => reply::text(StatusCode::OK, "OK"),
+        (Shape::Text, false) => reply::text(StatusCode::INTERNAL_SERVER_ERROR, NOT_READY),
+        (_, true) => reply::json(StatusCode::OK, r#"{"code":0,"message":"success","data":"ok"}"#),
+        (shape, false) => {
+            let status = match shape {
+                Shape::StrictEnvelope => StatusCode::INTERNAL_SERVER_ERROR,
+                _ => StatusCode::OK,
+            };
+            let body = format!(r#"{{"code":30000,"message":"{NOT_READY}","data":null}}"#);
+            reply::json(status, body)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_probe_shape_and_state() {
+        let ok = r#"{"code":0,"message":"success","data":"ok"}"#;
+        let no = r#"{"code":30000,"message":"naming not in readiness","data":null}"#;
+        for (shape, state, status, body) in [
+            (Shape::Text, State::Up, 200, "OK"),
+            (Shape::Text, State::Starting, 500, NOT_READY),
+            (Shape::Text, State::Stopping, 500, NOT_READY),
+            (Shape::Envelope, State::Up, 200, ok),
+            (Shape::Envelope, State::Starting, 200, no),
+            (Shape::StrictEnvelope, State::Up, 200, ok),
+            (Shape::StrictEnvelope, State::Stopping, 500, no),
+        ] {
+            let reply = answer(Probe::Readiness, shape, state);
+            assert_eq!(reply.status(), status, "{shape:?} {state:?}");
+            assert_eq!(reply.body().bytes(), body.as_bytes(), "{shape:?} {state:?}");
+            let alive = answer(Probe::Liveness, shape, state);
+            assert_eq!(alive.status(), 200, "{shape:?} {state:?}");
+            assert!(
+                alive.body().bytes().to_ascii_lowercase().ends_with(b"ok\"}")
+                    || alive.body().bytes() == b"OK"
+            );
+        }
+    }
+
+    #[test]
+    fn states() {
+        let readiness = Readiness::new();
+        assert_eq!(readiness.get(), State::Starting);
+        for state in [State::Up, State::Stopping] {
+            readiness.clone().set(state);
+            assert_eq!(readiness.get(), state);
+        }
+    }
+
+    #[test]
+    fn a_node_is_ready_only_without_any_impairment() {
+        let readiness = Readiness::new();
+        readiness.impair(Impairment::Behind, true);
+        assert_eq!(readiness.get(), State::Starting);
+        readiness.set(State::Up);
+        readiness.impair(Impairment::Diverged, true);
+        readiness.impair(Impairment::Behind, false);
+        assert_eq!(readiness.get(), State::Impaired);
+        readiness.impair(Impairment::Diverged, false);
+        assert_eq!(readiness.get(), State::Up);
+    }
+}

@@ -1,0 +1,454 @@
+//! The metrics of all cores: each core writes its own block, and a scrape on any core adds them up.
+//!
+//! This is an exception to "cores share nothing", at no cost: a block has one writer, so adding is
+//! a plain load and store, not a locked instruction, and the cache line leaves the writer's core
+//! only during a scrape. A reader may see two counters from slightly different moments, but never a
+//! torn number.
+
+use crate::telemetry::counter::{CONNECTIONS, Counter, Gauge};
+use crate::telemetry::health::Readiness;
+use crate::telemetry::members::Members;
+use crate::telemetry::request::{self, BUCKETS, KINDS, METHODS, OUTCOMES, STATUSES};
+use crate::telemetry::tally::Tallied;
+use nacre_proto::request::Kind;
+use nacre_transport::tls::handshakes::Handshakes;
+use std::ops::Deref;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+/// Maximum latencies cover at least this time, and at most twice as much.
+const MAX_WINDOW_MS: u64 = 60_000;
+
+/// A number with a single writer.
+#[derive(Debug, Default)]
+struct Cell(AtomicU64);
+
+impl Cell {
+    fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    fn set(&self, value: u64) {
+        self.0.store(value, Ordering::Relaxed);
+    }
+
+    fn add(&self, count: u64) {
+        self.set(self.get().wrapping_add(count));
+    }
+
+    fn at_least(&self, value: u64) {
+        if value > self.get() {
+            self.set(value);
+        }
+    }
+}
+
+/// The metrics of one request type.
+#[derive(Debug, Default)]
+struct PerKind {
+    count: [Cell; OUTCOMES],
+    sum_us: [Cell; OUTCOMES],
+    buckets: [Cell; BUCKETS],
+    max_us: Cell,
+    max_before_us: Cell,
+}
+
+/// The metrics of one path of the HTTP port, by method and status: 1.5 KiB, allocated on the first
+/// request.
+#[derive(Debug, Default)]
+struct PerPath {
+    count: [[Cell; STATUSES]; METHODS],
+    sum_us: [[Cell; STATUSES]; METHODS],
+}
+
+/// The metrics of one core, about 10 KiB. Only that core may call the writing methods.
+#[derive(Debug)]
+#[repr(align(128))]
+pub struct CoreMetrics {
+    counters: [Cell; Counter::COUNT],
+    gauges: [Cell; Gauge::COUNT],
+    kinds: [PerKind; KINDS],
+    /// By the path numbers of [`Shape::paths`]; the last entry is for unknown paths.
+    paths: Box<[OnceLock<Box<PerPath>>]>,
+    /// Connections closed, by HTTP/2 reason; the reasons are given to [`Metrics::new`].
+    http2_closed: Box<[Cell]>,
+    busy_us: Cell,
+    push_cost_us: Cell,
+    push_cost_count: Cell,
+    push_cost_max_us: Cell,
+    window_start_ms: Cell,
+}
+
+impl CoreMetrics {
+    fn new(shape: &Shape) -> CoreMetrics {
+        CoreMetrics {
+            counters: std::array::from_fn(|_| Cell::default()),
+            gauges: std::array::from_fn(|_| Cell::default()),
+            kinds: std::array::from_fn(|_| PerKind::default()),
+            paths: (0..=shape.paths.len()).map(|_| OnceLock::new()).collect(),
+            http2_closed: shape.http2_reasons.iter().map(|_| Cell::default()).collect(),
+            busy_us: Cell::default(),
+            push_cost_us: Cell::default(),
+            push_cost_count: Cell::default(),
+            push_cost_max_us: Cell::default(),
+            window_start_ms: Cell::default(),
+        }
+    }
+
+    /// Adds one.
+    pub fn inc(&self, counter: Counter) {
+        self.add(counter, 1);
+    }
+
+    /// Adds `count`.
+    pub fn add(&self, counter: Counter, count: u64) {
+        self.counters[counter as usize].add(count);
+    }
+
+    /// Sets the total of a counter that another component maintains.
+    pub fn set(&self, counter: Counter, total: u64) {
+        self.counters[counter as usize].set(total);
+    }
+
+    /// Sets this core's share of a gauge.
+    pub fn gauge(&self, gauge: Gauge, value: u64) {
+        self.gauges[gauge as usize].set(value);
+    }
+
+    /// Counts an answered request. `error_code` is that of the response, 0 for success.
+    pub fn request(&self, kind: Kind, error_code: i32, latency_us: u64) {
+        let row = &self.kinds[request::tag(kind).index];
+        let column = request::outcome(error_code);
+        row.count[column].add(1);
+        row.sum_us[column].add(latency_us);
+        row.buckets[request::bucket(latency_us)].add(1);
+        row.max_us.at_least(latency_us);
+    }
+
+    /// Counts an answered request of the HTTP port. A `path` beyond the last number means an
+    /// unknown path.
+    pub fn path(&self, path: usize, method: &str, status: u16, latency_us: u64) {
+        let Some(row) = self.paths.get(path).or(self.paths.last()) else { return };
+        let row = row.get_or_init(Box::default);
+        let (method, status) = (request::method(method), request::status(status));
+        row.count[method][status].add(1);
+        row.sum_us[method][status].add(latency_us);
+    }
+
+    /// Sets the totals of acknowledged pushes: the sum of their times from sending to
+    /// acknowledgement, their number, and the longest time.
+    pub fn set_push_cost(&self, sum_us: u64, count: u64, max_us: u64) {
+        self.push_cost_us.set(sum_us);
+        self.push_cost_count.set(count);
+        self.push_cost_max_us.set(max_us);
+    }
+
+    /// Adds time during which the core worked.
+    pub fn busy_us(&self, worked_us: u64) {
+        self.busy_us.add(worked_us);
+    }
+
+    /// Sets the number of connections closed for an HTTP/2 reason.
+    pub fn set_http2_closed(&self, reason: usize, total: u64) {
+        if let Some(cell) = self.http2_closed.get(reason) {
+            cell.set(total);
+        }
+    }
+
+    /// Forgets old maximum latencies. Call it regularly, like [`Self::gauge`].
+    pub fn age(&self, tick_ms: u64) {
+        if tick_ms.saturating_sub(self.window_start_ms.get()) < MAX_WINDOW_MS {
+            return;
+        }
+        self.window_start_ms.set(tick_ms);
+        for row in &self.kinds {
+            row.max_before_us.set(row.max_us.get());
+            row.max_us.set(0);
+        }
+    }
+}
+
+/// The lists and limits by which [`Metrics`] are kept.
+#[derive(Debug, Clone, Default)]
+pub struct Shape {
+    /// The reasons counted by [`CoreMetrics::set_http2_closed`].
+    pub http2_reasons: Vec<&'static str>,
+    /// The paths of the HTTP port, by number.
+    pub paths: Vec<&'static str>,
+    pub bounds: Bounds,
+    /// The name of the socket engine, and why it is not io_uring.
+    pub engine: [String; 2],
+    /// The nodes of the cluster.
+    pub members: Members,
+    pub readiness: Readiness,
+    /// Of each port that speaks TLS.
+    pub handshakes: Vec<Handshakes>,
+    /// What counts by itself: rules for requests, the webhook.
+    pub tallied: Vec<Arc<dyn Tallied>>,
+}
+
+impl Shape {
+    /// Adds what counts by itself.
+    pub fn with(mut self, tallied: Arc<dyn Tallied>) -> Self {
+        self.tallied.push(tallied);
+        self
+    }
+}
+
+/// Configured limits, to show how much of them is used. 0 means no limit.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Bounds {
+    /// gRPC connections of the node.
+    pub connections: u64,
+    /// HTTP connections of each core.
+    pub http_connections: u64,
+    /// Free bytes below which writes are refused.
+    pub reserve_bytes: u64,
+}
+
+/// The metrics of all cores.
+#[derive(Debug)]
+pub struct Metrics {
+    cores: Box<[CoreMetrics]>,
+    shape: Shape,
+}
+
+/// Access of one core to its own metrics.
+#[derive(Debug, Clone)]
+pub struct Core {
+    metrics: Arc<Metrics>,
+    core: usize,
+}
+
+impl Core {
+    /// A gauge of the whole node.
+    pub fn of_node(&self, gauge: Gauge) -> u64 {
+        self.metrics.gauge(gauge)
+    }
+}
+
+impl Deref for Core {
+    type Target = CoreMetrics;
+
+    fn deref(&self) -> &CoreMetrics {
+        &self.metrics.cores[self.core]
+    }
+}
+
+impl Metrics {
+    /// Metrics for this many cores.
+    pub fn new(cores: usize, http2_reasons: &[&'static str]) -> Arc<Metrics> {
+        let http2_reasons = http2_reasons.to_vec();
+        Metrics::of(cores, Shape { http2_reasons, ..Shape::default() })
+    }
+
+    /// Like [`Metrics::new`], with all lists and limits.
+    pub fn of(cores: usize, shape: Shape) -> Arc<Metrics> {
+        let cores = (0..cores).map(|_| CoreMetrics::new(&shape)).collect();
+        Arc::new(Metrics { cores, shape })
+    }
+
+    /// The metrics of one core, to be kept by that core.
+    pub fn core(self: &Arc<Self>, core: usize) -> Core {
+        assert!(core < self.cores.len(), "a core of this node");
+        Core { metrics: Arc::clone(self), core }
+    }
+
+    /// The value given to [`Metrics::of`].
+    pub fn shape(&self) -> &Shape {
+        &self.shape
+    }
+
+    fn sum(&self, of: impl Fn(&CoreMetrics) -> u64) -> u64 {
+        self.cores.iter().map(of).sum()
+    }
+
+    fn highest(&self, of: impl Fn(&CoreMetrics) -> u64) -> u64 {
+        self.cores.iter().map(of).max().unwrap_or(0)
+    }
+
+    pub fn counter(&self, counter: Counter) -> u64 {
+        self.sum(|core| core.counters[counter as usize].get())
+    }
+
+    pub fn gauge(&self, gauge: Gauge) -> u64 {
+        self.sum(|core| core.gauges[gauge as usize].get())
+    }
+
+    /// The gRPC connections.
+    pub fn connections(&self) -> u64 {
+        CONNECTIONS.iter().map(|gauge| self.gauge(*gauge)).sum()
+    }
+
+    /// The highest value of any core. For limits that apply to each core.
+    pub fn highest_gauge(&self, gauge: Gauge) -> u64 {
+        self.highest(|core| core.gauges[gauge as usize].get())
+    }
+
+    /// The configured limits.
+    pub fn bounds(&self) -> &Bounds {
+        &self.shape.bounds
+    }
+
+    /// The number of cores.
+    pub fn cores(&self) -> usize {
+        self.cores.len()
+    }
+
+    /// Calls `row` for each path, method and status that has occurred, with the path (`None` if
+    /// unknown), the number of requests, and the sum of their times.
+    pub fn paths(&self, mut row: impl FnMut(Option<&'static str>, usize, usize, u64, u64)) {
+        let names = self.shape.paths.iter().copied().map(Some).chain([None]);
+        for (at, name) in names.enumerate() {
+            let seen = |core: &CoreMetrics| core.paths[at].get().is_some();
+            if !self.cores.iter().any(seen) {
+                continue;
+            }
+            for method in 0..METHODS {
+                for status in 0..STATUSES {
+                    let sum = |of: fn(&PerPath) -> &[[Cell; STATUSES]; METHODS]| {
+                        self.sum(|core| {
+                            core.paths[at].get().map_or(0, |path| of(path)[method][status].get())
+                        })
+                    };
+                    let count = sum(|path| &path.count);
+                    if count > 0 {
+                        row(name, method, status, count, sum(|path| &path.sum_us));
+                    }
+                }
+            }
+        }
+    }
+
+    /// The number of requests of a type with the error code of a column, and the sum of their
+    /// times.
+    pub fn outcome(&self, kind: Kind, column: usize) -> (u64, u64) {
+        let row = request::tag(kind).index;
+        let count = self.sum(|core| core.kinds[row].count[column].get());
+        (count, self.sum(|core| core.kinds[row].sum_us[column].get()))
+    }
+
+    /// The requests of a type, by latency bucket.
+    pub fn buckets(&self, kind: Kind) -> [u64; BUCKETS] {
+        let row = request::tag(kind).index;
+        std::array::from_fn(|at| self.sum(|core| core.kinds[row].buckets[at].get()))
+    }
+
+    /// The maximum latency of a type in the last one to two minutes.
+    pub fn max_us(&self, kind: Kind) -> u64 {
+        let row = request::tag(kind).index;
+        let of = |core: &CoreMetrics| {
+            core.kinds[row].max_us.get().max(core.kinds[row].max_before_us.get())
+        };
+        self.highest(of)
+    }
+
+    /// Number, sum and maximum of the times until pushes were acknowledged.
+    pub fn push_costs(&self) -> (u64, u64, u64) {
+        let count = self.sum(|core| core.push_cost_count.get());
+        let sum = self.sum(|core| core.push_cost_us.get());
+        (count, sum, self.highest(|core| core.push_cost_max_us.get()))
+    }
+
+    /// The working time of each core since the start.
+    pub fn busy_us_by_core(&self) -> impl Iterator<Item = u64> {
+        self.cores.iter().map(|core| core.busy_us.get())
+    }
+
+    /// Connections closed, by HTTP/2 reason.
+    pub fn http2_closed(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let reasons = self.shape.http2_reasons.iter();
+        reasons
+            .enumerate()
+            .map(|(at, reason)| (*reason, self.sum(|core| core.http2_closed[at].get())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cores_are_added_up() {
+        let metrics = Metrics::new(2, &["rapid_reset", "ping_flood"]);
+        let (first, second) = (metrics.core(0), metrics.core(1));
+        first.inc(Counter::Accepted);
+        second.add(Counter::Accepted, 2);
+        second.set(Counter::SentBytes, 7);
+        second.set(Counter::SentBytes, 9);
+        first.gauge(Gauge::Services, 3);
+        second.gauge(Gauge::Services, 4);
+        second.gauge(Gauge::Services, 1);
+        first.set_http2_closed(1, 5);
+        second.set_http2_closed(9, 5);
+        first.busy_us(10);
+        first.busy_us(5);
+        assert_eq!(metrics.counter(Counter::Accepted), 3);
+        assert_eq!(metrics.counter(Counter::SentBytes), 9);
+        assert_eq!(metrics.gauge(Gauge::Services), 4);
+        let closed: Vec<_> = metrics.http2_closed().collect();
+        assert_eq!(closed, [("rapid_reset", 0), ("ping_flood", 5)]);
+        assert_eq!(metrics.busy_us_by_core().collect::<Vec<_>>(), [15, 0]);
+    }
+
+    #[test]
+    fn requests_by_type_outcome_and_latency() {
+        let metrics = Metrics::new(2, &[]);
+        let (first, second) = (metrics.core(0), metrics.core(1));
+        first.request(Kind::Instance, 0, 3);
+        second.request(Kind::Instance, 0, 1_500);
+        first.request(Kind::Instance, 503, 20_000_000);
+        assert_eq!(metrics.outcome(Kind::Instance, request::outcome(0)), (2, 1_503));
+        assert_eq!(metrics.outcome(Kind::Instance, request::outcome(503)), (1, 20_000_000));
+        assert_eq!(metrics.outcome(Kind::HealthCheck, 0), (0, 0));
+        let buckets = metrics.buckets(Kind::Instance);
+        assert_eq!((buckets[2], buckets[10], buckets[BUCKETS - 1]), (1, 1, 1));
+        assert_eq!(buckets.iter().sum::<u64>(), 3);
+    }
+
+    #[test]
+    fn a_highest_latency_is_forgotten_after_two_windows() {
+        let metrics = Metrics::new(1, &[]);
+        let core = metrics.core(0);
+        core.request(Kind::HealthCheck, 0, 900);
+        core.age(1_000);
+        assert_eq!(metrics.max_us(Kind::HealthCheck), 900);
+        core.age(MAX_WINDOW_MS);
+        core.request(Kind::HealthCheck, 0, 100);
+        assert_eq!(metrics.max_us(Kind::HealthCheck), 900);
+        core.age(2 * MAX_WINDOW_MS);
+        assert_eq!(metrics.max_us(Kind::HealthCheck), 100);
+    }
+
+    #[test]
+    fn paths_by_method_and_status() {
+        let shape = Shape { paths: vec!["/a", "/b"], ..Shape::default() };
+        let metrics = Metrics::of(2, shape);
+        metrics.core(0).path(1, "GET", 200, 7);
+        metrics.core(1).path(1, "GET", 200, 5);
+        metrics.core(1).path(1, "POST", 418, 3);
+        metrics.core(0).path(99, "BREW", 404, 1);
+        let mut rows = Vec::new();
+        metrics.paths(|path, method, status, count, sum_us| {
+            let status = request::status_tag(status);
+            rows.push((path, request::METHOD_TAGS[method], status, count, sum_us));
+        });
+        let other = ("UNKNOWN", "CLIENT_ERROR");
+        assert_eq!(
+            rows,
+            [
+                (Some("/b"), "GET", ("200", "SUCCESS"), 2, 12),
+                (Some("/b"), "POST", ("other", "UNKNOWN"), 1, 3),
+                (None, other.0, ("404", other.1), 1, 1),
+            ]
+        );
+    }
+
+    #[test]
+    fn push_costs() {
+        let metrics = Metrics::new(2, &[]);
+        metrics.core(0).set_push_cost(10, 1, 10);
+        metrics.core(1).set_push_cost(30, 1, 30);
+        assert_eq!(metrics.push_costs(), (2, 40, 30));
+    }
+}

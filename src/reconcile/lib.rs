@@ -1,0 +1,287 @@
+//! Three-way reconciliation of one item that nacre and another system both store. No I/O, no clock.
+//!
+//! The caller reads both sides into an [`Observation`], calls [`decide`] with the [`Baseline`] it
+//! stored for the item, and acts on the [`Decision`]:
+//!
+//! - `InSync`: store [`Observation::in_sync`].
+//! - `Copy` or `Delete`: store [`Observation::before_write`], write on the condition that the
+//!   target is still as observed, then store [`Observation::after_write`]. If the target rejects
+//!   the write, store the previous baseline again. If the outcome is unknown, change nothing.
+//! - `Conflict`: report it and write nothing, unless the user chose a winner
+//!   ([`Observation::overwrite`]). A stale read also looks like a conflict, so decide again later.
+
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::num::ParseIntError;
+
+/// The id of a nacre cluster. `nacre restore` and `nacre cluster recover` generate a new one, so it
+/// is also the restore epoch. Serialized as 32 hexadecimal digits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct ClusterId(pub u128);
+
+impl fmt::Display for ClusterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:032x}", self.0)
+    }
+}
+
+impl From<ClusterId> for String {
+    fn from(id: ClusterId) -> Self {
+        id.to_string()
+    }
+}
+
+impl TryFrom<String> for ClusterId {
+    type Error = ParseIntError;
+
+    fn try_from(hex: String) -> Result<Self, Self::Error> {
+        u128::from_str_radix(&hex, 16).map(Self)
+    }
+}
+
+/// One of the two systems.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Replica {
+    /// nacre.
+    Local,
+    /// Nacos or Kubernetes.
+    Remote,
+}
+
+impl Replica {
+    #[must_use]
+    pub fn other(self) -> Self {
+        match self {
+            Self::Local => Self::Remote,
+            Self::Remote => Self::Local,
+        }
+    }
+}
+
+/// The state of an item on one side. `D` is a digest of the content.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Version<D> {
+    /// `None`: the item does not exist.
+    pub digest: Option<D>,
+    /// A number that increases with every write and deletion of the item, and may increase for
+    /// other reasons. `Some(0)` if the side records deletions but has no record for an absent item.
+    /// `None` if the side has no such number: every change is then taken as a user's.
+    pub revision: Option<u64>,
+}
+
+/// What both sides last had in common.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Baseline<D> {
+    /// The baseline is valid for this cluster only.
+    pub cluster: ClusterId,
+    /// `None` is a tombstone: it keeps a restore from bringing a deleted item back.
+    pub digest: Option<D>,
+    /// The highest revisions seen. Only a change with a higher one is a user's.
+    pub local_revision: Option<u64>,
+    pub remote_revision: Option<u64>,
+    /// A write that was started and whose outcome is unknown.
+    #[serde(default = "Option::default", skip_serializing_if = "Option::is_none")]
+    pub pending: Option<Box<PendingWrite<D>>>,
+}
+
+/// A write of `source` over `replaced`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingWrite<D> {
+    pub target: Replica,
+    pub source: Version<D>,
+    pub replaced: Version<D>,
+}
+
+/// Both sides of an item, as read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Observation<D> {
+    pub cluster: ClusterId,
+    pub local: Version<D>,
+    pub remote: Version<D>,
+}
+
+/// What to do with an item.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision {
+    InSync,
+    /// Create or update the item with the content of the other side.
+    Copy {
+        to: Replica,
+    },
+    Delete {
+        from: Replica,
+    },
+    Conflict(Conflict),
+}
+
+/// Why neither side may replace the other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Conflict {
+    NoBaseline,
+    ClusterChanged,
+    BothChanged,
+    /// The side differs from the baseline without a newer revision: a restore, data loss, an edit
+    /// that bypassed the API, or a stale read.
+    RolledBack(Replica),
+    /// The target of a write with an unknown outcome has changed since.
+    InterruptedWrite,
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoBaseline => "the sides differ and have no baseline",
+            Self::ClusterChanged => "nacre was restored or replaced since the last sync",
+            Self::BothChanged => "both sides changed since the last sync",
+            Self::RolledBack(Replica::Local) => "nacre changed without a newer revision",
+            Self::RolledBack(Replica::Remote) => "the remote side changed without a newer revision",
+            Self::InterruptedWrite => "the item changed after an interrupted write",
+        })
+    }
+}
+
+/// Decides what to do with an item. Content is replaced or deleted only if it equals a valid
+/// baseline and the other side has changed with a newer revision.
+pub fn decide<D: Clone + Eq>(baseline: Option<&Baseline<D>>, seen: &Observation<D>) -> Decision {
+    if seen.local.digest == seen.remote.digest {
+        return Decision::InSync;
+    }
+    let Some(baseline) = baseline else {
+        return match (&seen.local.digest, &seen.remote.digest) {
+            (None, _) => Decision::Copy { to: Replica::Local },
+            (_, None) => Decision::Copy { to: Replica::Remote },
+            _ => Decision::Conflict(Conflict::NoBaseline),
+        };
+    };
+    if baseline.cluster != seen.cluster {
+        // An item that only the restored cluster has may have been deleted since the backup.
+        return match seen.local.digest {
+            None => Decision::Copy { to: Replica::Local },
+            Some(_) => Decision::Conflict(Conflict::ClusterChanged),
+        };
+    }
+    let Some(baseline) = baseline.settled(seen) else {
+        return Decision::Conflict(Conflict::InterruptedWrite);
+    };
+    let has_changed = |side| seen.version(side).digest != baseline.digest;
+    for side in [Replica::Local, Replica::Remote] {
+        if has_changed(side) && !is_newer(seen.version(side).revision, baseline.revision(side)) {
+            return Decision::Conflict(Conflict::RolledBack(side));
+        }
+    }
+    match (has_changed(Replica::Local), has_changed(Replica::Remote)) {
+        (true, false) => seen.overwrite(Replica::Local),
+        (false, true) => seen.overwrite(Replica::Remote),
+        _ => Decision::Conflict(Conflict::BothChanged),
+    }
+}
+
+fn is_newer(revision: Option<u64>, than: Option<u64>) -> bool {
+    revision.zip(than).is_none_or(|(revision, than)| revision > than)
+}
+
+impl<D: Clone + Eq> Baseline<D> {
+    /// The highest revision seen on one side.
+    pub fn revision(&self, side: Replica) -> Option<u64> {
+        match side {
+            Replica::Local => self.local_revision,
+            Replica::Remote => self.remote_revision,
+        }
+    }
+
+    /// The baseline with its pending write resolved. `None` if the outcome cannot be determined.
+    fn settled(&self, seen: &Observation<D>) -> Option<Self> {
+        let Some(write) = &self.pending else { return Some(self.clone()) };
+        let target = seen.version(write.target);
+        if *target == write.replaced {
+            return Some(Self { pending: None, ..self.clone() });
+        }
+        let is_applied = target.digest == write.source.digest
+            && is_newer(target.revision, write.replaced.revision);
+        is_applied.then(|| Self::copied(self.cluster, &write.source, write.target, target.revision))
+    }
+
+    fn copied(cluster: ClusterId, source: &Version<D>, to: Replica, written: Option<u64>) -> Self {
+        let (local_revision, remote_revision) = match to {
+            Replica::Local => (written, source.revision),
+            Replica::Remote => (source.revision, written),
+        };
+        let digest = source.digest.clone();
+        Self { cluster, digest, local_revision, remote_revision, pending: None }
+    }
+}
+
+impl<D: Clone + Eq> Observation<D> {
+    pub fn version(&self, side: Replica) -> &Version<D> {
+        match side {
+            Replica::Local => &self.local,
+            Replica::Remote => &self.remote,
+        }
+    }
+
+    /// The decision that makes the other side equal to `winner`.
+    pub fn overwrite(&self, winner: Replica) -> Decision {
+        match self.version(winner).digest {
+            _ if self.local.digest == self.remote.digest => Decision::InSync,
+            Some(_) => Decision::Copy { to: winner.other() },
+            None => Decision::Delete { from: winner.other() },
+        }
+    }
+
+    /// The baseline after [`Decision::InSync`]. Revisions never decrease here: after a stale read,
+    /// the current content would otherwise look like a new change. Without a valid `previous`
+    /// nothing exposes a stale read, so a first baseline needs current reads of both sides.
+    pub fn in_sync(&self, previous: Option<&Baseline<D>>) -> Baseline<D> {
+        let highest = |side| {
+            let valid = previous.filter(|it| side == Replica::Remote || it.cluster == self.cluster);
+            let pending = valid.and_then(|it| it.pending.as_ref()).filter(|it| it.target != side);
+            let recorded = valid.and_then(|it| it.revision(side));
+            self.version(side).revision.max(recorded).max(pending.and_then(|it| it.source.revision))
+        };
+        // A write that is not visible may still have been applied. If its target changes next, that
+        // may be the write itself and not a user's change.
+        let unseen = previous
+            .filter(|it| it.cluster == self.cluster)
+            .and_then(|it| it.pending.as_ref())
+            .filter(|it| !is_newer(self.version(it.target).revision, it.replaced.revision));
+        let pending = unseen.map(|write| {
+            let (target, origin) = (write.target, write.target.other());
+            let source = Version { digest: self.local.digest.clone(), revision: highest(origin) };
+            let replaced = Version { revision: write.replaced.revision, ..source.clone() };
+            Box::new(PendingWrite { target, source, replaced })
+        });
+        Baseline {
+            cluster: self.cluster,
+            digest: self.local.digest.clone(),
+            local_revision: highest(Replica::Local),
+            remote_revision: highest(Replica::Remote),
+            pending,
+        }
+    }
+
+    /// The baseline to store before writing to `target`; `None` if there is nothing to store.
+    /// Without it, a user who reverts the write before [`Self::after_write`] is stored would be
+    /// overwritten again.
+    pub fn before_write(
+        &self,
+        previous: Option<&Baseline<D>>,
+        target: Replica,
+    ) -> Option<Baseline<D>> {
+        let settled = previous.filter(|it| it.cluster == self.cluster)?.settled(self)?;
+        let source = self.version(target.other()).clone();
+        let write = PendingWrite { target, source, replaced: self.version(target).clone() };
+        Some(Baseline { pending: Some(Box::new(write)), ..settled })
+    }
+
+    /// The baseline after a write to `target` that produced the revision `written`.
+    pub fn after_write(&self, target: Replica, written: Option<u64>) -> Baseline<D> {
+        Baseline::copied(self.cluster, self.version(target.other()), target, written)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,227 @@
+//! The executor of one thread, with its timers and the descriptors that tasks wait for.
+//!
+//! Each core runs one. The core's event loop ([`reactor`](nacre_node::reactor)) is one of its tasks, and
+//! the place where the core sleeps: when [`has_ready`] returns false, it blocks in the socket
+//! engine until a socket or [`descriptor`] is ready or the time of [`next_timer`] has passed, and
+//! then calls [`poll_events`]. Threads without such a loop (tools, tests) sleep in [`run`] itself.
+//!
+//! Invariants:
+//! * a task is polled only by its own thread, whichever thread wakes it;
+//! * a task that wakes itself runs after all others that are ready, so none is starved;
+//! * nothing here needs io_uring, so it is the same on every host.
+
+mod blocking;
+mod connect;
+mod deadline;
+mod descriptors;
+#[cfg(any(test, feature = "simulation"))]
+pub mod simulated;
+mod task_local;
+mod tasks;
+mod threads;
+mod timers;
+
+pub use async_task::Task;
+pub use blocking::{run_blocking, run_tenant_job};
+pub use connect::{connect, within};
+pub use deadline::{resolve, resolve_blocking, with_socket_deadline};
+pub use descriptors::{EventFlags, Listener, Pollable, Watched, watch};
+pub use task_local::with_task_local;
+pub use threads::{Thread, spawn_thread};
+pub use timers::{Sleep, sleep};
+
+use descriptors::Descriptors;
+use rustix::thread::CpuSet;
+use std::cell::{Cell, RefCell};
+use std::future::Future;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+use tasks::{Remote, Root, Tasks};
+use timers::Timers;
+
+/// While tasks are always ready, [`run`] polls the descriptors once in this many rounds. The event
+/// loop of a core polls them when its engine reports that they are ready.
+const ROUNDS_PER_LOOK: u32 = 128;
+
+/// The executor of one thread.
+struct Local {
+    tasks: Tasks,
+    root: Arc<Root>,
+    timers: Timers,
+    descriptors: Descriptors,
+    blocking: blocking::Worker,
+    tenant_jobs: blocking::Worker,
+    /// The CPUs that the process may use; this thread may be pinned to one of them.
+    cpus: Option<CpuSet>,
+    rounds: Cell<u32>,
+}
+
+thread_local! {
+    static CURRENT: RefCell<Option<Rc<Local>>> = const { RefCell::new(None) };
+}
+
+fn current() -> Rc<Local> {
+    let local = CURRENT.with_borrow(Clone::clone);
+    local.expect("tasks, timers and descriptors are used on a thread that runs an executor")
+}
+
+/// Stops the executor of this thread when dropped, and drops its tasks.
+struct Guard(Rc<Local>);
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        // Clearing a timer or descriptor drops the waker of a task, which may release the task.
+        // Dropping one task may release another.
+        loop {
+            self.0.timers.clear();
+            self.0.descriptors.clear();
+            if self.0.tasks.clear() == 0 {
+                break;
+            }
+        }
+        CURRENT.with_borrow_mut(Option::take);
+    }
+}
+
+/// Runs a future on this thread until it ends, together with the tasks it spawns. Remaining tasks
+/// are dropped then.
+///
+/// # Errors
+/// The file limit.
+///
+/// # Panics
+/// If the thread runs an executor already.
+pub fn run<T>(work: impl Future<Output = T>) -> io::Result<T> {
+    run_with(None, work)
+}
+
+fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Result<T> {
+    let remote = Arc::new(Remote::new()?);
+    let local = Rc::new(Local {
+        descriptors: Descriptors::new(&remote)?,
+        tasks: Tasks::new(Arc::clone(&remote)),
+        root: Arc::new(Root::new(remote)),
+        timers: Timers::default(),
+        blocking: blocking::Worker::new("beside"),
+        tenant_jobs: blocking::Worker::new("jobs"),
+        cpus,
+        rounds: Cell::new(0),
+    });
+    let before = CURRENT.with_borrow_mut(|current| current.replace(Rc::clone(&local)));
+    assert!(before.is_none(), "one executor a thread");
+    let local = Guard(local);
+    let waker = Waker::from(Arc::clone(&local.0.root));
+    let mut cx = Context::from_waker(&waker);
+    let mut work = pin!(work);
+    loop {
+        if local.0.root.take_woken()
+            && let Poll::Ready(output) = work.as_mut().poll(&mut cx)
+        {
+            return Ok(output);
+        }
+        local.0.tasks.run_ready();
+        local.0.rest();
+    }
+}
+
+impl Local {
+    /// Between two rounds: blocks if no task is ready; otherwise polls the descriptors now and
+    /// then.
+    fn rest(&self) {
+        #[cfg(any(test, feature = "simulation"))]
+        if simulated::is_on() {
+            return self.rest_simulated();
+        }
+        let rounds = self.rounds.get() + 1;
+        self.rounds.set(rounds);
+        self.timers.fire();
+        if self.has_ready() {
+            if rounds >= ROUNDS_PER_LOOK {
+                self.poll_events(Some(Duration::ZERO));
+            }
+            return;
+        }
+        self.poll_events(self.timers.patience());
+        self.timers.fire();
+    }
+
+    /// The same in simulated time.
+    #[cfg(any(test, feature = "simulation"))]
+    fn rest_simulated(&self) {
+        simulated::pass_round();
+        self.timers.fire();
+        self.poll_events(Some(Duration::ZERO));
+        if !self.has_ready() {
+            simulated::pass(self.timers.patience().expect("a timer, or all tasks wait forever"));
+            self.timers.fire();
+        }
+    }
+
+    fn has_ready(&self) -> bool {
+        !self.tasks.is_empty() || self.root.is_woken()
+    }
+
+    fn poll_events(&self, patience: Option<Duration>) {
+        self.rounds.set(0);
+        self.descriptors.poll_events(patience);
+        self.tasks.take_remote();
+    }
+}
+
+/// Starts a task on this thread. Dropping the returned [`Task`] cancels it; `detach` lets it run
+/// on.
+pub fn spawn<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
+    current().tasks.spawn(future)
+}
+
+/// Lets every other ready task run once.
+pub async fn yield_now() {
+    futures_lite::future::yield_now().await;
+}
+
+/// True if a task of this thread is ready, other than the calling one, or the future given to
+/// [`run`].
+pub fn has_ready() -> bool {
+    CURRENT.with_borrow(|local| local.as_ref().is_some_and(|local| local.has_ready()))
+}
+
+/// Time until the next timer is due; `None` without timers.
+pub fn next_timer() -> Option<Duration> {
+    CURRENT.with_borrow(|local| local.as_ref().and_then(|local| local.timers.patience()))
+}
+
+/// A descriptor that is readable while [`poll_events`] has something to do.
+///
+/// # Errors
+/// The file limit.
+pub fn descriptor() -> io::Result<OwnedFd> {
+    current().descriptors.descriptor()
+}
+
+/// Wakes the tasks whose timers are due, without a system call.
+pub fn fire_timers() {
+    current().timers.fire();
+}
+
+/// Handles events of descriptors and wake-ups from other threads, without blocking.
+pub fn poll_events() {
+    current().poll_events(Some(Duration::ZERO));
+}
+
+/// The current time, for timers and limits of pace; it never becomes part of an answer.
+#[allow(clippy::disallowed_methods)]
+pub fn now() -> Instant {
+    #[cfg(any(test, feature = "simulation"))]
+    if let Some(now) = simulated::now() {
+        return now;
+    }
+    Instant::now()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,86 @@
+//! Runs work that would block a core on separate threads. Each core has one for the server's own
+//! work and one for tenants' jobs, so that no tenant can delay a Raft snapshot.
+
+use super::{Local, current, sleep};
+use async_task::Runnable;
+use rustix::thread::{CpuSet, sched_setaffinity};
+use std::cell::OnceCell;
+use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::thread::Builder;
+use std::time::Duration;
+
+/// Jobs that may wait for the thread. Further callers wait until there is room.
+const JOBS_MAX: usize = 64;
+
+/// Pause before the next attempt to queue a job.
+const ROOM_AGAIN: Duration = Duration::from_millis(5);
+
+/// A thread of one core, started on first use; it ends with the core.
+pub(super) struct Worker {
+    name: &'static str,
+    jobs: OnceCell<SyncSender<Runnable>>,
+}
+
+impl Worker {
+    pub(super) fn new(name: &'static str) -> Self {
+        Self { name, jobs: OnceCell::new() }
+    }
+
+    fn jobs(&self, cpus: Option<CpuSet>) -> SyncSender<Runnable> {
+        let start = || {
+            let (jobs, taken) = sync_channel(JOBS_MAX);
+            let life = move || work(cpus, &taken);
+            let thread = Builder::new().name(self.name.to_owned()).spawn(life);
+            // If no thread could be started the receiver is gone, and jobs run on the core.
+            drop(thread);
+            jobs
+        };
+        self.jobs.get_or_init(start).clone()
+    }
+}
+
+fn work(cpus: Option<CpuSet>, jobs: &Receiver<Runnable>) {
+    if let Some(cpus) = cpus {
+        // Prefer other CPUs to the core's own. If this fails the thread still works.
+        let _ = sched_setaffinity(None, &cpus);
+    }
+    for job in jobs {
+        job.run();
+    }
+}
+
+/// Runs the server's own blocking work, one job at a time. A panic aborts the process.
+pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    run_on(|local| &local.blocking, work).await
+}
+
+/// Runs work on the thread for tenants' jobs. Only `jobs`, which schedules them, calls this.
+pub async fn run_tenant_job<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    run_on(|local| &local.tenant_jobs, work).await
+}
+
+async fn run_on<T: Send + 'static>(
+    worker: fn(&Local) -> &Worker,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    #[cfg(any(test, feature = "simulation"))]
+    if super::simulated::is_on() {
+        return work();
+    }
+    let local = current();
+    let jobs = worker(&local).jobs(local.cpus);
+    drop(local);
+    // The job never waits, so it is scheduled only once, below.
+    let (mut job, task) = async_task::spawn(async move { work() }, |_| {});
+    loop {
+        match jobs.try_send(job) {
+            Ok(()) => return task.await,
+            Err(TrySendError::Full(back)) => job = back,
+            Err(TrySendError::Disconnected(job)) => {
+                job.run();
+                return task.await;
+            }
+        }
+        sleep(ROOM_AGAIN).await;
+    }
+}

@@ -1,0 +1,179 @@
+//! Tests of the executor through its public functions. A lost wake-up makes them hang.
+
+use super::*;
+use futures_lite::future;
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
+use std::sync::mpsc::sync_channel;
+
+const SHORT: Duration = Duration::from_millis(2);
+
+#[test]
+fn tasks_run_in_turn_and_none_is_starved() {
+    let order = run(async {
+        let order = Rc::new(RefCell::new(Vec::new()));
+        let tasks: Vec<_> = (0..3)
+            .map(|name| {
+                let order = order.clone();
+                spawn(async move {
+                    for _ in 0..3 {
+                        order.borrow_mut().push(name);
+                        yield_now().await;
+                    }
+                })
+            })
+            .collect();
+        for task in tasks {
+            task.await;
+        }
+        order.take()
+    });
+    assert_eq!(order.unwrap(), [0, 1, 2, 0, 1, 2, 0, 1, 2]);
+}
+
+/// Before a core's event loop sleeps, it asks whether somebody else is ready.
+#[test]
+fn whoever_sleeps_for_all_sees_that_the_root_is_ready() {
+    let seen = run(async {
+        let root = future::poll_fn(|context| std::task::Poll::Ready(context.waker().clone())).await;
+        let task = spawn(async move {
+            let before = has_ready();
+            root.wake();
+            (before, has_ready())
+        });
+        task.await
+    });
+    assert_eq!(seen.unwrap(), (false, true));
+}
+
+#[test]
+fn timers_fire_in_order_and_not_early() {
+    let order = run(async {
+        let start = now();
+        let order = Rc::new(RefCell::new(Vec::new()));
+        let tasks: Vec<_> = [9_u64, 3, 6]
+            .into_iter()
+            .map(|ms| {
+                let order = order.clone();
+                spawn(async move {
+                    sleep(Duration::from_millis(ms)).await;
+                    assert!(now() - start >= Duration::from_millis(ms));
+                    order.borrow_mut().push(ms);
+                })
+            })
+            .collect();
+        for task in tasks {
+            task.await;
+        }
+        order.take()
+    });
+    assert_eq!(order.unwrap(), [3, 6, 9]);
+}
+
+#[test]
+fn a_timer_that_is_dropped_wakes_nobody() {
+    run(async {
+        future::or(sleep(Duration::from_secs(3_600)), sleep(SHORT)).await;
+        assert_eq!(next_timer(), None);
+        assert_eq!(future::poll_once(sleep(Duration::MAX)).await, None, "for ever is no panic");
+    })
+    .unwrap();
+}
+
+#[test]
+fn a_descriptor_is_waited_for_on_both_sides() {
+    let (ours, mut theirs) = UnixStream::pair().unwrap();
+    ours.set_nonblocking(true).unwrap();
+    let filled = run(async move {
+        let ours = Rc::new(Pollable::new(ours).unwrap());
+        let mut filled = 0;
+        while let Ok(count) = ours.get_ref().write(&[7; 4_096]) {
+            filled += count;
+        }
+        let (reader, writer) = (ours.clone(), ours.clone());
+        let reading = spawn(async move { reader.readable().await });
+        let writing = spawn(async move { writer.writable().await });
+        sleep(SHORT).await;
+        assert!(!reading.is_finished() && !writing.is_finished());
+        // The writer's wait must survive an event of the reader.
+        theirs.write_all(b"x").unwrap();
+        reading.await.unwrap();
+        assert!(!writing.is_finished());
+        theirs.read_exact(&mut vec![0; filled]).unwrap();
+        writing.await.unwrap();
+        assert_eq!(ours.get_ref().read(&mut [0; 8]).unwrap(), 1);
+        drop(theirs);
+        ours.readable().await.unwrap();
+        filled
+    });
+    assert!(filled.unwrap() > 0);
+}
+
+#[test]
+fn another_thread_wakes_a_sleeping_one() {
+    for _ in 0..200 {
+        let (wake, woken) = sync_channel::<Waker>(1);
+        let other =
+            spawn_thread("waker", None, move || async move { woken.recv().unwrap().wake() });
+        let mut asked = false;
+        let waited = std::future::poll_fn(move |cx| {
+            if std::mem::replace(&mut asked, true) {
+                return Poll::Ready(());
+            }
+            wake.send(cx.waker().clone()).unwrap();
+            Poll::Pending
+        });
+        run(async { spawn(waited).await }).unwrap();
+        other.unwrap().join().unwrap();
+    }
+}
+
+#[test]
+fn long_work_leaves_the_thread_to_others() {
+    let (begun, ended) = run(async {
+        let (go, wait) = sync_channel::<()>(1);
+        let work = spawn(run_blocking(move || wait.recv().is_ok()));
+        // The job waits for this task, so it cannot have finished.
+        sleep(SHORT).await;
+        let begun = !work.is_finished();
+        go.send(()).unwrap();
+        let many = (0..500).map(|number| spawn(run_blocking(move || number))).collect::<Vec<_>>();
+        let mut sum = 0;
+        for one in many {
+            sum += one.await;
+        }
+        assert_eq!(sum, 499 * 500 / 2);
+        (begun, work.await)
+    })
+    .unwrap();
+    assert!(begun && ended);
+}
+
+#[test]
+fn tasks_that_are_left_let_go_of_what_they_hold() {
+    let held = Rc::new(());
+    let watched = Rc::clone(&held);
+    run(async {
+        let (ours, theirs) = UnixStream::pair().unwrap();
+        let (timer, reader, chain) = (held.clone(), held.clone(), held.clone());
+        spawn(async move {
+            let _held = timer;
+            sleep(Duration::from_secs(3_600)).await;
+        })
+        .detach();
+        let reading = spawn(async move {
+            let _held = (reader, theirs);
+            let ours = Pollable::new(ours).unwrap();
+            ours.readable().await.unwrap();
+        });
+        spawn(async move {
+            let _held = chain;
+            reading.await;
+        })
+        .detach();
+        sleep(SHORT).await;
+    })
+    .unwrap();
+    drop(held);
+    assert_eq!(Rc::strong_count(&watched), 1);
+}

@@ -1,0 +1,658 @@
+//! All settings of a node, with their types and checks. An invalid value stops the start with a
+//! message.
+
+use crate::settings::source::{Layers, Origin, Refusal};
+use keys::{Key, Shape};
+use nacre_node::hooks::Plugins;
+use nacre_runtime::engine::Kind;
+use nacre_shards::health::policy::Network;
+use nacre_storage::at_rest::Kms;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+mod auth;
+mod backup;
+pub mod certificates;
+mod cluster;
+mod consistency;
+mod database;
+#[cfg(feature = "dns")]
+mod dns;
+mod ext_authz;
+mod ignored;
+pub mod image;
+pub mod keys;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
+mod ldap;
+mod memory;
+mod oidc;
+mod placeholder;
+mod plugins;
+pub mod source;
+pub mod text;
+mod tls;
+mod unsupported;
+mod xds;
+
+pub use auth::{AuthSettings, key_of_file};
+pub use cluster::{AddressServer, ClusterSettings, read_secret};
+pub use consistency::ConsistencySettings;
+pub use database::DatabaseSettings;
+pub use memory::MemorySettings;
+pub use tls::TlsSettings;
+pub use xds::XdsSettings;
+
+/// Difference between the HTTP port and the gRPC port. Clients compute it themselves (`http-api.md`
+/// 1.1).
+pub const GRPC_PORT_OFFSET: u16 = 1_000;
+
+/// Largest number of cores. The queues between cores grow with its square: 128 cores need 128 MiB.
+pub const CORES_MAX: usize = 128;
+
+/// Largest number of addresses. Each one needs a listener on every core.
+pub const ADDRESSES_MAX: usize = 16;
+
+/// The input of [`Settings::read`].
+#[derive(Debug, Default)]
+pub struct Sources {
+    /// Key, value and flag as typed.
+    pub flags: Vec<(String, String, String)>,
+    /// Names and values of the environment variables.
+    pub environment: Vec<(String, String)>,
+    /// The path of the properties file, and its contents.
+    pub file: Option<(PathBuf, Vec<u8>)>,
+    /// `cluster.conf` files at the places where Nacos reads them; or what the address server says.
+    pub member_files: Vec<(PathBuf, String)>,
+    /// CPUs this process may run on.
+    pub cpus: Vec<u16>,
+}
+
+/// The settings of a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Settings {
+    /// Addresses of the HTTP port.
+    pub http: Vec<SocketAddr>,
+    /// Addresses of the gRPC port.
+    pub grpc: Vec<SocketAddr>,
+    /// Prefix of HTTP paths: empty, or with a slash at the beginning and none at the end.
+    pub context_path: String,
+    pub data: PathBuf,
+    /// The service whose key encrypts the data directory.
+    pub kms: Option<Kms>,
+    /// The properties file that was read.
+    pub file: Option<PathBuf>,
+    /// CPUs in ascending order, one for each core; never empty.
+    pub cores: Vec<u16>,
+    pub engine: EngineSettings,
+    pub log: LogSettings,
+    pub transport: TransportSettings,
+    pub naming: NamingSettings,
+    pub open: OpenSettings,
+    /// The console's own port; `None` if it has none.
+    pub console: Option<ConsoleSettings>,
+    pub auth: AuthSettings,
+    pub config: ConfigSettings,
+    pub plugins: Plugins,
+    /// The external database, if there is one.
+    pub database: Option<DatabaseSettings>,
+    /// `None` if the node runs alone.
+    pub cluster: Option<ClusterSettings>,
+    pub consistency: ConsistencySettings,
+    pub memory: MemorySettings,
+    /// Where the members are listed, if not in the settings.
+    pub address_server: Option<AddressServer>,
+    /// What it said.
+    pub listed: Option<String>,
+    pub tls: TlsSettings,
+    pub xds: XdsSettings,
+    /// `None`: no DNS.
+    #[cfg(feature = "dns")]
+    pub dns: Option<nacre_dns::Settings>,
+    /// `None`: nothing comes from there.
+    #[cfg(feature = "kubernetes")]
+    pub kubernetes: Option<nacre_kubernetes::Settings>,
+    /// `None`: no scheduled backups.
+    pub backup: Option<nacre_api::local_admin::schedule::BackupSettings>,
+    /// How long a stop waits for clients to disconnect.
+    pub drain_ms: u32,
+    /// Warnings for the log.
+    pub warnings: Vec<String>,
+}
+
+/// The engine that serves the sockets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EngineSettings {
+    /// The configured engine; `None` is "auto".
+    pub wanted: Option<Kind>,
+    /// The engine in use. Decided when the machine is checked.
+    pub kind: Kind,
+    /// Why it is not io_uring, if the setting is "auto".
+    pub why: Option<String>,
+}
+
+/// What is logged, and in which format.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct LogSettings {
+    /// `tracing_subscriber::EnvFilter` directives; `None` is the default: warnings and the line at
+    /// the start.
+    pub filter: Option<String>,
+    pub json: bool,
+}
+
+/// The gRPC port and its connections.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TransportSettings {
+    pub message_bytes_max: usize,
+    pub keep_alive_time_ms: u32,
+    pub keep_alive_timeout_ms: u32,
+    pub permit_keep_alive_ms: u32,
+    pub reflection: bool,
+    /// Limit for the whole node.
+    pub connections_max: u32,
+    /// After this time without traffic the server checks whether the client is alive.
+    pub idle_ms: u32,
+}
+
+/// The HTTP API.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OpenSettings {
+    /// Nacos' compatibility switches for the APIs of older versions.
+    pub client: bool,
+    pub admin: bool,
+    pub console: bool,
+    /// Whether Prometheus may discover instances.
+    pub discovery: bool,
+    /// Whether the console's pages are shown.
+    pub pages: bool,
+    /// Names that browsers may use beside `localhost`.
+    pub hosts: Vec<String>,
+    /// Proxies whose forwarded addresses are trusted.
+    pub trusted_proxies: Vec<IpAddr>,
+    /// Limit for each core.
+    pub connections_max: u32,
+}
+
+/// The console's own port, on the hosts of the HTTP port.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConsoleSettings {
+    pub addresses: Vec<SocketAddr>,
+    /// The port was configured. If it is in use, the start fails; a default port is left out
+    /// instead.
+    pub is_asked: bool,
+    /// As [`Settings::context_path`].
+    pub context_path: String,
+}
+
+/// Settings of the naming module.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamingSettings {
+    pub param_check: bool,
+    pub metadata_chars_max: u32,
+    /// `Some` only if configured. Then the first push is delayed too, as in Nacos.
+    pub push_delay_ms: Option<u32>,
+    pub push_timeout_ms: u32,
+    pub push_retry_ms: u32,
+    pub empty_interval_ms: u32,
+    pub empty_expired_ms: u32,
+    pub metadata_interval_ms: u32,
+    pub metadata_expired_ms: u32,
+    pub fuzzy_patterns_max: u32,
+    pub fuzzy_matches_max: u32,
+    pub expire_instance: bool,
+    pub client_expired_ms: u32,
+    /// The share of a service that a member may take with it at once.
+    pub sudden_loss_percent: u32,
+    pub redirect_grace_ms: u32,
+    /// Loopback addresses that health checks may connect to although the server does not listen on
+    /// one.
+    pub probe_targets: Vec<Network>,
+}
+
+/// Settings of the config module and its store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConfigSettings {
+    pub content_chars_max: usize,
+    /// Largest number of configs in the cluster and in a namespace, and largest size of a content
+    /// in bytes; `None`: not enforced.
+    pub quotas: Option<[u32; 3]>,
+    pub grays_max: u32,
+    pub retention_days: u32,
+    pub history_entries_max: u32,
+    pub history_bytes_max: u64,
+    pub push_tries_max: u8,
+    pub push_timeout_ms: u32,
+    pub fuzzy_batch: usize,
+    pub fuzzy_patterns_max: usize,
+    pub fuzzy_matches_max: usize,
+    /// With less free space than this, writes are refused.
+    pub reserve_bytes: u64,
+}
+
+impl Settings {
+    /// Addresses that speak gRPC.
+    pub fn grpc_ports(&self) -> Vec<SocketAddr> {
+        self.grpc.iter().chain(&self.xds.addresses).copied().collect()
+    }
+
+    /// Addresses of the DNS port.
+    pub fn dns_addresses(&self) -> &[SocketAddr] {
+        #[cfg(feature = "dns")]
+        if let Some(dns) = &self.dns {
+            return &dns.listen;
+        }
+        &[]
+    }
+
+    /// Reads and checks all settings. Reports all errors together, so that an operator can fix them
+    /// at once.
+    ///
+    /// # Errors
+    /// All invalid values.
+    pub fn read(sources: &Sources) -> Result<Settings, Vec<Refusal>> {
+        let mut layers = Layers::default();
+        if let Some((path, bytes)) = &sources.file {
+            unsupported::other_formats(path)?;
+            layers.add_file(path, bytes).map_err(|why| vec![bad_file(path, &why)])?;
+        }
+        layers.add_environment(&sources.environment);
+        for (name, value, text) in &sources.flags {
+            layers.add_flag(name, value, text);
+        }
+        let mut reader = Reader { layers: &layers, refusals: Vec::new() };
+        let mut settings = reader.settings(sources);
+        settings.auth = auth::read(&mut reader, &settings);
+        settings.address_server = cluster::address_server(&mut reader, &settings);
+        settings.cluster = cluster::read(&mut reader, sources, &settings);
+        settings.database = database::read(&mut reader);
+        consistency::check_database(&mut reader, &settings);
+        settings.tls = tls::read(&mut reader);
+        settings.xds = xds::read(&mut reader, &settings);
+        #[cfg(feature = "dns")]
+        {
+            settings.dns = dns::read(&mut reader, &settings);
+        }
+        #[cfg(feature = "kubernetes")]
+        {
+            settings.kubernetes = kubernetes::read(&mut reader, sources, &settings);
+        }
+        settings.plugins = plugins::read(&mut reader, &settings.data);
+        unsupported::what_is_not_built(&mut reader);
+        unsupported::unknown_keys_of_logins(&mut reader);
+        settings.warnings = ignored::what_has_no_effect(&mut reader, sources, &settings);
+        settings.warnings.extend(auth::warning(&settings));
+        settings.warnings.extend(oidc::warnings(&settings));
+        settings.warnings.extend(database::warnings(&mut reader, settings.database.as_ref()));
+        if reader.refusals.is_empty() { Ok(settings) } else { Err(reader.refusals) }
+    }
+
+    /// The data directory. It must be known before the properties file, which may be in it, is
+    /// read.
+    ///
+    /// # Errors
+    /// A placeholder in the value cannot be resolved.
+    pub fn data_directory(sources: &Sources) -> Result<PathBuf, Vec<Refusal>> {
+        let mut layers = Layers::default();
+        layers.add_environment(&sources.environment);
+        for (name, value, text) in &sources.flags {
+            layers.add_flag(name, value, text);
+        }
+        let value = layers.value(&keys::DATA).map_err(|refusal| vec![refusal])?;
+        Ok(value.map_or(keys::DATA.default.to_owned(), |(value, _)| value).into())
+    }
+}
+
+/// The error for a file with an invalid format.
+pub fn bad_file(path: &Path, why: &str) -> Refusal {
+    Refusal {
+        key: "--config".to_owned(),
+        value: path.display().to_string(),
+        origin: Origin::File { path: path.to_owned(), line: 0 },
+        why: why.to_owned(),
+    }
+}
+
+/// Reads typed values and collects the errors.
+struct Reader<'a> {
+    layers: &'a Layers,
+    refusals: Vec<Refusal>,
+}
+
+impl Reader<'_> {
+    fn engine(&mut self) -> EngineSettings {
+        let text = self.text(&keys::ENGINE).0;
+        let named = |kind: &Kind| kind.name().eq_ignore_ascii_case(&text);
+        let wanted = [Kind::IoUring, Kind::Epoll].into_iter().find(named);
+        EngineSettings { wanted, kind: wanted.unwrap_or(Kind::IoUring), why: None }
+    }
+
+    /// The socket of a key service.
+    fn kms(&mut self) -> Option<Kms> {
+        let (text, origin) = self.text(&keys::DATA_KMS);
+        let path = text.strip_prefix("unix:").map(|path| path.strip_prefix("//").unwrap_or(path));
+        match path.filter(|path| path.starts_with('/')) {
+            Some(path) => Some(Kms::new(path.into())),
+            None if text.is_empty() => None,
+            None => {
+                let why = format!("allowed: {}", keys::DATA_KMS.shape.allowed());
+                self.refuse(&keys::DATA_KMS, &text, origin, why);
+                None
+            }
+        }
+    }
+
+    fn settings(&mut self, sources: &Sources) -> Settings {
+        let port = self.whole(&keys::PORT) as u16;
+        let http = self.addresses(&keys::ADDRESS, port).unwrap_or_default();
+        let grpc_port = port.saturating_add(GRPC_PORT_OFFSET);
+        let own = self.addresses(&keys::GRPC_ADDRESS, grpc_port);
+        let as_http = || http.iter().map(|at| SocketAddr::new(at.ip(), grpc_port)).collect();
+        Settings {
+            grpc: own.unwrap_or_else(as_http),
+            console: self.console(&http, [port, grpc_port]),
+            http,
+            context_path: self.context_path(&keys::CONTEXT_PATH),
+            data: self.text(&keys::DATA).0.into(),
+            kms: self.kms(),
+            file: sources.file.as_ref().map(|(path, _)| path.clone()),
+            cores: self.cores(&sources.cpus),
+            engine: self.engine(),
+            log: LogSettings {
+                filter: self.log_filter(),
+                json: self.text(&keys::LOG_FORMAT).0.eq_ignore_ascii_case("json"),
+            },
+            transport: self.transport(),
+            naming: self.naming(),
+            open: self.open(),
+            auth: AuthSettings::default(),
+            config: self.config(),
+            plugins: Plugins::default(),
+            database: None,
+            cluster: None,
+            consistency: consistency::read(self),
+            memory: memory::read(self),
+            address_server: None,
+            listed: None,
+            tls: TlsSettings::default(),
+            xds: XdsSettings::default(),
+            #[cfg(feature = "dns")]
+            dns: None,
+            #[cfg(feature = "kubernetes")]
+            kubernetes: None,
+            backup: backup::read(self),
+            drain_ms: self.whole(&keys::DRAIN) as u32,
+            warnings: Vec::new(),
+        }
+    }
+
+    fn transport(&mut self) -> TransportSettings {
+        TransportSettings {
+            message_bytes_max: self.whole(&keys::MESSAGE_BYTES) as usize,
+            keep_alive_time_ms: self.whole(&keys::KEEP_ALIVE_TIME) as u32,
+            keep_alive_timeout_ms: self.whole(&keys::KEEP_ALIVE_TIMEOUT) as u32,
+            permit_keep_alive_ms: self.whole(&keys::PERMIT_KEEP_ALIVE) as u32,
+            reflection: self.flag(&keys::REFLECTION),
+            connections_max: self.whole(&keys::CONNECTIONS) as u32,
+            idle_ms: self.whole(&keys::IDLE) as u32,
+        }
+    }
+
+    fn naming(&mut self) -> NamingSettings {
+        let delay_is_set = self.given(&keys::PUSH_DELAY).is_some();
+        NamingSettings {
+            param_check: self.flag(&keys::PARAM_CHECK),
+            metadata_chars_max: self.whole(&keys::METADATA_LENGTH) as u32,
+            push_delay_ms: delay_is_set.then(|| self.whole(&keys::PUSH_DELAY) as u32),
+            push_timeout_ms: self.whole(&keys::PUSH_TIMEOUT) as u32,
+            push_retry_ms: self.whole(&keys::PUSH_RETRY) as u32,
+            empty_interval_ms: self.whole(&keys::EMPTY_INTERVAL) as u32,
+            empty_expired_ms: self.whole(&keys::EMPTY_EXPIRED) as u32,
+            metadata_interval_ms: self.whole(&keys::METADATA_INTERVAL) as u32,
+            metadata_expired_ms: self.whole(&keys::METADATA_EXPIRED) as u32,
+            fuzzy_patterns_max: self.whole(&keys::FUZZY_PATTERNS) as u32,
+            fuzzy_matches_max: self.whole(&keys::FUZZY_MATCHES) as u32,
+            expire_instance: self.flag(&keys::EXPIRE_INSTANCE),
+            client_expired_ms: self.whole(&keys::CLIENT_EXPIRED) as u32,
+            sudden_loss_percent: self.percent(&keys::SUDDEN_LOSS),
+            redirect_grace_ms: self.whole(&keys::REDIRECT_GRACE) as u32,
+            probe_targets: self.probe_targets(),
+        }
+    }
+
+    fn open(&mut self) -> OpenSettings {
+        OpenSettings {
+            client: self.flag(&keys::OPEN_CLIENT),
+            admin: self.flag(&keys::OPEN_ADMIN),
+            console: self.flag(&keys::OPEN_CONSOLE),
+            discovery: self.flag(&keys::DISCOVERY),
+            pages: self.flag(&keys::CONSOLE_PAGES),
+            hosts: self.hosts(),
+            trusted_proxies: self.proxies(),
+            connections_max: self.whole(&keys::HTTP_CONNECTIONS) as u32,
+        }
+    }
+
+    fn hosts(&mut self) -> Vec<String> {
+        let (value, _) = self.text(&keys::HTTP_HOSTS);
+        let names = value.split(',').map(|name| name.trim().to_ascii_lowercase());
+        names.filter(|name| !name.is_empty()).collect()
+    }
+
+    fn proxies(&mut self) -> Vec<IpAddr> {
+        let (value, origin) = self.text(&keys::TRUSTED_PROXIES);
+        let parts = value.split(',').map(str::trim).filter(|part| !part.is_empty());
+        match parts.map(|part| part.parse().map(|ip: IpAddr| ip.to_canonical())).collect() {
+            Ok(proxies) => proxies,
+            Err(error) => {
+                let error: std::net::AddrParseError = error;
+                let why = format!("{error}; allowed: {}", keys::TRUSTED_PROXIES.shape.allowed());
+                self.refuse(&keys::TRUSTED_PROXIES, &value, origin, why);
+                Vec::new()
+            }
+        }
+    }
+
+    fn probe_targets(&mut self) -> Vec<Network> {
+        let (value, origin) = self.text(&keys::PROBE_TARGETS);
+        let parts = value.split(',').map(str::trim).filter(|part| !part.is_empty());
+        match parts.map(|part| Network::parse(part).ok_or(part)).collect() {
+            Ok(targets) => targets,
+            Err(part) => {
+                let allowed = keys::PROBE_TARGETS.shape.allowed();
+                let why = format!("'{part}' is not a network; allowed: {allowed}");
+                self.refuse(&keys::PROBE_TARGETS, &value, origin, why);
+                Vec::new()
+            }
+        }
+    }
+
+    fn config(&mut self) -> ConfigSettings {
+        let quotas = [&keys::CLUSTER_QUOTA, &keys::NAMESPACE_QUOTA, &keys::CONTENT_QUOTA];
+        let quotas = quotas.map(|key| self.whole(key) as u32);
+        ConfigSettings {
+            content_chars_max: self.whole(&keys::CONTENT) as usize,
+            quotas: self.flag(&keys::CAPACITY_CHECK).then_some(quotas),
+            grays_max: self.whole(&keys::GRAYS) as u32,
+            retention_days: self.whole(&keys::RETENTION) as u32,
+            history_entries_max: self.whole(&keys::HISTORY_ENTRIES) as u32,
+            history_bytes_max: self.whole(&keys::HISTORY_BYTES),
+            push_tries_max: self.whole(&keys::CONFIG_PUSH_TRIES) as u8,
+            push_timeout_ms: self.whole(&keys::CONFIG_PUSH_TIMEOUT) as u32,
+            fuzzy_batch: self.whole(&keys::CONFIG_BATCH) as usize,
+            fuzzy_patterns_max: self.whole(&keys::CONFIG_PATTERNS) as usize,
+            fuzzy_matches_max: self.whole(&keys::CONFIG_MATCHES) as usize,
+            reserve_bytes: self.whole(&keys::STORE_RESERVE),
+        }
+    }
+
+    /// The configured value of a key, if it is valid. An invalid value is refused here, and only
+    /// once.
+    fn given(&mut self, key: &Key) -> Option<(String, Origin)> {
+        match self.layers.value(key) {
+            Ok(Some((value, origin))) if key.shape.fits(&value) => Some((value, origin)),
+            Ok(Some((value, origin))) => {
+                let why = format!("allowed: {}", key.shape.allowed());
+                self.refuse(key, &value, origin, why);
+                None
+            }
+            Ok(None) => None,
+            Err(refusal) => {
+                self.push(refusal);
+                None
+            }
+        }
+    }
+
+    fn text(&mut self, key: &Key) -> (String, Origin) {
+        self.given(key).unwrap_or_else(|| (key.default.to_owned(), Origin::Default))
+    }
+
+    fn whole(&mut self, key: &Key) -> u64 {
+        // An empty default stands for "not set". Such a key is only read if it is set.
+        self.text(key).0.parse().unwrap_or_default()
+    }
+
+    fn percent(&mut self, key: &Key) -> u32 {
+        (self.text(key).0.parse::<f32>().unwrap_or_default() * 100.0).round() as u32
+    }
+
+    fn flag(&mut self, key: &Key) -> bool {
+        keys::flag(&self.text(key).0).unwrap_or_default()
+    }
+
+    fn refuse(&mut self, key: &Key, value: &str, origin: Origin, why: String) {
+        self.push(Refusal { key: key.name.to_owned(), value: value.to_owned(), origin, why });
+    }
+
+    fn push(&mut self, refusal: Refusal) {
+        if !self.refusals.contains(&refusal) {
+            self.refusals.push(refusal);
+        }
+    }
+
+    /// `None` if neither a value nor a default is set.
+    fn addresses(&mut self, key: &Key, port: u16) -> Option<Vec<SocketAddr>> {
+        let (value, origin) = self.text(key);
+        if value.is_empty() {
+            return None;
+        }
+        let mut found = Vec::new();
+        for part in value.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+            let before = found.len();
+            for ip in resolve(part) {
+                let address = SocketAddr::new(ip, port);
+                if !found.contains(&address) {
+                    found.push(address);
+                }
+            }
+            if found.len() == before && resolve(part).is_empty() {
+                let why = format!("{part} is neither an IP address nor a resolvable host name");
+                self.refuse(key, &value, origin.clone(), why);
+            }
+        }
+        if found.len() > ADDRESSES_MAX {
+            let why = format!("{} addresses; allowed: at most {ADDRESSES_MAX}", found.len());
+            self.refuse(key, &value, origin, why);
+        }
+        Some(found)
+    }
+
+    /// The console's port is opened on the hosts of the HTTP port. If both ports are the same, no
+    /// listener is needed, because the HTTP port serves these paths too.
+    fn console(&mut self, http: &[SocketAddr], others: [u16; 2]) -> Option<ConsoleSettings> {
+        let given = self.given(&keys::CONSOLE_PORT);
+        let context_path = self.context_path(&keys::CONSOLE_PATH);
+        let deployment = self.text(&keys::DEPLOYMENT).0;
+        let port = self.whole(&keys::CONSOLE_PORT) as u16;
+        if let Some((value, origin)) = &given
+            && port == others[1]
+        {
+            let why = "conflicts with the gRPC port; allowed: any other port".to_owned();
+            self.refuse(&keys::CONSOLE_PORT, value, origin.clone(), why);
+        }
+        if others.contains(&port) || deployment.eq_ignore_ascii_case("server") {
+            return None;
+        }
+        let addresses = http.iter().map(|at| SocketAddr::new(at.ip(), port)).collect();
+        Some(ConsoleSettings { addresses, is_asked: given.is_some(), context_path })
+    }
+
+    fn context_path(&mut self, key: &Key) -> String {
+        let (value, origin) = self.text(key);
+        let path = value.trim_matches('/');
+        let fine = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
+        if !path.bytes().all(fine) || path.split('/').any(|part| part == "..") {
+            let why = "allowed: letters, digits, '-', '.', '_', '~' and '/'".to_owned();
+            self.refuse(key, &value, origin, why);
+            return String::new();
+        }
+        if path.is_empty() { String::new() } else { format!("/{path}") }
+    }
+
+    fn cores(&mut self, cpus: &[u16]) -> Vec<u16> {
+        let Some((value, origin)) = self.given(&keys::CORES) else {
+            return cpus.iter().copied().take(CORES_MAX).collect();
+        };
+        match cpu_list(&value) {
+            Some(list) if list.iter().all(|cpu| cpus.contains(cpu)) => list,
+            Some(_) => {
+                let why = format!("this process may run on CPUs {}", shown(cpus));
+                self.refuse(&keys::CORES, &value, origin, why);
+                Vec::new()
+            }
+            None => {
+                let Shape::Text(allowed) = keys::CORES.shape else { return Vec::new() };
+                let why = format!("allowed: {allowed}, at most {CORES_MAX}, each once");
+                self.refuse(&keys::CORES, &value, origin, why);
+                Vec::new()
+            }
+        }
+    }
+
+    fn log_filter(&mut self) -> Option<String> {
+        let (value, origin) = self.given(&keys::LOG)?;
+        if let Err(error) = tracing_subscriber::EnvFilter::builder().parse(&value) {
+            let why = format!("{error}; allowed: levels such as info or warn,nacre=debug");
+            self.refuse(&keys::LOG, &value, origin, why);
+        }
+        Some(value)
+    }
+}
+
+/// Parses an IP address, or resolves a host name with the system's resolver. Only used at the
+/// start.
+pub(super) fn resolve(name: &str) -> Vec<IpAddr> {
+    let bare = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(name);
+    if let Ok(ip) = bare.parse() {
+        return vec![ip];
+    }
+    let found = nacre_runtime::executor::resolve_blocking(name, 0).unwrap_or_default();
+    found.iter().map(SocketAddr::ip).collect()
+}
+
+/// Parses `0,1`, `0-3` or `0,2-3`: ascending, without duplicates, at most [`CORES_MAX`].
+fn cpu_list(text: &str) -> Option<Vec<u16>> {
+    let mut list: Vec<u16> = Vec::new();
+    for part in text.split(',') {
+        let (first, last) = part.split_once('-').unwrap_or((part, part));
+        let (first, last): (u16, u16) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
+        if last < first || usize::from(last - first) >= CORES_MAX {
+            return None;
+        }
+        list.extend(first..=last);
+        if list.len() > CORES_MAX {
+            return None;
+        }
+    }
+    list.sort_unstable();
+    let count = list.len();
+    list.dedup();
+    (list.len() == count).then_some(list)
+}
+
+fn shown(cpus: &[u16]) -> String {
+    cpus.iter().map(u16::to_string).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,262 @@
+//! Reads and checks the settings of authentication (`auth.md` 1).
+
+use super::{Reader, Settings, ldap, oidc};
+use crate::settings::keys::{self, Key};
+use crate::settings::source::{Layers, NOT_SHOWN, Origin};
+use crate::settings::text;
+use crate::settings::text::read_bounded;
+use nacre_auth::Policy;
+use nacre_auth::baselines::UnboundTokens;
+use nacre_auth::ext_authz;
+use nacre_auth::keys::Keys;
+use nacre_auth::ldap::LdapConfig;
+use nacre_auth::oidc::{Oidc, Rules};
+use nacre_auth::tls::Trust;
+use nacre_auth::token::{self, Signer};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Who must log in, and how tokens are signed.
+#[derive(Debug, Clone, Default)]
+pub struct AuthSettings {
+    pub clients: bool,
+    pub admin: bool,
+    pub console: bool,
+    /// Lifetime of a token in seconds.
+    pub token_ttl_s: u64,
+    /// Whether repeated logins of a user return the same token for a while.
+    pub token_cache: bool,
+    pub unbound_tokens: UnboundTokens,
+    /// The LDAP directory with further users.
+    pub directory: Option<LdapConfig>,
+    /// The identity provider that knows the users.
+    pub oidc: Option<Rules>,
+    /// The policy service that must agree as well.
+    pub ext_authz: Option<Arc<ext_authz::Rules>>,
+    pub signer: Option<Signer>,
+    /// The signing key is read from the properties file, because no source with a higher precedence
+    /// sets it.
+    pub key_in_file: bool,
+}
+
+impl PartialEq for AuthSettings {
+    /// Does not compare the keys, which are secret.
+    fn eq(&self, other: &Self) -> bool {
+        let of = |settings: &Self| {
+            let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *settings;
+            let keys = (settings.signer.is_some(), settings.key_in_file);
+            (clients, admin, console, token_ttl_s, token_cache, keys)
+        };
+        of(self) == of(other)
+            && self.unbound_tokens == other.unbound_tokens
+            && self.directory == other.directory
+            && self.oidc == other.oidc
+            && self.ext_authz == other.ext_authz
+    }
+}
+
+impl Eq for AuthSettings {}
+
+impl AuthSettings {
+    /// Whether anybody has to log in.
+    pub fn is_on(&self) -> bool {
+        self.clients || self.admin || self.console
+    }
+
+    /// The policy for the cores. `kept` is this node's copy of the replicated key.
+    pub fn policy(&self, kept: Option<Vec<u8>>) -> Policy {
+        let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
+        let keys = Arc::new(Keys::new(self.signer.clone(), kept));
+        let directory = self.directory.clone();
+        let oidc = self.oidc.clone().map(|rules| Arc::new(Oidc::new(rules)));
+        Policy {
+            clients,
+            admin,
+            console,
+            token_ttl_s,
+            token_cache,
+            unbound_tokens: self.unbound_tokens,
+            directory,
+            oidc,
+            ext_authz: self.ext_authz.clone(),
+            keys,
+            known_passwords: Arc::default(),
+        }
+    }
+}
+
+/// The first address that other machines can reach.
+fn beyond(settings: &Settings) -> Option<&SocketAddr> {
+    let beyond = |address: &&SocketAddr| !address.ip().to_canonical().is_loopback();
+    settings.http.iter().chain(&settings.grpc).find(beyond)
+}
+
+impl Settings {
+    /// Whether other machines can reach a port for clients.
+    pub fn is_reachable(&self) -> bool {
+        beyond(self).is_some()
+    }
+}
+
+/// Reads the settings. An invalid signing key stops the start, even if authentication is off. The
+/// exception is a key that came with Nacos ([`ignored_key`]).
+pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings {
+    let clients = switch(reader, &keys::AUTH).unwrap_or(beyond(settings).is_some());
+    let kind = kind(reader);
+    let admin = switch(reader, &keys::AUTH_ADMIN).unwrap_or(clients);
+    let console = switch(reader, &keys::AUTH_CONSOLE).unwrap_or(clients);
+    AuthSettings {
+        clients,
+        admin,
+        console,
+        token_ttl_s: reader.whole(&keys::TOKEN_TTL),
+        token_cache: reader.flag(&keys::TOKEN_CACHE),
+        unbound_tokens: match reader.text(&keys::UNBOUND_TOKENS).0.to_ascii_lowercase().as_str() {
+            "accept" => UnboundTokens::Accept,
+            "reject" => UnboundTokens::Reject,
+            _ => UnboundTokens::UntilReset,
+        },
+        directory: (kind == Kind::Ldap).then(|| ldap::read(reader)),
+        oidc: if kind == Kind::Oidc { oidc::read(reader) } else { None },
+        ext_authz: super::ext_authz::read(reader).map(Arc::new),
+        signer: signer(reader, clients || admin || console),
+        key_in_file: is_of_file(reader),
+    }
+}
+
+/// An empty value means "not set".
+fn switch(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
+    reader.given(key).and_then(|(value, _)| keys::flag(&value))
+}
+
+/// Who knows users besides this server.
+#[derive(PartialEq, Eq)]
+enum Kind {
+    Nobody,
+    Ldap,
+    Oidc,
+}
+
+fn kind(reader: &mut Reader<'_>) -> Kind {
+    let (name, origin) = reader.text(&keys::AUTH_TYPE);
+    match name.to_ascii_lowercase().as_str() {
+        "" | "nacos" => Kind::Nobody,
+        "ldap" => Kind::Ldap,
+        "oidc" => Kind::Oidc,
+        _ => {
+            let why = "users of other systems are not built yet; allowed: nacos, ldap, oidc, or \
+                       nothing";
+            reader.refuse(&keys::AUTH_TYPE, &name, origin, why.to_owned());
+            Kind::Nobody
+        }
+    }
+}
+
+/// The certificate authorities for a server over TLS: those in the file that `key` names, or the
+/// machine's. If there are none, the start fails.
+pub(super) fn trust(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
+    authorities(reader, key, Trust::of_machine, Trust::of_file)
+}
+
+/// Like [`trust`], for whatever holds such authorities.
+pub(super) fn authorities<T>(
+    reader: &mut Reader<'_>,
+    key: &Key,
+    of_machine: impl FnOnce() -> Result<T, String>,
+    of_file: impl FnOnce(&[u8]) -> Result<T, String>,
+) -> Option<T> {
+    let (file, origin) = reader.text(key);
+    let trust = match file.as_str() {
+        "" => of_machine(),
+        path => match read_bounded(Path::new(path)) {
+            Ok(bytes) => {
+                let text = text::decode(&bytes).map(|text| text.text.into_bytes());
+                of_file(&text.unwrap_or(bytes))
+            }
+            Err(error) => Err(error.to_string()),
+        },
+    };
+    match trust {
+        Ok(trust) => Some(trust),
+        Err(why) => {
+            let why = format!("{why}; allowed: a PEM file of authorities' certificates");
+            reader.refuse(key, &file, origin, why);
+            None
+        }
+    }
+}
+
+/// Whether a value in the file would be used.
+fn is_of_file(reader: &mut Reader<'_>) -> bool {
+    let origin = reader.given(&keys::TOKEN_KEY).map(|(_, origin)| origin);
+    !matches!(origin, Some(Origin::Environment { .. } | Origin::Flag { .. }))
+}
+
+/// Reads only the signing key, from a properties file that was changed while the node runs. `is_on`
+/// says whether anybody has to log in.
+///
+/// # Errors
+/// The key is invalid, or the file cannot be read.
+pub fn key_of_file(
+    path: &Path,
+    environment: Vec<(String, String)>,
+    is_on: bool,
+) -> Result<Option<Signer>, String> {
+    let bytes = read_bounded(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let mut layers = Layers::default();
+    layers.add_file(path, &bytes).map_err(|why| format!("{}: {why}", path.display()))?;
+    layers.add_environment(&environment);
+    let mut reader = Reader { layers: &layers, refusals: Vec::new() };
+    let signer = signer(&mut reader, is_on);
+    match reader.refusals.first() {
+        Some(refusal) => Err(refusal.to_string()),
+        None => Ok(signer),
+    }
+}
+
+fn signer(reader: &mut Reader<'_>, is_on: bool) -> Option<Signer> {
+    let (value, origin) = reader.given(&keys::TOKEN_KEY)?;
+    if value.trim().is_empty() || (!is_on && came_with_nacos(&value, &origin)) {
+        return None;
+    }
+    match token::key_of_setting(&value) {
+        Ok(key) => Signer::new(&key),
+        Err(why) => {
+            let why = format!(
+                "{why}; allowed: Base64 of at least 32 random bytes, as openssl rand -base64 48 \
+                 writes them, or nothing: then a key is made at the first start"
+            );
+            // The value is a secret or was meant to be one.
+            reader.refuse(&keys::TOKEN_KEY, NOT_SHOWN, origin, why);
+            None
+        }
+    }
+}
+
+/// Whether a signing key is one that the properties files and images of Nacos up to 2.2.0 came
+/// with, so that people have it without knowing. On the command line somebody chose it.
+fn came_with_nacos(value: &str, origin: &Origin) -> bool {
+    !matches!(origin, Origin::Flag { .. }) && token::is_published(value)
+}
+
+/// The warning that such a key is not used, because nobody has to log in.
+pub(super) fn ignored_key(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
+    let (value, origin) = reader.given(&keys::TOKEN_KEY)?;
+    (!settings.auth.is_on() && came_with_nacos(&value, &origin)).then(|| {
+        format!(
+            "{}: not used, for the key in {origin} was published; replace or remove it before \
+             logins are switched on",
+            keys::TOKEN_KEY.name
+        )
+    })
+}
+
+/// The warning that authentication is off while other machines can reach the server.
+pub(super) fn warning(settings: &Settings) -> Option<String> {
+    let address = beyond(settings).filter(|_| !settings.auth.clients)?;
+    Some(format!(
+        "nacos.core.auth.enabled=false: whoever reaches {} may read and change everything",
+        address.ip()
+    ))
+}

@@ -1,0 +1,14 @@
+//! Settings of scheduled backups.
+
+use super::Reader;
+use crate::settings::keys;
+use nacre_api::local_admin::schedule::BackupSettings;
+use std::time::Duration;
+
+/// `None` without a directory.
+pub(super) fn read(reader: &mut Reader<'_>) -> Option<BackupSettings> {
+    let directory = reader.text(&keys::BACKUP_DIRECTORY).0;
+    let interval = Duration::from_secs(reader.whole(&keys::BACKUP_INTERVAL));
+    let keep = reader.whole(&keys::BACKUP_KEEP) as usize;
+    (!directory.is_empty()).then(|| BackupSettings { directory: directory.into(), interval, keep })
+}

@@ -1,0 +1,275 @@
+//! Settings of a cluster: its members, which of them this node is, and the secret they share.
+
+use super::{Reader, Settings, Sources, resolve};
+use crate::settings::keys;
+use crate::settings::source::{NOT_SHOWN, Origin, Refusal};
+use crate::settings::text::read_bounded;
+use crate::settings::text::{self, is_unseen};
+use nacre_node::cluster::Secret;
+use nacre_node::cluster::bootstrap::Policy;
+use nacre_node::cluster::limits::{MEMBERS_MAX, PORT_OFFSET};
+use nacre_storage::raft::timing::Timing;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The port of a member whose address has none.
+const MEMBER_PORT: u16 = 8_848;
+
+/// The settings of a node that has others beside it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterSettings {
+    /// This node's address, as it is in the list.
+    pub address: String,
+    /// Host and HTTP port of all members, sorted.
+    pub members: Vec<String>,
+    /// Addresses of the port for other nodes.
+    pub listen: Vec<SocketAddr>,
+    pub secret: Secret,
+    /// Its file, if it is in one; read again while the node runs.
+    pub secret_file: Option<PathBuf>,
+    /// How long the instances of an unreachable member are retained.
+    pub unreachable_retention_ms: u64,
+    /// Send clients to nodes that have fewer.
+    pub balances: bool,
+    pub bootstrap: Policy,
+    pub timing: Timing,
+}
+
+/// A server that lists the members.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AddressServer {
+    pub host: String,
+    pub port: u16,
+    pub path: String,
+    pub tries: u32,
+}
+
+impl AddressServer {
+    pub fn url(&self) -> String {
+        let Self { host, port, path, .. } = self;
+        format!("http://{host}:{port}{path}")
+    }
+}
+
+/// The address server, if one is to be asked.
+pub(super) fn address_server(
+    reader: &mut Reader<'_>,
+    settings: &Settings,
+) -> Option<AddressServer> {
+    let (kind, _) = reader.text(&keys::LOOKUP);
+    if reader.flag(&keys::STANDALONE) || !kind.eq_ignore_ascii_case("address-server") {
+        return None;
+    }
+    let path = match reader.text(&keys::ADDRESS_SERVER_PATH).0 {
+        path if path.is_empty() => format!("{}/serverlist", settings.context_path),
+        path if path.starts_with('/') => path,
+        path => format!("/{path}"),
+    };
+    Some(AddressServer {
+        host: reader.text(&keys::ADDRESS_SERVER).0,
+        port: reader.whole(&keys::ADDRESS_SERVER_PORT) as u16,
+        path,
+        tries: reader.whole(&keys::ADDRESS_SERVER_TRIES) as u32,
+    })
+}
+
+/// Reads the settings. `None` if the node runs alone.
+pub(super) fn read(
+    reader: &mut Reader<'_>,
+    sources: &Sources,
+    settings: &Settings,
+) -> Option<ClusterSettings> {
+    // With `nacos.standalone` Nacos ignores all other settings of members.
+    if reader.flag(&keys::STANDALONE) {
+        return None;
+    }
+    let (members, key, origin) = members(reader, sources, settings)?;
+    if members.len() < 2 {
+        return None;
+    }
+    let refuse = |reader: &mut Reader<'_>, why: String| {
+        let value = members.iter().cloned().collect::<Vec<_>>().join(",");
+        reader.push(Refusal { key: key.to_owned(), value, origin: origin.clone(), why });
+    };
+    if members.len() > MEMBERS_MAX {
+        refuse(reader, format!("{} members; allowed: at most {MEMBERS_MAX}", members.len()));
+        return None;
+    }
+    let own = own(reader, &members, settings);
+    let secret = secret(reader);
+    let secret = match secret {
+        Some(Ok(secret)) => secret,
+        Some(Err(())) => return None,
+        None => {
+            let why = "a cluster requires a shared secret: create one with head -c 32 \
+                       /dev/urandom | base64 > FILE, copy it to every node and set \
+                       nacre.cluster.secret.file; allowed without a secret: one member, or \
+                       nacos.standalone=true";
+            refuse(reader, why.to_owned());
+            return None;
+        }
+    };
+    let address = match own {
+        Ok(address) => address,
+        Err(why) => {
+            refuse(reader, why);
+            return None;
+        }
+    };
+    let listen = settings
+        .http
+        .iter()
+        .map(|at| SocketAddr::new(at.ip(), at.port().saturating_add(PORT_OFFSET)));
+    Some(ClusterSettings {
+        address,
+        listen: listen.collect(),
+        members: members.into_iter().collect(),
+        secret,
+        secret_file: secret_file(reader),
+        unreachable_retention_ms: reader.whole(&keys::UNREACHABLE_RETENTION),
+        balances: reader.flag(&keys::BALANCE),
+        bootstrap: match reader.text(&keys::BOOTSTRAP).0.to_ascii_lowercase().as_str() {
+            "all" => Policy::All,
+            "never" => Policy::Never,
+            _ => Policy::Majority,
+        },
+        timing: timing(reader),
+    })
+}
+
+fn timing(reader: &mut Reader<'_>) -> Timing {
+    let heartbeat = Duration::from_millis(reader.whole(&keys::RAFT_HEARTBEAT));
+    let election = Duration::from_millis(reader.whole(&keys::RAFT_ELECTION));
+    let ratio = Timing::HEARTBEATS_PER_ELECTION_MIN;
+    if election < heartbeat * ratio {
+        let is_given = reader.given(&keys::RAFT_ELECTION).is_some();
+        let key = if is_given { &keys::RAFT_ELECTION } else { &keys::RAFT_HEARTBEAT };
+        let (value, origin) = reader.text(key);
+        let (election, heartbeat) = (keys::RAFT_ELECTION.name, keys::RAFT_HEARTBEAT.name);
+        let why = format!("{election} is too short; allowed: at least {ratio} times {heartbeat}");
+        reader.refuse(key, &value, origin, why);
+    }
+    Timing { heartbeat, election }
+}
+
+/// The members, the key that lists them, and where it is set.
+fn members(
+    reader: &mut Reader<'_>,
+    sources: &Sources,
+    settings: &Settings,
+) -> Option<(BTreeSet<String>, &'static str, Origin)> {
+    if settings.address_server.is_none()
+        && let Some((value, origin)) = reader.given(&keys::MEMBERS)
+    {
+        let parts = value.split([',', ' ', ';']).flat_map(member);
+        let found: BTreeSet<String> = parts.collect();
+        if !found.is_empty() {
+            return Some((found, keys::MEMBERS.name, origin));
+        }
+    }
+    sources.member_files.iter().find_map(|(path, text)| {
+        let lines = text.split(['\n', '\r']).flat_map(|line| {
+            let line = line.split('#').next().unwrap_or_default();
+            line.split(',').flat_map(member).collect::<Vec<_>>()
+        });
+        let found: BTreeSet<String> = lines.collect();
+        let origin = Origin::File { path: path.clone(), line: 1 };
+        (!found.is_empty()).then_some((found, "cluster.conf", origin))
+    })
+}
+
+/// A member written as `ip[:port][?metadata]` (`ops.md` 4), with its port.
+fn member(text: &str) -> Option<String> {
+    let text = text.split('?').next()?.trim_matches(is_unseen);
+    if text.is_empty() {
+        return None;
+    }
+    let has_port = match text.rsplit_once(':') {
+        Some((host, port)) => {
+            port.parse::<u16>().is_ok() && (!host.contains(':') || host.ends_with(']'))
+        }
+        None => false,
+    };
+    Some(if has_port { text.to_owned() } else { format!("{text}:{MEMBER_PORT}") })
+}
+
+/// Which of the members this node is.
+fn own(
+    reader: &mut Reader<'_>,
+    members: &BTreeSet<String>,
+    settings: &Settings,
+) -> Result<String, String> {
+    let port = settings.http.first().map_or(0, SocketAddr::port);
+    if let Some((named, _)) = reader.given(&keys::OWN_ADDRESS) {
+        let named = format!("{named}:{port}");
+        return match members.contains(&named) {
+            true => Ok(named),
+            false => Err(format!("this node's address {named} is not among the members")),
+        };
+    }
+    let is_own = |member: &&String| {
+        let Some((host, of)) = member.rsplit_once(':') else { return false };
+        let listens = |ip: IpAddr| {
+            settings.http.iter().any(|at| match at.ip().is_unspecified() {
+                true => UdpSocket::bind((ip, 0)).is_ok(),
+                false => at.ip() == ip,
+            })
+        };
+        of.parse() == Ok(port) && resolve(host).into_iter().any(listens)
+    };
+    let mut found = members.iter().filter(is_own);
+    match (found.next(), found.next()) {
+        (Some(own), None) => Ok(own.clone()),
+        (None, _) => Err(format!(
+            "none of the members is this node, whose HTTP port is {port} on {}; set \
+             nacos.inetutils.ip-address to its host in the list, or listen on that address with \
+             --host",
+            settings.http.iter().map(|at| at.ip().to_string()).collect::<Vec<_>>().join(", ")
+        )),
+        (Some(first), Some(second)) => Err(format!(
+            "this node matches both {first} and {second}; select one with \
+             nacos.inetutils.ip-address"
+        )),
+    }
+}
+
+/// The text of a file with the secret.
+///
+/// # Errors
+/// It cannot be read, or is no text.
+pub fn read_secret(path: &Path) -> Result<String, String> {
+    let bytes = read_bounded(path).map_err(|error| error.to_string())?;
+    text::decode(&bytes).map(|read| read.text).map_err(|why| why.to_string())
+}
+
+fn secret_file(reader: &mut Reader<'_>) -> Option<PathBuf> {
+    let (path, _) = reader.given(&keys::CLUSTER_SECRET_FILE)?;
+    Some(path).filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
+/// `None` if there is none; `Err` if it was refused.
+fn secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
+    let (text, key, shown, origin) = match reader.given(&keys::CLUSTER_SECRET_FILE) {
+        Some((path, origin)) if !path.is_empty() => match read_secret(Path::new(&path)) {
+            Ok(text) => (text, &keys::CLUSTER_SECRET_FILE, path, origin),
+            Err(why) => {
+                let why = format!("{why}; allowed: a file with the secret in its first line");
+                reader.refuse(&keys::CLUSTER_SECRET_FILE, &path, origin, why);
+                return Some(Err(()));
+            }
+        },
+        _ => {
+            let (text, origin) = reader.given(&keys::CLUSTER_SECRET)?;
+            (text, &keys::CLUSTER_SECRET, NOT_SHOWN.to_owned(), origin)
+        }
+    };
+    match Secret::read(&text) {
+        Ok(secret) => Some(Ok(secret)),
+        Err(why) => {
+            reader.refuse(key, &shown, origin, why);
+            Some(Err(()))
+        }
+    }
+}

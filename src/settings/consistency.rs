@@ -1,0 +1,41 @@
+//! Settings of the cluster version, of state checks and of linearizable reads.
+
+use super::{Reader, Settings};
+use crate::settings::keys;
+use nacre_shards::durable::version;
+use std::time::Duration;
+
+/// The shortest interval of state checks: each one writes a checkpoint on every member.
+const CHECK_INTERVAL_MS_MIN: u64 = 100;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConsistencySettings {
+    /// The highest cluster version that this node agrees to.
+    pub max_version: u16,
+    /// `None`: this node proposes no state checks.
+    pub check_interval: Option<Duration>,
+    pub linearizable_reads: bool,
+}
+
+pub(super) fn read(reader: &mut Reader<'_>) -> ConsistencySettings {
+    let max_version = match reader.whole(&keys::MAX_VERSION) as u16 {
+        0 => version::SUPPORTED,
+        limit => limit.min(version::SUPPORTED),
+    };
+    let check_interval = match reader.whole(&keys::STATE_CHECK_INTERVAL) {
+        0 => None,
+        ms => Some(Duration::from_millis(ms.max(CHECK_INTERVAL_MS_MIN))),
+    };
+    let linearizable_reads = reader.flag(&keys::LINEARIZABLE_READS);
+    ConsistencySettings { max_version, check_interval, linearizable_reads }
+}
+
+/// Configs in an external database are not in the log, so a read index says nothing about them.
+pub(super) fn check_database(reader: &mut Reader<'_>, settings: &Settings) {
+    if settings.consistency.linearizable_reads && settings.database.is_some() {
+        let (value, origin) = reader.text(&keys::LINEARIZABLE_READS);
+        let reason =
+            "linearizable reads are not supported with an external database; allowed: false";
+        reader.refuse(&keys::LINEARIZABLE_READS, &value, origin, reason.to_owned());
+    }
+}

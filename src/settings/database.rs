@@ -1,0 +1,116 @@
+//! The external database, by Nacos' keys (`ops.md` 5).
+
+use super::Reader;
+use crate::settings::keys::{self, Key};
+use crate::settings::source::{NOT_SHOWN, Origin};
+use nacre_sql::target::{Password, Platform, Target};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// A database with Nacos' tables, which holds configs, namespaces and users.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DatabaseSettings {
+    /// The servers; never empty. One of them takes writes.
+    pub targets: Vec<Target>,
+    /// Configs of the default namespace are kept under both of its names, `''` and `public`.
+    pub both_names: bool,
+    /// How long a start waits for a server that does not answer.
+    pub patience: Duration,
+    /// Old history is deleted. Only an explicit retention allows that, because other servers on the
+    /// same tables may keep it longer.
+    pub prunes_history: bool,
+}
+
+/// The URL, user and password of each database that `db.num` can count.
+const SERVERS: [[&Key; 3]; 4] = [
+    [&keys::DB_URL, &keys::DB_USER, &keys::DB_PASSWORD],
+    [&keys::DB_URL_1, &keys::DB_USER_1, &keys::DB_PASSWORD_1],
+    [&keys::DB_URL_2, &keys::DB_USER_2, &keys::DB_PASSWORD_2],
+    [&keys::DB_URL_3, &keys::DB_USER_3, &keys::DB_PASSWORD_3],
+];
+
+/// `None`: everything is kept here.
+pub(super) fn read(reader: &mut Reader<'_>) -> Option<DatabaseSettings> {
+    let (platform, origin) = platform(reader)?;
+    let mut targets = Vec::new();
+    for keys in SERVERS.into_iter().take(reader.whole(&keys::DB_NUM) as usize) {
+        match target(reader, platform, keys) {
+            Some(found) => targets.extend(found),
+            None => {
+                let why = format!("it needs {}, the JDBC URL of the database", keys[0].name);
+                reader.refuse(&keys::DATASOURCE, platform.name(), origin.clone(), why);
+            }
+        }
+    }
+    let patience = Duration::from_millis(reader.whole(&keys::DB_PATIENCE));
+    let both_names = reader.flag(&keys::DB_BOTH_NAMES);
+    let prunes_history = reader.given(&keys::RETENTION).is_some();
+    let settings = DatabaseSettings { targets, both_names, patience, prunes_history };
+    (!settings.targets.is_empty()).then_some(settings)
+}
+
+/// Warnings about URLs and their parameters that have no effect.
+pub(super) fn warnings(
+    reader: &mut Reader<'_>,
+    database: Option<&DatabaseSettings>,
+) -> Vec<String> {
+    let (used, reason) = match database {
+        Some(_) => (reader.whole(&keys::DB_NUM) as usize, "db.num does not include it"),
+        None => (
+            0,
+            "spring.sql.init.platform is neither mysql nor postgresql, so configs and users are \
+             stored in the data directory",
+        ),
+    };
+    let mut warnings = Vec::new();
+    for [url, ..] in SERVERS.into_iter().skip(used) {
+        if matches!(reader.layers.value(url), Ok(Some((value, _))) if !value.is_empty()) {
+            warnings.push(format!("{} is ignored: {reason}", url.name));
+        }
+    }
+    let targets = database.iter().flat_map(|database| &database.targets);
+    let ignored: BTreeSet<_> = targets.flat_map(|target| &target.ignored).collect();
+    if !ignored.is_empty() {
+        warnings.push(format!("unknown parameters of the JDBC URL are ignored: {ignored:?}"));
+    }
+    warnings
+}
+
+fn platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
+    let mut wanted = None;
+    for key in [&keys::DATASOURCE_OLD, &keys::DATASOURCE] {
+        let Some((value, origin)) = reader.given(key) else { continue };
+        let is = |word: &str| word.eq_ignore_ascii_case(&value);
+        let found = [Platform::MySql, Platform::PostgreSql].into_iter().find(|of| is(of.name()));
+        wanted = found.map(|platform| (platform, origin.clone()));
+        if wanted.is_none() && !["derby", "embedded"].into_iter().any(is) {
+            let why = "this external store is not built, and its configs would seem gone; allowed: \
+                       nothing, derby, embedded, mysql or postgresql";
+            reader.refuse(key, &value, origin, why.to_owned());
+        }
+    }
+    wanted
+}
+
+/// The servers of one URL; `None`: there is no URL. User and password are those of the first URL,
+/// unless it has its own.
+fn target(
+    reader: &mut Reader<'_>,
+    platform: Platform,
+    [url_key, user, password]: [&'static Key; 3],
+) -> Option<Vec<Target>> {
+    let (url, origin) = reader.given(url_key).filter(|(url, _)| !url.is_empty())?;
+    let mut or_first = |key: &'static Key, first: &'static Key| {
+        let own = reader.given(key).map(|(value, _)| value);
+        own.or_else(|| reader.given(first).map(|(value, _)| value)).unwrap_or_default()
+    };
+    let user = or_first(user, &keys::DB_USER);
+    let password = Password(or_first(password, &keys::DB_PASSWORD));
+    let targets = Target::parse(platform, &url, &user, &password);
+    Some(targets.unwrap_or_else(|why| {
+        // Some URLs have a password in them.
+        let is_secret = url.to_ascii_lowercase().contains("password");
+        reader.refuse(url_key, if is_secret { NOT_SHOWN } else { &url }, origin, why);
+        Vec::new()
+    }))
+}

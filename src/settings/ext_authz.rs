@@ -1,0 +1,59 @@
+//! Reads and checks the settings of a policy service.
+
+use super::Reader;
+use crate::settings::keys;
+use nacre_auth::ext_authz::{Place, Rules};
+use nacre_auth::limits::POLICY_NAMESPACES_MAX;
+use std::time::Duration;
+
+pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
+    let (address, origin) = reader.text(&keys::EXT_AUTHZ);
+    let namespaces = namespaces(reader, address.is_empty());
+    if address.is_empty() {
+        return None;
+    }
+    let trust = || {
+        let trust = super::auth::trust(reader, &keys::EXT_AUTHZ_AUTHORITIES);
+        trust.ok_or_else(|| "nobody can vouch for its host".to_owned())
+    };
+    let place = match Place::parse(address.trim(), trust) {
+        Ok(place) => place,
+        Err(why) => {
+            reader.refuse(&keys::EXT_AUTHZ, &address, origin, why);
+            return None;
+        }
+    };
+    Some(Rules {
+        place,
+        namespaces,
+        timeout: Duration::from_millis(reader.whole(&keys::EXT_AUTHZ_TIMEOUT)),
+        allows_without_answer: reader
+            .text(&keys::EXT_AUTHZ_FAILURE)
+            .0
+            .eq_ignore_ascii_case("allow"),
+        remembered: Duration::from_millis(reader.whole(&keys::EXT_AUTHZ_CACHE)),
+    })
+}
+
+/// The start is refused if one of address and namespaces is missing: whoever gives the other relies
+/// on decisions that nobody would make.
+fn namespaces(reader: &mut Reader<'_>, is_nowhere: bool) -> Vec<String> {
+    let key = &keys::EXT_AUTHZ_NAMESPACES;
+    let (text, origin) = reader.text(key);
+    let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
+    let names: Vec<String> = names.map(str::to_owned).collect();
+    let why = match (is_nowhere, names.len()) {
+        (true, 0) => return names,
+        (true, _) => format!("nobody decides on them; {} is missing", keys::EXT_AUTHZ.name),
+        (false, 0) => "name the namespaces that the policy service decides on".to_owned(),
+        (false, count) if count > POLICY_NAMESPACES_MAX => {
+            format!("{count} namespaces; allowed: {POLICY_NAMESPACES_MAX}")
+        }
+        (false, _) if names.iter().any(|name| name.contains('*')) => {
+            "a * stands for nothing here; allowed: whole names of namespaces".to_owned()
+        }
+        (false, _) => return names,
+    };
+    reader.refuse(key, &text, origin, why);
+    names
+}

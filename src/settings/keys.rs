@@ -1,0 +1,720 @@
+//! The table of all known keys: those that have an effect, and those that are accepted without one.
+//!
+//! Names are those of Nacos (`ops.md` 3), so that an existing `application.properties` can be used;
+//! `nacre.*` keys are our own. `--help` is generated from this table, so it lists only keys that
+//! work.
+
+mod near;
+pub mod reference;
+
+pub use near::nearest;
+
+use crate::settings::text::is_unseen;
+use reference::{FAMILIES, LACKING, TOLERATED};
+
+/// The type and range of a value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shape {
+    /// `true` or `false`.
+    Flag,
+    /// A whole number with its unit.
+    Whole { min: u64, max: u64, unit: &'static str },
+    /// A number from 0 to 1.
+    Share,
+    /// One of these words.
+    OneOf(&'static [&'static str]),
+    /// Any text; the code that uses the value checks it further.
+    Text(&'static str),
+}
+
+impl Shape {
+    /// The allowed values, for `--help` and error messages.
+    pub fn allowed(self) -> String {
+        match self {
+            Shape::Flag => "true or false".to_owned(),
+            Shape::Whole { min, max, unit: "" } => format!("a whole number, {min} to {max}"),
+            Shape::Whole { min, max, unit } => format!("whole {unit}, {min} to {max}"),
+            Shape::Share => "a number from 0 to 1".to_owned(),
+            Shape::OneOf(words) => {
+                let shown: Vec<_> = words.iter().map(|word| quoted(word)).collect();
+                format!("one of {}", shown.join(", "))
+            }
+            Shape::Text(what) => what.to_owned(),
+        }
+    }
+
+    /// Whether a value has this type and range.
+    pub fn fits(self, value: &str) -> bool {
+        match self {
+            Shape::Flag => flag(value).is_some(),
+            Shape::Whole { min, max, .. } => {
+                value.parse::<u64>().is_ok_and(|number| (min..=max).contains(&number))
+            }
+            Shape::Share => value.parse::<f32>().is_ok_and(|share| (0.0..=1.0).contains(&share)),
+            Shape::OneOf(words) => words.iter().any(|word| word.eq_ignore_ascii_case(value)),
+            Shape::Text(_) => true,
+        }
+    }
+}
+
+fn quoted(word: &str) -> &str {
+    if word.is_empty() { "\"\"" } else { word }
+}
+
+/// Parses a boolean with the words that Spring accepts.
+pub fn flag(value: &str) -> Option<bool> {
+    match value.to_ascii_lowercase().as_str() {
+        "true" | "on" | "yes" | "1" => Some(true),
+        "false" | "off" | "no" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+/// A key that has an effect.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Key {
+    pub name: &'static str,
+    /// Older names, and those used by the published container images. Within one source the key's
+    /// own name wins.
+    pub others: &'static [&'static str],
+    pub shape: Shape,
+    /// The default as it would be written in a file; empty means "not set".
+    pub default: &'static str,
+    pub help: &'static str,
+}
+
+impl Key {
+    /// Whether its value is a secret and never shown.
+    pub fn is_secret(&self) -> bool {
+        const SECRETS: &[&str] = &[
+            TOKEN_KEY.name,
+            OIDC_SECRET.name,
+            LDAP_PASSWORD.name,
+            CLUSTER_SECRET.name,
+            DB_PASSWORD.name,
+            DB_PASSWORD_1.name,
+            DB_PASSWORD_2.name,
+            DB_PASSWORD_3.name,
+            TLS_PASSWORD.name,
+            HTTPS_PASSWORD.name,
+            HTTPS_TRUST_PASSWORD.name,
+            WEBHOOK_URL.name,
+            WEBHOOK_SECRET.name,
+        ];
+        SECRETS.contains(&self.name)
+    }
+}
+
+/// A day, the maximum of all timers.
+const DAY_MS: u64 = 86_400_000;
+
+const fn ms(min: u64, max: u64) -> Shape {
+    Shape::Whole { min, max, unit: "milliseconds" }
+}
+
+const fn count(min: u64, max: u64) -> Shape {
+    Shape::Whole { min, max, unit: "" }
+}
+
+macro_rules! keys {
+    ($(
+        $id:ident = $name:literal, $others:expr, $shape:expr, $default:literal, $help:literal;
+    )*) => {
+        $(
+            #[doc = $help]
+            pub const $id: Key = Key {
+                name: $name,
+                others: &$others,
+                shape: $shape,
+                default: $default,
+                help: $help,
+            };
+        )*
+        /// All keys that have an effect, in the order in which `--help` shows them.
+        pub const USED: &[Key] = &[$($id),*];
+    };
+}
+
+keys! {
+    ADDRESS = "server.address", [],
+        Shape::Text("local IP addresses or host names, separated by commas"), "127.0.0.1",
+        "Addresses to listen on. Any non-loopback address enables authentication by default.";
+    GRPC_ADDRESS = "nacos.remote.grpc.listen.ip", [],
+        Shape::Text("local IP addresses or host names, separated by commas"), "",
+        "Addresses of the gRPC port. Defaults to server.address.";
+    PORT = "nacos.server.main.port", ["server.port", "NACOS_APPLICATION_PORT"],
+        Shape::Whole { min: 1, max: 64_535, unit: "" }, "8848",
+        "HTTP port. gRPC listens on this port + 1000.";
+    CONSOLE_PORT = "nacos.console.port", [], count(1, 65_535), "8080",
+        "Port of the web console. If unset, 8080 is used when it is free.";
+    CONSOLE_PATH = "nacos.console.contextPath", [], Shape::Text("a path, or / for none"), "/",
+        "Path prefix on the console port.";
+    CONSOLE_PAGES = "nacos.console.ui.enabled", [], Shape::Flag, "true",
+        "Serve the console's pages on the console port and the HTTP port.";
+    CONTEXT_PATH = "nacos.server.contextPath",
+        ["server.servlet.contextPath", "server.contextPath"],
+        Shape::Text("a path such as /nacos, or / for none"), "/nacos",
+        "Path prefix of the HTTP API.";
+    DATA = "nacre.data", [],
+        Shape::Text("a directory"), "./data",
+        "Data directory. Its conf/application.properties is read unless --config is given.";
+    DATA_KMS = "nacre.data.kms", [],
+        Shape::Text("unix:/path"), "",
+        "Socket of a Kubernetes KMS v2 plugin. Enables encryption at rest.";
+    BACKUP_DIRECTORY = "nacre.backup.directory", [], Shape::Text("a directory"), "",
+        "Directory for scheduled backups. They are disabled if unset.";
+    BACKUP_INTERVAL = "nacre.backup.interval-seconds", [],
+        Shape::Whole { min: 1, max: 31 * 86_400, unit: "seconds" }, "3600",
+        "Time between scheduled backups.";
+    BACKUP_KEEP = "nacre.backup.keep", [], count(1, 10_000), "24",
+        "Number of scheduled backups that each node keeps.";
+    CORES = "nacre.cores", [],
+        Shape::Text("CPU numbers such as 0,1 or 0-3"), "",
+        "CPUs to run on, one thread each. Defaults to all CPUs available to the process.";
+    ENGINE = "nacre.engine", [], Shape::OneOf(&["auto", "io_uring", "epoll"]), "auto",
+        "Socket engine. auto selects io_uring if the host supports it, otherwise epoll.";
+    LOG = "nacre.log", ["RUST_LOG"],
+        Shape::Text("levels such as info or warn,nacre=debug"), "",
+        "Log filter. By default, warnings, errors and one startup line are logged.";
+    LOG_FORMAT = "nacre.log.format", [], Shape::OneOf(&["text", "json"]), "text",
+        "Log format.";
+    AUTH = "nacos.core.auth.enabled", ["NACOS_AUTH_ENABLE"], Shape::Flag, "",
+        "Require client authentication. Defaults to true unless all addresses are loopback.";
+    AUTH_ADMIN = "nacos.core.auth.admin.enabled", ["NACOS_AUTH_ADMIN_ENABLE"], Shape::Flag, "",
+        "Require authentication for the admin API. Defaults to the client setting.";
+    AUTH_CONSOLE = "nacos.core.auth.console.enabled", ["NACOS_AUTH_CONSOLE_ENABLE"],
+        Shape::Flag, "",
+        "Require authentication for the console. Defaults to the client setting.";
+    AUTH_TYPE = "nacos.core.auth.system.type", ["NACOS_AUTH_SYSTEM_TYPE"],
+        Shape::Text("nacos, ldap or oidc"), "nacos",
+        "Authentication provider: local users, local and LDAP users, or OpenID Connect.";
+    UNBOUND_TOKENS = "nacre.auth.unbound-tokens", [],
+        Shape::OneOf(&["until-reset", "accept", "reject"]), "until-reset",
+        "Whether tokens of Nacos and earlier releases are valid: until their user's first password \
+         reset or deletion, always, or never.";
+    LDAP_URL = "nacos.core.auth.ldap.url", [],
+        Shape::Text("ldap:// or ldaps:// URLs"), "ldap://localhost:389",
+        "The LDAP servers, in failover order, separated by spaces or commas.";
+    LDAP_START_TLS = "nacre.auth.ldap.start-tls", [], Shape::Flag, "false",
+        "Whether connections to ldap:// servers must be upgraded with StartTLS.";
+    LDAP_REFERRALS = "nacre.auth.ldap.referral-urls", [],
+        Shape::Text("ldap:// or ldaps:// URLs"), "",
+        "The LDAP servers that referrals may lead to, always over TLS. Others are ignored.";
+    LDAP_AUTHORITIES = "nacre.auth.ldap.ca-file", [],
+        Shape::Text("a PEM file"), "",
+        "CA certificates for the LDAP server. Defaults to the system trust store.";
+    LDAP_BASE = "nacos.core.auth.ldap.basedc", [],
+        Shape::Text("a distinguished name"), "dc=example,dc=org",
+        "Base DN of LDAP user searches.";
+    LDAP_READER = "nacos.core.auth.ldap.userDn", [],
+        Shape::Text("a distinguished name"), "",
+        "Bind DN for LDAP searches. Searches are anonymous if unset.";
+    LDAP_TEMPLATE = "nacos.core.auth.ldap.userdn", [],
+        Shape::Text("a distinguished name with {0}"), "",
+        "The DN of a user, as in Nacos 2.0. Replaces the search unless userDn or basedc is set.";
+    LDAP_PASSWORD = "nacos.core.auth.ldap.password", [],
+        Shape::Text("a password"), "",
+        "Password of the bind DN.";
+    LDAP_ATTRIBUTE = "nacos.core.auth.ldap.filter.prefix", [],
+        Shape::Text("an attribute such as uid"), "uid",
+        "LDAP attribute that holds the login name.";
+    LDAP_CASE = "nacos.core.auth.ldap.case.sensitive", [], Shape::Flag, "true",
+        "Treat LDAP user names as case-sensitive.";
+    LDAP_TIMEOUT = "nacos.core.auth.ldap.timeout", [], ms(1, 60_000), "3000",
+        "Timeout of each LDAP operation.";
+    OIDC_ISSUER = "nacos.core.auth.plugin.oidc.issuer-uri", [],
+        Shape::Text("an address such as https://id.example.org/realms/main"), "",
+        "Issuer URL of the OIDC provider, used to discover its keys and endpoints.";
+    OIDC_CLIENT = "nacos.core.auth.plugin.oidc.client-id", [], Shape::Text("a name"), "",
+        "OIDC client id.";
+    OIDC_SECRET = "nacos.core.auth.plugin.oidc.client-secret", [], Shape::Text("a secret"), "",
+        "OIDC client secret, if the client has one. Used only for console logins.";
+    OIDC_REDIRECT = "nacre.auth.oidc.redirect-uri", [],
+        Shape::Text("the console's address with v1/auth/oidc/callback at its end"), "",
+        "OIDC redirect URI. Console login through the provider is disabled if unset.";
+    OIDC_SCOPE = "nacos.core.auth.plugin.oidc.scope", [],
+        Shape::Text("words separated by spaces"), "openid profile email",
+        "OIDC scopes that a console login requests.";
+    OIDC_AUDIENCE = "nacre.auth.oidc.audience", [],
+        Shape::Text("names separated by commas"), "",
+        "Accepted audiences of OIDC access tokens. Defaults to the client id.";
+    OIDC_ALGORITHMS = "nacre.auth.oidc.algorithms", [],
+        Shape::Text("some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA"),
+        "RS256,ES256",
+        "Accepted signature algorithms of OIDC tokens.";
+    OIDC_NAME = "nacos.core.auth.plugin.oidc.username-claim", [],
+        Shape::Text("the name of a claim"), "preferred_username",
+        "Claim that holds the user name, which is then prefixed with OIDC_.";
+    OIDC_ROLES = "nacos.core.auth.plugin.oidc.roles-claim", [],
+        Shape::Text("the name of a claim, or a path such as realm_access.roles"), "",
+        "Claim that holds the roles. Defaults to roles, groups and Keycloak's role claims.";
+    OIDC_ADMIN = "nacos.core.auth.plugin.oidc.admin-role", [], Shape::Text("a role"), "nacos-admin",
+        "OIDC role that grants administrator permissions.";
+    OIDC_SKEW = "nacre.auth.oidc.clock-skew", [],
+        Shape::Whole { min: 0, max: 600, unit: "seconds" }, "60",
+        "Clock skew tolerated when validating OIDC tokens.";
+    OIDC_KEYS_TTL = "nacos.core.auth.plugin.oidc.jwks-cache-ttl-seconds", [],
+        Shape::Whole { min: 10, max: 86_400, unit: "seconds" }, "3600",
+        "Cache TTL of the OIDC signing keys. An unknown key triggers an earlier refresh.";
+    OIDC_LOCAL = "nacre.auth.oidc.local-users", [], Shape::Flag, "false",
+        "Also allow local users to log in when OIDC is enabled.";
+    OIDC_AUTHORITIES = "nacre.auth.oidc.ca-file", [], Shape::Text("a PEM file"), "",
+        "CA certificates for the OIDC provider. Defaults to the system trust store.";
+    EXT_AUTHZ = "nacre.auth.ext-authz.address", [],
+        Shape::Text("unix:/path, http://127.0.0.1:port or https://host:port"), "",
+        "Address of an external authorization service (Envoy ext_authz). Disabled if unset.";
+    EXT_AUTHZ_NAMESPACES = "nacre.auth.ext-authz.namespaces", [],
+        Shape::Text("namespaces separated by commas"), "",
+        "Namespaces that are subject to external authorization.";
+    EXT_AUTHZ_TIMEOUT = "nacre.auth.ext-authz.timeout-ms", [], ms(1, 60_000), "500",
+        "Timeout of an external authorization check.";
+    EXT_AUTHZ_FAILURE = "nacre.auth.ext-authz.on-failure", [], Shape::OneOf(&["deny", "allow"]),
+        "deny",
+        "Decision when the authorization service fails or times out.";
+    EXT_AUTHZ_CACHE = "nacre.auth.ext-authz.cache-ms", [], ms(0, 3_600_000), "10000",
+        "Cache TTL of external authorization decisions.";
+    EXT_AUTHZ_AUTHORITIES = "nacre.auth.ext-authz.ca-file", [], Shape::Text("a PEM file"), "",
+        "CA certificates for the authorization service. Defaults to the system trust store.";
+    TOKEN_KEY = "nacos.core.auth.plugin.nacos.token.secret.key",
+        ["nacos.core.auth.default.token.secret.key", "NACOS_AUTH_TOKEN"],
+        Shape::Text("Base64 of at least 32 bytes"), "",
+        "Token signing key. If unset, a key is generated at the first start and stored.";
+    TOKEN_TTL = "nacos.core.auth.plugin.nacos.token.expire.seconds",
+        ["nacos.core.auth.default.token.expire.seconds", "NACOS_AUTH_TOKEN_EXPIRE_SECONDS"],
+        Shape::Whole { min: 1, max: 31_536_000, unit: "seconds" }, "18000",
+        "Token lifetime.";
+    TOKEN_CACHE = "nacos.core.auth.plugin.nacos.token.cache.enable",
+        ["nacos.core.auth.default.token.cache.enable"], Shape::Flag, "false",
+        "Return the same token for a user's logins until a tenth of its lifetime remains.";
+    PARAM_CHECK = "nacos.core.param.check.enabled", [], Shape::Flag, "true",
+        "Validate names, addresses and metadata in requests.";
+    MESSAGE_BYTES = "nacos.remote.server.grpc.sdk.max-inbound-message-size",
+        ["nacos.remote.server.grpc.maxinbound.message.size"],
+        Shape::Whole { min: 1_024, max: 67_108_864, unit: "bytes" }, "10485760",
+        "Maximum size of a gRPC message from a client.";
+    KEEP_ALIVE_TIME = "nacos.remote.server.grpc.sdk.keep-alive-time", [],
+        ms(1_000, DAY_MS), "7200000",
+        "Idle time after which the server sends an HTTP/2 keepalive ping.";
+    KEEP_ALIVE_TIMEOUT = "nacos.remote.server.grpc.sdk.keep-alive-timeout", [],
+        ms(100, DAY_MS), "20000",
+        "Timeout of a keepalive ping.";
+    PERMIT_KEEP_ALIVE = "nacos.remote.server.grpc.sdk.permit-keep-alive-time", [],
+        ms(0, DAY_MS), "300000",
+        "Minimum interval between a client's pings. Violations cause GOAWAY too_many_pings.";
+    REFLECTION = "nacre.grpc.reflection", [], Shape::Flag, "true",
+        "Enable gRPC server reflection, for tools such as grpcurl.";
+    XDS_MODULE = "nacos.extension.naming.istio.enabled", [], Shape::Flag, "false",
+        "Open a dedicated xDS and MCP port. Also requires nacos.istio.mcp.server.enabled.";
+    XDS_SERVER = "nacos.istio.mcp.server.enabled", [], Shape::Flag, "false",
+        "Open a dedicated xDS and MCP port. Also requires nacos.extension.naming.istio.enabled.";
+    XDS_PORT = "nacos.istio.mcp.server.port", [], count(1, 65_535), "18848",
+        "Dedicated xDS and MCP port. Both protocols are also served on the gRPC port.";
+    XDS_DOMAIN = "nacos.istio.domain.suffix", [], Shape::Text("a domain such as nacos"), "nacos",
+        "Domain suffix of service names in xDS and MCP.";
+    CONNECTIONS = "nacre.connection.max", [], count(1, 16_777_216), "1000000",
+        "Maximum number of gRPC connections per node. Further connections are closed.";
+    IDLE = "nacre.connection.idle-ms", [], ms(1_000, DAY_MS), "20000",
+        "Idle time after which the server checks that a client is alive.";
+    DRAIN = "nacre.stop.drain-ms", [], ms(0, 600_000), "10000",
+        "Maximum time that a graceful shutdown waits for clients to disconnect.";
+    METADATA_LENGTH = "nacos.naming.service.metadata.length", [], count(0, 1_048_576), "1024",
+        "Maximum number of characters in the keys and values of one metadata map.";
+    PUSH_DELAY = "nacos.naming.push.pushTaskDelay", [], ms(0, 60_000), "",
+        "Delay of every push, as in Nacos. If unset, the first change is pushed immediately.";
+    PUSH_TIMEOUT = "nacos.naming.push.pushTaskTimeout", [], ms(100, 600_000), "5000",
+        "Timeout for a client to acknowledge a naming push.";
+    PUSH_RETRY = "nacos.naming.push.pushTaskRetryDelay", [], ms(1, 600_000), "1000",
+        "Delay before a failed naming push is retried.";
+    EMPTY_INTERVAL = "nacos.naming.clean.empty-service.interval", [], ms(100, DAY_MS), "60000",
+        "Interval of the cleanup of services without instances.";
+    EMPTY_EXPIRED = "nacos.naming.clean.empty-service.expired-time", [], ms(0, DAY_MS), "60000",
+        "Time that a service without instances stays listed.";
+    METADATA_INTERVAL = "nacos.naming.clean.expired-metadata.interval", [], ms(1, DAY_MS), "5000",
+        "Interval of the cleanup of metadata of unregistered instances.";
+    METADATA_EXPIRED = "nacos.naming.clean.expired-metadata.expired-time", [], ms(0, DAY_MS),
+        "60000",
+        "Time that unused service settings and instance overrides are kept.";
+    EXPIRE_INSTANCE = "nacos.naming.expireInstance", [], Shape::Flag, "true",
+        "Remove an instance when its heartbeats have stopped for its delete timeout.";
+    CLIENT_EXPIRED = "nacos.naming.client.expired.time", [], ms(1_000, DAY_MS), "180000",
+        "Time without heartbeats after which a client is removed, regardless of its metadata.";
+    SUDDEN_LOSS = "nacre.naming.sudden-loss", [], Shape::Share, "0.5",
+        "If losing a member would remove a larger share of a service's instances, they stay \
+         listed for another 15 s.";
+    REDIRECT_GRACE = "nacre.naming.redirect-grace-ms", [], ms(0, DAY_MS), "30000",
+        "How long the instances of a redirected client stay listed unless it registers again.";
+    UNREACHABLE_RETENTION = "nacre.naming.unreachable-retention-ms", [], ms(0, DAY_MS), "180000",
+        "How long the instances of an unreachable member stay listed; without a quorum, forever.";
+    PROBE_TARGETS = "nacre.health.allow-targets", [],
+        Shape::Text("networks like 127.0.0.0/8, separated by commas"), "",
+        "Loopback networks that health checks may probe. All if the server listens on loopback.";
+    OPEN_CLIENT = "nacos.core.api.compatibility.client.enabled", [], Shape::Flag, "true",
+        "Serve the client HTTP API of Nacos 1.x and 2.x. If false, it returns 410 Gone.";
+    OPEN_ADMIN = "nacos.core.api.compatibility.admin.enabled", [], Shape::Flag, "true",
+        "Serve the admin HTTP API of Nacos 1.x and 2.x. Nacos 3.x disables it by default.";
+    OPEN_CONSOLE = "nacos.core.api.compatibility.console.enabled", [], Shape::Flag, "true",
+        "Serve the console HTTP API of Nacos 1.x and 2.x. Nacos 3.x disables it by default.";
+    DISCOVERY = "nacos.prometheus.metrics.enabled", [], Shape::Flag, "true",
+        "Serve Prometheus HTTP service discovery at /prometheus.";
+    TRUSTED_PROXIES = "nacre.http.trusted-proxies", [],
+        Shape::Text("IP addresses, separated by commas"), "",
+        "Proxies whose X-Forwarded-For header is trusted. None by default.";
+    HTTP_HOSTS = "nacre.http.hosts", [], Shape::Text("host names, separated by commas"), "",
+        "Host names, besides localhost, that browsers may use for a loopback node without \
+         authentication.";
+    HTTP_CONNECTIONS = "nacre.http.connection.max", [], count(16, 1_048_576), "16384",
+        "Maximum number of HTTP connections per core. Further connections are closed.";
+    DNS_PORT = "nacre.dns.port", [], count(1, 65_535), "",
+        "DNS port (UDP and TCP) on the HTTP port's addresses. DNS is disabled if unset.";
+    DNS_ZONE = "nacre.dns.zone", [], Shape::Text("a domain"), "nacos",
+        "DNS zone of services, as in service.group.namespace.nacos.";
+    DNS_NETWORKS = "nacre.dns.networks", [],
+        Shape::Text("networks like 10.0.0.0/8, separated by commas"), "",
+        "Networks that may send DNS queries, in addition to localhost.";
+    DNS_NAMESPACES = "nacre.dns.namespaces", [],
+        Shape::Text("namespaces of at most 63 characters, separated by commas"), "",
+        "Namespaces served over DNS. All by default; required if authentication is enabled.";
+    DNS_UPSTREAM = "nacre.dns.upstream", [],
+        Shape::Text("IP addresses, with a port if it is not 53, separated by commas"), "",
+        "Upstream DNS servers for names outside the zone. Such queries are refused if unset.";
+    KUBERNETES = "nacre.kubernetes.enabled", [], Shape::Flag, "false",
+        "Import the services of a Kubernetes cluster.";
+    KUBERNETES_AS_NACOS = "nacos.k8s.sync.enabled", [], Shape::Flag, "false",
+        "Import Kubernetes services into DEFAULT_GROUP, as Nacos does.";
+    KUBERNETES_FILE = "nacre.kubernetes.config", ["nacos.k8s.sync.kubeConfig"],
+        Shape::Text("a kubeconfig file"), "",
+        "Path of a kubeconfig file. If unset, the pod's service account is used.";
+    KUBERNETES_NAMESPACES = "nacre.kubernetes.namespaces", [],
+        Shape::Text("comma-separated KUBERNETES_NAMESPACE[=NACRE_NAMESPACE]; * matches all others"),
+        "*",
+        "Kubernetes namespaces to import, and the nacre namespaces that they map to.";
+    KUBERNETES_SELECTOR = "nacre.kubernetes.selector", [], Shape::Text("labels, as for kubectl -l"), "",
+        "Label selector of the Kubernetes services to import. All by default.";
+    KUBERNETES_GROUP = "nacre.kubernetes.group", [], Shape::Text("a group"), "KUBERNETES",
+        "Group of services imported from Kubernetes.";
+    KUBERNETES_PUBLISH = "nacre.kubernetes.publish", [],
+        Shape::Text("comma-separated NACRE_NAMESPACE[=KUBERNETES_NAMESPACE]"), "",
+        "Namespaces whose services are exported to Kubernetes. None by default.";
+    KUBERNETES_RESOURCES = "nacre.kubernetes.resources", [],
+        Shape::Text("comma-separated KUBERNETES_NAMESPACE[=NACRE_NAMESPACE]"), "",
+        "Kubernetes namespaces in which nacos-controller's DynamicConfiguration and \
+         ServiceDiscovery resources are reconciled.";
+    KUBERNETES_OWNER = "nacre.kubernetes.owner", [],
+        Shape::Text("1 to 63 letters, digits, hyphens"), "nacre",
+        "Owner name on exported objects. Clusters that export to one namespace need different \
+         names.";
+    FUZZY_PATTERNS = "nacos.naming.fuzzy.watch.max.pattern.count", [], count(1, 100_000), "20",
+        "Maximum number of active fuzzy watch patterns for services.";
+    FUZZY_MATCHES = "nacos.naming.fuzzy.watch.max.pattern.match.service.count", [],
+        count(1, 1_000_000), "500",
+        "Maximum number of services that one fuzzy watch pattern matches.";
+    CONTENT = "maxContent", [], count(1, 10_485_760), "10485760",
+        "Maximum number of characters in a config.";
+    CAPACITY_CHECK = "isCapacityLimitCheck", [], Shape::Flag, "false",
+        "Enforce config quotas.";
+    CLUSTER_QUOTA = "defaultClusterQuota", [], count(0, u32::MAX as u64), "100000",
+        "Quota of configs in the cluster, if quotas are enforced.";
+    NAMESPACE_QUOTA = "defaultTenantQuota", [], count(0, u32::MAX as u64), "200",
+        "Default quota of configs per namespace, if quotas are enforced.";
+    CONTENT_QUOTA = "defaultMaxSize", [], count(0, u32::MAX as u64), "102400",
+        "Maximum size of a config in bytes, if quotas are enforced.";
+    GRAYS = "nacos.config.gray.version.max.count", [], count(0, 1_000), "10",
+        "Maximum number of gray releases (beta and tags) per config.";
+    RETENTION = "nacos.config.retention.days", [], count(1, 36_500), "30",
+        "Days after which config history is deleted; in an external database only if set.";
+    HISTORY_ENTRIES = "nacre.config.history.max-entries", [], count(1, 1_000_000), "1000",
+        "Maximum number of history entries per config. The oldest are deleted first.";
+    HISTORY_BYTES = "nacre.config.history.max-bytes", [],
+        Shape::Whole { min: 1_048_576, max: 1 << 40, unit: "bytes" }, "1073741824",
+        "Maximum size of all config history. The oldest entries are deleted first.";
+    CONFIG_PUSH_TRIES = "nacos.config.push.maxRetryTime", [], count(0, 255), "50",
+        "Retries of an unacknowledged config notification before the connection is closed.";
+    CONFIG_PUSH_TIMEOUT = "nacos.config.push.timeout", [], ms(100, 600_000), "3000",
+        "Timeout for a client to acknowledge a config notification.";
+    CONFIG_BATCH = "nacos.config.push.batchSize", [], count(1, 10_000), "20",
+        "Configs per message in the initial sync of a fuzzy watch.";
+    CONFIG_PATTERNS = "nacos.config.fuzzy.watch.max.pattern.count", [], count(1, 100_000), "20",
+        "Maximum number of active fuzzy watch patterns for configs, per core.";
+    CONFIG_MATCHES = "nacos.config.fuzzy.watch.max.pattern.match.config.count", [],
+        count(1, 1_000_000), "500",
+        "Maximum number of configs that one fuzzy watch pattern matches.";
+    MAX_VERSION = "nacre.cluster.max-version", [], count(0, 65_535), "0",
+        "Highest cluster version that this node agrees to; keeps rollback possible. 0: no limit.";
+    STATE_CHECK_INTERVAL = "nacre.cluster.state-check-interval-ms", [],
+        Shape::Whole { min: 0, max: 86_400_000, unit: "milliseconds" }, "60000",
+        "Interval of comparing the members' replicated state, at least 100. 0: no checks.";
+    LINEARIZABLE_READS = "nacre.config.linearizable-reads", [], Shape::Flag, "false",
+        "A config read on this node sees every acknowledged write, and fails without a quorum.";
+    MEMORY_LIMIT = "nacre.memory.limit", [],
+        Shape::Text("a size of at least 64MiB, such as 512MiB or 4GiB"), "",
+        "Memory limit of the node. Default: the lowest of cgroup, rlimit and physical memory.";
+    INSTANCE_QUOTA = "nacre.quota.instances", [],
+        Shape::Text("limits by namespace ID, such as *=10000,dev=500,prod=unlimited"), "",
+        "Maximum number of instances in a namespace.";
+    STORAGE_QUOTA = "nacre.quota.stored-bytes", [],
+        Shape::Text("sizes by namespace ID, such as *=64MiB,prod=unlimited"), "",
+        "Maximum size of the configs, persistent instances and service metadata in a namespace.";
+    STORE_RESERVE = "nacre.store.reserve-bytes", [],
+        Shape::Whole { min: 0, max: 1 << 50, unit: "bytes" }, "67108864",
+        "Free disk space in the data directory below which writes are rejected.";
+    DATASOURCE = "spring.sql.init.platform", [],
+        Shape::Text("empty, derby, embedded, mysql or postgresql"), "",
+        "Storage of configs, namespaces and users: embedded, or a database with Nacos' schema.";
+    DATASOURCE_OLD = "spring.datasource.platform", [],
+        Shape::Text("empty, derby, embedded, mysql or postgresql"), "",
+        "Former name of spring.sql.init.platform.";
+    DB_NUM = "db.num", [], count(1, 4), "1",
+        "Number of database URLs: a primary and its replicas. The writable one is used.";
+    DB_URL = "db.url.0", ["db.url"], Shape::Text("a JDBC URL"), "",
+        "URL of the database, such as jdbc:mysql://127.0.0.1:3306/nacos.";
+    DB_URL_1 = "db.url.1", [], Shape::Text("a JDBC URL"), "",
+        "URL of the second database.";
+    DB_USER = "db.user.0", ["db.user"], Shape::Text("a name"), "",
+        "Database user.";
+    DB_USER_1 = "db.user.1", [], Shape::Text("a name"), "",
+        "User of the second database. Defaults to db.user.0.";
+    DB_PASSWORD = "db.password.0", ["db.password"], Shape::Text("a password"), "",
+        "Database password.";
+    DB_PASSWORD_1 = "db.password.1", [], Shape::Text("a password"), "",
+        "Password for the second database. Defaults to db.password.0.";
+    DB_URL_2 = "db.url.2", [], Shape::Text("a JDBC URL"), "",
+        "JDBC URL of the third database.";
+    DB_USER_2 = "db.user.2", [], Shape::Text("a name"), "",
+        "User for the third database. Defaults to db.user.0.";
+    DB_PASSWORD_2 = "db.password.2", [], Shape::Text("a password"), "",
+        "Password for the third database. Defaults to db.password.0.";
+    DB_URL_3 = "db.url.3", [], Shape::Text("a JDBC URL"), "",
+        "JDBC URL of the fourth database.";
+    DB_USER_3 = "db.user.3", [], Shape::Text("a name"), "",
+        "User for the fourth database. Defaults to db.user.0.";
+    DB_PASSWORD_3 = "db.password.3", [], Shape::Text("a password"), "",
+        "Password for the fourth database. Defaults to db.password.0.";
+    DB_PATIENCE = "nacre.database.patience", [], ms(0, DAY_MS), "60000",
+        "Maximum time that startup waits for an unreachable database.";
+    DB_BOTH_NAMES = "nacos.config.namespace.compatible.mode", [], Shape::Flag, "true",
+        "Also store configs of the public namespace under the empty tenant that Nacos 2 uses.";
+    PROFILE = "spring.config.activate.on-profile", ["spring.profiles"],
+        Shape::Text("names of profiles"), "",
+        "Spring profile of a file section. Not supported: a file that contains it is rejected.";
+    TLS = "nacos.remote.server.rpc.tls.enableTls", [], Shape::Flag, "false",
+        "Enable TLS on the gRPC port. `nacre tls` creates test certificates.";
+    TLS_CHAIN = "nacos.remote.server.rpc.tls.certChainFile", [], Shape::Text("a PEM file"), "",
+        "Certificate chain of the gRPC port. Reloaded when the file changes.";
+    TLS_KEY = "nacos.remote.server.rpc.tls.certPrivateKey", [], Shape::Text("a PEM file"), "",
+        "Private key of the gRPC port.";
+    TLS_PASSWORD = "nacos.remote.server.rpc.tls.certPrivateKeyPassword", [],
+        Shape::Text("a password"), "",
+        "Password of the gRPC port's private key, if it is encrypted.";
+    TLS_MUTUAL = "nacos.remote.server.rpc.tls.mutualAuthEnable", [], Shape::Flag, "false",
+        "Require client certificates (mTLS) on the gRPC port.";
+    TLS_TRUST = "nacos.remote.server.rpc.tls.trustCollectionCertFile", [],
+        Shape::Text("a PEM file"), "",
+        "CA certificates for verifying gRPC clients.";
+    TLS_TRUST_ALL = "nacos.remote.server.rpc.tls.trustAll", [], Shape::Flag, "false",
+        "Accept any gRPC client certificate without verifying its issuer.";
+    TLS_PLAIN = "nacos.remote.server.rpc.tls.compatibility", [], Shape::Flag, "false",
+        "Also accept plaintext gRPC clients when TLS is enabled. Nacos defaults to true.";
+    TLS_VERSIONS = "nacos.remote.server.rpc.tls.protocols", [],
+        Shape::Text("TLSv1.2, TLSv1.3 or both"), "",
+        "TLS versions of the gRPC port. Both by default.";
+    TLS_CIPHERS = "nacos.remote.server.rpc.tls.ciphers", [],
+        Shape::Text("Java cipher suite names, separated by commas"), "",
+        "Cipher suites of the gRPC port. All supported suites by default.";
+    HTTPS = "server.ssl.enabled", [], Shape::Flag, "",
+        "Serve only HTTPS on the HTTP and console ports. Defaults to true if a key is set.";
+    HTTPS_CHAIN = "server.ssl.certificate", [], Shape::Text("a PEM file"), "",
+        "Certificate chain for HTTPS. Reloaded when the file changes.";
+    HTTPS_KEY = "server.ssl.certificate-private-key", [], Shape::Text("a PEM file"), "",
+        "Private key for HTTPS.";
+    HTTPS_STORE = "server.ssl.key-store", [], Shape::Text("a PKCS #12 file"), "",
+        "Key store with the HTTPS certificate and key, instead of PEM files.";
+    HTTPS_PASSWORD = "server.ssl.key-store-password", [], Shape::Text("a password"), "",
+        "Password of the HTTPS key store.";
+    HTTPS_NAME = "server.ssl.key-alias", [], Shape::Text("a name"), "",
+        "Alias of the key in the HTTPS key store. Defaults to the first key.";
+    HTTPS_CLIENTS = "server.ssl.client-auth", [], Shape::OneOf(&["none", "want", "need"]), "none",
+        "Whether HTTPS client certificates are optional (want) or required (need, mTLS).";
+    HTTPS_TRUST = "server.ssl.trust-certificate", [], Shape::Text("a PEM file"), "",
+        "CA certificates for verifying HTTPS clients.";
+    HTTPS_TRUST_STORE = "server.ssl.trust-store", [], Shape::Text("a PKCS #12 file"), "",
+        "Trust store for verifying HTTPS clients, instead of a PEM file.";
+    HTTPS_TRUST_PASSWORD = "server.ssl.trust-store-password", [], Shape::Text("a password"), "",
+        "Password of the HTTPS trust store.";
+    HTTPS_VERSIONS = "server.ssl.enabled-protocols", [],
+        Shape::Text("TLSv1.2, TLSv1.3 or both"), "",
+        "TLS versions for HTTPS. Both by default.";
+    HTTPS_CIPHERS = "server.ssl.ciphers", [],
+        Shape::Text("Java cipher suite names, separated by commas"), "",
+        "Cipher suites for HTTPS. All supported suites by default.";
+    STANDALONE = "nacos.standalone", [], Shape::Flag, "",
+        "Run as a standalone node and ignore any member list, as in Nacos.";
+    MEMBERS = "nacos.member.list", ["MEMBER_LIST", "NACOS_SERVERS"],
+        Shape::Text("ip:port of each member"), "",
+        "Cluster members with their HTTP ports. Use the same list on every node.";
+    OWN_ADDRESS = "nacos.inetutils.ip-address", ["nacos.server.ip"],
+        Shape::Text("a host in the list of members"), "",
+        "This node's host in the member list, if it cannot be derived from local addresses.";
+    CLUSTER_SECRET_FILE = "nacre.cluster.secret.file", [], Shape::Text("a file"), "",
+        "File with the shared cluster secret of at least 16 characters.";
+    CLUSTER_SECRET = "nacre.cluster.secret", [], Shape::Text("at least 16 characters"), "",
+        "Shared cluster secret. Prefer the file: other users can read a command line.";
+    BALANCE = "nacre.cluster.balance", [], Shape::Flag, "true",
+        "Redirect clients to less loaded nodes, at most 1 % of a node's clients per second.";
+    BOOTSTRAP = "nacre.cluster.bootstrap", [], Shape::OneOf(&["majority", "all", "never"]),
+        "majority",
+        "How many of the listed nodes must be empty to bootstrap a new cluster. With all, losing \
+         some disks never creates a second cluster. With never, an empty node only joins.";
+    RAFT_HEARTBEAT = "nacre.raft.heartbeat-ms", [], ms(10, 10_000), "150",
+        "Interval of the leader's heartbeats.";
+    RAFT_ELECTION = "nacre.raft.election-timeout-ms", [], ms(200, 60_000), "1000",
+        "A follower starts an election after 1.6 to 2 times this without a heartbeat. At least 5 \
+         heartbeat intervals, and 3 times the round-trip time between nodes.";
+    LOOKUP = "nacos.core.member.lookup.type", [], Shape::OneOf(&["", "file", "address-server"]), "",
+        "Source of the member list. file reads nacos.member.list, or else cluster.conf.";
+    ADDRESS_SERVER = "address.server.domain", [],
+        Shape::Text("a host name"), "jmenv.tbsite.net",
+        "Host of the address server.";
+    ADDRESS_SERVER_PORT = "address.server.port", [],
+        count(1, 65_535), "8080",
+        "Port of the address server.";
+    ADDRESS_SERVER_PATH = "address.server.url", [],
+        Shape::Text("a path"), "",
+        "Path of the member list on the address server. Defaults to CONTEXT-PATH/serverlist.";
+    ADDRESS_SERVER_TRIES = "nacos.core.address-server.retry", [], count(0, 1_000), "5",
+        "Attempts at startup, one per second, before the previous member list is used.";
+    FUNCTION_MODE = "nacos.functionMode", ["FUNCTION_MODE"],
+        Shape::OneOf(&["", "all", "naming", "config", "microservice", "ai"]), "",
+        "Nacos modules to run. Ignored: naming and config always run.";
+    ENCRYPTION = "nacre.config.encryption", [], Shape::Flag, "true",
+        "Encrypt configs named cipher-aes-... that are published over HTTP.";
+    FORMAT_CHECK = "nacos.core.config.plugin.fileformatcheck.enabled", [], Shape::Flag, "false",
+        "Reject configs published over HTTP whose content is invalid for their type.";
+    WHITELIST = "nacos.core.config.plugin.whitelist.enabled", [], Shape::Flag, "false",
+        "Import only configs of the whitelisted types.";
+    WHITELIST_TYPES = "nacos.core.config.plugin.whitelist.suffixs", [],
+        Shape::Text("types of configs, separated by commas"), "xml,text,properties,yaml,html",
+        "Config types that an import accepts if the whitelist is enabled.";
+    WEBHOOK = "nacos.core.config.plugin.webhook.enabled", [], Shape::Flag, "false",
+        "Send every config change to a webhook.";
+    WEBHOOK_URL = "nacos.core.config.plugin.webhook.url",
+        ["nacos.core.config.plugin.webhook.webhookUrl"],
+        Shape::Text("an address such as https://host:port/path"), "",
+        "Webhook URL. It receives one POST per change, in order, with retries.";
+    WEBHOOK_CONTENT = "nacos.core.config.plugin.webhook.contentMaxCapacity", [],
+        Shape::Whole { min: 0, max: 10_485_760, unit: "characters" }, "102400",
+        "Maximum length of the config content in a webhook event.";
+    WEBHOOK_FORMAT = "nacre.webhook.format", [], Shape::OneOf(&["nacos", "cloudevents"]), "nacos",
+        "Webhook payload format: that of Nacos' plugin, or CloudEvents 1.0.";
+    WEBHOOK_SECRET = "nacre.webhook.secret", [],
+        Shape::Text("Base64 of at least 24 bytes, optionally prefixed with whsec_"), "",
+        "Key for Standard Webhooks signatures. Events are unsigned if unset.";
+    WEBHOOK_AUTHORITIES = "nacre.webhook.ca-file", [], Shape::Text("a PEM file"), "",
+        "CA certificates for an https webhook. Defaults to the system trust store.";
+    CONTROL = "nacos.plugin.control.manager.type", [], Shape::Text("nacos, or empty"), "",
+        "Set to nacos to enforce the rate limits and connection limits in the rule files.";
+    CONTROL_DIRECTORY = "nacos.plugin.control.rule.local.basedir", [],
+        Shape::Text("a directory"), "",
+        "Base of the rule directories data/tps and data/connection. If unset, tps and connection \
+         in the data directory are used.";
+    DEPLOYMENT = "nacos.deployment.type", [],
+        Shape::OneOf(&["", "merged", "server", "console"]), "",
+        "Listeners to run. server disables the console port; console is not supported.";
+}
+
+/// Names that some keys have since Nacos 3.3. Within one source they win over the older names, as
+/// in Nacos.
+pub const NEWER: &[(&str, &Key)] = &[
+    ("nacos.plugin.auth.type", &AUTH_TYPE),
+    ("nacos.plugin.auth.ldap.url", &LDAP_URL),
+    ("nacos.plugin.auth.ldap.base-dn", &LDAP_BASE),
+    ("nacos.plugin.auth.ldap.user-dn", &LDAP_READER),
+    ("nacos.plugin.auth.ldap.password", &LDAP_PASSWORD),
+    ("nacos.plugin.auth.ldap.filter-prefix", &LDAP_ATTRIBUTE),
+    ("nacos.plugin.auth.ldap.case-sensitive", &LDAP_CASE),
+    ("nacos.plugin.auth.ldap.timeout", &LDAP_TIMEOUT),
+    ("nacos.plugin.auth.oidc.issuer-uri", &OIDC_ISSUER),
+    ("nacos.plugin.auth.oidc.client-id", &OIDC_CLIENT),
+    ("nacos.plugin.auth.oidc.client-secret", &OIDC_SECRET),
+    ("nacos.plugin.auth.oidc.scope", &OIDC_SCOPE),
+    ("nacos.plugin.auth.oidc.username-claim", &OIDC_NAME),
+    ("nacos.plugin.auth.oidc.roles-claim", &OIDC_ROLES),
+    ("nacos.plugin.auth.oidc.admin-role", &OIDC_ADMIN),
+    ("nacos.plugin.auth.oidc.jwks-cache-ttl-seconds", &OIDC_KEYS_TTL),
+    ("nacos.plugin.auth.nacos.token.secret.key", &TOKEN_KEY),
+    ("nacos.plugin.auth.nacos.token.expire.seconds", &TOKEN_TTL),
+    ("nacos.plugin.auth.nacos.token.cache.enable", &TOKEN_CACHE),
+    ("nacos.plugin.datasource-dialect.type", &DATASOURCE),
+];
+
+/// The meaning of a name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Known {
+    /// It has an effect. `rank` is 0 for the key's own name; a lower rank wins.
+    Used { key: &'static Key, rank: isize },
+    /// A key of Nacos that has no effect here, with the type of its value if that is checked.
+    Tolerated(Option<Shape>),
+    /// It enables a feature that is not built, if its value is `true` or any text.
+    Lacking(&'static str, Shape),
+    /// An unknown name.
+    Unknown,
+}
+
+/// Looks up a name with Spring's relaxed rules: case, dots, dashes and underscores are ignored, so
+/// `NACOS_SERVER_MAIN_PORT` and `nacos.server.main-port` mean `nacos.server.main.port`. Invisible
+/// characters are ignored as well.
+pub fn known(name: &str) -> Known {
+    // It differs from `LDAP_READER` only in case, so it has no relaxed spelling.
+    if name == LDAP_TEMPLATE.name {
+        return Known::Used { key: &LDAP_TEMPLATE, rank: 0 };
+    }
+    let asked = relaxed(name);
+    let is = |known: &&str| relaxed(known) == asked;
+    if let Some((_, key)) = NEWER.iter().find(|(known, _)| is(known)) {
+        return Known::Used { key, rank: -1 };
+    }
+    for key in USED {
+        let mut names = std::iter::once(&key.name).chain(key.others);
+        if let Some(rank) = names.position(is) {
+            return Known::Used { key, rank: rank as isize };
+        }
+    }
+    if let Some((known, shape)) = LACKING.iter().find(|(known, _)| is(known)) {
+        return Known::Lacking(known, *shape);
+    }
+    if let Some((_, shape)) = TOLERATED.iter().find(|(known, _)| is(known)) {
+        return Known::Tolerated(Some(*shape));
+    }
+    let lower = name.to_ascii_lowercase();
+    // A misspelt key that has an effect must not be accepted because of its prefix.
+    if FAMILIES.iter().any(|family| lower.starts_with(family))
+        && near::misspelling_of(name).is_none()
+    {
+        return Known::Tolerated(None);
+    }
+    Known::Unknown
+}
+
+/// Whether an unknown name was probably meant to configure authentication: it begins with
+/// `nacos.core.auth.`, or is a misspelling of such a key.
+pub fn is_of_logins(name: &str) -> bool {
+    const ROOT: &str = "nacos.core.auth.";
+    let is_below = relaxed(name).starts_with(&relaxed(ROOT));
+    is_below || near::misspelling_of(name).is_some_and(|key| key.starts_with(ROOT))
+}
+
+/// Whether an unknown environment variable was meant for this server. Clients and container images
+/// use other `NACOS_` variables.
+pub fn is_misspelt_variable(name: &str) -> bool {
+    name.starts_with("NACOS_") && (is_of_logins(name) || near::misspelling_of(name).is_some())
+}
+
+/// The part of a name that is compared: without separators and invisible characters, in lower case.
+fn relaxed(name: &str) -> String {
+    name.chars()
+        .filter(|character| !matches!(character, '.' | '-' | '_') && !is_unseen(*character))
+        .map(|character| character.to_ascii_lowercase())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

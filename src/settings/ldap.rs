@@ -1,0 +1,81 @@
+//! Reads and checks the settings of the LDAP directory (`auth.md` 9).
+
+use super::keys::{self, Key};
+use super::{Reader, Settings, auth};
+use nacre_auth::ldap::{LdapConfig, Server};
+use nacre_auth::password::Password;
+use std::time::Duration;
+
+/// Stands for the user name in a DN template.
+const NAME: &str = "{0}";
+
+pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
+    let servers = servers(reader, &keys::LDAP_URL);
+    let referral_servers = self::servers(reader, &keys::LDAP_REFERRALS);
+    let start_tls = reader.flag(&keys::LDAP_START_TLS);
+    let uses_tls =
+        start_tls || !referral_servers.is_empty() || servers.iter().any(|server| server.is_ldaps);
+    LdapConfig {
+        servers,
+        referral_servers,
+        start_tls,
+        trust: if uses_tls { auth::trust(reader, &keys::LDAP_AUTHORITIES) } else { None },
+        template: template(reader),
+        base: reader.text(&keys::LDAP_BASE).0,
+        bind_dn: reader.text(&keys::LDAP_READER).0,
+        bind_password: Password(reader.text(&keys::LDAP_PASSWORD).0),
+        attribute: attribute(reader),
+        case_sensitive: reader.flag(&keys::LDAP_CASE),
+        timeout: Duration::from_millis(reader.whole(&keys::LDAP_TIMEOUT)),
+    }
+}
+
+/// URLs that are separated by spaces, as in Java, or by commas.
+fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
+    let (urls, origin) = reader.text(key);
+    let listed = urls.split(|it: char| it == ',' || it.is_whitespace()).filter(|it| !it.is_empty());
+    let servers: Option<Vec<_>> = listed.map(Server::parse).collect();
+    servers.filter(|servers| servers.is_empty() == urls.is_empty()).unwrap_or_else(|| {
+        let why = "allowed: URLs such as ldap://localhost:389 or ldaps://localhost:636, separated \
+                   by spaces or commas";
+        reader.refuse(key, &urls, origin, why.to_owned());
+        Vec::new()
+    })
+}
+
+/// The attribute becomes part of a search filter.
+fn attribute(reader: &mut Reader<'_>) -> String {
+    let (name, origin) = reader.text(&keys::LDAP_ATTRIBUTE);
+    if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.;".contains(&byte)) {
+        let why = "allowed: the name of an attribute, such as uid or sAMAccountName";
+        reader.refuse(&keys::LDAP_ATTRIBUTE, &name, origin, why.to_owned());
+    }
+    name
+}
+
+/// Nacos 2.0's DN template. Later versions search instead but still ship the key, so it applies
+/// only if no search is configured.
+fn template(reader: &mut Reader<'_>) -> Option<String> {
+    let account = reader.given(&keys::LDAP_READER);
+    // An environment variable cannot tell `userdn` from `userDn`.
+    if let Some((dn, _)) = account.as_ref().filter(|(dn, _)| dn.contains(NAME)) {
+        return Some(dn.clone());
+    }
+    let (template, _) = reader.given(&keys::LDAP_TEMPLATE)?;
+    let has_search = account.is_some() || reader.given(&keys::LDAP_BASE).is_some();
+    (!has_search && template.contains(NAME)).then_some(template)
+}
+
+/// The warning that the template is set but not used.
+pub(super) fn ignored_template(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
+    let is_unused = settings.auth.directory.as_ref()?.template.is_none();
+    reader.given(&keys::LDAP_TEMPLATE).filter(|_| is_unused).map(|_| {
+        format!(
+            "{} is ignored: a DN template must contain {NAME}, and applies only if neither {} nor \
+             {} is set",
+            keys::LDAP_TEMPLATE.name,
+            keys::LDAP_READER.name,
+            keys::LDAP_BASE.name
+        )
+    })
+}

@@ -1,0 +1,130 @@
+//! Reads and checks the settings of an OpenID provider (`auth.md` 17).
+
+use super::auth::authorities;
+use super::{Reader, Settings};
+use crate::settings::keys::{self, Key};
+use nacre_auth::oidc::authorities::Authorities;
+use nacre_auth::oidc::{Algorithm, Rules};
+use nacre_auth::password::Password;
+use std::net::IpAddr;
+
+/// The end of the path that browsers come back to.
+const CALLBACK: &str = "/v1/auth/oidc/callback";
+
+/// What tokens may be signed with. Whoever can verify the others could also sign.
+const ALGORITHMS: [(&str, Algorithm); 9] = [
+    ("RS256", Algorithm::RS256),
+    ("RS384", Algorithm::RS384),
+    ("RS512", Algorithm::RS512),
+    ("PS256", Algorithm::PS256),
+    ("PS384", Algorithm::PS384),
+    ("PS512", Algorithm::PS512),
+    ("ES256", Algorithm::ES256),
+    ("ES384", Algorithm::ES384),
+    ("EdDSA", Algorithm::EdDSA),
+];
+
+pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
+    let issuer = address(reader, &keys::OIDC_ISSUER, |_| true)?;
+    let client_id = reader.text(&keys::OIDC_CLIENT).0;
+    if client_id.is_empty() {
+        let origin = reader.text(&keys::OIDC_CLIENT).1;
+        let why = "the provider's name for this server is needed".to_owned();
+        reader.refuse(&keys::OIDC_CLIENT, "", origin, why);
+    }
+    let redirect_uri = match reader.text(&keys::OIDC_REDIRECT).0.as_str() {
+        "" => String::new(),
+        _ => address(reader, &keys::OIDC_REDIRECT, |uri| uri.ends_with(CALLBACK))?,
+    };
+    let audience = reader.text(&keys::OIDC_AUDIENCE).0;
+    let audiences = if audience.is_empty() { vec![client_id.clone()] } else { listed(&audience) };
+    let authorities = match issuer.starts_with("https:") {
+        true => authorities(
+            reader,
+            &keys::OIDC_AUTHORITIES,
+            Authorities::of_machine,
+            Authorities::of_file,
+        )?,
+        false => Authorities::default(),
+    };
+    Some(Rules {
+        issuer: issuer.trim_end_matches('/').to_owned(),
+        client_id,
+        client_secret: Password(reader.text(&keys::OIDC_SECRET).0),
+        scope: reader.text(&keys::OIDC_SCOPE).0,
+        redirect_uri,
+        audiences,
+        algorithms: algorithms(reader),
+        name_claim: reader.text(&keys::OIDC_NAME).0,
+        roles_claim: reader.text(&keys::OIDC_ROLES).0,
+        admin_role: reader.text(&keys::OIDC_ADMIN).0,
+        skew_s: reader.whole(&keys::OIDC_SKEW),
+        keys_ttl_s: reader.whole(&keys::OIDC_KEYS_TTL),
+        local_users: reader.flag(&keys::OIDC_LOCAL),
+        authorities,
+    })
+}
+
+/// The parts of a list with commas.
+fn listed(text: &str) -> Vec<String> {
+    text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
+}
+
+/// A whole address that also passes `is_good`.
+fn address(
+    reader: &mut Reader<'_>,
+    key: &Key,
+    is_good: impl FnOnce(&str) -> bool,
+) -> Option<String> {
+    let (text, origin) = reader.text(key);
+    if host(&text).is_some() && !text.contains(['?', '#', '@']) && is_good(&text) {
+        return Some(text);
+    }
+    reader.refuse(key, &text, origin, format!("allowed: {}", key.shape.allowed()));
+    None
+}
+
+/// The host of an `http` or `https` address.
+fn host(address: &str) -> Option<String> {
+    let uri: http::Uri = address.parse().ok()?;
+    let is_web = matches!(uri.scheme_str(), Some("http" | "https"));
+    uri.host().filter(|host| is_web && !host.is_empty()).map(str::to_owned)
+}
+
+fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
+    let (text, origin) = reader.text(&keys::OIDC_ALGORITHMS);
+    let known = |name: &String| {
+        let found = ALGORITHMS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
+        found.map(|(_, algorithm)| *algorithm)
+    };
+    let found: Option<Vec<Algorithm>> = listed(&text).iter().map(known).collect();
+    match found.filter(|found| !found.is_empty()) {
+        Some(found) => found,
+        None => {
+            let why = format!("allowed: {}", keys::OIDC_ALGORITHMS.shape.allowed());
+            reader.refuse(&keys::OIDC_ALGORITHMS, &text, origin, why);
+            Vec::new()
+        }
+    }
+}
+
+/// What the operator should know about these settings.
+pub(super) fn warnings(settings: &Settings) -> Vec<String> {
+    let Some(rules) = &settings.auth.oidc else { return Vec::new() };
+    let mut warnings = Vec::new();
+    let host = host(&rules.issuer).unwrap_or_default();
+    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    let is_here = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
+    if rules.issuer.starts_with("http:") && !is_here {
+        let key = keys::OIDC_ISSUER.name;
+        warnings.push(format!(
+            "{key} is no https address: whoever is on the way to {host} can log in as anybody"
+        ));
+    }
+    if rules.redirect_uri.is_empty() {
+        let key = keys::OIDC_REDIRECT.name;
+        warnings
+            .push(format!("{key} is not set: nobody can log in to the console by the provider"));
+    }
+    warnings
+}

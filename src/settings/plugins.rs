@@ -1,0 +1,96 @@
+//! Reads what Nacos' plugins are set with (`wire/plugins.md` 3, 7, 8).
+
+use super::Reader;
+use crate::settings::keys;
+use crate::settings::source::NOT_SHOWN;
+use nacre_node::hooks::Plugins;
+use nacre_node::hooks::webhook::{Address, Format, Secret, Settings as Webhook};
+use std::path::{Path, PathBuf};
+
+/// The values of Nacos' `ConfigType`.
+const TYPES: [&str; 8] = ["properties", "xml", "json", "text", "html", "yaml", "toml", "unset"];
+
+/// Endings of files that people write for some of them.
+const ENDINGS: [(&str, &str); 3] = [("yml", "yaml"), ("txt", "text"), ("htm", "html")];
+
+/// The one control plugin that there is.
+const BUILT_IN: &str = "nacos";
+
+/// A warning about a control plugin that is not here: as in Nacos, it limits nothing.
+pub(super) fn unknown_control(reader: &mut Reader<'_>) -> Option<String> {
+    let (name, _) = reader.given(&keys::CONTROL)?;
+    let is_known = name.is_empty() || name.eq_ignore_ascii_case(BUILT_IN);
+    let key = keys::CONTROL.name;
+    (!is_known).then(|| format!("{key}={name}: there is only {BUILT_IN}, and nothing is limited"))
+}
+
+pub(super) fn read(reader: &mut Reader<'_>, data: &Path) -> Plugins {
+    Plugins {
+        encryption: reader.flag(&keys::ENCRYPTION),
+        formats: reader.flag(&keys::FORMAT_CHECK),
+        imported_types: imported_types(reader),
+        webhook: webhook(reader),
+        rules: rules(reader, data),
+    }
+}
+
+fn imported_types(reader: &mut Reader<'_>) -> Option<Vec<String>> {
+    if !reader.flag(&keys::WHITELIST) {
+        return None;
+    }
+    let (value, origin) = reader.text(&keys::WHITELIST_TYPES);
+    let meant = |name: &str| {
+        let name = name.trim().trim_start_matches('.').to_ascii_lowercase();
+        let ending = ENDINGS.iter().find(|(ending, _)| *ending == name);
+        ending.map_or(name, |(_, of_type)| (*of_type).to_owned())
+    };
+    let types: Vec<_> = value.split(',').map(meant).filter(|name| !name.is_empty()).collect();
+    if let Some(unknown) = types.iter().find(|name| !TYPES.contains(&name.as_str())) {
+        let why = format!("'{unknown}' is no type; allowed: {}", TYPES.join(", "));
+        reader.refuse(&keys::WHITELIST_TYPES, &value, origin, why);
+    }
+    Some(types)
+}
+
+fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
+    if !reader.flag(&keys::WEBHOOK) {
+        return None;
+    }
+    // The address may have a token, so it is not repeated.
+    let (url, origin) = reader.text(&keys::WEBHOOK_URL);
+    let trust = || {
+        let trust = super::auth::trust(reader, &keys::WEBHOOK_AUTHORITIES);
+        trust.ok_or_else(|| "nobody can vouch for its host".to_owned())
+    };
+    let address = match Address::parse(url.trim(), trust) {
+        Ok(address) => address,
+        Err(why) => {
+            reader.refuse(&keys::WEBHOOK_URL, NOT_SHOWN, origin, why);
+            return None;
+        }
+    };
+    let (secret, origin) = reader.text(&keys::WEBHOOK_SECRET);
+    let signed = Secret::parse(&secret);
+    if !secret.is_empty() && signed.is_none() {
+        let why = format!("allowed: {}", keys::WEBHOOK_SECRET.shape.allowed());
+        reader.refuse(&keys::WEBHOOK_SECRET, NOT_SHOWN, origin, why);
+    }
+    let is_nacos = reader.text(&keys::WEBHOOK_FORMAT).0.eq_ignore_ascii_case("nacos");
+    Some(Webhook {
+        address,
+        content_units_max: reader.whole(&keys::WEBHOOK_CONTENT) as usize,
+        format: if is_nacos { Format::Nacos } else { Format::CloudEvents },
+        secret: signed,
+    })
+}
+
+/// The directory with the rules, if they are on.
+fn rules(reader: &mut Reader<'_>, data: &Path) -> Option<PathBuf> {
+    if !reader.text(&keys::CONTROL).0.eq_ignore_ascii_case(BUILT_IN) {
+        return None;
+    }
+    match reader.text(&keys::CONTROL_DIRECTORY).0 {
+        directory if directory.is_empty() => Some(data.to_owned()),
+        directory => Some(Path::new(&directory).join("data")),
+    }
+}

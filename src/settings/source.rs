@@ -1,0 +1,425 @@
+//! The sources of settings and their precedence: file, then environment, then command line.
+
+use crate::settings::keys::{self, Key, Known, Shape};
+use crate::settings::text::{self, is_unseen, visible};
+use crate::settings::{image, placeholder};
+use nacre_node::properties;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+/// Where a value was set, as shown in error messages.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Origin {
+    /// It was not set.
+    Default,
+    File {
+        path: PathBuf,
+        /// Counted from 1; 0 stands for the whole file.
+        line: usize,
+    },
+    Environment {
+        name: String,
+    },
+    /// The flag as typed, `--port` or `-D nacos.server.main.port`.
+    Flag {
+        text: String,
+    },
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Origin::Default => write!(out, "the default"),
+            Origin::File { path, line: 0 } => write!(out, "{}", path.display()),
+            Origin::File { path, line } => write!(out, "{} line {line}", path.display()),
+            Origin::Environment { name } => write!(out, "environment variable {name}"),
+            Origin::Flag { text } => write!(out, "{text} on the command line"),
+        }
+    }
+}
+
+/// An error in the settings: the key, its value, where it was set, and what is allowed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refusal {
+    pub key: String,
+    pub value: String,
+    pub origin: Origin,
+    pub why: String,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (key, value) = (visible(&self.key), visible(&self.value));
+        write!(out, "{key} = \"{value}\" ({}): {}", self.origin, self.why)
+    }
+}
+
+/// Shown instead of the value of a secret, or of a value that may be one.
+pub const NOT_SHOWN: &str = "(not shown)";
+
+/// A value as the operator wrote it, with unresolved placeholders.
+#[derive(Debug, Clone)]
+pub struct Given {
+    pub raw: String,
+    pub origin: Origin,
+    /// The precedence: a later source wins; within one source, the key's own name wins over its
+    /// older names.
+    weight: (u8, isize),
+}
+
+const FILE: u8 = 1;
+const ENVIRONMENT: u8 = 2;
+const FLAG: u8 = 3;
+
+/// All values of all sources, before they are checked.
+#[derive(Debug, Default)]
+pub struct Layers {
+    given: HashMap<&'static str, Given>,
+    /// For placeholders: all names as written, known or not.
+    names: HashMap<String, (u8, String)>,
+    /// Names that placeholders have used.
+    asked: RefCell<HashSet<String>>,
+    unknown: BTreeMap<String, Given>,
+    /// Keys of features that are not built. They matter only if their value enables the feature.
+    lacking: BTreeMap<&'static str, (Shape, Given)>,
+    /// Keys without an effect yet, whose values will be invalid once they have one.
+    pub doubtful: BTreeSet<String>,
+    /// Lines of the file that were read as ISO-8859-1 and contain an entry.
+    pub foreign: BTreeSet<usize>,
+}
+
+impl Layers {
+    /// Adds the entries of a properties file.
+    ///
+    /// # Errors
+    /// The file is not a text, or not in the properties format.
+    pub fn add_file(&mut self, path: &Path, bytes: &[u8]) -> Result<(), String> {
+        let text = text::decode(bytes)?;
+        let lines = properties::parse(&text.text).map_err(|bad| bad.to_string())?;
+        for line in lines {
+            if !matches!(keys::known(&line.key), Known::Tolerated(_)) {
+                let own = |number: &&usize| (line.number..=line.last).contains(*number);
+                self.foreign.extend(text.foreign.iter().filter(own));
+            }
+            let origin = Origin::File { path: path.to_owned(), line: line.number };
+            self.add(FILE, &line.key, line.value, origin);
+        }
+        Ok(())
+    }
+
+    /// Adds environment variables: known keys in every spelling that Spring accepts, and all
+    /// variables for placeholders.
+    pub fn add_environment(&mut self, variables: &[(String, String)]) {
+        let is_image = image::conf(variables).is_some();
+        for (name, key, value) in image::database(variables) {
+            self.add(ENVIRONMENT, key, value, Origin::Environment { name: name.to_owned() });
+        }
+        for (name, value) in variables {
+            if is_image && name == image::MODE {
+                let origin = Origin::Environment { name: name.clone() };
+                let value = image::standalone(value).to_owned();
+                self.add(ENVIRONMENT, keys::STANDALONE.name, value, origin);
+            }
+            let is_dotted = name.starts_with("nacos.") || name.starts_with("nacre.");
+            let counts = matches!(keys::known(name), Known::Used { .. } | Known::Lacking(..));
+            if is_dotted || counts || is_misspelt(name) {
+                let origin = Origin::Environment { name: name.clone() };
+                self.add(ENVIRONMENT, name, value.clone(), origin);
+            }
+            self.names.insert(name.clone(), (ENVIRONMENT, value.clone()));
+        }
+    }
+
+    /// Adds one flag. `text` is the flag as typed.
+    pub fn add_flag(&mut self, name: &str, value: &str, text: &str) {
+        let origin = Origin::Flag { text: text.to_owned() };
+        self.add(FLAG, name, value.to_owned(), origin);
+    }
+
+    fn add(&mut self, source: u8, name: &str, raw: String, origin: Origin) {
+        let mut given = Given { raw: raw.clone(), origin, weight: (source, 0) };
+        match keys::known(name) {
+            Known::Unknown => {
+                self.unknown.insert(name.to_owned(), given);
+            }
+            // A value with a placeholder is not checked, because nothing uses it yet.
+            Known::Tolerated(Some(shape)) => {
+                let value = raw.trim();
+                if !value.is_empty() && !value.contains("${") && !shape.fits(value) {
+                    self.doubtful.insert(format!("{name}={}", visible(value)));
+                }
+            }
+            Known::Tolerated(None) => {}
+            Known::Lacking(name, shape) => {
+                self.lacking.insert(name, (shape, given));
+            }
+            Known::Used { key, rank } => {
+                given.weight = (source, -rank);
+                match self.given.get(key.name) {
+                    Some(older) if older.weight > given.weight => {}
+                    _ => {
+                        self.given.insert(key.name, given);
+                    }
+                }
+            }
+        }
+        let newer = self.names.get(name).is_none_or(|(older, _)| *older <= source);
+        if newer {
+            self.names.insert(name.to_owned(), (source, raw));
+        }
+    }
+
+    /// Unknown names, except those that a placeholder of a used value refers to.
+    pub fn unknown(&self) -> Vec<(&str, &Given)> {
+        for given in self.given.values() {
+            // An error is reported when the value is read.
+            _ = self.resolve(&given.raw);
+        }
+        let asked = self.asked.borrow();
+        let unknown = self.unknown.iter().filter(|(name, _)| !asked.contains(*name));
+        unknown.map(|(name, given)| (name.as_str(), given)).collect()
+    }
+
+    /// Keys whose value contains an invisible character, which is rarely intended.
+    pub fn unseen(&self) -> BTreeSet<&'static str> {
+        let is_odd = |character: char| character != ' ' && is_unseen(character);
+        let has_odd =
+            |given: &Given| self.resolve(&given.raw).is_ok_and(|text| text.contains(is_odd));
+        let odd = self.given.iter().filter(|(_, given)| has_odd(given));
+        odd.map(|(name, _)| *name).collect()
+    }
+
+    /// Keys that enable a feature which is not built.
+    pub fn lacking(&self) -> Vec<&'static str> {
+        let is_asked_for = |(shape, given): &(Shape, Given)| {
+            let value = self.resolve(&given.raw).unwrap_or_default();
+            match shape {
+                Shape::Flag => keys::flag(&value) == Some(true),
+                _ => !value.is_empty(),
+            }
+        };
+        let asked_for = self.lacking.iter().filter(|(_, of)| is_asked_for(of));
+        asked_for.map(|(name, _)| *name).collect()
+    }
+
+    /// The value of a key, with placeholders resolved and without surrounding blanks. `None` if it
+    /// is not set or empty. `""` counts as empty, because container images write it.
+    ///
+    /// # Errors
+    /// A placeholder cannot be resolved.
+    pub fn value(&self, key: &Key) -> Result<Option<(String, Origin)>, Refusal> {
+        let Some(given) = self.given.get(key.name) else { return Ok(None) };
+        let value = self.resolve(&given.raw).map_err(|why| Refusal {
+            key: key.name.to_owned(),
+            value: if key.is_secret() { NOT_SHOWN.to_owned() } else { given.raw.clone() },
+            origin: given.origin.clone(),
+            why,
+        })?;
+        Ok((!value.is_empty()).then(|| (value, given.origin.clone())))
+    }
+
+    fn resolve(&self, raw: &str) -> Result<String, String> {
+        let resolved = placeholder::resolve(raw, &|name| self.find(name))?;
+        let value = resolved.trim_matches(is_unseen);
+        Ok(if value == "\"\"" { String::new() } else { value.to_owned() })
+    }
+
+    /// The value for the name in a placeholder: of the same name, or of its form as an environment
+    /// variable.
+    fn find(&self, name: &str) -> Option<String> {
+        let upper = || {
+            let form: String = name
+                .chars()
+                .map(|character| if matches!(character, '.' | '-') { '_' } else { character })
+                .collect();
+            let upper = self.names.get_key_value(&form.to_ascii_uppercase());
+            upper.or_else(|| self.names.get_key_value(&form))
+        };
+        let (name, (_, value)) = self.names.get_key_value(name).or_else(upper)?;
+        self.asked.borrow_mut().insert(name.clone());
+        Some(value.clone())
+    }
+}
+
+/// Variables of the project's tests and load generator. Servers that they start inherit them.
+const OF_TESTS: [&str; 17] = [
+    "NACRE_AVAILABILITY",
+    "NACRE_BIN",
+    "NACRE_COMMIT",
+    "NACRE_EXPLORER_JOBS",
+    "NACRE_EXPLORER_OPERATIONS",
+    "NACRE_EXPLORER_SEEDS",
+    "NACRE_FLIPS",
+    "NACRE_FUZZ_SECONDS",
+    "NACRE_FUZZ_SEED",
+    "NACRE_KILLS",
+    "NACRE_OLD_BIN",
+    "NACRE_POWER_CUTS",
+    "NACRE_POWER_SEED",
+    "NACRE_SDK_OUT",
+    "NACRE_SEED",
+    "NACRE_SIM_SEEDS",
+    "NACRE_SYNC_FAULT",
+];
+
+/// Whether an unknown environment variable was probably meant for this server. Kubernetes itself
+/// sets `NACRE_PORT…` and `NACRE_SERVICE_…` for a service named nacre.
+fn is_misspelt(name: &str) -> bool {
+    let is_ours = name.starts_with("NACRE_")
+        && !name.starts_with("NACRE_PORT")
+        && !name.starts_with("NACRE_SERVICE_")
+        && name != image::HOME
+        && !OF_TESTS.contains(&name);
+    is_ours || keys::is_misspelt_variable(name)
+}
+
+/// The environment of this process. Variables that are not UTF-8 are skipped, because they cannot
+/// be settings.
+pub fn environment() -> Vec<(String, String)> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::keys::{AUTH, DATASOURCE, LDAP_PASSWORD, PORT};
+
+    fn layers(file: &str, environment: &[(&str, &str)], flags: &[(&str, &str)]) -> Layers {
+        let mut layers = Layers::default();
+        layers.add_file(Path::new("a.properties"), file.as_bytes()).unwrap();
+        let pairs = environment.iter().map(|(name, value)| (name.to_string(), value.to_string()));
+        layers.add_environment(&pairs.collect::<Vec<_>>());
+        for (name, value) in flags {
+            layers.add_flag(name, value, &format!("-D {name}"));
+        }
+        layers
+    }
+
+    fn port(layers: &Layers) -> Option<String> {
+        layers.value(&PORT).unwrap().map(|(value, _)| value)
+    }
+
+    #[test]
+    fn later_sources_win_and_new_names_win_within_one() {
+        let own = "nacos.server.main.port=1";
+        let both = "nacos.server.main.port=1\nserver.port=2";
+        let swapped = "server.port=2\nnacos.server.main.port=1";
+        for (file, environment, flags, expected) in [
+            (own, &[][..], &[][..], "1"),
+            (both, &[], &[], "1"),
+            (swapped, &[], &[], "1"),
+            ("server.port=1\nserver.port=2", &[], &[], "2"),
+            (own, &[("SERVER_PORT", "3")], &[], "3"),
+            (own, &[("SERVER_PORT", "3"), ("NACOS_SERVER_MAIN_PORT", "4")], &[], "4"),
+            (own, &[("NACOS_SERVER_MAIN_PORT", "4"), ("NACOS_APPLICATION_PORT", "5")], &[], "4"),
+            (own, &[("nacos.server.main.port", "6")], &[], "6"),
+            (own, &[("NACOS_SERVER_MAIN_PORT", "4")], &[("server.port", "7")], "7"),
+        ] {
+            let layers = layers(file, environment, flags);
+            assert_eq!(
+                port(&layers).as_deref(),
+                Some(expected),
+                "{file} {environment:?} {flags:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn placeholders_see_the_environment_and_the_file() {
+        let auth = |environment: &[(&str, &str)]| {
+            let layers =
+                layers("nacos.core.auth.enabled=${NACOS_AUTH_ENABLE:false}", environment, &[]);
+            layers.value(&AUTH).unwrap().map(|(value, _)| value)
+        };
+        assert_eq!(auth(&[]).as_deref(), Some("false"));
+        assert_eq!(auth(&[("NACOS_AUTH_ENABLE", "true")]).as_deref(), Some("true"));
+        let layers = layers("base.port=900\nserver.port=${base.port}1", &[], &[]);
+        assert_eq!(port(&layers).as_deref(), Some("9001"));
+        let layers = self::layers("server.port=${my.base-port}", &[("MY_BASE_PORT", "9")], &[]);
+        assert_eq!(port(&layers).as_deref(), Some("9"));
+    }
+
+    #[test]
+    fn nothing_is_not_a_value() {
+        for file in ["server.port=", "server.port=  ", "server.port=\"\"", "server.port=${X:}", ""]
+        {
+            assert_eq!(port(&layers(file, &[], &[])), None, "{file}");
+        }
+        let file = "spring.sql.init.platform=${SPRING_DATASOURCE_PLATFORM:\"\"}";
+        assert_eq!(layers(file, &[], &[]).value(&DATASOURCE), Ok(None));
+    }
+
+    #[test]
+    fn unknown_and_doubtful_names_are_kept_for_one_line() {
+        let layers = layers(
+            "nacos.nonsense=1\nnotifyConnectTimeout=many\nnacos.istio.x=1\nserver.port=1",
+            &[
+                ("NACRE_CORS", "0"),
+                ("NACRE_SERVICE_HOST", "x"),
+                ("NACRE_BIN", "target/debug/nacre"),
+                ("NACOS_AUTH_ENABLED", "true"),
+                ("NACOS_CONFIG_RETENTION_DAY", "3"),
+                ("NACOS_AUTH_IDENTITY_KEY", "known"),
+                ("NACOS_USERNAME", "a client's"),
+                ("NACOS_SERVICE_HOST", "10.0.0.1"),
+                ("NACOS_PORT_8848_TCP_ADDR", "10.0.0.1"),
+                ("PATH", "/bin"),
+                ("nacos.odd", "1"),
+            ],
+            &[("also.unknown", "1")],
+        );
+        let unknown: Vec<_> = layers.unknown().iter().map(|(name, _)| *name).collect();
+        let expected = [
+            "NACOS_AUTH_ENABLED",
+            "NACOS_CONFIG_RETENTION_DAY",
+            "NACRE_CORS",
+            "also.unknown",
+            "nacos.nonsense",
+            "nacos.odd",
+        ];
+        assert_eq!(unknown, expected);
+        assert_eq!(layers.doubtful.iter().collect::<Vec<_>>(), ["notifyConnectTimeout=many"]);
+    }
+
+    #[test]
+    fn what_a_placeholder_uses_has_an_effect() {
+        let layers = layers("base.port=900\nbase.host=h\nserver.port=${base.port}1", &[], &[]);
+        assert_eq!(port(&layers).as_deref(), Some("9001"));
+        assert_eq!(
+            layers.unknown().iter().map(|(name, _)| *name).collect::<Vec<_>>(),
+            ["base.host"]
+        );
+    }
+
+    #[test]
+    fn what_nobody_sees_changes_nothing() {
+        for file in [
+            "\u{FEFF}server.port=7",
+            "server.port\u{200B}=7",
+            "server.port=\u{A0}7\u{200B}",
+            "\u{3000}server.port=7",
+        ] {
+            assert_eq!(port(&layers(file, &[], &[])).as_deref(), Some("7"), "{file:?}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_says_all_there_is() {
+        let layers = layers("a=1\nserver.port=${NOWHERE}", &[], &[]);
+        let refusal = layers.value(&PORT).unwrap_err().to_string();
+        assert_eq!(
+            refusal,
+            "nacos.server.main.port = \"${NOWHERE}\" (a.properties line 2): \
+             ${NOWHERE} is not set and has no default"
+        );
+        let layers = self::layers("nacos.core.auth.ldap.password=a${b", &[], &[]);
+        assert!(layers.value(&LDAP_PASSWORD).is_ok(), "no placeholder");
+        let layers = self::layers("nacos.core.auth.ldap.password=a${b}c", &[], &[]);
+        let refusal = layers.value(&LDAP_PASSWORD).unwrap_err().to_string();
+        assert!(refusal.contains(NOT_SHOWN) && !refusal.contains("}c"), "{refusal}");
+    }
+}

@@ -1,0 +1,559 @@
+//! Tests of the settings: input, and expected values or errors.
+
+use super::*;
+
+fn sources(file: &str, flags: &[(&str, &str)]) -> Sources {
+    let flag =
+        |(name, value): &(&str, &str)| (name.to_string(), value.to_string(), format!("-D {name}"));
+    Sources {
+        flags: flags.iter().map(flag).collect(),
+        file: Some(("app.properties".into(), file.as_bytes().to_vec())),
+        cpus: vec![0, 1, 2, 3],
+        ..Sources::default()
+    }
+}
+
+fn read(file: &str) -> Result<Settings, Vec<Refusal>> {
+    Settings::read(&sources(file, &[]))
+}
+
+/// The text of the only error.
+fn refused(file: &str) -> String {
+    let refusals = read(file).expect_err(file);
+    assert_eq!(refusals.len(), 1, "{file}: {refusals:?}");
+    refusals[0].to_string()
+}
+
+#[test]
+fn nothing_given() {
+    let settings = read("").unwrap();
+    let at = |port| vec![SocketAddr::from(([127, 0, 0, 1], port))];
+    assert_eq!(settings.http, at(8848));
+    assert_eq!(settings.grpc, at(9848));
+    assert_eq!(settings.context_path, "/nacos");
+    assert_eq!(settings.data, PathBuf::from("./data"));
+    assert_eq!(settings.cores, [0, 1, 2, 3]);
+    assert_eq!(settings.log, LogSettings { filter: None, json: false });
+    assert_eq!(settings.drain_ms, 10_000);
+    let transport = TransportSettings {
+        message_bytes_max: 10_485_760,
+        keep_alive_time_ms: 7_200_000,
+        keep_alive_timeout_ms: 20_000,
+        permit_keep_alive_ms: 300_000,
+        reflection: true,
+        connections_max: 1_000_000,
+        idle_ms: 20_000,
+    };
+    assert_eq!(settings.transport, transport);
+    let naming = NamingSettings {
+        redirect_grace_ms: 30_000,
+        param_check: true,
+        metadata_chars_max: 1_024,
+        push_delay_ms: None,
+        push_timeout_ms: 5_000,
+        push_retry_ms: 1_000,
+        empty_interval_ms: 60_000,
+        empty_expired_ms: 60_000,
+        metadata_interval_ms: 5_000,
+        metadata_expired_ms: 60_000,
+        fuzzy_patterns_max: 20,
+        fuzzy_matches_max: 500,
+        expire_instance: true,
+        client_expired_ms: 180_000,
+        sudden_loss_percent: 50,
+        probe_targets: Vec::new(),
+    };
+    assert_eq!(settings.naming, naming);
+    assert_eq!(settings.warnings, Vec::<String>::new());
+}
+
+#[test]
+fn ports_and_paths() {
+    let settings = read("server.port=64535\nserver.servlet.contextPath=/a/b/").unwrap();
+    assert_eq!(settings.http[0].port(), 64_535);
+    assert_eq!(settings.grpc[0].port(), 65_535);
+    assert_eq!(settings.context_path, "/a/b");
+    for (path, expected) in [("/", ""), ("nacos", "/nacos"), ("//x", "/x")] {
+        let settings = read(&format!("nacos.server.contextPath={path}")).unwrap();
+        assert_eq!(settings.context_path, expected);
+    }
+    for bad in ["64536", "0", "-1", "8848x", "http"] {
+        let text = refused(&format!("\nserver.port={bad}"));
+        assert_eq!(
+            text,
+            format!(
+                "nacos.server.main.port = \"{bad}\" (app.properties line 2): \
+                 allowed: a whole number, 1 to 64535"
+            )
+        );
+    }
+    for bad in ["/a b", "/../etc", "/a?b"] {
+        assert!(refused(&format!("nacos.server.contextPath={bad}")).contains("allowed"), "{bad}");
+    }
+}
+
+#[test]
+fn addresses() {
+    let open = "nacos.core.auth.enabled=false\n";
+    for (given, expected) in [
+        ("127.0.0.1", vec!["127.0.0.1"]),
+        ("::1", vec!["::1"]),
+        ("[::1]", vec!["::1"]),
+        ("127.0.0.1, ::1", vec!["127.0.0.1", "::1"]),
+        ("127.0.0.1,127.0.0.1", vec!["127.0.0.1"]),
+        ("0.0.0.0", vec!["0.0.0.0"]),
+        ("::", vec!["::"]),
+    ] {
+        let settings = read(&format!("{open}server.address={given}")).unwrap();
+        let ips: Vec<_> = settings.http.iter().map(|at| at.ip().to_string()).collect();
+        assert_eq!(ips, expected, "{given}");
+        let grpc: Vec<_> = settings.grpc.iter().map(|at| at.ip().to_string()).collect();
+        assert_eq!(grpc, expected, "{given}");
+    }
+    let settings = read("nacos.remote.grpc.listen.ip=127.0.0.2").unwrap();
+    assert_eq!(settings.http[0].to_string(), "127.0.0.1:8848");
+    assert_eq!(settings.grpc[0].to_string(), "127.0.0.2:9848");
+    assert!(refused("server.address=not an address").contains("nor a resolvable host name"));
+    let many: Vec<_> = (1..=17).map(|last| format!("127.0.0.{last}")).collect();
+    assert!(refused(&format!("server.address={}", many.join(","))).contains("at most 16"));
+}
+
+#[test]
+fn an_open_address_is_guarded_unless_spelled_out() {
+    for address in ["0.0.0.0", "::", "10.1.2.3", "::ffff:10.1.2.3", "127.0.0.1,10.1.2.3"] {
+        for key in ["server.address", "nacos.remote.grpc.listen.ip"] {
+            let settings = read(&format!("{key}={address}")).unwrap();
+            let auth = &settings.auth;
+            assert!(auth.clients && auth.admin && auth.console, "{address}");
+            let off = read(&format!("{key}={address}\nnacos.core.auth.enabled=false")).unwrap();
+            assert!(!off.auth.clients && !off.auth.admin && !off.auth.console);
+            assert!(off.warnings[0].starts_with("nacos.core.auth.enabled=false: whoever reaches"));
+        }
+    }
+    for address in ["127.0.0.1", "127.3.2.1", "::1", "::ffff:127.0.0.1"] {
+        let settings = read(&format!("server.address={address}")).unwrap();
+        assert!(!settings.auth.clients && settings.warnings.is_empty(), "{address}");
+    }
+}
+
+#[test]
+fn switches_and_keys_of_authentication() {
+    let auth = read("nacos.core.auth.enabled=true").unwrap().auth;
+    assert!(auth.clients && auth.admin && auth.console && auth.signer.is_none());
+    assert_eq!(auth.token_ttl_s, 18_000);
+    let auth = read("nacos.core.auth.admin.enabled=true").unwrap().auth;
+    assert!(!auth.clients && auth.admin && !auth.console);
+    let auth = read("nacos.core.auth.enabled=true\nnacos.core.auth.console.enabled=false");
+    assert!(!auth.unwrap().auth.console);
+    for fine in ["", "nacos", "NACOS"] {
+        assert!(read(&format!("nacos.core.auth.system.type={fine}")).is_ok(), "{fine}");
+    }
+    assert!(refused("nacos.core.auth.system.type=saml").contains("not built yet"));
+    let ldap = "nacos.core.auth.system.type=ldap\nnacos.core.auth.ldap.password=hidden\n";
+    let set = "nacos.core.auth.ldap.userDn=cn=a,dc=x\nnacos.core.auth.ldap.userdn=cn={0},dc=x";
+    let place = read(&format!("{ldap}{set}")).unwrap().auth.directory.expect("a directory");
+    assert_eq!(place.servers[0].to_string(), "ldap://localhost:389");
+    assert_eq!((&*place.bind_dn, &*place.bind_password.0), ("cn=a,dc=x", "hidden"));
+    assert_eq!((&*place.attribute, &place.template), ("uid", &None));
+    assert!(read("").unwrap().auth.directory.is_none());
+    assert!(place.trust.is_none(), "over plain TCP nobody vouches");
+    let text = refused(&format!("{ldap}nacos.core.auth.ldap.url=x:636"));
+    assert!(text.contains("ldaps://localhost:636") && !text.contains("hidden"), "{text}");
+    let sealed = format!("{ldap}nacos.core.auth.ldap.url=ldaps://x\nnacre.auth.ldap.ca-file=");
+    for no_authority in ["/nowhere/ca.pem", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")] {
+        let text = refused(&format!("{sealed}{no_authority}"));
+        assert!(text.contains("nacre.auth.ldap.ca-file"), "{text}");
+        assert!(text.contains("a PEM file of authorities"), "{text}");
+    }
+    const KEY: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
+    let key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+    for name in [KEY, "nacos.core.auth.default.token.secret.key", "NACOS_AUTH_TOKEN"] {
+        assert!(read(&format!("{name}={key}")).unwrap().auth.signer.is_some(), "{name}");
+    }
+    assert!(read(&format!("{KEY}=")).unwrap().auth.signer.is_none(), "empty is not set");
+    let text = refused(&format!("{KEY}=c2hvcnQ="));
+    assert!(text.contains("shorter than 32 bytes") && !text.contains("c2hvcnQ"), "{text}");
+}
+
+/// As in the properties files that came with Nacos 1.2.0 to 2.2.0.
+#[test]
+fn a_published_key_does_no_harm_where_nobody_logs_in() {
+    const PUBLISHED: &str = "SecretKey012345678901234567890123456789012345678901234567890123456789";
+    for key in [
+        "nacos.core.auth.default.token.secret.key",
+        "nacos.core.auth.plugin.nacos.token.secret.key",
+    ] {
+        let file = format!("nacos.core.auth.enabled=false\n{key}={PUBLISHED}\n");
+        let settings = read(&file).unwrap();
+        assert!(settings.auth.signer.is_none());
+        let warning = &settings.warnings[0];
+        assert!(warning.contains("was published") && !warning.contains(PUBLISHED), "{warning}");
+        for switch in ["nacos.core.auth.admin.enabled", "nacos.core.auth.console.enabled"] {
+            assert!(refused(&format!("{file}{switch}=true")).contains("was published"));
+        }
+        let open = format!("server.address=0.0.0.0\n{key}={PUBLISHED}");
+        assert!(refused(&open).contains("was published"));
+    }
+}
+
+#[test]
+fn an_identity_provider() {
+    const OIDC: &str = "nacos.core.auth.system.type=oidc\nnacos.core.auth.plugin.oidc.";
+    let of = |lines: &str| format!("{OIDC}issuer-uri=http://[::1]:1/main/\n{lines}");
+    let good = of("nacos.core.auth.plugin.oidc.client-id=me");
+    let settings = read(&good).unwrap();
+    let rules = settings.auth.oidc.expect("a provider");
+    assert_eq!((&*rules.issuer, &*rules.audiences), ("http://[::1]:1/main", &["me".into()][..]));
+    assert_eq!((rules.algorithms.len(), rules.skew_s, rules.local_users), (2, 60, false));
+    assert!(settings.warnings[0].contains("redirect-uri is not set"), "{:?}", settings.warnings);
+    let newer = "nacos.plugin.auth.type=oidc\nnacos.plugin.auth.oidc.issuer-uri=http://id.example\n\
+                 nacos.plugin.auth.oidc.client-id=me\nnacos.plugin.auth.oidc.client-secret=hidden";
+    let settings = read(newer).unwrap();
+    assert!(settings.warnings[0].contains("is no https address"), "{:?}", settings.warnings);
+    assert!(!format!("{settings:?}").contains("hidden"));
+    for (lines, part) in [
+        (of(""), "client-id"),
+        (format!("{OIDC}client-id=me"), "issuer-uri"),
+        (format!("{OIDC}client-id=me\nnacos.core.auth.plugin.oidc.issuer-uri=id"), "issuer-uri"),
+        (format!("{good}\nnacre.auth.oidc.redirect-uri=http://x/nacos/"), "oidc/callback"),
+        (format!("{good}\nnacre.auth.oidc.algorithms=RS256,HS256"), "some of RS256"),
+        (format!("{good}\nnacre.auth.oidc.algorithms=none"), "some of RS256"),
+        (format!("{good}\nnacre.auth.oidc.clock-skew=601"), "clock-skew"),
+    ] {
+        let text = refused(&lines);
+        assert!(text.contains(part), "{lines}: {text}");
+    }
+}
+
+#[test]
+fn what_is_not_built_and_would_hurt() {
+    for (file, part) in [
+        ("spring.sql.init.platform=oracle", "external store"),
+        ("spring.datasource.platform=postgresql", "needs db.url.0"),
+        ("nacos.core.auth.system.type=saml", "not built yet"),
+        ("nacos.remote.server.rpc.tls.enableTls=true", "nacre tls DIRECTORY"),
+        ("server.ssl.enabled=true", "nacre tls DIRECTORY"),
+        ("nacos.member.list=10.0.0.1:8848,10.0.0.2:8848", "requires a shared secret"),
+        ("a=1\nspring.config.activate.on-profile=dev\nserver.port=1", "profile-specific"),
+        ("nacos.deployment.type=console", "console-only"),
+    ] {
+        let text = refused(file);
+        assert!(text.contains(part), "{text}");
+        assert!(text.contains("app.properties line"), "{text}");
+    }
+    for fine in [
+        "spring.sql.init.platform=",
+        "spring.sql.init.platform=derby",
+        "spring.datasource.platform=embedded",
+        "nacos.core.auth.enabled=false",
+        "nacos.remote.server.rpc.tls.enableTls=false",
+        "nacos.member.list=10.0.0.1:8848",
+        "nacos.member.list=10.0.0.1:8848,10.0.0.1:8848",
+        "nacos.member.list=10.0.0.1,10.0.0.2\nnacos.standalone=true",
+        "nacos.core.member.lookup.type=file",
+        "nacos.functionMode=naming",
+        "nacos.deployment.type=merged",
+    ] {
+        assert!(read(fine).is_ok(), "{fine}: {:?}", read(fine));
+    }
+}
+
+#[test]
+fn linearizable_reads_are_rejected_with_an_external_database() {
+    let setting = "nacre.config.linearizable-reads=true";
+    assert!(read(setting).unwrap().consistency.linearizable_reads);
+    let database = "spring.sql.init.platform=mysql\ndb.user.0=u\ndb.url.0=jdbc:mysql://a/n";
+    assert!(refused(&format!("{setting}\n{database}")).contains("external database"));
+}
+
+#[test]
+fn an_external_database() {
+    let file = "spring.sql.init.platform=mysql\ndb.num=2\ndb.user.0=nacos\n\
+                db.password.0=top-secret\ndb.url.0=jdbc:mysql://a:3307/nacos?useSSL=false\n\
+                db.url.1=jdbc:mysql://b/nacos\ndb.user.1=other\n";
+    let of = read(file).unwrap().database.expect("a database");
+    let seen: Vec<_> = of.targets.iter().map(|at| (&*at.host, at.port, &*at.user)).collect();
+    assert_eq!(seen, [("a", 3307, "nacos"), ("b", 3306, "other")]);
+    assert_eq!(of.targets[1].password.0, "top-secret");
+    assert!(of.both_names && !format!("{of:?}").contains("top-secret"));
+    assert!(!of.prunes_history, "other servers may keep history longer");
+    let more = format!("{file}db.url.2=jdbc:mysql://c/n?useCursorFetch=true\n");
+    assert!(read(&more).unwrap().warnings.concat().contains("db.url.2 is ignored"));
+    let three = read(&format!("{more}db.num=3\nnacos.config.retention.days=30")).unwrap();
+    assert!(three.warnings.concat().contains("useCursorFetch"), "{:?}", three.warnings);
+    assert!(three.database.is_some_and(|of| of.targets.len() == 3 && of.prunes_history));
+    let unused = read("db.url.0=jdbc:mysql://a/n").unwrap();
+    assert!(unused.database.is_none() && unused.warnings.concat().contains("db.url.0 is ignored"));
+    let text = refused("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://a/n?password=p1x");
+    assert!(text.contains("\"password\" is not supported") && !text.contains("p1x"), "{text}");
+}
+
+#[test]
+fn member_files() {
+    let with = |text: &str, file: &str| {
+        let mut sources = sources(file, &[]);
+        sources.member_files = vec![("conf/cluster.conf".into(), text.to_owned())];
+        Settings::read(&sources)
+    };
+    let two = "# members\n10.0.0.1:8848 # first\n10.0.0.2:8848?raft_port=7848\n";
+    let refusals = with(two, "").unwrap_err();
+    assert_eq!(refusals[0].key, "cluster.conf");
+    assert_eq!(refusals[0].value, "10.0.0.1:8848,10.0.0.2:8848");
+    assert!(with(two, "nacos.standalone=true").is_ok());
+    assert!(with("# none\n\n", "").is_ok());
+    assert!(with("10.0.0.1:8848\n", "").is_ok());
+    assert!(with("# two\r10.0.0.1\r10.0.0.2\r", "").is_err(), "lines may end in CR alone");
+    assert!(with("\u{FEFF}10.0.0.1\n10.0.0.1\u{A0}\n", "").is_ok(), "the same one twice");
+}
+
+#[test]
+fn unknown_keys_are_one_line() {
+    let file = "b.odd=1\na.odd=2\nnacos.istio.x=3\nserver.port=8848\nnacos.config.retention.day=1";
+    let warnings = read(file).unwrap().warnings;
+    let line = "unknown keys are ignored: a.odd, b.odd, \
+                nacos.config.retention.day (nearest: nacos.config.retention.days)";
+    assert_eq!(warnings, [line]);
+    let many: String = (0..30).map(|number| format!("x.y{number}=1\n")).collect();
+    assert!(read(&many).unwrap().warnings[0].ends_with("and 10 more"));
+    // A misspelt key that has an effect must not be accepted because of its prefix.
+    for misspelt in ["spring.sql.init.plattform=mysql", "nacos.remote.server.rpc.tls.enableTsl=1"] {
+        let warnings = read(misspelt).unwrap().warnings;
+        assert!(warnings[0].contains("(nearest: "), "{warnings:?}");
+    }
+}
+
+#[test]
+fn a_misspelt_key_of_logins_stops_the_start() {
+    let text = refused("a=1\nnacos.core.auth.enable=true");
+    assert_eq!(
+        text,
+        "nacos.core.auth.enable = \"true\" (app.properties line 2): unknown authentication key; \
+         the nearest is nacos.core.auth.enabled"
+    );
+    let text = refused("nacos.core.auth.plugin.nacos.token.secret=hidden");
+    assert!(text.contains("secret.key") && !text.contains("hidden"), "{text}");
+    let mut sources = sources("", &[("nacos.core.auth.enable", "true")]);
+    sources.environment = vec![("NACOS_AUTH_ENABLED".to_owned(), "true".to_owned())];
+    let refusals = Settings::read(&sources).unwrap_err();
+    let origins: Vec<_> = refusals.iter().map(|refusal| refusal.origin.to_string()).collect();
+    let expected = [
+        "environment variable NACOS_AUTH_ENABLED",
+        "-D nacos.core.auth.enable on the command line",
+    ];
+    assert_eq!(origins, expected);
+    // An operator's own name, which has an effect through the placeholder.
+    let own = "nacos.core.auth.domain=dc=x\nnacos.core.auth.ldap.basedc=${nacos.core.auth.domain}";
+    assert!(read(own).is_ok());
+}
+
+#[test]
+fn names_of_the_newest_reference() {
+    let file = "nacos.plugin.auth.type=ldap\nnacos.core.auth.system.type=nacos\n\
+                nacos.plugin.auth.ldap.base-dn=dc=new\nnacos.core.auth.ldap.basedc=dc=old";
+    assert_eq!(read(file).unwrap().auth.directory.expect("a directory").base, "dc=new");
+    assert!(refused("nacos.plugin.datasource-dialect.type=dm").contains("external store"));
+}
+
+#[test]
+fn a_file_in_another_encoding() {
+    let read = |bytes: Vec<u8>| {
+        let file = Some(("app.properties".into(), bytes));
+        Settings::read(&Sources { file, cpus: vec![0], ..Sources::default() })
+    };
+    let text = "# 说明\nnacos.core.auth.enabled=true\nserver.port=1234\n";
+    let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [utf16.clone(), [b"\xFF\xFE".to_vec(), utf16].concat()] {
+        let settings = read(bytes).unwrap();
+        assert!(settings.auth.clients && settings.http[0].port() == 1234);
+        assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
+    }
+    // The encoding does not matter in a comment, but in a value it does.
+    let gbk = b"# \xCB\xB5\xC3\xF7\nnacos.core.auth.ldap.basedc=ou=\xD1\xD0\nserver.port=1\n";
+    let settings = read(gbk.to_vec()).unwrap();
+    assert_eq!(settings.warnings.len(), 1, "{:?}", settings.warnings);
+    let warning = &settings.warnings[0];
+    assert!(warning.contains("GBK") && warning.ends_with("line 2"), "{warning}");
+    let refusals = read(b"server.port=1\n\0\0".to_vec()).unwrap_err();
+    assert!(
+        refusals[0].to_string().contains("line 2: the file contains a NUL byte"),
+        "{}",
+        refusals[0]
+    );
+}
+
+#[test]
+fn what_is_asked_for_in_vain_is_told() {
+    let warnings = |file| read(file).unwrap().warnings;
+    let file = "nacos.cmdb.loadDataAtStart=${CMDB:true}\nspring.profiles.active=prod\n\
+                nacos.istio.mcp.server.enabled=false\nnacos.ai.mcp.registry.enabled=${AI:false}";
+    let line = "unsupported features are ignored: \
+                nacos.cmdb.loadDataAtStart, spring.profiles.active";
+    assert_eq!(warnings(file), [line]);
+    assert!(warnings("nacos.functionMode=config")[0].contains("naming and config always run"));
+    assert!(warnings("nacos.functionMode=all").is_empty());
+    let odd = warnings("nacos.core.auth.ldap.basedc=ou=a\u{A0}b");
+    assert!(odd[0].contains("invisible") && odd[0].ends_with("ldap.basedc"), "{odd:?}");
+    let mut sources = sources("", &[]);
+    let options = "-Xmx1g -Dnacos.core.auth.enabled=true";
+    sources.environment = vec![("JAVA_OPT".to_owned(), options.to_owned())];
+    let warnings = Settings::read(&sources).unwrap().warnings;
+    assert!(warnings[0].contains("JVM options") && warnings[0].ends_with("in JAVA_OPT"));
+    sources.file = Some(("conf/application.yml".into(), b"server:\n  port: 1".to_vec()));
+    let refusals = Settings::read(&sources).unwrap_err();
+    assert!(refusals[0].to_string().contains("YAML is not supported"), "{}", refusals[0]);
+}
+
+#[test]
+fn cores() {
+    for (given, expected) in
+        [("0", vec![0]), ("1,0", vec![0, 1]), ("0-2", vec![0, 1, 2]), ("3, 0-1", vec![0, 1, 3])]
+    {
+        assert_eq!(read(&format!("nacre.cores={given}")).unwrap().cores, expected, "{given}");
+    }
+    for bad in ["x", "0,,1", "1-0", "0,0", "0-1,1", "-", "0-65535", "70000"] {
+        assert!(refused(&format!("nacre.cores={bad}")).contains("allowed: CPU numbers"), "{bad}");
+    }
+    assert!(refused("nacre.cores=0,9").contains("may run on CPUs 0,1,2,3"));
+}
+
+#[test]
+fn push_delay_counts_only_when_set() {
+    let delay = |file| read(file).unwrap().naming.push_delay_ms;
+    assert_eq!(delay("nacos.naming.push.pushTaskDelay=500"), Some(500));
+    assert_eq!(delay("nacos.naming.push.pushTaskDelay="), None);
+    assert_eq!(delay(""), None);
+}
+
+#[test]
+fn logs() {
+    let settings = read("nacre.log=warn,nacre=debug\nnacre.log.format=JSON").unwrap();
+    assert_eq!(settings.log.filter.as_deref(), Some("warn,nacre=debug"));
+    assert!(settings.log.json);
+    assert!(refused("nacre.log=nacre=loud").contains("levels such as"));
+    assert!(refused("nacre.log.format=xml").contains("one of text, json"));
+}
+
+#[test]
+fn everything_wrong_is_told_at_once() {
+    let file = "server.port=x\nnacre.cores=y\nnacos.core.auth.system.type=saml";
+    let refusals = read(file).unwrap_err();
+    let keys: Vec<_> = refusals.iter().map(|refusal| refusal.key.as_str()).collect();
+    assert_eq!(keys, ["nacos.server.main.port", "nacre.cores", "nacos.core.auth.system.type"]);
+}
+
+#[test]
+fn a_file_that_is_no_properties_file() {
+    assert!(refused("a=\\u12").contains("line 1: \\u must be followed"));
+}
+
+#[test]
+fn flags_win() {
+    let sources = sources(
+        "server.port=1000\nserver.address=0.0.0.0",
+        &[("server.port", "2000"), ("server.address", "127.0.0.1")],
+    );
+    let settings = Settings::read(&sources).unwrap();
+    assert_eq!(settings.http[0].to_string(), "127.0.0.1:2000");
+}
+
+#[test]
+fn the_data_directory_is_known_before_the_file() {
+    let mut sources = sources("nacre.data=/from/file", &[]);
+    assert_eq!(Settings::data_directory(&sources), Ok(PathBuf::from("./data")));
+    sources.environment = vec![("NACRE_DATA".to_owned(), "/from/environment".to_owned())];
+    assert_eq!(Settings::data_directory(&sources), Ok(PathBuf::from("/from/environment")));
+}
+
+#[test]
+fn the_http_api() {
+    let open = read("").unwrap().open;
+    assert!(open.client && open.admin && open.console && open.trusted_proxies.is_empty());
+    let settings = read(
+        "nacos.core.api.compatibility.console.enabled=false\n\
+         nacre.http.trusted-proxies=10.0.0.1, ::ffff:10.0.0.2\n\
+         nacos.naming.client.expired.time=60000\nnacos.naming.expireInstance=false",
+    )
+    .unwrap();
+    assert!(settings.open.client && !settings.open.console);
+    let proxies: Vec<IpAddr> = vec!["10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()];
+    assert_eq!(settings.open.trusted_proxies, proxies);
+    assert_eq!(
+        (settings.naming.client_expired_ms, settings.naming.expire_instance),
+        (60_000, false)
+    );
+    let text = refused("nacre.http.trusted-proxies=10.0.0.0/8");
+    assert!(text.contains("IP addresses, separated by commas"), "{text}");
+}
+
+#[test]
+fn targets_of_health_checks_are_networks() {
+    let settings = read("nacre.health.allow-targets=127.0.0.0/8, ::1").unwrap();
+    let targets = ["127.0.0.0/8", "::1"].map(|text| Network::parse(text).unwrap());
+    assert_eq!(settings.naming.probe_targets, targets);
+    let text = refused("nacre.health.allow-targets=127.0.0.0/33");
+    assert!(text.contains("127.0.0.0/33"), "{text}");
+}
+
+#[test]
+fn xds_has_a_port_of_its_own_if_both_switches_are_on() {
+    let on = "nacos.extension.naming.istio.enabled=true\nnacos.istio.mcp.server.enabled=true\n";
+    let settings = read(on).unwrap();
+    assert_eq!(settings.grpc_ports().last().map(|at| at.port()), Some(18_848));
+    assert_eq!((settings.grpc_ports().len(), settings.grpc.len()), (2, 1));
+    for one in on.lines() {
+        assert_eq!(read(one).unwrap().grpc_ports().len(), 1, "{one}");
+    }
+    let taken = refused(&format!("{on}nacos.istio.mcp.server.port=9848"));
+    assert!(taken.contains("another port"), "{taken}");
+    assert!(refused("nacos.istio.domain.suffix=a b").contains("allowed: a domain"));
+}
+
+#[test]
+#[cfg(feature = "dns")]
+fn dns_has_a_port_of_its_own_and_no_logins() {
+    assert_eq!(read("nacre.dns.zone=a").unwrap().dns, None);
+    let dns = read("nacre.dns.port=53\nnacre.dns.upstream=10.0.0.1, [::1]:5353").unwrap().dns;
+    let dns = dns.expect("a port");
+    assert_eq!(dns.listen, [SocketAddr::from(([127, 0, 0, 1], 53))]);
+    let upstreams = ["10.0.0.1:53", "[::1]:5353"].map(|at| at.parse::<SocketAddr>().unwrap());
+    assert_eq!(dns.upstreams, upstreams);
+    assert_eq!((dns.own_ip.to_string(), dns.namespaces), ("127.0.0.1".to_owned(), None));
+    let open = "server.address=0.0.0.0\nnacre.dns.port=53";
+    assert!(refused(open).contains("nacre.dns.namespaces"), "{}", refused(open));
+    let named = format!("{open}\nnacre.dns.namespaces=public,dev\nnacos.server.ip=10.0.0.9");
+    let dns = read(&named).unwrap().dns.expect("a port");
+    assert_eq!(dns.namespaces, Some(vec!["public".to_owned(), "dev".to_owned()]));
+    assert_eq!(dns.own_ip.to_string(), "10.0.0.9");
+    for (more, expected) in [
+        ("nacre.dns.port=8848", "another port"),
+        ("nacre.dns.port=9848", "another port"),
+        ("nacre.dns.port=53\nnacre.dns.zone=a..b", "labels"),
+        ("nacre.dns.port=53\nnacre.dns.networks=10.0.0.0/8,here", "'here'"),
+        ("nacre.dns.port=53\nnacre.dns.upstream=dns.example", "'dns.example'"),
+        ("nacre.dns.port=53\nnacre.dns.upstream=127.0.0.1", "this node itself"),
+        ("nacre.dns.port=53\nnacre.dns.upstream=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4", "4 servers"),
+    ] {
+        assert!(refused(more).contains(expected), "{}", refused(more));
+    }
+}
+
+#[test]
+fn settings_of_nacos_plugins() {
+    const HOOKS: &str = "nacos.core.config.plugin";
+    const CONTROL: &str = "nacos.plugin.control";
+    let plugins = |file: &str| read(file).unwrap().plugins;
+    assert_eq!(plugins(""), Plugins::default());
+    let off = format!("{HOOKS}.whitelist.suffixs=odd\n{HOOKS}.webhook.url=odd");
+    assert_eq!(plugins(&off), Plugins::default(), "what is off stops no start");
+    let types = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=yml, JSON");
+    assert_eq!(plugins(&types).imported_types, Some(vec!["yaml".into(), "json".into()]));
+    let odd = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=ini");
+    assert!(refused(&odd).contains("'ini' is no type"));
+    let on = format!("{CONTROL}.manager.type=nacos");
+    assert_eq!(plugins(&on).rules, Some("./data".into()));
+    let there = format!("{on}\n{CONTROL}.rule.local.basedir=/opt/nacos");
+    assert_eq!(plugins(&there).rules, Some("/opt/nacos/data".into()));
+    let other = read(&format!("{CONTROL}.manager.type=ours")).unwrap();
+    assert_eq!((other.plugins.rules, other.warnings.len()), (None, 1));
+    assert!(other.warnings[0].contains("nothing is limited"), "{:?}", other.warnings);
+}

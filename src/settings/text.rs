@@ -1,0 +1,233 @@
+//! Decodes the text of a file written by an operator, in whatever encoding the editor used.
+//!
+//! UTF-8, UTF-16 and UTF-32 are recognized. Lines in any other encoding (ISO-8859-1, GBK and many
+//! more cannot be distinguished) are read as ISO-8859-1, as Java and Spring read properties files.
+//! They are reported, so that the operator learns why a value differs from what was typed.
+
+use nacre_node::properties::FILE_BYTES_MAX;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+/// The decoded text of a file.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Text {
+    pub text: String,
+    /// Lines that were read as ISO-8859-1, counted from 1.
+    pub foreign: Vec<usize>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Coding {
+    Utf8,
+    Utf16,
+    Utf32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Order {
+    Little,
+    Big,
+}
+
+const NO_TEXT: &str = "the file contains a NUL byte: it is corrupt or binary; save it as UTF-8";
+const BROKEN_UTF16: &str = "invalid UTF-16; save the file as UTF-8";
+const BROKEN_UTF32: &str = "invalid UTF-32; save the file as UTF-8";
+
+/// Decodes the bytes of a file.
+///
+/// # Errors
+/// Why they are not a text, with the line number if it is known.
+pub fn decode(bytes: &[u8]) -> Result<Text, String> {
+    let (coding, order, mark) = coding(bytes);
+    let bytes = &bytes[mark..];
+    let text = match coding {
+        Coding::Utf8 => lines(bytes),
+        Coding::Utf16 => whole(utf16(bytes, order).ok_or(BROKEN_UTF16)?),
+        Coding::Utf32 => whole(utf32(bytes, order).ok_or(BROKEN_UTF32)?),
+    };
+    match text.text.find('\0') {
+        Some(at) => Err(format!("line {}: {NO_TEXT}", ends(&text.text.as_bytes()[..at]) + 1)),
+        None => Ok(text),
+    }
+}
+
+/// Detects the encoding from the byte order mark. Without one, from the zero bytes beside the first
+/// character, which is an ASCII character in every settings file. The last number is the length of
+/// the mark.
+fn coding(bytes: &[u8]) -> (Coding, Order, usize) {
+    use Coding::{Utf8, Utf16, Utf32};
+    use Order::{Big, Little};
+    match bytes {
+        [0xEF, 0xBB, 0xBF, ..] => (Utf8, Little, 3),
+        [0xFF, 0xFE, 0, 0, ..] => (Utf32, Little, 4),
+        [0, 0, 0xFE, 0xFF, ..] => (Utf32, Big, 4),
+        [0xFF, 0xFE, ..] => (Utf16, Little, 2),
+        [0xFE, 0xFF, ..] => (Utf16, Big, 2),
+        [1..=0xFF, 0, 0, 0, ..] => (Utf32, Little, 0),
+        [0, 0, 0, 1..=0xFF, ..] => (Utf32, Big, 0),
+        [1..=0xFF, 0, ..] => (Utf16, Little, 0),
+        [0, 1..=0xFF, ..] => (Utf16, Big, 0),
+        _ => (Utf8, Little, 0),
+    }
+}
+
+fn whole(text: String) -> Text {
+    Text { text, foreign: Vec::new() }
+}
+
+fn utf16(bytes: &[u8], order: Order) -> Option<String> {
+    let (units, []) = bytes.as_chunks::<2>() else { return None };
+    let unit = |bytes: &[u8; 2]| match order {
+        Order::Little => u16::from_le_bytes(*bytes),
+        Order::Big => u16::from_be_bytes(*bytes),
+    };
+    char::decode_utf16(units.iter().map(unit)).collect::<Result<_, _>>().ok()
+}
+
+fn utf32(bytes: &[u8], order: Order) -> Option<String> {
+    let (units, []) = bytes.as_chunks::<4>() else { return None };
+    let character = |bytes: &[u8; 4]| match order {
+        Order::Little => char::from_u32(u32::from_le_bytes(*bytes)),
+        Order::Big => char::from_u32(u32::from_be_bytes(*bytes)),
+    };
+    units.iter().map(character).collect()
+}
+
+/// Decodes line by line if the whole is not UTF-8, so that one comment in GBK does not change how
+/// other lines are read.
+fn lines(bytes: &[u8]) -> Text {
+    if let Ok(text) = std::str::from_utf8(bytes) {
+        return whole(text.to_owned());
+    }
+    let mut read = Text::default();
+    let mut number = 1;
+    for line in bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
+        match std::str::from_utf8(line) {
+            Ok(line) => read.text.push_str(line),
+            Err(_) => {
+                read.text.extend(line.iter().map(|byte| char::from(*byte)));
+                read.foreign.push(number);
+            }
+        }
+        // The LF of a CR LF is a separate part here, but not a line of its own.
+        let is_second = line == b"\n" && read.text.ends_with("\r\n");
+        number += usize::from(!is_second);
+    }
+    read
+}
+
+/// Number of line ends: `\n`, `\r` or `\r\n`.
+fn ends(bytes: &[u8]) -> usize {
+    let is_end = |at: &usize| match bytes[*at] {
+        b'\n' => true,
+        b'\r' => bytes.get(at + 1) != Some(&b'\n'),
+        _ => false,
+    };
+    (0..bytes.len()).filter(is_end).count()
+}
+
+/// Whether a character is invisible. Editors and web pages add such characters to copied text.
+pub fn is_unseen(character: char) -> bool {
+    let is_format = matches!(character,
+        '\u{AD}' | '\u{200B}'..='\u{200F}' | '\u{202A}'..='\u{202E}' | '\u{2060}'..='\u{2064}'
+        | '\u{FEFF}');
+    is_format || character.is_whitespace()
+}
+
+/// Escapes invisible characters, for messages.
+pub fn visible(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character != ' ' && (is_unseen(character) || character.is_control()) {
+            shown.extend(character.escape_default());
+        } else {
+            shown.push(character);
+        }
+    }
+    shown
+}
+
+/// Reads a settings file, a key or a certificate.
+///
+/// # Errors
+/// It cannot be read, or is too large.
+pub fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > FILE_BYTES_MAX {
+        let text = format!("the file exceeds the limit of {FILE_BYTES_MAX} bytes");
+        return Err(io::Error::other(text));
+    }
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn utf16_of(text: &str, order: Order) -> Vec<u8> {
+        let unit = |unit: u16| match order {
+            Order::Little => unit.to_le_bytes(),
+            Order::Big => unit.to_be_bytes(),
+        };
+        text.encode_utf16().flat_map(unit).collect()
+    }
+
+    fn utf32_of(text: &str, order: Order) -> Vec<u8> {
+        let unit = |character: char| match order {
+            Order::Little => (character as u32).to_le_bytes(),
+            Order::Big => (character as u32).to_be_bytes(),
+        };
+        text.chars().flat_map(unit).collect()
+    }
+
+    #[test]
+    fn what_tells_itself_apart_is_read() {
+        let text = "# 配置\r\na=é😀\n";
+        for mark in ["", "\u{FEFF}"] {
+            let marked = format!("{mark}{text}");
+            for bytes in [
+                marked.clone().into_bytes(),
+                utf16_of(&marked, Order::Little),
+                utf16_of(&marked, Order::Big),
+                utf32_of(&marked, Order::Little),
+                utf32_of(&marked, Order::Big),
+            ] {
+                assert_eq!(decode(&bytes), Ok(whole(text.to_owned())), "{bytes:x?}");
+            }
+        }
+        assert_eq!(decode(b""), Ok(Text::default()));
+    }
+
+    #[test]
+    fn lines_in_anything_else_are_named_and_change_no_other() {
+        // "配置" in GBK, "é" in ISO-8859-1, "é" in UTF-8.
+        for end in ["\n", "\r\n", "\r"] {
+            let file = [b"# \xC5\xE4\xD6\xC3".as_slice(), b"a=\xE9", "b=é".as_bytes(), b"c=\xE9"];
+            let read = decode(&file.join(end.as_bytes())).unwrap();
+            assert_eq!(read.text, ["# ÅäÖÃ", "a=é", "b=é", "c=é"].join(end));
+            assert_eq!(read.foreign, [1, 2, 4], "{end:?}");
+        }
+        assert_eq!(decode(b"a\n\r\n\xE9").unwrap().foreign, [3]);
+    }
+
+    #[test]
+    fn what_is_no_text_is_refused() {
+        for (bytes, part) in [
+            (b"a=1\r\nb=\0\0\0".as_slice(), "line 2: the file contains a NUL byte"),
+            (b"\xFF\xFEa\0=", "invalid UTF-16"),
+            (b"\xFF\xFE\x00\xD8a\0", "invalid UTF-16"),
+            (b"a\0\0\0=\0", "invalid UTF-32"),
+            (b"\0\0", "line 1: the file contains a NUL byte"),
+        ] {
+            let why = decode(bytes).unwrap_err();
+            assert!(why.contains(part), "{bytes:x?}: {why}");
+        }
+    }
+
+    #[test]
+    fn what_nobody_sees_is_written_out() {
+        assert_eq!(visible("a b\u{200B}\u{A0}\u{1b}é中"), "a b\\u{200b}\\u{a0}\\u{1b}é中");
+    }
+}

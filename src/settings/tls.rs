@@ -1,0 +1,145 @@
+//! TLS of the ports for clients: gRPC by Nacos' keys (`grpc-protocol.md` 10), HTTP by Spring's.
+
+use super::Reader;
+use crate::settings::certificates::{Certificates, Hidden, Own, Trusted, Wanted};
+use crate::settings::keys::{self, Key};
+use std::path::PathBuf;
+
+/// `None`: the port speaks in the clear.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TlsSettings {
+    pub grpc: Option<Certificates>,
+    /// Of the HTTP port and the console's.
+    pub http: Option<Certificates>,
+}
+
+/// Reads the settings, and tries the files: a node without its certificate does not start.
+pub(super) fn read(reader: &mut Reader<'_>) -> TlsSettings {
+    TlsSettings { grpc: grpc(reader), http: http(reader) }
+}
+
+fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
+    if !reader.flag(&keys::TLS) {
+        return None;
+    }
+    let files = [&keys::TLS_CHAIN, &keys::TLS_KEY].map(|key| path(reader, key));
+    let [Some(chain), Some(key)] = files else {
+        let why = "TLS needs a certificate and its private key: set \
+                   nacos.remote.server.rpc.tls.certChainFile and .certPrivateKey; `nacre tls \
+                   DIRECTORY` creates test certificates";
+        refuse(reader, &keys::TLS, why);
+        return None;
+    };
+    let trusted = path(reader, &keys::TLS_TRUST).map(Trusted::File);
+    let clients = match reader.flag(&keys::TLS_MUTUAL) {
+        false => Wanted::None,
+        true if reader.flag(&keys::TLS_TRUST_ALL) => Wanted::Any,
+        true => Wanted::Needed,
+    };
+    let certificates = Certificates {
+        carries: "h2",
+        own: Own::Files { chain, key, password: hidden(reader, &keys::TLS_PASSWORD) },
+        trusted: trusted.filter(|_| clients == Wanted::Needed),
+        clients,
+        versions: reader.text(&keys::TLS_VERSIONS).0,
+        ciphers: reader.text(&keys::TLS_CIPHERS).0,
+        plain_too: reader.flag(&keys::TLS_PLAIN),
+    };
+    tried(reader, &keys::TLS_CHAIN, &keys::TLS_MUTUAL, certificates)
+}
+
+fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
+    let wanted = reader.given(&keys::HTTPS).and_then(|(value, _)| keys::flag(&value));
+    if wanted == Some(false) {
+        return None;
+    }
+    let own = [&keys::HTTPS_CHAIN, &keys::HTTPS_KEY].map(|key| path(reader, key));
+    let (own, key) = match (own, path(reader, &keys::HTTPS_STORE)) {
+        ([Some(chain), Some(key)], _) => {
+            (Own::Files { chain, key, password: Hidden::default() }, &keys::HTTPS_CHAIN)
+        }
+        ([None, None], Some(path)) => {
+            let password = hidden(reader, &keys::HTTPS_PASSWORD);
+            let name = reader.text(&keys::HTTPS_NAME).0;
+            (Own::Store { path, password, name }, &keys::HTTPS_STORE)
+        }
+        ([None, None], None) if wanted.is_none() => return None,
+        ([chain, _], _) => {
+            let why = "HTTPS needs a certificate and its private key: set server.ssl.certificate \
+                       and server.ssl.certificate-private-key, or server.ssl.key-store for a \
+                       PKCS #12 file; `nacre tls DIRECTORY` creates test certificates";
+            let asks = match (wanted, chain) {
+                (Some(true), _) => &keys::HTTPS,
+                (_, Some(_)) => &keys::HTTPS_CHAIN,
+                _ => &keys::HTTPS_KEY,
+            };
+            refuse(reader, asks, why);
+            return None;
+        }
+    };
+    let clients = match reader.text(&keys::HTTPS_CLIENTS).0.to_ascii_lowercase().as_str() {
+        "need" => Wanted::Needed,
+        "want" => Wanted::Welcome,
+        _ => Wanted::None,
+    };
+    let store = path(reader, &keys::HTTPS_TRUST_STORE);
+    let password = hidden(reader, &keys::HTTPS_TRUST_PASSWORD);
+    let trusted = path(reader, &keys::HTTPS_TRUST)
+        .map(Trusted::File)
+        .or_else(|| store.map(|path| Trusted::Store { path, password }));
+    let certificates = Certificates {
+        carries: "http/1.1",
+        own,
+        trusted: trusted.filter(|_| clients != Wanted::None),
+        clients,
+        versions: reader.text(&keys::HTTPS_VERSIONS).0,
+        ciphers: reader.text(&keys::HTTPS_CIPHERS).0,
+        plain_too: false,
+    };
+    tried(reader, key, &keys::HTTPS_CLIENTS, certificates)
+}
+
+/// Refuses files that cannot be used. `key` names the certificate, `clients` asks for those of
+/// clients.
+fn tried(
+    reader: &mut Reader<'_>,
+    key: &Key,
+    clients: &Key,
+    certificates: Certificates,
+) -> Option<Certificates> {
+    if matches!(certificates.clients, Wanted::Needed | Wanted::Welcome)
+        && certificates.trusted.is_none()
+    {
+        let trust =
+            if certificates.carries == "h2" { &keys::TLS_TRUST } else { &keys::HTTPS_TRUST };
+        let why = format!("mTLS needs a CA for client certificates: set {}", trust.name);
+        refuse(reader, clients, &why);
+        return None;
+    }
+    let tried = certificates.read().and_then(|files| certificates.config(&files));
+    if let Err(why) = &tried {
+        refuse(reader, key, why);
+    }
+    tried.is_ok().then_some(certificates)
+}
+
+fn refuse(reader: &mut Reader<'_>, key: &Key, why: &str) {
+    let (value, origin) = reader.text(key);
+    reader.refuse(key, &value, origin, why.to_owned());
+}
+
+fn hidden(reader: &mut Reader<'_>, key: &Key) -> Hidden {
+    Hidden(reader.text(key).0)
+}
+
+/// A file as Spring names them; `None` if there is no name.
+fn path(reader: &mut Reader<'_>, key: &Key) -> Option<PathBuf> {
+    let (value, origin) = reader.given(key)?;
+    if value.starts_with("classpath:") {
+        let why = "classpath: resources are not supported; allowed: a file".to_owned();
+        reader.refuse(key, &value, origin, why);
+        return None;
+    }
+    let path = value.strip_prefix("file:").unwrap_or(&value);
+    (!path.is_empty()).then(|| PathBuf::from(path))
+}

@@ -1,0 +1,98 @@
+//! Refuses settings of features that are not built, where ignoring them could make data seem lost
+//! or leave the server unprotected.
+
+use super::{Reader, bad_file};
+use crate::settings::keys::{self, Key};
+use crate::settings::source::{NOT_SHOWN, Origin, Refusal};
+use std::path::Path;
+
+/// Refuses such settings.
+pub(super) fn what_is_not_built(reader: &mut Reader<'_>) {
+    modules(reader);
+    missing_features(reader);
+    parts_for_profiles(reader);
+}
+
+/// Refuses YAML files. Their `key: value` lines look like properties, so they would be read wrongly
+/// without an error.
+pub(super) fn other_formats(path: &Path) -> Result<(), Vec<Refusal>> {
+    let is_yaml =
+        |ending: &str| ["yml", "yaml"].iter().any(|yaml| ending.eq_ignore_ascii_case(yaml));
+    if !path.extension().and_then(|ending| ending.to_str()).is_some_and(is_yaml) {
+        return Ok(());
+    }
+    let why =
+        "YAML is not supported; allowed: a properties file, with lines such as server.port=8848";
+    Err(vec![bad_file(path, why)])
+}
+
+/// Refuses unknown keys of authentication: a misspelt key must not decide who has to log in.
+pub(super) fn unknown_keys_of_logins(reader: &mut Reader<'_>) {
+    let layers = reader.layers;
+    for (name, given) in layers.unknown() {
+        if !keys::is_of_logins(name) {
+            continue;
+        }
+        let near = match keys::nearest(name) {
+            Some(near) => format!("the nearest is {near}"),
+            None => "see nacre --help for valid keys".to_owned(),
+        };
+        let is_plain = keys::flag(given.raw.trim()).is_some();
+        reader.push(Refusal {
+            key: name.to_owned(),
+            value: if is_plain { given.raw.clone() } else { NOT_SHOWN.to_owned() },
+            origin: given.origin.clone(),
+            why: format!("unknown authentication key; {near}"),
+        });
+    }
+}
+
+/// Rejects the settings that enable an integration which this build does not include.
+fn missing_features(reader: &mut Reader<'_>) {
+    let kubernetes = [
+        &keys::KUBERNETES,
+        &keys::KUBERNETES_AS_NACOS,
+        &keys::KUBERNETES_PUBLISH,
+        &keys::KUBERNETES_RESOURCES,
+    ];
+    let features: [(&str, bool, &[&Key]); 4] = [
+        ("dns", cfg!(feature = "dns"), &[&keys::DNS_PORT]),
+        ("kubernetes", cfg!(feature = "kubernetes"), &kubernetes),
+        ("sql", cfg!(feature = "sql"), &[&keys::DB_URL]),
+        ("xds", cfg!(feature = "xds"), &[&keys::XDS_SERVER]),
+    ];
+    for (feature, _, switches) in features.into_iter().filter(|(_, is_built, _)| !is_built) {
+        for key in switches {
+            let given = reader.given(key).filter(|(value, _)| !value.is_empty());
+            if let Some((value, origin)) = given.filter(|(it, _)| keys::flag(it) != Some(false)) {
+                let shown = if *key == &keys::DB_URL { NOT_SHOWN } else { &value };
+                let why = format!("this build lacks the Cargo feature '{feature}'");
+                reader.refuse(key, shown, origin, why);
+            }
+        }
+    }
+}
+
+fn modules(reader: &mut Reader<'_>) {
+    let given = reader.given(&keys::DEPLOYMENT);
+    if given.as_ref().is_some_and(|(value, _)| value.eq_ignore_ascii_case("console")) {
+        let why = "a console-only deployment is not supported; allowed: merged, which serves the \
+                   console on every node";
+        refuse_given(reader, &keys::DEPLOYMENT, given, why);
+    }
+}
+
+fn parts_for_profiles(reader: &mut Reader<'_>) {
+    let given = reader.given(&keys::PROFILE);
+    if matches!(given, Some((_, Origin::File { .. }))) {
+        let why = "profile-specific sections are not supported, all lines of the file would \
+                   apply; allowed: a file without such sections";
+        refuse_given(reader, &keys::PROFILE, given, why);
+    }
+}
+
+fn refuse_given(reader: &mut Reader<'_>, key: &Key, given: Option<(String, Origin)>, why: &str) {
+    if let Some((value, origin)) = given {
+        reader.refuse(key, &value, origin, why.to_owned());
+    }
+}

@@ -1,0 +1,36 @@
+//! The authorities whose certificates a database may show.
+
+use super::session::Failure;
+use super::target::{Encryption, Target};
+use nacre_transport::tls;
+use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Reads the file, so that a damaged one is named, and not taken for one without authorities.
+///
+/// # Errors
+/// It cannot be read, or has no certificate.
+pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
+    let wrong = |why: String| Failure::Setup(format!("{}: {why}", path.display()));
+    let bytes = std::fs::read(path).map_err(|error| wrong(error.to_string()))?;
+    tls::certificates(&bytes).map_err(|why| {
+        wrong(format!("{why}. Java's key stores have others: keytool -exportcert -rfc writes PEM"))
+    })
+}
+
+/// Settings for a connection that is encrypted, as it was asked for.
+///
+/// # Errors
+/// There is no authority that could be believed.
+pub fn client_config(target: &Target) -> Result<Arc<ClientConfig>, Failure> {
+    let Encryption::Proven(proof) = target.encryption else {
+        return tls::encrypted_only().map_err(Failure::Setup);
+    };
+    let authorities = match &target.authorities {
+        Some(path) => read(path)?,
+        None => rustls_native_certs::load_native_certs().certs,
+    };
+    tls::verified(proof, authorities).map_err(Failure::Setup)
+}

@@ -1,0 +1,244 @@
+//! Commands as transactions: the rows that a command depends on are read and locked, the rules of
+//! `shards` decide, and what changes is written.
+
+mod accounts;
+mod configs;
+
+use super::entry::Entry;
+use super::limits::{SWEPT_ROWS, TRIES_MAX};
+use super::rows::Tenants;
+use super::session::{Failure, Row, Session, Statement};
+use super::statements as sql;
+pub use accounts::read as read_accounts;
+use nacre_shards::durable::answer::Answer;
+use nacre_shards::durable::capacity::Capacity;
+use nacre_shards::durable::command::{CapacityDraft, Command, Scope, Sizes};
+use nacre_shards::durable::namespace::Namespace;
+use nacre_shards::durable::stored::{Counted, Scratch, StoredRow, Verdict};
+
+/// What a transaction has done.
+pub struct Done {
+    pub answer: Answer,
+    /// The changed rows of the small tables.
+    pub rows: Vec<StoredRow>,
+    /// The command's config as it is now, even if the command was rejected.
+    pub entry: Option<Entry>,
+    /// Numbers of the rows of history that were written.
+    pub history: Vec<u64>,
+}
+
+impl Done {
+    fn new(answer: Answer, rows: Vec<StoredRow>) -> Self {
+        Self { answer, rows, entry: None, history: Vec::new() }
+    }
+}
+
+/// Why there is no answer.
+#[derive(Debug, PartialEq, Eq)]
+pub enum WriteError {
+    /// Nothing was written.
+    Not(Failure),
+    /// The connection was lost while the transaction ended.
+    Unknown(String),
+}
+
+impl From<Failure> for WriteError {
+    fn from(failure: Failure) -> Self {
+        WriteError::Not(failure)
+    }
+}
+
+/// Carries out a command in one transaction, again if it collides with another one.
+///
+/// # Errors
+/// See [`WriteError`].
+pub fn run(
+    session: &mut dyn Session,
+    scratch: &mut Scratch,
+    tenants: Tenants,
+    command: &Command<'_>,
+) -> Result<Done, WriteError> {
+    transaction(session, |session| change(session, scratch, tenants, command))
+}
+
+fn transaction<T>(
+    session: &mut dyn Session,
+    mut body: impl FnMut(&mut dyn Session) -> Result<T, Failure>,
+) -> Result<T, WriteError> {
+    let mut tries = 1;
+    loop {
+        session.begin()?;
+        match body(session) {
+            Ok(done) => {
+                let ended = session.commit();
+                return ended
+                    .map(|()| done)
+                    .map_err(|failure| WriteError::Unknown(failure.to_string()));
+            }
+            Err(Failure::Lost(why)) => return Err(Failure::Lost(why).into()),
+            Err(failure) => {
+                session.roll_back()?;
+                if !matches!(failure, Failure::Collided(_)) || tries >= TRIES_MAX {
+                    return Err(failure.into());
+                }
+                tries += 1;
+            }
+        }
+    }
+}
+
+fn change(
+    session: &mut dyn Session,
+    scratch: &mut Scratch,
+    tenants: Tenants,
+    command: &Command<'_>,
+) -> Result<Done, Failure> {
+    match command {
+        Command::Publish(_) | Command::Remove(_) => {
+            configs::change(session, scratch, tenants, command)
+        }
+        Command::CreateNamespace(draft) | Command::UpdateNamespace(draft) => {
+            change_namespace(session, scratch, command, draft.id)
+        }
+        Command::DeleteNamespace { id } => change_namespace(session, scratch, command, id),
+        Command::SetCapacity(draft) => set_capacity(session, scratch, command, draft),
+        Command::Identity(_) => accounts::change(session, scratch, command),
+        Command::SweepHistory { .. }
+        | Command::Naming(_)
+        | Command::SetSwitch { .. }
+        | Command::RaiseVersion { .. }
+        | Command::CheckState => {
+            Err(Failure::Refused("this is not kept in the database".to_owned()))
+        }
+    }
+}
+
+/// Lets the rules decide on rows that were read.
+fn decide(
+    scratch: &mut Scratch,
+    command: &Command<'_>,
+    rows: Vec<StoredRow>,
+    counted: Counted,
+) -> Result<Verdict, Failure> {
+    scratch.decide(command, rows, counted).map_err(Failure::Refused)
+}
+
+/// All namespaces.
+///
+/// # Errors
+/// See [`Failure`].
+pub fn namespaces(session: &mut dyn Session) -> Result<Vec<StoredRow>, Failure> {
+    let read = |mut row: Row| StoredRow::Namespace {
+        id: row.text().into(),
+        namespace: Some(Namespace {
+            name: row.text().into(),
+            description: row.text().into(),
+            created_ms: row.number(),
+            modified_ms: row.number(),
+        }),
+    };
+    Ok(session.read(sql::NAMESPACES, &[])?.into_iter().map(read).collect())
+}
+
+fn change_namespace(
+    session: &mut dyn Session,
+    scratch: &mut Scratch,
+    command: &Command<'_>,
+    id: &str,
+) -> Result<Done, Failure> {
+    session.read(sql::NAMESPACE_LOCKED, &[id.into()])?;
+    let there = namespaces(session)?;
+    let is_it = |row: &StoredRow| matches!(row, StoredRow::Namespace { id: of, .. } if **of == *id);
+    let existed = there.iter().any(is_it);
+    let verdict = decide(scratch, command, there, Counted::default())?;
+    for row in &verdict.rows {
+        let StoredRow::Namespace { id, namespace } = row else { continue };
+        let Some(Namespace { name, description, created_ms, modified_ms }) = namespace else {
+            session.write_if_unchanged(sql::DROP_NAMESPACE, &[(&**id).into()])?;
+            continue;
+        };
+        let [id, name, description] = [&**id, &**name, &**description].map(Into::into);
+        let (created, modified) = ((*created_ms).into(), (*modified_ms).into());
+        if existed {
+            session.write_if_unchanged(sql::SET_NAMESPACE, &[name, description, modified, id])?;
+        } else {
+            session.write(sql::ADD_NAMESPACE, &[id, name, description, created, modified])?;
+        }
+    }
+    Ok(Done::new(verdict.answer, verdict.rows))
+}
+
+/// All quotas of namespaces and groups.
+///
+/// # Errors
+/// See [`Failure`].
+pub fn capacities(session: &mut dyn Session, tenants: Tenants) -> Result<Vec<StoredRow>, Failure> {
+    let mut all = Vec::new();
+    let tables =
+        [(Scope::Namespace, sql::TENANT_CAPACITIES), (Scope::Group, sql::GROUP_CAPACITIES)];
+    for (scope, statement) in tables {
+        for mut row in session.read(statement, &[])? {
+            let id = row.text();
+            let mut size = || u32::try_from(row.number()).unwrap_or(u32::MAX);
+            let sizes = Sizes {
+                quota: size(),
+                content_bytes: size(),
+                aggregate_count: size(),
+                aggregate_bytes: size(),
+            };
+            let capacity = Capacity { sizes, created_ms: row.number(), modified_ms: row.number() };
+            let id = match scope {
+                Scope::Namespace => tenants.namespace(&id),
+                Scope::Group => Some(&*id),
+            };
+            let Some(id) = id else { continue };
+            all.push(StoredRow::Capacity { scope, id: id.into(), capacity: Some(capacity) });
+        }
+    }
+    Ok(all)
+}
+
+fn set_capacity(
+    session: &mut dyn Session,
+    scratch: &mut Scratch,
+    command: &Command<'_>,
+    draft: &CapacityDraft<'_>,
+) -> Result<Done, Failure> {
+    // Nacos keeps the quota of the default namespace under the name that it was given.
+    let there = capacities(session, Tenants { both: false })?;
+    let is_it = |row: &StoredRow| {
+        matches!(row, StoredRow::Capacity { scope, id, .. }
+            if (*scope, &**id) == (draft.scope, draft.id))
+    };
+    let there: Vec<_> = there.into_iter().filter(is_it).collect();
+    let statements: [Statement; 2] = match draft.scope {
+        Scope::Namespace => [sql::ADD_TENANT_CAPACITY, sql::SET_TENANT_CAPACITY],
+        Scope::Group => [sql::ADD_GROUP_CAPACITY, sql::SET_GROUP_CAPACITY],
+    };
+    let statement = statements[usize::from(!there.is_empty())];
+    let verdict = decide(scratch, command, there, Counted::default())?;
+    let Sizes { quota, content_bytes, aggregate_count, aggregate_bytes } = draft.sizes;
+    let sizes = [quota, content_bytes, aggregate_count, aggregate_bytes];
+    let mut values: Vec<_> = sizes.map(|size| u64::from(size).into()).into();
+    values.push(draft.id.into());
+    if !verdict.rows.is_empty() {
+        session.write_if_unchanged(statement, &values)?;
+    }
+    Ok(Done::new(verdict.answer, verdict.rows))
+}
+
+/// Drops the oldest rows of history that are older than this, up to a bound. Returns whether there
+/// may be more.
+///
+/// # Errors
+/// See [`Failure`].
+pub fn sweep(session: &mut dyn Session, before_ms: u64) -> Result<bool, Failure> {
+    let rows = session.read(sql::OLDEST_HISTORY, &[SWEPT_ROWS.into()])?;
+    let read = |mut row: Row| (row.number(), row.number());
+    let old: Vec<_> =
+        rows.into_iter().map(read).take_while(|(_, at_ms)| *at_ms < before_ms).collect();
+    if let Some((last, _)) = old.last() {
+        session.write(sql::DROP_HISTORY, &[(*last).into()])?;
+    }
+    Ok(old.len() as u64 == SWEPT_ROWS)
+}

@@ -1,0 +1,151 @@
+//! Users, roles and permissions.
+
+use super::{Done, decide};
+use crate::session::{Failure, Session};
+use crate::statements as sql;
+use nacre_shards::auth::identities::{Permission, User};
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::stored::{Counted, Scratch, StoredRow, permission};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The three tables.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Accounts {
+    pub users: BTreeMap<Box<str>, User>,
+    /// By role, in order.
+    pub permissions: BTreeMap<Box<str>, Vec<Permission>>,
+    /// Describes the rows that are ignored as invalid.
+    pub problems: Vec<String>,
+}
+
+/// Reads the three tables. Roles of unknown users and rights that Nacos does not have are left
+/// out.
+///
+/// # Errors
+/// See [`Failure`].
+pub fn read(session: &mut dyn Session) -> Result<Accounts, Failure> {
+    let mut accounts = Accounts::default();
+    for mut row in session.read(sql::USERS, &[])? {
+        let (name, hash) = (row.text(), row.text());
+        accounts.users.insert(name.into(), User { hash: hash.into(), roles: Vec::new() });
+    }
+    for mut row in session.read(sql::ROLES, &[])? {
+        let (name, role) = (row.text(), row.text());
+        if let Some(user) = accounts.users.get_mut(&*name) {
+            user.roles.push(Arc::from(role));
+        }
+    }
+    for user in accounts.users.values_mut() {
+        user.roles.sort();
+        user.roles.dedup();
+    }
+    for mut row in session.read(sql::PERMISSIONS, &[])? {
+        let (role, resource, action) = (row.text(), row.text(), row.text());
+        match permission(&resource, &action) {
+            Some(valid) => accounts.permissions.entry(role.into()).or_default().push(valid),
+            None => accounts.problems.push(format!(
+                "permissions: the row of role {role:?} for {resource:?} is ignored: action is \
+                 {action:?}, expected r, w or rw"
+            )),
+        }
+    }
+    for rows in accounts.permissions.values_mut() {
+        rows.sort_by(|a, b| columns(a).cmp(&columns(b)));
+        rows.dedup();
+    }
+    Ok(accounts)
+}
+
+impl Accounts {
+    /// All of them as rows.
+    pub fn rows(&self) -> Vec<StoredRow> {
+        let mut rows = Vec::with_capacity(self.users.len() + self.permissions.len());
+        for (name, user) in &self.users {
+            rows.push(StoredRow::User { name: name.clone(), user: Some(user.clone()) });
+        }
+        for (name, permissions) in &self.permissions {
+            rows.push(StoredRow::Role { name: name.clone(), permissions: permissions.clone() });
+        }
+        rows
+    }
+}
+
+fn columns(permission: &Permission) -> (&str, &'static str) {
+    (permission.pattern.stored(), permission.action.text())
+}
+
+/// Carries out a command. All three tables are read for it: they are small, and rules such as "the
+/// first administrator" depend on all rows.
+pub fn change(
+    session: &mut dyn Session,
+    scratch: &mut Scratch,
+    command: &Command<'_>,
+) -> Result<Done, Failure> {
+    let there = read(session)?;
+    let verdict = decide(scratch, command, there.rows(), Counted::default())?;
+    for row in &verdict.rows {
+        match row {
+            StoredRow::User { name, user } => {
+                write_user(session, name, there.users.get(name), user.as_ref())?;
+            }
+            StoredRow::Role { name, permissions } => {
+                let old = there.permissions.get(name).map_or(&[][..], |rows| rows);
+                write_permissions(session, name, old, permissions)?;
+            }
+            _ => {}
+        }
+    }
+    Ok(Done::new(verdict.answer, verdict.rows))
+}
+
+fn write_user(
+    session: &mut dyn Session,
+    name: &str,
+    old: Option<&User>,
+    new: Option<&User>,
+) -> Result<(), Failure> {
+    let hash = |user: &User| (&*user.hash).into();
+    match (old, new) {
+        (None, Some(new)) => {
+            // Nacos deletes a user but not its roles, which the new user must not inherit.
+            session.write(sql::DROP_ROLES_OF_USER, &[name.into()])?;
+            session.write(sql::ADD_USER, &[name.into(), hash(new)])?;
+        }
+        (Some(old), Some(new)) if old.hash != new.hash => {
+            session.write_if_unchanged(sql::SET_PASSWORD, &[hash(new), name.into(), hash(old)])?;
+        }
+        (Some(old), None) => {
+            session.write_if_unchanged(sql::DROP_USER, &[name.into(), hash(old)])?
+        }
+        _ => {}
+    }
+    let roles = |user: Option<&User>| user.map_or_else(Vec::new, |user| user.roles.clone());
+    let (old, new) = (roles(old), roles(new));
+    for role in old.iter().filter(|role| !new.contains(role)) {
+        session.write_if_unchanged(sql::DROP_ROLE, &[name.into(), (&**role).into()])?;
+    }
+    for role in new.iter().filter(|role| !old.contains(role)) {
+        session.write(sql::ADD_ROLE, &[name.into(), (&**role).into()])?;
+    }
+    Ok(())
+}
+
+fn write_permissions(
+    session: &mut dyn Session,
+    role: &str,
+    old: &[Permission],
+    new: &[Permission],
+) -> Result<(), Failure> {
+    let values = |row: &Permission| {
+        let (resource, action) = columns(row);
+        [role.into(), resource.into(), action.into()]
+    };
+    for row in old.iter().filter(|row| !new.contains(row)) {
+        session.write_if_unchanged(sql::DROP_PERMISSION, &values(row))?;
+    }
+    for row in new.iter().filter(|row| !old.contains(row)) {
+        session.write(sql::ADD_PERMISSION, &values(row))?;
+    }
+    Ok(())
+}

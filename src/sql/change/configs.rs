@@ -1,0 +1,289 @@
+//! Configs and their gray variants.
+
+use super::{Done, decide};
+use crate::entry::Entry;
+use crate::rows::{COPIER, Found, Tenants, author, baseline, extras, hex, or_null, rule_text};
+use crate::session::{Failure, Session, Value};
+use crate::statements as sql;
+use nacre_shards::config::details::Details;
+use nacre_shards::config::entry::{Gray, Variant};
+use nacre_shards::config::gray::Rule;
+use nacre_shards::config::md5::Md5;
+use nacre_shards::durable::answer::Answer;
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::history::Operation;
+use nacre_shards::durable::question::HistoryRow;
+use nacre_shards::durable::stored::{Counted, Scratch, StoredRow};
+use nacre_shards::key::{ConfigKey, ConfigName};
+
+/// Carries out a publish or remove.
+pub fn change(
+    session: &mut dyn Session,
+    scratch: &mut Scratch,
+    tenants: Tenants,
+    command: &Command<'_>,
+) -> Result<Done, Failure> {
+    let (name, gray, quotas) = match command {
+        Command::Publish(publish) => {
+            (publish.name, publish.gray.map(|gray| gray.name), publish.limits.quotas)
+        }
+        Command::Remove(remove) => (remove.name, None, None),
+        _ => return Err(Failure::Refused("this is no command about a config".to_owned())),
+    };
+    let key = ConfigKey::new(name).map_err(|error| Failure::Refused(error.to_string()))?;
+    let mut there = Entry::read(session, tenants, &key, true)?;
+    let mut known = vec![there.row()];
+    let mut counted = Counted::default();
+    if quotas.is_some() {
+        known.extend(super::capacities(session, tenants)?);
+        counted = count(session, tenants, name.namespace)?;
+    }
+    let verdict = decide(scratch, command, known, counted)?;
+    if !there.leftovers.is_empty() && !matches!(verdict.answer, Answer::Refused(_)) {
+        Writer { session, tenants, name, history: Vec::new() }.drop_leftovers(&there)?;
+        there = Entry::read(session, tenants, &key, true)?;
+    }
+    let mut done = Done::new(verdict.answer, Vec::new());
+    let Some(StoredRow::Config { formal, grays, .. }) = verdict.rows.first() else {
+        // A client whose CAS failed must be able to read the current content immediately.
+        return Ok(Done { entry: Some(there), ..done });
+    };
+    let mut writer = Writer { session, tenants, name, history: Vec::new() };
+    writer.remember(&verdict.history, &there)?;
+    match command {
+        Command::Publish(_) if gray.is_none() => {
+            formal.iter().try_for_each(|formal| writer.put_config(formal, &there))?;
+        }
+        Command::Remove(_) if formal.is_none() => {
+            there.formals.iter().try_for_each(|row| writer.drop_config(row.mark.id))?;
+        }
+        _ => {}
+    }
+    for gray in grays.iter().filter(|known| gray == Some(&*known.name)) {
+        writer.put_gray(gray, &there)?;
+    }
+    let is_gone = |row: &&Found<Gray>| !grays.iter().any(|gray| gray.name == row.what.name);
+    for row in there.grays.iter().filter(is_gone) {
+        writer.session.write_if_unchanged(sql::DROP_GRAY, &[row.mark.id.into()])?;
+    }
+    done.history = writer.history;
+    // Readers get the rows as the database has stored them, with its ids and times.
+    Ok(Done { entry: Some(Entry::read(session, tenants, &key, false)?), ..done })
+}
+
+fn count(session: &mut dyn Session, tenants: Tenants, namespace: &str) -> Result<Counted, Failure> {
+    let mut rows = session.read(sql::CONFIG_COUNTS, &[namespace.into()])?;
+    let Some(row) = rows.first_mut() else { return Ok(Counted::default()) };
+    let [all, own, empty] = [row.number(), row.number(), row.number()].map(|n| n as usize);
+    // With two names for the default namespace, most of its configs are there twice.
+    let total = if tenants.both { all - empty.min(all) } else { all };
+    Ok(Counted { total, of_namespace: own })
+}
+
+struct Writer<'a> {
+    session: &'a mut dyn Session,
+    tenants: Tenants,
+    name: ConfigName<'a>,
+    /// Numbers of the rows of history that were written.
+    history: Vec<u64>,
+}
+
+impl<'a> Writer<'a> {
+    /// The names of the namespace, each once, with the `src_ip` and `src_user` of its row.
+    fn spellings(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
+        let [one, other] = self.tenants.of(self.name.namespace);
+        let Details { source_ip, source_user, .. } = variant.details();
+        let mut all = vec![(one, [source_ip.into(), author(source_user).into()])];
+        if other != one {
+            all.push((other, [baseline(variant.md5).as_str().into(), COPIER.into()]));
+        }
+        all
+    }
+
+    fn put_config(&mut self, formal: &Variant, there: &Entry) -> Result<(), Failure> {
+        let details = formal.details();
+        let about: [Value; 3] =
+            [details.app_name.into(), (&*formal.content()).into(), hex(formal.md5).as_str().into()];
+        let rest = [
+            or_null(details.description),
+            or_null(details.usage),
+            or_null(details.effect),
+            or_null(details.config_type),
+            or_null(details.schema),
+            details.encrypted_data_key.into(),
+        ];
+        for (tenant, by) in self.spellings(formal) {
+            let old: Vec<_> =
+                there.formals.iter().filter(|row| row.origin.tenant == tenant).collect();
+            if old.is_empty() {
+                let name = [self.name.data_id.into(), self.name.group.into(), tenant.into()];
+                let values = [&name[..], &about, &by, &rest].concat();
+                let id = self.session.write(sql::ADD_CONFIG, &values)?;
+                self.put_tags(id, ("", details.tags), tenant)?;
+            }
+            for row in old {
+                let values = [&about[..], &by, &rest, &[row.mark.id.into()]].concat();
+                self.session.write_if_unchanged(sql::SET_CONFIG, &values)?;
+                self.put_tags(row.mark.id, (row.what.details().tags, details.tags), tenant)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn put_tags(
+        &mut self,
+        id: u64,
+        (old, tags): (&str, &str),
+        tenant: &str,
+    ) -> Result<(), Failure> {
+        if old == tags {
+            return Ok(());
+        }
+        if !old.is_empty() {
+            self.session.write(sql::DROP_TAGS, &[id.into()])?;
+        }
+        let mut written: Vec<&str> = Vec::new();
+        for tag in tags.split(',').filter(|tag| !tag.is_empty()) {
+            if !written.contains(&tag) {
+                written.push(tag);
+                let ConfigName { data_id, group, .. } = self.name;
+                let values = [id.into(), tag.into(), data_id.into(), group.into(), tenant.into()];
+                self.session.write(sql::ADD_TAG, &values)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn drop_config(&mut self, id: u64) -> Result<(), Failure> {
+        self.session.write_if_unchanged(sql::DROP_CONFIG, &[id.into()])?;
+        self.session.write(sql::DROP_TAGS, &[id.into()]).map(drop)
+    }
+
+    /// Deletes the rows that another server's deletion left behind, and keeps them in history.
+    fn drop_leftovers(&mut self, there: &Entry) -> Result<(), Failure> {
+        for (slot, old, gray) in there.variants().filter(|(it, ..)| there.leftovers.contains(it)) {
+            self.archive(&slot.tenant, old, gray, Operation::Delete)?;
+            match gray {
+                None => self.drop_config(slot.id)?,
+                Some(_) => self.session.write_if_unchanged(sql::DROP_GRAY, &[slot.id.into()])?,
+            }
+        }
+        Ok(())
+    }
+
+    fn put_gray(&mut self, gray: &Gray, there: &Entry) -> Result<(), Failure> {
+        let variant = &gray.variant;
+        let details = variant.details();
+        for (tenant, [ip, user]) in self.spellings(variant) {
+            let about: [Value; 7] = [
+                rule_text(gray.rule()).as_str().into(),
+                details.app_name.into(),
+                (&*variant.content()).into(),
+                hex(variant.md5).as_str().into(),
+                ip,
+                user,
+                details.encrypted_data_key.into(),
+            ];
+            let is_it =
+                |row: &&Found<Gray>| row.origin.tenant == tenant && row.what.name == gray.name;
+            let old: Vec<_> = there.grays.iter().filter(is_it).collect();
+            if old.is_empty() {
+                let name =
+                    [self.name.data_id, self.name.group, tenant, &gray.name].map(Value::from);
+                self.session.write(sql::ADD_GRAY, &[&name[..], &about].concat())?;
+            }
+            for row in old {
+                let values = [&about[..], &[row.mark.id.into()]].concat();
+                self.session.write_if_unchanged(sql::SET_GRAY, &values)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the rows of history, which hold the replaced content that was served. The config's
+    /// other row is archived as well if its content differs, or if it is deleted: servers find
+    /// deletions in history, under the name of the namespace that they use.
+    fn remember(&mut self, rows: &[HistoryRow], there: &Entry) -> Result<(), Failure> {
+        let tenant = self.name.namespace;
+        for row in rows {
+            let gray = row.gray.as_ref().map(|gray| {
+                let (kind, expression) = (gray.kind, &*gray.expression);
+                (&*gray.name, Rule { kind, expression, priority: gray.priority })
+            });
+            self.add_history(&Revision {
+                id: row.id,
+                tenant,
+                content: row.content.as_deref().unwrap_or_default(),
+                md5: row.md5,
+                details: row.details.get(),
+                by: [&row.source_ip, author(&row.source_user)],
+                operation: row.operation,
+                gray,
+            })?;
+            let name = gray.map(|(name, _)| name);
+            for (slot, old, gray) in there.variants().filter(|(it, ..)| it.gray.as_deref() == name)
+            {
+                let is_deleted = row.operation == Operation::Delete && slot.tenant != tenant;
+                if is_deleted || old.md5 != row.md5 {
+                    self.archive(&slot.tenant, old, gray, row.operation)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps a row's content in history, under the name of [`COPIER`].
+    fn archive(
+        &mut self,
+        tenant: &str,
+        old: &Variant,
+        gray: Option<&Gray>,
+        operation: Operation,
+    ) -> Result<(), Failure> {
+        self.add_history(&Revision {
+            id: old.id,
+            tenant,
+            content: &old.content(),
+            md5: old.md5,
+            details: old.details(),
+            by: ["", COPIER],
+            operation,
+            gray: gray.map(|gray| (&*gray.name, gray.rule())),
+        })
+    }
+
+    fn add_history(&mut self, revision: &Revision<'_>) -> Result<(), Failure> {
+        let Revision { id, tenant, content, md5, details, by, operation, gray } = *revision;
+        let values = [
+            id.into(),
+            self.name.data_id.into(),
+            self.name.group.into(),
+            tenant.into(),
+            details.app_name.into(),
+            content.into(),
+            hex(md5).as_str().into(),
+            by[0].into(),
+            by[1].into(),
+            operation.letter().into(),
+            if gray.is_some() { "gray" } else { "formal" }.into(),
+            gray.map_or("", |(name, _)| name).into(),
+            extras(&details, gray).as_str().into(),
+            details.encrypted_data_key.into(),
+        ];
+        self.history.push(self.session.write(sql::ADD_HISTORY, &values)?);
+        Ok(())
+    }
+}
+
+/// A row of history to write.
+struct Revision<'a> {
+    id: u64,
+    tenant: &'a str,
+    content: &'a str,
+    md5: Md5,
+    details: Details<'a>,
+    /// `src_ip` and `src_user`.
+    by: [&'a str; 2],
+    operation: Operation,
+    gray: Option<(&'a str, Rule<'a>)>,
+}

@@ -1,0 +1,361 @@
+//! The database as the Raft core sees it: commands and questions go to the thread, rows come back
+//! into the tables that all cores read.
+
+use super::limits::{JOB_BYTES_MAX, JOBS_MAX};
+use super::queue::Job;
+use super::thread::{Ends, Health, Problems, Report};
+use bytes::Bytes;
+use nacre_runtime::executor::{self, Pollable};
+use nacre_shards::auth::identities::Identities;
+use nacre_shards::config::table::Tables;
+use nacre_shards::durable::answer::{Answer, Uncommitted};
+use nacre_shards::durable::question::{Lookup, StateQuery, StateReply};
+use nacre_shards::durable::state::{Change, Part, State};
+use nacre_storage::raft::runtime::Sleepers;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::future::poll_fn;
+use std::os::fd::OwnedFd;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::mpsc::TrySendError;
+use std::task::Poll;
+use std::time::Duration;
+use std::{fmt, io};
+
+/// Called with the result of a command.
+type Answered = Box<dyn FnOnce(Result<Answer, Uncommitted>)>;
+
+/// Called with the answer to a question.
+type Replied = Box<dyn FnOnce(StateReply)>;
+
+enum Waiting {
+    Change { bytes: usize, then: Answered },
+    Question(Replied),
+}
+
+/// Numbers for the metrics.
+#[derive(Debug, Default)]
+pub struct Counters {
+    pub commands: Cell<u64>,
+    /// Commands refused because too many waited.
+    pub refused_full: Cell<u64>,
+    /// Commands refused because no database took them.
+    pub refused_away: Cell<u64>,
+    /// Commands rejected because they waited too long for a lock or in the queue.
+    pub refused_timeout: Cell<u64>,
+    /// Times that the connection was lost.
+    pub lost: Cell<u64>,
+}
+
+/// The connection and the current problems, for operators.
+#[derive(Debug)]
+pub struct Status {
+    health: Health,
+    problems: Problems,
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.health)?;
+        match self.problems.count {
+            0 => Ok(()),
+            count => write!(f, "; PROBLEMS ({count}): {}", self.problems.listed.join("; ")),
+        }
+    }
+}
+
+/// The external database, on the Raft core.
+pub struct Database {
+    ends: Ends,
+    woken: Pollable<OwnedFd>,
+    /// What readers see, except for what the log holds.
+    state: RefCell<State>,
+    /// Told which configs have changed, before the writer is answered.
+    told: Box<dyn Fn(Arc<[Change]>)>,
+    waiting: RefCell<HashMap<u64, Waiting>>,
+    next: Cell<u64>,
+    /// Bytes of the commands without an answer.
+    bytes: Cell<usize>,
+    is_loaded: Cell<bool>,
+    is_stopping: Cell<bool>,
+    health: RefCell<Health>,
+    problems: RefCell<Problems>,
+    sleepers: RefCell<Sleepers>,
+    pub counters: Counters,
+}
+
+impl Database {
+    /// Takes over the thread, and begins to take in what it reports.
+    ///
+    /// # Errors
+    /// The limit of open files.
+    pub fn new(
+        ends: Ends,
+        tables: Arc<Tables>,
+        told: impl Fn(Arc<[Change]>) + 'static,
+    ) -> io::Result<Rc<Self>> {
+        let woken = Pollable::new(ends.core_waker.descriptor()?)?;
+        let database = Rc::new(Self {
+            ends,
+            woken,
+            state: RefCell::new(State::of_part(tables, Part::Stored)),
+            told: Box::new(told),
+            waiting: RefCell::default(),
+            next: Cell::new(0),
+            bytes: Cell::new(0),
+            is_loaded: Cell::new(false),
+            is_stopping: Cell::new(false),
+            health: RefCell::default(),
+            problems: RefCell::default(),
+            sleepers: RefCell::default(),
+            counters: Counters::default(),
+        });
+        executor::spawn(database.clone().listen()).detach();
+        Ok(database)
+    }
+
+    /// Takes in reports as long as the node runs.
+    async fn listen(self: Rc<Self>) {
+        loop {
+            if self.take_reports() > 0 {
+                executor::yield_now().await;
+                continue;
+            }
+            let core_waker = &self.ends.core_waker;
+            if !core_waker.rest(|| self.take_reports() == 0, self.woken.readable()).await {
+                return;
+            }
+        }
+    }
+
+    /// Takes in what has arrived: rows are shown and told before their writers are answered.
+    fn take_reports(&self) -> usize {
+        let (mut taken, mut answers, mut is_changed) = (0, Vec::new(), false);
+        while let Ok(report) = self.ends.reports.try_recv() {
+            taken += 1;
+            match report {
+                Report::Begin => {
+                    // The signing key comes from the log, which does not send it again.
+                    let mut state = self.state.borrow_mut();
+                    let identities = state.identities().clone();
+                    state.clear();
+                    state.take_signing_key(&identities);
+                }
+                Report::Rows(rows) => {
+                    let mut state = self.state.borrow_mut();
+                    rows.into_iter().for_each(|row| state.take_row(row));
+                    is_changed = true;
+                }
+                Report::Loaded => self.is_loaded.set(true),
+                Report::Changed { ticket, outcome } => answers.push((ticket, Ok(outcome))),
+                Report::Answered { ticket, reply } => answers.push((ticket, Err(reply))),
+                Report::Health(health) => self.note(health),
+                Report::Problems(problems) => self.note_problems(problems),
+            }
+        }
+        // Readers see nothing before everything was read.
+        if is_changed && self.is_loaded.get() {
+            self.settle();
+        }
+        for (ticket, answer) in answers {
+            self.answer(ticket, answer);
+        }
+        if taken > 0 {
+            self.sleepers.borrow_mut().wake();
+        }
+        taken
+    }
+
+    fn settle(&self) {
+        let changes = self.state.borrow_mut().settle();
+        (self.told)(changes);
+    }
+
+    fn answer(&self, ticket: u64, answer: Result<Result<Answer, Uncommitted>, StateReply>) {
+        let waiting = self.waiting.borrow_mut().remove(&ticket);
+        match (waiting, answer) {
+            (Some(Waiting::Change { bytes, then }), Ok(outcome)) => {
+                self.bytes.set(self.bytes.get() - bytes);
+                match outcome {
+                    Err(Uncommitted::Database | Uncommitted::DatabaseReadOnly) => {
+                        add(&self.counters.refused_away);
+                    }
+                    Err(Uncommitted::Full) => add(&self.counters.refused_timeout),
+                    _ => {}
+                }
+                then(outcome);
+            }
+            (Some(Waiting::Question(then)), Err(reply)) => then(reply),
+            _ => {}
+        }
+    }
+
+    fn note(&self, health: Health) {
+        match &health {
+            Health::Starting => {}
+            Health::Writable(server) if *self.health.borrow() == Health::Starting => {
+                tracing::info!(target: "nacre::external_store::client", "the database is in use: {server}");
+            }
+            // As loud as the loss was.
+            Health::Writable(server) => {
+                tracing::warn!(target: "nacre::external_store::client", "the database is in use again, writes are taken: {server}");
+            }
+            Health::ReadOnly(server) => tracing::warn!(
+                target: "nacre::external_store::client",
+                "the database takes no writes, so writes are refused; reads go on: {server}"
+            ),
+            Health::Away(why) | Health::Unusable(why) => {
+                add(&self.counters.lost);
+                tracing::warn!(
+                    target: "nacre::external_store::client",
+                    "the database cannot be used, so writes are refused; reads go on with what is \
+                     known, and it is tried again every second: {why}"
+                );
+            }
+        }
+        *self.health.borrow_mut() = health;
+    }
+
+    fn note_problems(&self, problems: Problems) {
+        let before = self.problems.replace(problems);
+        for problem in self.problems.borrow().listed.iter().filter(|it| !before.listed.contains(it))
+        {
+            tracing::warn!(target: "nacre::external_store::client", problem, "problem in the database");
+        }
+    }
+
+    /// The number of invalid rows and other problems that do not prevent writes.
+    pub fn problem_count(&self) -> usize {
+        self.problems.borrow().count
+    }
+
+    /// Waits until everything was read. Returns false if the node stops before.
+    ///
+    /// # Errors
+    /// The database cannot be used as it is, or was not reached for this long. Says why.
+    pub async fn ready(&self, patience: Duration) -> Result<bool, String> {
+        let decided = poll_fn(|cx| {
+            if self.is_loaded.get() {
+                return Poll::Ready(Ok(true));
+            }
+            if self.is_stopping.get() {
+                return Poll::Ready(Ok(false));
+            }
+            if let Health::Unusable(why) = &*self.health.borrow() {
+                return Poll::Ready(Err(why.clone()));
+            }
+            self.sleepers.borrow_mut().add(cx);
+            Poll::Pending
+        });
+        let is_there = match executor::within(patience, decided).await {
+            Some(Ok(is_there)) => is_there,
+            Some(Err(why)) => {
+                return Err(format!(
+                    "the database cannot be used: {why}; its tables must be Nacos' own: an empty \
+                     database gets them by mysql.sql or postgresql.sql of nacre"
+                ));
+            }
+            None => {
+                let why = match &*self.health.borrow() {
+                    Health::Away(why) => why.clone(),
+                    _ => "it was reached, but reading it took longer".to_owned(),
+                };
+                let waited = patience.as_secs();
+                return Err(format!("the database was not reached within {waited} s: {why}"));
+            }
+        };
+        if is_there {
+            self.settle();
+        }
+        Ok(is_there)
+    }
+
+    /// Ends [`Database::ready`]: the node stops.
+    pub fn stop(&self) {
+        self.is_stopping.set(true);
+        self.sleepers.borrow_mut().wake();
+    }
+
+    /// The connection, as an operator sees it: whether writes are taken, and the server or why not.
+    pub fn health(&self) -> Status {
+        Status { health: self.health.borrow().clone(), problems: self.problems.borrow().clone() }
+    }
+
+    /// Whether writes are taken.
+    pub fn takes_writes(&self) -> bool {
+        matches!(*self.health.borrow(), Health::Writable(_))
+    }
+
+    /// Carries out a command. `then` is called once it is committed and shown, or with why not.
+    pub fn change(&self, command: Bytes, then: impl FnOnce(Result<Answer, Uncommitted>) + 'static) {
+        let bytes = command.len();
+        let refused = match &*self.health.borrow() {
+            _ if self.bytes.get() + bytes > JOB_BYTES_MAX => Some(Uncommitted::Full),
+            Health::Starting => Some(Uncommitted::Starting),
+            Health::Away(_) | Health::Unusable(_) => Some(Uncommitted::Database),
+            Health::ReadOnly(_) => Some(Uncommitted::DatabaseReadOnly),
+            Health::Writable(_) => None,
+        };
+        if let Some(why) = refused {
+            return self.refuse(why, then);
+        }
+        add(&self.counters.commands);
+        let job = |ticket| Job::Change { ticket, command };
+        if let Err(waiting) = self.submit(job, Waiting::Change { bytes, then: Box::new(then) }) {
+            let Waiting::Change { then, .. } = waiting else { return };
+            return self.refuse(Uncommitted::Full, then);
+        }
+        self.bytes.set(self.bytes.get() + bytes);
+    }
+
+    fn refuse(&self, why: Uncommitted, then: impl FnOnce(Result<Answer, Uncommitted>)) {
+        add(match why {
+            Uncommitted::Full => &self.counters.refused_full,
+            _ => &self.counters.refused_away,
+        });
+        then(Err(why));
+    }
+
+    /// Answers a question, from memory or from the database.
+    pub fn look(&self, question: &StateQuery, then: impl FnOnce(StateReply) + 'static) {
+        if let StateQuery::Namespaces | StateQuery::Capacity { .. } = question
+            && let Lookup::StateReply(reply) = self.state.borrow().look(question)
+        {
+            return then(reply);
+        }
+        let job = |ticket| Job::Question { ticket, question: question.clone() };
+        if let Err(Waiting::Question(then)) = self.submit(job, Waiting::Question(Box::new(then))) {
+            then(StateReply::DecodeError("the database has too much to do".to_owned()));
+        }
+    }
+
+    /// Hands a job to the thread; gives back who waits for it if it has no room.
+    fn submit(&self, job: impl FnOnce(u64) -> Job, waiting: Waiting) -> Result<(), Waiting> {
+        if self.waiting.borrow().len() >= JOBS_MAX {
+            return Err(waiting);
+        }
+        let ticket = self.next.get();
+        self.next.set(ticket + 1);
+        match self.ends.jobs.try_send(job(ticket)) {
+            Ok(()) => {
+                self.waiting.borrow_mut().insert(ticket, waiting);
+                Ok(())
+            }
+            Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => Err(waiting),
+        }
+    }
+
+    /// Takes over the signing key of tokens, which the log holds.
+    pub fn take_signing_key(&self, of_log: &Identities) {
+        self.state.borrow_mut().take_signing_key(of_log);
+        self.settle();
+    }
+}
+
+fn add(counter: &Cell<u64>) {
+    counter.set(counter.get() + 1);
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,66 @@
+//! The connection in use, and finding the server that takes writes.
+
+use super::isolated::{IsolatedSession, isolate};
+use super::older;
+use super::session::{Failure, Session};
+use super::target::Target;
+
+/// An open connection.
+pub struct Connection {
+    pub session: Box<dyn Session>,
+    pub is_writable: bool,
+    /// The server, for messages.
+    pub target: String,
+    /// What its tables have no place for, because they are those of an older Nacos.
+    pub lost: Option<String>,
+    /// The seconds by which the URL's time zone is ahead of the server's.
+    pub zone_lead_s: i32,
+}
+
+/// A session, and the seconds by which the URL's time zone is ahead of the server's.
+#[cfg(feature = "drivers")]
+fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), Failure> {
+    use super::target::Platform;
+    Ok(match target.platform {
+        Platform::MySql => {
+            let mut session = super::mysql::MySql::connect(target)?;
+            (session.zone_lead_s()?, Box::new(session))
+        }
+        Platform::PostgreSql => (0, Box::new(super::postgres::Postgres::connect(target)?)),
+    })
+}
+
+#[cfg(not(feature = "drivers"))]
+fn open_session(_: &Target) -> Result<(i32, Box<dyn Session>), Failure> {
+    Err(Failure::Setup("this build lacks the Cargo feature 'sql'".to_owned()))
+}
+
+fn open(target: &Target) -> Result<Connection, Failure> {
+    let (zone_lead_s, mut session) = open_session(target)?;
+    let is_writable = session.is_writable()?;
+    let (session, lost) = older::adapt(session)?;
+    let session = Box::new(IsolatedSession::new(session));
+    Ok(Connection { session, is_writable, target: target.to_string(), lost, zone_lead_s })
+}
+
+/// Connects to the first server that takes writes; if none does, to the first that answers.
+///
+/// # Errors
+/// No server can be used. Says why for each. It is [`Failure::Setup`] only if none may do after a
+/// while.
+pub fn connect(targets: &[Target]) -> Result<Connection, Failure> {
+    let mut readable = None;
+    let (mut failures, mut is_setup) = (Vec::new(), true);
+    for target in targets {
+        match isolate(|| open(target)) {
+            Ok(connection) if connection.is_writable => return Ok(connection),
+            Ok(connection) => _ = readable.get_or_insert(connection),
+            Err(failure) => {
+                is_setup &= matches!(failure, Failure::Setup(_));
+                failures.push(format!("{target}: {failure}"));
+            }
+        }
+    }
+    let why = failures.join("; ");
+    readable.ok_or(if is_setup { Failure::Setup(why) } else { Failure::Lost(why) })
+}

@@ -1,0 +1,199 @@
+//! What a JDBC URL says about encryption, which it does with up to four parameters that count
+//! together.
+
+use super::target::{Encryption, Platform, unknown_value};
+use nacre_transport::tls::Proof;
+use std::path::PathBuf;
+
+/// The parameters of one URL.
+#[derive(Debug, Default)]
+pub struct JdbcOptions {
+    /// `sslMode` or `sslmode`.
+    mode: Option<Encryption>,
+    /// `useSSL` or `ssl`.
+    wanted: Option<bool>,
+    /// `requireSSL`.
+    is_required: bool,
+    /// `verifyServerCertificate`, or a `sslfactory` that looks at certificates or does not.
+    is_verified: Option<bool>,
+    pub authorities: Option<PathBuf>,
+}
+
+impl JdbcOptions {
+    /// Takes a parameter. False: it is about something else.
+    ///
+    /// # Errors
+    /// Its value is none that it can have.
+    pub fn take(&mut self, platform: Platform, name: &str, value: &str) -> Result<bool, String> {
+        let flag = || match &*value.to_ascii_lowercase() {
+            "true" | "yes" => Ok(true),
+            "false" | "no" => Ok(false),
+            _ => Err(unknown_value(name, value, "true or false")),
+        };
+        match (platform, &*name.to_ascii_lowercase()) {
+            (_, "sslmode") => {
+                let of = mode(value).ok_or_else(|| {
+                    let allowed = match platform {
+                        Platform::MySql => {
+                            "DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY"
+                        }
+                        Platform::PostgreSql => {
+                            "disable, allow, prefer, require, verify-ca or verify-full"
+                        }
+                    };
+                    unknown_value(name, value, allowed)
+                })?;
+                self.mode = Some(of);
+            }
+            (Platform::MySql, "usessl") => self.wanted = Some(flag()?),
+            (Platform::MySql, "requiressl") => self.is_required = flag()?,
+            (Platform::MySql, "verifyservercertificate") => self.is_verified = Some(flag()?),
+            (Platform::MySql, "trustcertificatekeystoreurl" | "serversslcert") => {
+                let path = value.strip_prefix("file:").unwrap_or(value);
+                // Also written file:///path.
+                let path = path.strip_prefix("//").unwrap_or(path);
+                self.authorities = Some(path.into()).filter(|_| !path.is_empty());
+            }
+            // Without a value it means yes.
+            (Platform::PostgreSql, "ssl") => self.wanted = Some(value.is_empty() || flag()?),
+            (Platform::PostgreSql, "sslrootcert") => {
+                self.authorities = Some(value.into()).filter(|_| !value.is_empty());
+            }
+            (Platform::PostgreSql, "sslfactory") => {
+                self.is_verified = Some(match value.rsplit('.').next() {
+                    Some("NonValidatingFactory") => false,
+                    Some("DefaultJavaSSLFactory" | "LibPQFactory") => true,
+                    _ => {
+                        let allowed = "one of org.postgresql.ssl: NonValidatingFactory, \
+                                       DefaultJavaSSLFactory or LibPQFactory";
+                        return Err(unknown_value(name, value, allowed));
+                    }
+                });
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// What they say together. Whoever has asked for encryption gets no connection without it.
+    pub fn encryption(&self, platform: Platform) -> Encryption {
+        if let Some(mode) = self.mode {
+            return mode;
+        }
+        match (platform, self.wanted) {
+            (Platform::MySql, _) if !self.is_required && self.wanted != Some(true) => {
+                match self.wanted {
+                    Some(_) => Encryption::None,
+                    None => Encryption::Preferred,
+                }
+            }
+            (Platform::MySql, _) => match (self.is_verified, &self.authorities) {
+                // The certificates that MySQL makes for itself name no host.
+                (Some(true), Some(_)) => Encryption::Proven(Proof::Authority),
+                (Some(true), None) => Encryption::Proven(Proof::Host),
+                _ => Encryption::Any,
+            },
+            (Platform::PostgreSql, Some(true)) => match self.is_verified {
+                Some(false) => Encryption::Any,
+                _ => Encryption::Proven(Proof::Host),
+            },
+            (Platform::PostgreSql, Some(false)) => Encryption::None,
+            (Platform::PostgreSql, None) => Encryption::Preferred,
+        }
+    }
+}
+
+/// The values of both, and those of MariaDB's client.
+fn mode(value: &str) -> Option<Encryption> {
+    Some(match value.to_ascii_uppercase().replace('_', "-").as_str() {
+        "DISABLED" | "DISABLE" => Encryption::None,
+        "PREFERRED" | "PREFER" | "ALLOW" => Encryption::Preferred,
+        "REQUIRED" | "REQUIRE" | "TRUST" => Encryption::Any,
+        "VERIFY-CA" => Encryption::Proven(Proof::Authority),
+        "VERIFY-IDENTITY" | "VERIFY-FULL" => Encryption::Proven(Proof::Host),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(platform: Platform, parameters: &str) -> Encryption {
+        let mut options = JdbcOptions::default();
+        for parameter in parameters.split('&').filter(|it| !it.is_empty()) {
+            let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+            assert_eq!(options.take(platform, name, value), Ok(true), "{parameter}");
+        }
+        options.encryption(platform)
+    }
+
+    #[test]
+    fn parameters_of_mysql_count_together() {
+        for (parameters, expected) in [
+            ("", Encryption::Preferred),
+            ("useSSL=false", Encryption::None),
+            ("useSSL=true", Encryption::Any),
+            ("requireSSL=true", Encryption::Any),
+            ("useSSL=false&requireSSL=true", Encryption::Any),
+            ("verifyServerCertificate=true&useSSL=true", Encryption::Proven(Proof::Host)),
+            ("useSSL=true&verifyServerCertificate=false", Encryption::Any),
+            (
+                "useSSL=true&verifyServerCertificate=true&trustCertificateKeyStoreUrl=file:/a.pem",
+                Encryption::Proven(Proof::Authority),
+            ),
+            ("sslMode=PREFERRED", Encryption::Preferred),
+            ("sslMode=VERIFY_CA&useSSL=false", Encryption::Proven(Proof::Authority)),
+            ("sslMode=verify-full", Encryption::Proven(Proof::Host)),
+        ] {
+            assert_eq!(of(Platform::MySql, parameters), expected, "{parameters}");
+        }
+    }
+
+    #[test]
+    fn parameters_of_postgresql_count_together() {
+        for (parameters, expected) in [
+            ("", Encryption::Preferred),
+            ("ssl=false", Encryption::None),
+            ("ssl=true", Encryption::Proven(Proof::Host)),
+            ("ssl", Encryption::Proven(Proof::Host)),
+            ("ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", Encryption::Any),
+            ("sslmode=disable&ssl=true", Encryption::None),
+            ("sslmode=require&sslrootcert=/a.pem", Encryption::Any),
+            ("sslmode=verify-ca", Encryption::Proven(Proof::Authority)),
+            ("ssl=true&sslmode=verify-full", Encryption::Proven(Proof::Host)),
+        ] {
+            assert_eq!(of(Platform::PostgreSql, parameters), expected, "{parameters}");
+        }
+    }
+
+    #[test]
+    fn what_is_no_wish_is_refused() {
+        for (platform, name, value, why) in [
+            (Platform::MySql, "sslMode", "VERIFY", "VERIFY_CA or VERIFY_IDENTITY"),
+            (Platform::MySql, "useSSL", "1", "true or false"),
+            (Platform::PostgreSql, "sslmode", "on", "verify-ca or verify-full"),
+            (Platform::PostgreSql, "ssl", "require", "true or false"),
+            (Platform::PostgreSql, "sslfactory", "org.example.Own", "NonValidatingFactory"),
+        ] {
+            let error = JdbcOptions::default().take(platform, name, value).unwrap_err();
+            assert!(error.contains(why) && error.contains(value), "{error}");
+        }
+        let other = JdbcOptions::default().take(Platform::PostgreSql, "useSSL", "true");
+        assert_eq!(other, Ok(false));
+    }
+
+    #[test]
+    fn files_are_named_as_paths_or_urls() {
+        for (value, expected) in [
+            ("file:/a/b.pem", Some("/a/b.pem")),
+            ("file:///a/b.pem", Some("/a/b.pem")),
+            ("/a/b.pem", Some("/a/b.pem")),
+            ("", None),
+        ] {
+            let mut options = JdbcOptions::default();
+            options.take(Platform::MySql, "trustCertificateKeyStoreUrl", value).unwrap();
+            assert_eq!(options.authorities, expected.map(PathBuf::from), "{value}");
+        }
+    }
+}

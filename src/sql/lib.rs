@@ -1,0 +1,33 @@
+//! MySQL, MariaDB or PostgreSQL with Nacos' tables, as the store of configs, namespaces and users.
+
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+
+#[cfg(feature = "drivers")]
+mod authorities;
+mod change;
+mod client;
+mod connection;
+mod entry;
+mod follow;
+mod history;
+pub mod isolated;
+mod jdbc_options;
+mod leftover;
+mod limits;
+#[cfg(feature = "drivers")]
+mod mysql;
+mod older;
+#[cfg(feature = "drivers")]
+mod postgres;
+mod queue;
+mod rows;
+mod scan;
+mod session;
+mod statements;
+pub mod target;
+mod thread;
+mod zone;
+
+pub use client::Database;
+pub use rows::Tenants;
+pub use thread::{Ends, Health, start};

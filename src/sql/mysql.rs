@@ -1,0 +1,337 @@
+//! MySQL and MariaDB.
+
+use super::authorities;
+use super::session::{Failure, Row, Session, Value};
+use super::statements::{with_tags, with_times};
+use super::target::{Encryption, Target};
+use super::zone::Zone;
+use mysql::consts::CapabilityFlags;
+use mysql::prelude::Queryable;
+use mysql::{Conn, DriverError, Error, OptsBuilder, Params, SslOpts};
+use nacre_transport::tls::Proof;
+use std::collections::HashMap;
+use std::error::Error as _;
+use std::io;
+
+/// Statements that are kept prepared: more than there are.
+const PREPARED_MAX: usize = 128;
+
+/// The protocol's largest packet. Rows may be larger than the server's `max_allowed_packet`, which
+/// only limits what it receives.
+const PACKET_BYTES_MAX: usize = 1 << 30;
+
+/// Bytes of a packet that are reserved for everything but its texts.
+const PACKET_OVERHEAD_BYTES: usize = 512;
+
+/// What a session needs beyond the server's defaults.
+const BEGINNING: [&str; 4] = [
+    // The shortest lock timeout there is. Other jobs run before the statement is retried.
+    "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 1",
+    // Two nodes that insert different configs do not lock each other out.
+    "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+    // A value that does not fit is refused, never cut.
+    "SET SESSION sql_mode = CONCAT(@@sql_mode, ',STRICT_ALL_TABLES')",
+    // All tags of a config come as one text.
+    "SET SESSION group_concat_max_len = 1048576",
+];
+
+/// A connection to one server.
+pub struct MySql {
+    conn: Conn,
+    texts: HashMap<String, Translated>,
+    /// The server's `max_allowed_packet`.
+    packet_bytes: usize,
+    zone: Option<Zone>,
+    /// The session's UTC offset in seconds, if it was set from `zone`.
+    offset_s: Option<i32>,
+}
+
+impl MySql {
+    /// Connects and logs in.
+    ///
+    /// # Errors
+    /// The server cannot be reached or refuses.
+    pub fn connect(target: &Target) -> Result<Self, Failure> {
+        let tls = tls(target)?;
+        let connected = match open(target, tls) {
+            Err(error) if target.encryption == Encryption::Preferred && is_of_tls(&error) => {
+                open(target, None)
+            }
+            connected => connected,
+        };
+        let mut conn = connected.map_err(failure)?;
+        for statement in BEGINNING {
+            conn.query_drop(statement).map_err(failure)?;
+        }
+        let (zone, texts) = (target.zone, HashMap::new());
+        let mut session = Self { conn, texts, packet_bytes: 0, zone, offset_s: None };
+        session.packet_bytes = session.scalar("SELECT @@max_allowed_packet")?.number() as usize;
+        Ok(session)
+    }
+
+    /// The seconds by which the URL's time zone is ahead of the server's. Call it before any
+    /// statement, while the session is still in the server's zone.
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    pub fn zone_lead_s(&mut self) -> Result<i32, Failure> {
+        let Some(zone) = self.zone else { return Ok(0) };
+        let own = self.scalar("SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())")?.text();
+        Ok(own.parse().map_or(0, |own: i32| zone.offset_s() - own))
+    }
+
+    /// The single value of a query, whatever its type.
+    fn scalar(&mut self, query: &str) -> Result<Row, Failure> {
+        let first: Option<mysql::Value> = self.conn.query_first(query).map_err(failure)?;
+        Ok(Row::new(first.into_iter().map(value).collect()))
+    }
+
+    /// Keeps the session in the URL's time zone. It is set as an offset, because most servers have
+    /// no time zone tables; the offset changes with daylight saving time.
+    fn apply_zone(&mut self) -> Result<(), Failure> {
+        let offset_s = self.zone.map(Zone::offset_s);
+        if let Some(seconds) = offset_s.filter(|_| offset_s != self.offset_s) {
+            let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.abs() / 60);
+            let set = format!("SET time_zone = '{sign}{:02}:{:02}'", minutes / 60, minutes % 60);
+            self.conn.query_drop(set).map_err(failure)?;
+            self.offset_s = offset_s;
+        }
+        Ok(())
+    }
+
+    fn prepared(
+        &mut self,
+        statement: &str,
+        values: &[Value],
+    ) -> Result<(mysql::Statement, Params), Failure> {
+        self.apply_zone()?;
+        if !self.texts.contains_key(statement) {
+            self.texts.insert(statement.to_owned(), translated(statement));
+        }
+        let Translated { text, order } = &self.texts[statement];
+        let sent: Vec<_> = order.iter().map(|at| parameter(&values[*at])).collect();
+        let length = |value: &mysql::Value| match value {
+            mysql::Value::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        };
+        // The server would close the connection.
+        if sent.iter().map(length).sum::<usize>() + PACKET_OVERHEAD_BYTES > self.packet_bytes {
+            return Err(Failure::Refused("the statement exceeds max_allowed_packet".to_owned()));
+        }
+        let parameters = if sent.is_empty() { Params::Empty } else { Params::Positional(sent) };
+        Ok((self.conn.prep(text).map_err(failure)?, parameters))
+    }
+}
+
+impl Session for MySql {
+    fn each(
+        &mut self,
+        statement: &str,
+        values: &[Value],
+        take: &mut dyn FnMut(Row),
+    ) -> Result<(), Failure> {
+        let (prepared, parameters) = self.prepared(statement, values)?;
+        for row in self.conn.exec_iter(prepared, parameters).map_err(failure)? {
+            let columns = row.map_err(failure)?.unwrap();
+            take(Row::new(columns.into_iter().map(value).collect()));
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure> {
+        let (prepared, parameters) = self.prepared(statement, values)?;
+        self.conn.exec_drop(prepared, parameters).map_err(failure)?;
+        Ok(match statement.contains(" RETURNING ") {
+            true => self.conn.last_insert_id(),
+            false => self.conn.affected_rows(),
+        })
+    }
+
+    fn begin(&mut self) -> Result<(), Failure> {
+        self.conn.query_drop("START TRANSACTION").map_err(failure)
+    }
+
+    fn commit(&mut self) -> Result<(), Failure> {
+        self.conn.query_drop("COMMIT").map_err(failure)
+    }
+
+    fn roll_back(&mut self) -> Result<(), Failure> {
+        self.conn.query_drop("ROLLBACK").map_err(failure)
+    }
+
+    fn is_writable(&mut self) -> Result<bool, Failure> {
+        // A number up to MariaDB 11, a word from MariaDB 12 on.
+        let read_only = self.scalar("SELECT @@global.read_only")?.text();
+        Ok(read_only == "0" || read_only.eq_ignore_ascii_case("OFF"))
+    }
+}
+
+fn open(target: &Target, tls: Option<SslOpts>) -> Result<Conn, Error> {
+    let options = OptsBuilder::new()
+        .ip_or_hostname(Some(target.host.clone()))
+        .tcp_port(target.port)
+        .prefer_socket(false)
+        .user(Some(target.user.clone()))
+        .pass(Some(target.password.0.clone()))
+        .db_name(Some(target.database.clone()))
+        .tcp_connect_timeout(Some(target.connect_timeout))
+        .read_timeout(Some(target.answer_timeout))
+        .write_timeout(Some(target.answer_timeout))
+        .stmt_cache_size(PREPARED_MAX)
+        .max_allowed_packet(Some(PACKET_BYTES_MAX))
+        // An update counts the rows that match, even if their values stay the same.
+        .additional_capabilities(CapabilityFlags::CLIENT_FOUND_ROWS)
+        .ssl_opts(tls);
+    Conn::new(options)
+}
+
+/// The library believes public authorities beside those of the file.
+fn tls(target: &Target) -> Result<Option<SslOpts>, Failure> {
+    let any_host = SslOpts::default().with_danger_skip_domain_validation(true);
+    let tls = match target.encryption {
+        Encryption::None => return Ok(None),
+        Encryption::Preferred | Encryption::Any => {
+            return Ok(Some(any_host.with_danger_accept_invalid_certs(true)));
+        }
+        Encryption::Proven(Proof::Authority) => any_host,
+        Encryption::Proven(Proof::Host) => SslOpts::default(),
+    };
+    if let Some(path) = &target.authorities {
+        authorities::read(path)?;
+    }
+    Ok(Some(tls.with_root_cert_path(target.authorities.clone())))
+}
+
+/// Whether encryption has failed, and nothing else: the server has none, one that is too old, or a
+/// certificate that does not prove what it must.
+fn is_of_tls(error: &Error) -> bool {
+    match error {
+        Error::TlsError(_) | Error::DriverError(DriverError::TlsNotSupported) => true,
+        _ => io_error(error).is_some_and(is_of_rustls),
+    }
+}
+
+fn io_error(error: &Error) -> Option<&io::Error> {
+    match error {
+        Error::IoError(error) => Some(error),
+        Error::CodecError(error) => error.source()?.downcast_ref(),
+        _ => None,
+    }
+}
+
+fn is_of_rustls(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|inner| {
+        let io = inner.downcast_ref::<io::Error>();
+        inner.is::<rustls::Error>() || io.is_some_and(is_of_rustls)
+    })
+}
+
+/// A statement in the server's dialect.
+struct Translated {
+    text: String,
+    /// For each placeholder, the index of its value.
+    order: Vec<usize>,
+}
+
+/// The statement as MySQL takes it: an insert needs no `RETURNING`, and times of whole seconds are
+/// rounded up. A Nacos server looks for changes with `gmt_modified >= the time of its last look`,
+/// which has milliseconds: a time that was rounded down would be missed.
+fn translated(statement: &str) -> Translated {
+    let text = statement.split(" RETURNING ").next().unwrap_or(statement);
+    let text = text.replace("SOON()", "(NOW() + INTERVAL 1 SECOND)");
+    let text = text.replace("CLOCK()", "UNIX_TIMESTAMP()");
+    let text = text.replace("DIGEST()", "CRC32(content)");
+    let text = text.replace("HERE()", "table_schema = DATABASE()");
+    let text = with_tags(&text, "GROUP_CONCAT(tag_name ORDER BY nid SEPARATOR ',')");
+    let text =
+        with_times(&text, |column| format!("CAST(UNIX_TIMESTAMP({column}) * 1000 AS SIGNED)"));
+    let mut translated = Translated { text: String::new(), order: Vec::new() };
+    for (at, part) in text.split_inclusive('?').enumerate() {
+        let Some(head) = part.strip_suffix(" == ?") else {
+            translated.text.push_str(part);
+            translated.order.extend(part.ends_with('?').then_some(at));
+            continue;
+        };
+        let (head, column) = head.split_at(head.rfind([' ', '(']).map_or(0, |at| at + 1));
+        // The first comparison uses the index, the second is exact in any character set.
+        translated.text.push_str(&format!(
+            "{head}({column} = ? AND \
+             CAST(CONVERT({column} USING utf8mb4) AS BINARY) = CAST(? AS BINARY))"
+        ));
+        translated.order.extend([at, at]);
+    }
+    translated
+}
+
+fn parameter(value: &Value) -> mysql::Value {
+    match value {
+        Value::Null => mysql::Value::NULL,
+        Value::Number(number) => mysql::Value::Int(*number),
+        Value::Text(text) | Value::Lossy(text) => mysql::Value::Bytes(text.clone().into_bytes()),
+    }
+}
+
+fn value(received: mysql::Value) -> Value {
+    match received {
+        mysql::Value::NULL => Value::Null,
+        mysql::Value::Int(number) => Value::Number(number),
+        mysql::Value::UInt(number) => Value::Number(i64::try_from(number).unwrap_or(i64::MAX)),
+        mysql::Value::Bytes(bytes) => bytes.into(),
+        // No statement asks for a column of these types.
+        other => Value::Text(other.as_sql(true)),
+    }
+}
+
+/// By the numbers in MySQL's and MariaDB's lists of server errors.
+fn failure(error: Error) -> Failure {
+    if is_of_tls(&error) {
+        return Failure::Setup(format!("no encrypted connection: {error}"));
+    }
+    if io_error(&error).is_some_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+        return Failure::Lost("no response within socketTimeout".to_owned());
+    }
+    let Error::MySqlError(error) = error else {
+        return match error {
+            Error::IoError(error) => Failure::Lost(error.to_string()),
+            Error::CodecError(error) => Failure::Lost(error.to_string()),
+            Error::DriverError(error) => Failure::Lost(error.to_string()),
+            other => Failure::Lost(other.to_string()),
+        };
+    };
+    let why = format!("{} (error {})", error.message, error.code);
+    match error.code {
+        // A duplicate key, a deadlock, a changed snapshot or table definition.
+        1020 | 1062 | 1213 | 1412 | 1615 => Failure::Collided(why),
+        1205 => Failure::Locked(why),
+        1290 | 1792 | 1836 => Failure::ReadOnly(why),
+        // Too many connections, a shutdown, a Galera node that is not synced, a killed connection.
+        1040 | 1047 | 1053 | 1203 | 1317 | 1927 | 4031 => Failure::Lost(why),
+        // Access denied, no such database, column, table.
+        1044 | 1045 | 1049 | 1054 | 1130 | 1142 | 1146 | 1698 => Failure::Setup(why),
+        _ => Failure::Refused(why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_become_those_of_mysql() {
+        for (statement, expected) in [
+            ("SELECT MS(a) FROM t", "SELECT CAST(UNIX_TIMESTAMP(a) * 1000 AS SIGNED) FROM t"),
+            ("INSERT INTO t (a) VALUES (?) RETURNING id", "INSERT INTO t (a) VALUES (?)"),
+            ("UPDATE t SET a = SOON()", "UPDATE t SET a = (NOW() + INTERVAL 1 SECOND)"),
+        ] {
+            assert_eq!(translated(statement).text, expected);
+        }
+    }
+
+    #[test]
+    fn exact_comparisons_send_their_value_twice() {
+        let Translated { text, order } = translated("UPDATE t SET a = ? WHERE (b == ?) LIMIT ?");
+        let exact = "(b = ? AND CAST(CONVERT(b USING utf8mb4) AS BINARY) = CAST(? AS BINARY))";
+        assert_eq!(text, format!("UPDATE t SET a = ? WHERE ({exact}) LIMIT ?"));
+        assert_eq!(order, [0, 1, 1, 2]);
+    }
+}

@@ -1,0 +1,369 @@
+//! Tables of Nacos before 2.5, which lack some of today's columns and tables.
+//!
+//! Statements are written for today's tables. Here they are made to fit: a missing column is read
+//! as empty, and left out when it would be written empty. What such tables have no place for is
+//! refused, never dropped. Gray releases are read from the two tables that held them before.
+
+use super::session::{Failure, Row, Session, Value};
+use super::statements as sql;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+/// What later versions have added.
+struct Later {
+    table: &'static str,
+    /// Empty: the whole table.
+    column: &'static str,
+    /// What there is no place for without it.
+    lost: &'static str,
+    /// Written values may be left out even if they say something.
+    may_be_lost: bool,
+}
+
+const fn later(table: &'static str, column: &'static str, lost: &'static str) -> Later {
+    Later { table, column, lost, may_be_lost: false }
+}
+
+const KEYS: &str = "keys of encrypted configs (Nacos 2.1)";
+const HISTORY: &str = "types, tags and descriptions in the history (Nacos 2.5)";
+
+const LATER: &[Later] = &[
+    later("permissions", "", "rights of roles (Nacos 1.2)"),
+    later("config_info", "encrypted_data_key", KEYS),
+    later("his_config_info", "encrypted_data_key", KEYS),
+    later("config_info_gray", "", "new gray releases (Nacos 2.5)"),
+    Later { may_be_lost: true, ..later("his_config_info", "publish_type", HISTORY) },
+    Later { may_be_lost: true, ..later("his_config_info", "gray_name", HISTORY) },
+    Later { may_be_lost: true, ..later("his_config_info", "ext_info", HISTORY) },
+];
+
+/// The tables that held gray releases, with the name and rule that each row stands for.
+const OLD_GRAYS: [(&str, &str, &str); 2] = [
+    (
+        "config_info_beta",
+        "'beta'",
+        r#"CONCAT('{"type":"beta","expr":"', COALESCE(beta_ips, ''), '"}')"#,
+    ),
+    (
+        "config_info_tag",
+        "CONCAT('tag_', tag_id)",
+        r#"CONCAT('{"type":"tag","expr":"', tag_id, '"}')"#,
+    ),
+];
+
+/// The columns of [`OLD_GRAYS`] that are read, besides name and rule.
+const GRAY_COLUMNS: [&str; 11] = [
+    "data_id",
+    "group_id",
+    "tenant_id",
+    "md5",
+    "gmt_create",
+    "gmt_modified",
+    "content",
+    "app_name",
+    "src_user",
+    "src_ip",
+    "encrypted_data_key",
+];
+
+/// The columns of each table that is there.
+#[derive(Debug, Default)]
+struct Tables(BTreeMap<String, BTreeSet<String>>);
+
+impl Tables {
+    fn read(session: &mut dyn Session) -> Result<Self, Failure> {
+        let mut tables = Self::default();
+        for mut row in session.read(sql::COLUMNS, &[])? {
+            let (table, column) = (row.text().to_lowercase(), row.text().to_lowercase());
+            tables.0.entry(table).or_default().insert(column);
+        }
+        Ok(tables)
+    }
+
+    fn lost(&self) -> Option<String> {
+        let mut lost: Vec<&str> = self.lacks().iter().map(|later| later.lost).collect();
+        lost.dedup();
+        // Without the main table they are not Nacos': the first statement says so.
+        (!lost.is_empty() && self.has("config_info", "")).then(|| lost.join("; "))
+    }
+
+    fn has(&self, table: &str, column: &str) -> bool {
+        let columns = self.0.get(table);
+        columns.is_some_and(|columns| column.is_empty() || columns.contains(column))
+    }
+
+    fn lacks(&self) -> Vec<&'static Later> {
+        let all = LATER.iter();
+        // A missing table counts as a whole.
+        let is_known = |later: &&Later| later.column.is_empty() || self.has(later.table, "");
+        all.filter(is_known).filter(|later| !self.has(later.table, later.column)).collect()
+    }
+}
+
+/// A statement for the tables that are there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum AdaptedStatement {
+    /// Reads nothing; writes what there is no place for.
+    Nowhere(&'static str),
+    Sent {
+        text: String,
+        /// Which of its values are left out, in this order, and why if they may not be.
+        unsent: Vec<(usize, Option<&'static str>)>,
+    },
+}
+
+/// A connection to tables that lack something.
+pub struct Older {
+    inner: Box<dyn Session>,
+    tables: Tables,
+    fitted: HashMap<String, AdaptedStatement>,
+}
+
+/// Looks at the tables behind a connection. Also returns what they have no place for, if there is
+/// anything.
+///
+/// # Errors
+/// See [`Failure`].
+pub fn adapt(mut session: Box<dyn Session>) -> Result<(Box<dyn Session>, Option<String>), Failure> {
+    let tables = Tables::read(&mut *session)?;
+    let Some(lost) = tables.lost() else { return Ok((session, None)) };
+    Ok((Box::new(Older { inner: session, tables, fitted: HashMap::new() }), Some(lost)))
+}
+
+/// What the tables cannot store now. Tables appear during an upgrade or a restore.
+///
+/// # Errors
+/// See [`Failure`].
+pub fn lost(session: &mut dyn Session) -> Result<Option<String>, Failure> {
+    Ok(Tables::read(session)?.lost())
+}
+
+impl Older {
+    fn fit(&mut self, statement: &str) -> AdaptedStatement {
+        if let Some(known) = self.fitted.get(statement) {
+            return known.clone();
+        }
+        let fitted = fit(statement, &self.tables);
+        self.fitted.insert(statement.to_owned(), fitted.clone());
+        fitted
+    }
+}
+
+impl Session for Older {
+    fn each(
+        &mut self,
+        statement: &str,
+        values: &[Value],
+        take: &mut dyn FnMut(Row),
+    ) -> Result<(), Failure> {
+        match self.fit(statement) {
+            AdaptedStatement::Nowhere(_) => Ok(()),
+            AdaptedStatement::Sent { text, .. } => self.inner.each(&text, values, take),
+        }
+    }
+
+    fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure> {
+        let no_place = |lost| {
+            let why = format!("its tables are of an older Nacos and have no place for {lost}");
+            Err(Failure::Refused(why))
+        };
+        let (text, unsent) = match self.fit(statement) {
+            AdaptedStatement::Nowhere(lost) => return no_place(lost),
+            AdaptedStatement::Sent { text, unsent } => (text, unsent),
+        };
+        let mut values = values.to_vec();
+        for (at, lost) in unsent {
+            let value = values.remove(at);
+            let is_empty = matches!(&value, Value::Null) || value == Value::Text(String::new());
+            if let Some(lost) = lost.filter(|_| !is_empty) {
+                return no_place(lost);
+            }
+        }
+        self.inner.write(&text, &values)
+    }
+
+    fn begin(&mut self) -> Result<(), Failure> {
+        self.inner.begin()
+    }
+
+    fn commit(&mut self) -> Result<(), Failure> {
+        self.inner.commit()
+    }
+
+    fn roll_back(&mut self) -> Result<(), Failure> {
+        self.inner.roll_back()
+    }
+
+    fn is_writable(&mut self) -> Result<bool, Failure> {
+        self.inner.is_writable()
+    }
+}
+
+fn fit(statement: &str, tables: &Tables) -> AdaptedStatement {
+    let table = ["FROM ", "INTO ", "UPDATE "].iter().find_map(|word| {
+        let (_, rest) = statement.split_once(word)?;
+        rest.split(' ').next()
+    });
+    let table = table.unwrap_or_default();
+    let mut text = statement.to_owned();
+    let mut unsent = Vec::new();
+    for later in tables.lacks().into_iter().filter(|later| later.table == table) {
+        if later.column.is_empty() {
+            let is_read = statement.starts_with("SELECT ");
+            let old = old_grays(statement, tables).filter(|_| is_read && table == GRAYS);
+            return match old {
+                Some(old) => AdaptedStatement::Sent {
+                    text: statement
+                        .replace("FROM config_info_gray", &format!("FROM ({old}) AS grays"))
+                        .replace(" FOR UPDATE", ""),
+                    unsent,
+                },
+                None => AdaptedStatement::Nowhere(later.lost),
+            };
+        }
+        if text.starts_with("SELECT ") {
+            text = text.replace(&format!(" {},", later.column), " '',");
+        } else if let Some((shorter, value)) = without(&text, later.column) {
+            text = shorter;
+            unsent.extend(value.map(|at| (at, Some(later.lost).filter(|_| !later.may_be_lost))));
+        }
+    }
+    AdaptedStatement::Sent { text, unsent }
+}
+
+const GRAYS: &str = "config_info_gray";
+
+/// The rows of the old tables as those of `config_info_gray`, with the columns that this statement
+/// names. `None`: there are no such tables either.
+fn old_grays(statement: &str, tables: &Tables) -> Option<String> {
+    let there = OLD_GRAYS.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
+    let selects = there.map(|(at, (table, name, rule))| {
+        // Ids of both tables, without one twice.
+        let mut select = format!("SELECT id * 2 + {at} AS id");
+        for column in GRAY_COLUMNS.iter().filter(|column| statement.contains(**column)) {
+            match tables.has(table, column) {
+                true => select.push_str(&format!(", {column}")),
+                false => select.push_str(&format!(", '' AS {column}")),
+            }
+        }
+        if statement.contains("gray_name") {
+            select.push_str(&format!(", {name} AS gray_name, {rule} AS gray_rule"));
+        }
+        select + " FROM " + table
+    });
+    Some(selects.collect::<Vec<_>>().join(" UNION ALL ")).filter(|text| !text.is_empty())
+}
+
+/// The same `INSERT` or `UPDATE` without a column; also which value falls away with it. `None`: it
+/// does not name the column.
+fn without(statement: &str, column: &str) -> Option<(String, Option<usize>)> {
+    let placeholders = |pieces: &[&str]| pieces.iter().filter(|piece| piece.contains('?')).count();
+    if let Some((head, rest)) = statement.split_once(" SET ") {
+        let (set, tail) = rest.split_once(" WHERE ")?;
+        let mut pieces: Vec<&str> = set.split(", ").collect();
+        let at = pieces.iter().position(|piece| piece.split(' ').next() == Some(column))?;
+        let value = placeholders(&pieces[..at]);
+        pieces.remove(at);
+        return Some((format!("{head} SET {} WHERE {tail}", pieces.join(", ")), Some(value)));
+    }
+    let (head, rest) = statement.split_once(" (")?;
+    let (columns, rest) = rest.split_once(") VALUES (")?;
+    let (values, tail) = rest.rsplit_once(')')?;
+    let mut columns: Vec<&str> = columns.split(", ").collect();
+    let mut values: Vec<&str> = values.split(", ").collect();
+    let at = columns.iter().position(|name| *name == column)?;
+    let value = values[at].contains('?').then(|| placeholders(&values[..at]));
+    columns.remove(at);
+    values.remove(at);
+    let (columns, values) = (columns.join(", "), values.join(", "));
+    Some((format!("{head} ({columns}) VALUES ({values}){tail}"), value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The tables of Nacos 1.4, as far as statements depend on them.
+    fn tables() -> Tables {
+        let columns = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+        let old = &GRAY_COLUMNS[..10];
+        let tables = ["config_info", "his_config_info", "config_info_beta", "config_info_tag"];
+        let with = tables.map(|name| (name.to_owned(), columns(old)));
+        let others = ["permissions", "users"].map(|name| (name.to_owned(), columns(&["role"])));
+        Tables(with.into_iter().chain(others).collect())
+    }
+
+    fn sent(statement: &str) -> (String, Vec<(usize, Option<&'static str>)>) {
+        match fit(statement, &tables()) {
+            AdaptedStatement::Sent { text, unsent } => (text, unsent),
+            nowhere => panic!("{nowhere:?}"),
+        }
+    }
+
+    #[test]
+    fn missing_columns_are_left_out() {
+        let (text, unsent) = sent(sql::SET_CONFIG);
+        assert!(!text.contains("encrypted_data_key"), "{text}");
+        assert!(text.ends_with("c_schema = ? WHERE id = ?"), "{text}");
+        assert_eq!(unsent, [(10, Some(KEYS))]);
+        let (text, unsent) = sent(sql::ADD_HISTORY);
+        let expected = "gmt_modified, op_type) VALUES \
+                        (?, ?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON(), ?) RETURNING nid";
+        assert!(text.ends_with(expected), "{text}");
+        assert_eq!(unsent, [(13, Some(KEYS)), (10, None), (10, None), (10, None)]);
+        let (text, _) = sent(sql::LAST_CHANGES);
+        assert!(text.contains("tenant_id, '', '', op_type"), "{text}");
+        assert_eq!(sent(sql::USERS), (sql::USERS.to_owned(), Vec::new()));
+    }
+
+    #[test]
+    fn every_statement_fits() {
+        for statement in [
+            sql::CONFIG,
+            sql::CONFIG_LOCKED,
+            sql::CONFIGS,
+            sql::CONFIG_MARKS,
+            sql::ADD_CONFIG,
+            sql::SET_CONFIG,
+            sql::DROP_CONFIG,
+            sql::GRAYS,
+            sql::GRAYS_LOCKED,
+            sql::GRAY_MARKS,
+            sql::LAST_CHANGES,
+            sql::HISTORY_SINCE,
+            sql::ADD_HISTORY,
+            sql::HISTORY_COUNT,
+            sql::HISTORY_PAGE,
+            sql::HISTORY_RECENT,
+            sql::HISTORY_DELETED,
+            sql::HISTORY_ROW,
+            sql::HISTORY_OF_ID,
+            sql::HISTORY_BEFORE,
+        ] {
+            if let AdaptedStatement::Sent { text, unsent } = fit(statement, &tables()) {
+                let count = |text: &str| text.matches('?').count();
+                assert_eq!(count(&text) + unsent.len(), count(statement), "{text}");
+                for later in tables().lacks() {
+                    let is_it = text.contains(&format!(" {} ", later.table));
+                    let named = !later.column.is_empty() && text.contains(later.column);
+                    assert!(!is_it || !named, "{text} has {}", later.column);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn gray_releases_are_read_where_they_were() {
+        let (text, _) = sent(sql::GRAY_MARKS);
+        assert!(text.contains("UNION ALL SELECT id * 2 + 1 AS id, data_id"), "{text}");
+        assert!(!text.contains("config_info_gray"), "{text}");
+        let (text, _) = sent(sql::GRAYS_LOCKED);
+        assert!(text.contains("'' AS encrypted_data_key, 'beta' AS gray_name"), "{text}");
+        assert!(!text.contains("FOR UPDATE"), "{text}");
+        for statement in [sql::ADD_GRAY, sql::SET_GRAY, sql::DROP_GRAY] {
+            assert!(
+                matches!(fit(statement, &tables()), AdaptedStatement::Nowhere(_)),
+                "{statement}"
+            );
+        }
+    }
+}

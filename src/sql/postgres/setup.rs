@@ -1,0 +1,46 @@
+//! The settings that a PostgreSQL session needs beyond the server's defaults.
+
+use crate::target::Target;
+use crate::zone::Zone;
+
+/// The statements that apply the settings to the session, or with `is_local` to one transaction.
+pub fn statements(target: &Target, zone: &str, is_local: bool) -> String {
+    let set = |name: &str, value: &str| {
+        let value = value.replace('\\', "\\\\").replace('\'', "''");
+        format!("set_config('{name}', E'{value}', {is_local})")
+    };
+    let mut settings = vec![
+        // Other jobs run before a statement that waits for a lock is retried.
+        set("lock_timeout", "200ms"),
+        // A node that is frozen or partitioned must not keep rows locked.
+        set("idle_in_transaction_session_timeout", "60s"),
+        // The columns have no time zone, and Nacos' driver writes them in that of its host.
+        set("TimeZone", zone),
+    ];
+    settings.extend(target.schema.as_ref().map(|schema| set("search_path", schema)));
+    // With this server encoding, one row of invalid UTF-8 would otherwise fail a whole page.
+    format!(
+        "SELECT {}; SELECT {} WHERE current_setting('server_encoding') = 'SQL_ASCII'",
+        settings.join(", "),
+        set("client_encoding", "SQL_ASCII")
+    )
+}
+
+/// The time zone of this host, from `TZ` or `/etc/localtime`. The server may not know the name.
+pub fn zone_name() -> String {
+    let variable = std::env::var("TZ").unwrap_or_else(|_| "/etc/localtime".to_owned());
+    let zone = variable.trim_start_matches(':');
+    if !zone.starts_with('/') {
+        return if zone.is_empty() { "UTC" } else { zone }.to_owned();
+    }
+    let link = std::fs::read_link(zone).unwrap_or_else(|_| zone.into());
+    let name = link.to_str().and_then(|path| path.split_once("zoneinfo/"));
+    name.map_or_else(zone_offset, |(_, name)| name.to_owned())
+}
+
+/// The current offset of this host as a POSIX time zone, whose sign is positive west of UTC.
+pub fn zone_offset() -> String {
+    let minutes = Zone::Local.offset_s() / 60;
+    let sign = if minutes > 0 { '-' } else { '+' };
+    format!("LOCAL{sign}{:02}:{:02}", minutes.abs() / 60, minutes.abs() % 60)
+}

@@ -1,0 +1,168 @@
+//! Compares a table of configs with what was read before, one page at a time. This finds changes
+//! that left no history, such as SQL edits and restores.
+
+use super::limits::{
+    CONFIGS_PER_PAGE, MARKED_BYTES_PER_PAGE, MARKS_PER_PAGE, MASS_DELETION_ROWS, RESTORE_GRACE,
+};
+use super::rows::{Mark, Tenants};
+use super::session::{Failure, Session, Statement};
+use nacre_shards::key::ConfigKey;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Bound::{Excluded, Included};
+use std::time::Instant;
+
+#[derive(Debug)]
+struct KnownRow {
+    print: u64,
+    content_bytes: u64,
+    key: Option<ConfigKey>,
+}
+
+/// The rows of one table as they were read last, by id.
+#[derive(Debug)]
+pub struct Scan {
+    table: &'static str,
+    statement: Statement,
+    known: BTreeMap<u64, KnownRow>,
+    problems: BTreeMap<u64, String>,
+    /// Since when rows are missing that a restore may bring back.
+    missing: HashMap<u64, Instant>,
+    /// The last id that was compared; 0 starts a new pass.
+    cursor: u64,
+    /// The current pass runs without pauses.
+    is_urgent: bool,
+}
+
+impl Scan {
+    pub fn new(table: &'static str, statement: Statement) -> Self {
+        let (known, problems, missing) = Default::default();
+        Self { table, statement, known, problems, missing, cursor: 0, is_urgent: false }
+    }
+
+    /// Starts an urgent pass over the whole table.
+    pub fn restart(&mut self) {
+        (self.cursor, self.is_urgent) = (0, true);
+    }
+
+    pub fn is_urgent(&self) -> bool {
+        self.is_urgent
+    }
+
+    /// Whether rows that have vanished are still served.
+    pub fn awaits_restore(&self) -> bool {
+        !self.missing.is_empty()
+    }
+
+    pub fn problems(&self) -> impl Iterator<Item = &str> {
+        self.problems.values().map(String::as_str)
+    }
+
+    /// Records a row. If its id belonged to another config before, returns that config.
+    pub fn record(&mut self, mark: &Mark) -> Option<ConfigKey> {
+        let Mark { id, print, content_bytes, key, problem } = mark;
+        self.missing.remove(id);
+        match problem {
+            Some(problem) => {
+                self.problems.insert(*id, format!("{} id {id}: {problem}", self.table))
+            }
+            None => self.problems.remove(id),
+        };
+        let row = KnownRow { print: *print, content_bytes: *content_bytes, key: key.clone() };
+        self.known.insert(*id, row)?.key.filter(|old| Some(old) != key.as_ref())
+    }
+
+    /// Forgets a row of a config, unless its id belongs to another config by now.
+    pub fn forget(&mut self, id: u64, key: &ConfigKey) {
+        if self.known.get(&id).is_some_and(|row| row.key.as_ref() == Some(key)) {
+            self.remove(id);
+        }
+    }
+
+    fn remove(&mut self, id: u64) -> Option<ConfigKey> {
+        self.problems.remove(&id);
+        self.missing.remove(&id);
+        self.known.remove(&id)?.key
+    }
+
+    /// The number of rows of the next page.
+    fn page_rows(&self) -> u64 {
+        let (mut rows, mut bytes) = (0, 0);
+        for (_, row) in self.known.range((Excluded(self.cursor), Included(u64::MAX))) {
+            (rows, bytes) = (rows + 1, bytes + row.content_bytes);
+            if rows >= MARKS_PER_PAGE || bytes >= MARKED_BYTES_PER_PAGE {
+                return rows;
+            }
+        }
+        // New rows, of unknown size.
+        rows + CONFIGS_PER_PAGE
+    }
+
+    /// Compares the next page, and adds the configs whose rows are new, changed or gone.
+    /// `may_restore`: a table was missing recently.
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    pub fn compare(
+        &mut self,
+        session: &mut dyn Session,
+        tenants: Tenants,
+        (now, may_restore): (Instant, bool),
+        changed: &mut HashSet<ConfigKey>,
+    ) -> Result<(), Failure> {
+        let limit = self.page_rows();
+        let rows = session.read(self.statement, &[self.cursor.into(), limit.into()])?;
+        let is_last = (rows.len() as u64) < limit;
+        let (mut present, mut end) = (HashSet::new(), self.cursor);
+        for mut row in rows {
+            let (mark, _) = Mark::read(&mut row, tenants);
+            present.insert(mark.id);
+            end = mark.id;
+            self.missing.remove(&mark.id);
+            if self.known.get(&mark.id).is_none_or(|known| known.print != mark.print) {
+                changed.extend(self.record(&mark));
+                changed.extend(mark.key);
+            }
+        }
+        let range = (Excluded(self.cursor), Included(if is_last { u64::MAX } else { end }));
+        let ids = self.known.range(range).map(|(id, _)| *id);
+        let gone: Vec<u64> = ids.filter(|id| !present.contains(id)).collect();
+        // A restore empties the table for a while. Clients must not be told that all is deleted.
+        let is_suspect = (gone.len() >= MASS_DELETION_ROWS && gone.len() > present.len())
+            || (may_restore && present.is_empty() && self.cursor == 0);
+        for id in gone {
+            if !is_suspect || now - *self.missing.entry(id).or_insert(now) >= RESTORE_GRACE {
+                changed.extend(self.remove(id));
+            }
+        }
+        self.cursor = if is_last { 0 } else { end };
+        self.is_urgent &= !is_last;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::session::Value;
+    use crate::session::fake::FakeSession;
+    use std::time::Duration;
+
+    #[test]
+    #[allow(clippy::disallowed_methods)] // Any instant will do.
+    fn rows_that_vanish_without_history_expire_after_the_grace_period() {
+        let (start, mut scan) = (Instant::now(), Scan::new("config_info", ""));
+        let mut changed_at = |elapsed: Duration, rows: usize| {
+            let row = |id: u64| -> Vec<Value> {
+                vec![id.into(), format!("c{id}").as_str().into(), "g".into(), "dev".into()]
+            };
+            let mut session = FakeSession((1..=rows as u64).map(row).collect());
+            let (tenants, mut changed) = (Tenants { both: true }, HashSet::new());
+            scan.compare(&mut session, tenants, (start + elapsed, false), &mut changed).unwrap();
+            (changed.len(), scan.awaits_restore())
+        };
+        assert_eq!(changed_at(Duration::ZERO, MASS_DELETION_ROWS), (MASS_DELETION_ROWS, false));
+        assert_eq!(changed_at(Duration::ZERO, 0), (0, true));
+        assert_eq!(changed_at(Duration::from_secs(29), 0), (0, true));
+        assert_eq!(changed_at(Duration::from_secs(30), 0), (MASS_DELETION_ROWS, false));
+    }
+}

@@ -1,0 +1,371 @@
+//! Where the databases are: JDBC URLs, as Nacos' users have them.
+
+use super::jdbc_options::JdbcOptions;
+use super::zone::Zone;
+use nacre_transport::tls::Proof;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Which database, and so which dialect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Platform {
+    MySql,
+    PostgreSql,
+}
+
+impl Platform {
+    /// `spring.sql.init.platform`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Platform::MySql => "mysql",
+            Platform::PostgreSql => "postgresql",
+        }
+    }
+
+    const fn port(self) -> u16 {
+        match self {
+            Platform::MySql => 3306,
+            Platform::PostgreSql => 5432,
+        }
+    }
+}
+
+/// A password. `Debug` hides it.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Password(pub String);
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Password(…)")
+    }
+}
+
+/// How the connection is encrypted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Encryption {
+    None,
+    /// With any certificate if the server can, else not at all: what Java's clients do if nothing
+    /// is said.
+    Preferred,
+    /// With any certificate.
+    Any,
+    /// With a certificate that proves this, or not at all.
+    Proven(Proof),
+}
+
+/// One server, and how to log in there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Target {
+    pub platform: Platform,
+    pub host: String,
+    pub port: u16,
+    pub database: String,
+    /// Of PostgreSQL; `None`: the server's default.
+    pub schema: Option<String>,
+    pub user: String,
+    pub password: Password,
+    pub encryption: Encryption,
+    /// The file with the certificates of authorities; `None`: those that this machine trusts.
+    pub authorities: Option<PathBuf>,
+    pub connect_timeout: Duration,
+    /// How long the server may take for an answer.
+    pub answer_timeout: Duration,
+    /// MySQL's `serverTimezone`; `None`: the server's own zone.
+    pub zone: Option<Zone>,
+    /// PostgreSQL's `prepareThreshold=0`: a pooler may run each transaction on another connection.
+    pub is_pooled: bool,
+    /// Unknown parameters of the URL, which are ignored.
+    pub ignored: Vec<String>,
+}
+
+/// For a URL that names none. Nacos' own example has 1 s and 3 s; a full table may take longer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Parameters that set how the Java client works inside, or what is always so here.
+const WITHOUT_EFFECT: &[&str] = &[
+    "allowLoadLocalInfile",
+    "allowMultiQueries",
+    "allowPublicKeyRetrieval",
+    "ApplicationName",
+    "autoReconnect",
+    "autoReconnectForPools",
+    "binaryTransfer",
+    "cachePrepStmts",
+    "characterEncoding",
+    "connectionTimeZone",
+    "failOverReadOnly",
+    "fallbackToSystemTrustStore",
+    "forceConnectionTimeZoneToSession",
+    "initialTimeout",
+    "loginTimeout",
+    "maxReconnects",
+    "nullCatalogMeansCurrent",
+    "preparedStatementCacheQueries",
+    "prepStmtCacheSize",
+    "prepStmtCacheSqlLimit",
+    "reWriteBatchedInserts",
+    "rewriteBatchedStatements",
+    "serverTimezone",
+    "stringtype",
+    "tcpKeepAlive",
+    "tinyInt1isBit",
+    "trustCertificateKeyStoreType",
+    "useAffectedRows",
+    "useLegacyDatetimeCode",
+    "useLocalSessionState",
+    "useServerPrepStmts",
+    "useUnicode",
+    "zeroDateTimeBehavior",
+];
+
+/// Parts of the names of parameters that concern encryption, authentication, or which data is
+/// accessed and how. Ignoring one could weaken security.
+const SECURITY_TERMS: &str = "ssl tls cert trust keystore cipher rsa fips secure security \
+    encrypt auth password credential gss kerberos jaas channelbinding socketfactory socks readonly \
+    options";
+
+/// Whether an unsupported parameter must stop startup instead of being ignored.
+fn affects_security(name: &str, value: &str) -> bool {
+    let (name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
+    match (&*name, &*value) {
+        (_, "false") | ("gssencmode" | "channelbinding", "disable" | "allow" | "prefer") => false,
+        // No version before TLS 1.2 is ever negotiated.
+        ("enabledtlsprotocols" | "enabledsslprotocolsuites" | "tlsversions", versions) => {
+            !versions.contains("tlsv1.2")
+        }
+        _ => name == "user" || SECURITY_TERMS.split(' ').any(|term| name.contains(term)),
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { platform, host, port, database, .. } = self;
+        write!(f, "{} at {host}:{port}, database {database}", platform.name())
+    }
+}
+
+impl Target {
+    /// Reads a URL. One that names several hosts gives a target for each.
+    ///
+    /// # Errors
+    /// What is wrong with it, and what would be right.
+    pub fn parse(
+        platform: Platform,
+        url: &str,
+        user: &str,
+        password: &Password,
+    ) -> Result<Vec<Self>, String> {
+        let (own, example) = match platform {
+            Platform::MySql => (
+                &["jdbc:mysql://", "jdbc:mariadb://"][..],
+                "jdbc:mysql://127.0.0.1:3306/nacos?connectTimeout=1000",
+            ),
+            Platform::PostgreSql => {
+                (&["jdbc:postgresql://"][..], "jdbc:postgresql://127.0.0.1:5432/nacos")
+            }
+        };
+        let wrong = |what: &str| format!("{what}; allowed: a JDBC URL such as {example}");
+        let rest = own.iter().find_map(|scheme| url.strip_prefix(scheme));
+        let rest = rest.ok_or_else(|| wrong(&format!("it does not begin with {}", own[0])))?;
+        let (place, parameters) = rest.split_once('?').unwrap_or((rest, ""));
+        let (hosts, database) =
+            place.split_once('/').ok_or_else(|| wrong("it names no database"))?;
+        if database.is_empty() || database.contains('/') {
+            return Err(wrong("it names no database"));
+        }
+        let mut target = Self {
+            platform,
+            host: String::new(),
+            port: platform.port(),
+            database: decoded(database)?,
+            schema: None,
+            user: user.to_owned(),
+            password: password.clone(),
+            encryption: Encryption::Preferred,
+            authorities: None,
+            connect_timeout: CONNECT_TIMEOUT,
+            answer_timeout: ANSWER_TIMEOUT,
+            zone: None,
+            is_pooled: false,
+            ignored: Vec::new(),
+        };
+        let mut options = JdbcOptions::default();
+        for parameter in parameters.split('&').filter(|parameter| !parameter.is_empty()) {
+            let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+            let value = decoded(value)?;
+            if !options.take(platform, name, &value)? {
+                target.set(name, &value)?;
+            }
+        }
+        target.encryption = options.encryption(platform);
+        target.authorities = options.authorities;
+        let with_host = |host: &str| {
+            let (host, port) = host_and_port(host)
+                .ok_or_else(|| wrong(&format!("{host:?} is no host with a port")))?;
+            Ok(Self { host, port: port.unwrap_or(platform.port()), ..target.clone() })
+        };
+        hosts.split(',').map(with_host).collect()
+    }
+
+    fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+        let is = |known: &str| name.eq_ignore_ascii_case(known);
+        match self.platform {
+            _ if is("connectTimeout") => {
+                set_time(&mut self.connect_timeout, self.platform, name, value)?
+            }
+            _ if is("socketTimeout") => {
+                set_time(&mut self.answer_timeout, self.platform, name, value)?
+            }
+            // PostgreSQL's JDBC driver ignores both, so Nacos does too.
+            Platform::MySql if is("serverTimezone") || is("connectionTimeZone") => {
+                let allowed = "a time zone such as Asia/Shanghai, UTC or GMT%2B8";
+                self.zone = match value {
+                    "" | "SERVER" => None,
+                    _ => Some(
+                        Zone::parse(value).ok_or_else(|| unknown_value(name, value, allowed))?,
+                    ),
+                };
+            }
+            Platform::PostgreSql if is("currentSchema") => {
+                let plain = |c: char| c.is_alphanumeric() || matches!(c, '_' | ',' | '$');
+                if value.is_empty() || !value.chars().all(plain) {
+                    return Err(unknown_value(name, value, "the name of a schema"));
+                }
+                self.schema = Some(value.to_owned());
+            }
+            Platform::PostgreSql if is("prepareThreshold") => self.is_pooled = value == "0",
+            _ if WITHOUT_EFFECT.iter().any(|known| is(known)) => {}
+            _ if !affects_security(name, value) => self.ignored.push(name.to_owned()),
+            _ => {
+                return Err(format!(
+                    "its parameter {name:?} is not supported, and ignoring it could weaken \
+                     security; supported: connectTimeout, socketTimeout{}",
+                    match self.platform {
+                        Platform::MySql =>
+                            ", serverTimezone, sslMode and trustCertificateKeyStoreUrl",
+                        Platform::PostgreSql => ", currentSchema, sslmode and sslrootcert",
+                    }
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn unknown_value(name: &str, value: &str, allowed: &str) -> String {
+    format!("its parameter {name} is {value:?}; allowed: {allowed}")
+}
+
+/// Milliseconds for MySQL, seconds for PostgreSQL; 0 stands for no limit, which stays the default.
+fn set_time(
+    time: &mut Duration,
+    platform: Platform,
+    name: &str,
+    value: &str,
+) -> Result<(), String> {
+    let number = value.parse::<u32>().map_err(|_| unknown_value(name, value, "a whole number"))?;
+    if number > 0 {
+        *time = match platform {
+            Platform::MySql => Duration::from_millis(number.into()),
+            Platform::PostgreSql => Duration::from_secs(number.into()),
+        };
+    }
+    Ok(())
+}
+
+fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
+    let (host, port) = match text.strip_prefix('[') {
+        Some(rest) => {
+            let (host, port) = rest.split_once(']')?;
+            (host, port.strip_prefix(':'))
+        }
+        None => match text.split_once(':') {
+            Some((host, port)) => (host, Some(port)),
+            None => (text, None),
+        },
+    };
+    let port = port.map(|port| port.parse::<u16>().ok().filter(|port| *port > 0));
+    if host.is_empty() || port == Some(None) {
+        return None;
+    }
+    Some((host.to_owned(), port.flatten()))
+}
+
+/// Without `%20` and its like.
+fn decoded(text: &str) -> Result<String, String> {
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
+    while let [first, tail @ ..] = rest {
+        rest = tail;
+        if *first != b'%' {
+            bytes.push(*first);
+            continue;
+        }
+        let digits = tail.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
+        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        bytes.push(byte.ok_or("a % in it is not followed by two hexadecimal digits")?);
+        rest = &tail[2..];
+    }
+    String::from_utf8(bytes).map_err(|_| "it is not UTF-8".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(platform: Platform, url: &str) -> Result<Vec<Target>, String> {
+        Target::parse(platform, url, "nacos", &Password("secret".to_owned()))
+    }
+
+    #[test]
+    fn urls_as_nacos_users_have_them() {
+        let url = "jdbc:mysql://db.example:3307/nacos_config?characterEncoding=utf8&\
+                   connectTimeout=1000&socketTimeout=3000&autoReconnect=true&useUnicode=true&\
+                   useSSL=false&serverTimezone=Asia%2FShanghai";
+        let [target] = &parse(Platform::MySql, url).unwrap()[..] else { panic!() };
+        assert_eq!(
+            (&*target.host, target.port, &*target.database),
+            ("db.example", 3307, "nacos_config")
+        );
+        assert_eq!(target.connect_timeout, Duration::from_secs(1));
+        assert_eq!(target.answer_timeout, Duration::from_secs(3));
+        assert_eq!(target.encryption, Encryption::None);
+        let two = parse(Platform::MySql, "jdbc:mariadb://a,[::1]:1/n?sslMode=REQUIRED").unwrap();
+        let places: Vec<_> = two.iter().map(|target| (&*target.host, target.port)).collect();
+        assert_eq!(places, [("a", 3306), ("::1", 1)]);
+        assert_eq!(two[1].encryption, Encryption::Any);
+        let url = "jdbc:postgresql://h/nacos?currentSchema=own&socketTimeout=7&\
+                   sslmode=verify-ca&sslrootcert=/etc/a%20b.pem";
+        let [target] = &parse(Platform::PostgreSql, url).unwrap()[..] else { panic!() };
+        assert_eq!((target.port, target.schema.as_deref()), (5432, Some("own")));
+        assert_eq!(target.answer_timeout, Duration::from_secs(7));
+        assert_eq!(target.encryption, Encryption::Proven(Proof::Authority));
+        assert_eq!(target.authorities, Some("/etc/a b.pem".into()));
+        assert!(!format!("{target:?} {target}").contains("secret"));
+    }
+
+    #[test]
+    fn what_is_wrong_is_said() {
+        for (url, why) in [
+            ("mysql://h/n", "does not begin with jdbc:mysql://"),
+            ("jdbc:postgresql://h/n", "does not begin with jdbc:mysql://"),
+            ("jdbc:mysql://h", "names no database"),
+            ("jdbc:mysql://h/", "names no database"),
+            ("jdbc:mysql://:3306/n", "no host with a port"),
+            ("jdbc:mysql://h:0/n", "no host with a port"),
+            ("jdbc:mysql://h:x/n", "no host with a port"),
+            ("jdbc:mysql://h/n?connectTimeout=soon", "connectTimeout is \"soon\""),
+            ("jdbc:mysql://h/n?sslMode=VERIFY", "sslMode is \"VERIFY\""),
+            ("jdbc:mysql://h/n?sslMod=REQUIRED", "\"sslMod\" is not supported"),
+            ("jdbc:mysql://h/n?clientCertificateKeyStoreUrl=file:/a", "weaken security"),
+            ("jdbc:mysql://h/n?tlsVersions=TLSv1.3", "weaken security"),
+            ("jdbc:mysql://h/n?serverTimezone=Asia/Shangai", "serverTimezone is \"Asia/Shangai\""),
+            ("jdbc:mysql://h/%zz", "hexadecimal"),
+        ] {
+            let error = parse(Platform::MySql, url).unwrap_err();
+            assert!(error.contains(why), "{url}: {error}");
+        }
+    }
+}

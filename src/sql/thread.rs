@@ -1,0 +1,523 @@
+//! The thread that talks to the database: one job after the other, and looking for changes of
+//! others in between. All statements take one way, so what it reads is never older than what it has
+//! written.
+
+use super::change::{self, WriteError};
+use super::connection::{Connection, connect};
+use super::follow::Follower;
+use super::history;
+use super::limits::{
+    CHECK_EVERY, CLOCK_SKEW_MAX_S, CONNECT_EVERY, FIND_WRITABLE_EVERY, JOBS_MAX, PAUSE_PER_POLL,
+    POLL_PAUSE_MAX, POLL_PAUSE_MIN, PROBLEMS_LISTED_MAX, QUEUE_TIMEOUT, REPORTS_MAX, SWEEPS_MAX,
+};
+use super::older;
+use super::queue::{Job, Pending, Queue};
+use super::rows::Tenants;
+use super::session::{Failure, Row};
+use super::statements as sql;
+use super::target::Target;
+use nacre_proto::code::Code;
+use nacre_runtime::channels::CoreWaker;
+use nacre_shards::durable::answer::{Answer, Refused, Uncommitted};
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::question::{StateQuery, StateReply};
+use nacre_shards::durable::stored::{Scratch, StoredRow};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::thread;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::{fmt, io};
+
+/// What the core is told, in this order: rows first, then the answers that follow from them.
+#[derive(Debug)]
+pub enum Report {
+    /// Everything is read anew: rows that were reported before do not count.
+    Begin,
+    /// These rows are as given here now.
+    Rows(Vec<StoredRow>),
+    /// Everything was read.
+    Loaded,
+    Changed {
+        ticket: u64,
+        outcome: Result<Answer, Uncommitted>,
+    },
+    Answered {
+        ticket: u64,
+        reply: StateReply,
+    },
+    /// The state of the connection has changed.
+    Health(Health),
+    /// The problems have changed.
+    Problems(Problems),
+}
+
+/// Invalid rows and other problems that need an operator, while the database is in use.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Problems {
+    pub count: usize,
+    /// The first [`PROBLEMS_LISTED_MAX`].
+    pub listed: Vec<String>,
+}
+
+/// Whether the database can be used.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Health {
+    /// Not connected yet.
+    #[default]
+    Starting,
+    /// Connected to this server.
+    Writable(String),
+    /// This server answers, but takes no writes, and no other one does.
+    ReadOnly(String),
+    /// Why no server can be used.
+    Away(String),
+    /// Why none will be until somebody changes something there or in the settings.
+    Unusable(String),
+}
+
+impl fmt::Display for Health {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Health::Starting => f.write_str("not reached yet"),
+            Health::Writable(server) => write!(f, "in use: {server}"),
+            Health::ReadOnly(server) => write!(f, "READ-ONLY: {server}"),
+            Health::Away(why) | Health::Unusable(why) => write!(f, "CANNOT BE USED: {why}"),
+        }
+    }
+}
+
+/// The core's ends of the queues.
+#[derive(Debug)]
+pub struct Ends {
+    pub jobs: SyncSender<Job>,
+    pub reports: Receiver<Report>,
+    pub core_waker: Arc<CoreWaker>,
+}
+
+/// Starts the thread. Call it on the main thread before the cores start: a thread inherits the CPUs
+/// of its creator. It ends when the core drops its ends.
+///
+/// # Errors
+/// The thread or a descriptor cannot be created.
+pub fn start(targets: Vec<Target>, tenants: Tenants) -> io::Result<Ends> {
+    let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
+    let (jobs, inbox) = sync_channel(JOBS_MAX);
+    let (sender, reports) = sync_channel(REPORTS_MAX);
+    let outlet = Outlet { sender, core_waker: core_waker.clone(), is_closed: false };
+    let keeper = Worker::new(targets, tenants, outlet);
+    thread::Builder::new().name("database".to_owned()).spawn(move || keeper.run(&inbox))?;
+    Ok(Ends { jobs, reports, core_waker })
+}
+
+#[allow(clippy::disallowed_methods)] // Pauses of a thread that is no core.
+fn now() -> Instant {
+    Instant::now()
+}
+
+struct Outlet {
+    sender: SyncSender<Report>,
+    core_waker: Arc<CoreWaker>,
+    is_closed: bool,
+}
+
+impl Outlet {
+    /// Waits while too many reports are unread.
+    fn put(&mut self, report: Report) {
+        self.is_closed |= self.sender.send(report).is_err();
+        self.core_waker.wake_if_asleep();
+    }
+}
+
+/// A transaction was rolled back because it met a lock. It can be retried.
+struct LockError(String);
+
+struct Worker {
+    targets: Vec<Target>,
+    tenants: Tenants,
+    connection: Option<Connection>,
+    /// Everything was read once.
+    is_loaded: bool,
+    /// [`Connection::lost`] and [`Connection::zone_lead_s`], as they were logged last.
+    warned: (Option<String>, i32),
+    queue: Queue,
+    /// How long a write is retried while its rows are locked: the URL's `socketTimeout`.
+    lock_timeout: Duration,
+    /// As they were reported last.
+    problems: Problems,
+    clock_problem: Option<String>,
+    /// Since when every poll has met a lock.
+    locked_since: Option<Instant>,
+    /// The duration of the last poll.
+    poll_time: Duration,
+    check_at: Instant,
+    follower: Follower,
+    scratch: Scratch,
+    outlet: Outlet,
+    health: Health,
+    connect_at: Instant,
+    look_at: Instant,
+}
+
+impl Worker {
+    fn new(targets: Vec<Target>, tenants: Tenants, outlet: Outlet) -> Self {
+        Self {
+            lock_timeout: targets
+                .iter()
+                .map(|target| target.answer_timeout)
+                .max()
+                .unwrap_or_default(),
+            targets,
+            tenants,
+            connection: None,
+            is_loaded: false,
+            warned: (None, 0),
+            queue: Queue::default(),
+            problems: Problems::default(),
+            clock_problem: None,
+            locked_since: None,
+            poll_time: Duration::ZERO,
+            check_at: now(),
+            follower: Follower::new(tenants),
+            scratch: Scratch::default(),
+            outlet,
+            health: Health::Starting,
+            connect_at: now(),
+            look_at: now(),
+        }
+    }
+
+    fn run(mut self, inbox: &Receiver<Job>) {
+        while !self.outlet.is_closed {
+            let next = if self.connection.is_some() { self.look_at } else { self.connect_at };
+            let next = self.queue.ready_at(now()).map_or(next, |ready| ready.min(next));
+            match inbox.recv_timeout(next.saturating_duration_since(now())) {
+                Ok(job) => self.queue.push(job, now()),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+            // The core has at most `JOBS_MAX` jobs outstanding.
+            inbox.try_iter().for_each(|job| self.queue.push(job, now()));
+            if let Some(pending) = self.queue.pop(now()) {
+                self.carry_out(pending);
+            }
+            if self.connection.is_none() && now() >= self.connect_at {
+                self.connect();
+            }
+            if self.connection.is_some() && now() >= self.look_at {
+                self.look();
+            }
+        }
+    }
+
+    fn tell(&mut self, health: Health) {
+        if self.health != health {
+            self.health = health.clone();
+            self.outlet.put(Report::Health(health));
+        }
+    }
+
+    /// Connects, unless the present connection is as good as any.
+    fn connect(&mut self) {
+        match connect(&self.targets) {
+            Ok(found) if !found.is_writable && self.connection.is_some() => {}
+            Ok(found) => {
+                // Another server may lack the last changes of the one before, or have others.
+                self.follower.resync();
+                self.warn_about(&found);
+                self.check_at = now();
+                self.connection = Some(found);
+                self.look_at = now();
+            }
+            Err(failure) if self.connection.is_none() => self.lose(failure),
+            Err(_) => {}
+        }
+        let pause = if self.connection.is_some() { FIND_WRITABLE_EVERY } else { CONNECT_EVERY };
+        self.connect_at = now() + pause;
+    }
+
+    /// Logs once what is unusual about a server.
+    fn warn_about(&mut self, found: &Connection) {
+        if let Some(lost) = found.lost.as_ref().filter(|_| found.lost != self.warned.0) {
+            tracing::warn!(
+                target: "nacre::external_store::thread",
+                "the tables of the database are those of an older Nacos, without a place for \
+                 {lost}; in the history they are left out, elsewhere refused: {}",
+                found.target
+            );
+        }
+        if found.zone_lead_s > 0 && found.zone_lead_s != self.warned.1 {
+            tracing::warn!(
+                target: "nacre::external_store::thread",
+                database = found.target,
+                minutes = found.zone_lead_s / 60,
+                "serverTimezone is ahead of the database's time zone: after a publish here, Nacos \
+                 2.4 and later ignore their own updates of that config for as long; set the \
+                 database's time_zone to the same zone"
+            );
+        }
+        self.warned = (found.lost.clone(), found.zone_lead_s);
+    }
+
+    /// Gives the connection up, and says why.
+    fn lose(&mut self, failure: Failure) {
+        (self.connection, self.locked_since) = (None, None);
+        self.connect_at = now() + CONNECT_EVERY;
+        self.tell(match failure {
+            Failure::Setup(why) => Health::Unusable(why),
+            other => Health::Away(other.to_string()),
+        });
+    }
+
+    fn look(&mut self) {
+        if self.connection.as_ref().is_some_and(|of| !of.is_writable) && now() >= self.connect_at {
+            self.connect();
+        }
+        let began = now();
+        let polled = self.check().and_then(|()| self.poll());
+        let Some(connection) = &self.connection else { return };
+        let (server, is_writable) = (connection.target.clone(), connection.is_writable);
+        // The shorter of the last two polls counts, so that one stall does not delay the next poll.
+        let elapsed = began.elapsed();
+        let typical = std::mem::replace(&mut self.poll_time, elapsed).min(elapsed);
+        let mut pause = (typical * PAUSE_PER_POLL).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);
+        match polled {
+            Ok(()) => {
+                self.locked_since = None;
+                if self.follower.is_behind() {
+                    // Jobs get as much time as catching up does.
+                    pause = pause.min(typical);
+                }
+            }
+            // The next poll reads the same again.
+            Err(Failure::Collided(_) | Failure::Locked(_)) => {
+                self.locked_since.get_or_insert(began);
+                (pause, self.poll_time) = (POLL_PAUSE_MIN, Duration::ZERO);
+            }
+            Err(failure @ (Failure::Setup(_) | Failure::Refused(_))) => {
+                self.follower.suspect_restore(now());
+                return self.lose(Failure::Setup(format!("{server}: {failure}")));
+            }
+            Err(failure) => return self.lose(Failure::Lost(format!("{server}: {failure}"))),
+        }
+        self.look_at = now() + pause;
+        self.report_problems();
+        if self.is_loaded {
+            self.tell(if is_writable {
+                Health::Writable(server)
+            } else {
+                Health::ReadOnly(server)
+            });
+        }
+    }
+
+    fn poll(&mut self) -> Result<(), Failure> {
+        let Some(connection) = &mut self.connection else { return Ok(()) };
+        if !self.is_loaded {
+            self.outlet.put(Report::Begin);
+        }
+        let (session, outlet) = (&mut *connection.session, &mut self.outlet);
+        let mut sink = |rows: Vec<StoredRow>| {
+            if !rows.is_empty() {
+                outlet.put(Report::Rows(rows));
+            }
+        };
+        if self.is_loaded {
+            return self.follower.poll(session, now(), &mut sink);
+        }
+        self.follower.load(session, now(), &mut sink)?;
+        self.is_loaded = true;
+        // Health first: the node must accept writes as soon as it is ready.
+        let server = connection.target.clone();
+        let health = if connection.is_writable { Health::Writable } else { Health::ReadOnly };
+        self.report_problems();
+        self.tell(health(server));
+        self.outlet.put(Report::Loaded);
+        Ok(())
+    }
+
+    /// Checks the server's clock, and reconnects if tables or columns have appeared.
+    fn check(&mut self) -> Result<(), Failure> {
+        let is_due = now() >= self.check_at;
+        let Some(connection) = self.connection.as_mut().filter(|_| is_due) else { return Ok(()) };
+        self.check_at = now() + CHECK_EVERY;
+        let unix_s = || UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs());
+        let before_s = unix_s();
+        let server_s = connection.session.read(sql::CLOCK, &[])?.first_mut().map_or(0, Row::number);
+        let (behind_s, ahead_s) =
+            (before_s.saturating_sub(server_s), server_s.saturating_sub(unix_s()));
+        self.clock_problem = (behind_s.max(ahead_s) > CLOCK_SKEW_MAX_S).then(|| {
+            format!(
+                "the database's clock is more than {CLOCK_SKEW_MAX_S} s {} this node's: Nacos \
+                 servers may miss changes, and old history is not removed",
+                if behind_s > 0 { "behind" } else { "ahead of" }
+            )
+        });
+        if connection.lost.is_some() && older::lost(&mut *connection.session)? != connection.lost {
+            self.connection = None;
+            self.connect();
+        }
+        Ok(())
+    }
+
+    fn report_problems(&mut self) {
+        let locked = self.locked_since.filter(|since| since.elapsed() > self.lock_timeout);
+        let locked = locked.map(|_| "a table or row is locked: changes are delayed".to_owned());
+        let own = self.clock_problem.iter().chain(&locked).map(String::as_str);
+        let all: Vec<&str> = own.chain(self.follower.problems()).collect();
+        let listed = all.iter().take(PROBLEMS_LISTED_MAX).map(|it| (*it).to_owned()).collect();
+        let problems = Problems { count: all.len(), listed };
+        if problems != self.problems {
+            self.problems = problems.clone();
+            self.outlet.put(Report::Problems(problems));
+        }
+    }
+
+    fn carry_out(&mut self, pending: Pending) {
+        let began = now();
+        if began - pending.received > QUEUE_TIMEOUT {
+            return self.time_out(&pending.job, "it waited too long in the queue");
+        }
+        let (ticket, command) = match &pending.job {
+            Job::Change { ticket, command } => (*ticket, command),
+            Job::Question { ticket, question } => {
+                let reply = self.query(question);
+                return self.outlet.put(Report::Answered { ticket: *ticket, reply });
+            }
+        };
+        let outcome = match Command::decode(command).map(|command| self.change(&command)) {
+            Ok(Ok(outcome)) => outcome,
+            Ok(Err(LockError(reason))) => {
+                // Waits for one lock take half of the thread's time at most.
+                let retry_at = now() + began.elapsed();
+                for expired in self.queue.defer(pending, retry_at, self.lock_timeout) {
+                    self.time_out(&expired, &reason);
+                }
+                return;
+            }
+            Err(why) => Ok(refused(why.to_owned())),
+        };
+        self.outlet.put(Report::Changed { ticket, outcome });
+    }
+
+    /// Rejects a job, of which nothing was written.
+    fn time_out(&mut self, job: &Job, reason: &str) {
+        tracing::warn!(target: "nacre::external_store::thread", config = job.config(), reason, "a database request timed out");
+        self.outlet.put(match *job {
+            Job::Change { ticket, .. } => {
+                Report::Changed { ticket, outcome: Err(Uncommitted::Full) }
+            }
+            Job::Question { ticket, .. } => {
+                let reply = StateReply::DecodeError("the database request timed out".to_owned());
+                Report::Answered { ticket, reply }
+            }
+        });
+    }
+
+    fn query(&mut self, question: &StateQuery) -> StateReply {
+        let reply = match &mut self.connection {
+            Some(of) => history::answer(&mut *of.session, self.tenants, question),
+            None => Err(Failure::Lost("the database does not answer".to_owned())),
+        };
+        reply.unwrap_or_else(|failure| {
+            let why = failure.to_string();
+            if matches!(failure, Failure::Lost(_)) && self.connection.is_some() {
+                self.lose(failure);
+            }
+            StateReply::DecodeError(why)
+        })
+    }
+
+    /// Runs a command's transaction. The resulting rows are reported before this returns.
+    fn change(&mut self, command: &Command<'_>) -> Result<Result<Answer, Uncommitted>, LockError> {
+        if let Command::SweepHistory { before_ms } = command {
+            return Ok(self.sweep(*before_ms));
+        }
+        for is_last in [false, true] {
+            let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded) else {
+                return Ok(Err(Uncommitted::Database));
+            };
+            if !connection.is_writable {
+                return Ok(Err(Uncommitted::DatabaseReadOnly));
+            }
+            let session = &mut *connection.session;
+            let failure = match change::run(session, &mut self.scratch, self.tenants, command) {
+                Ok(done) => {
+                    let rows = self.follower.wrote(done.rows, done.entry, &done.history);
+                    if !rows.is_empty() {
+                        self.outlet.put(Report::Rows(rows));
+                    }
+                    return Ok(Ok(done.answer));
+                }
+                Err(WriteError::Unknown(why)) => {
+                    self.lose(Failure::Lost(why));
+                    return Ok(Err(Uncommitted::Unknown));
+                }
+                Err(WriteError::Not(failure)) => failure,
+            };
+            // Nothing was written. If the database was restarted, or another server takes writes
+            // now, the command is carried out there.
+            let why = match failure {
+                Failure::Lost(_) => Uncommitted::Database,
+                Failure::ReadOnly(_) => Uncommitted::DatabaseReadOnly,
+                Failure::Locked(reason) => return Err(LockError(reason)),
+                failure => return Ok(Ok(refused(failure.to_string()))),
+            };
+            self.lose(failure);
+            if is_last {
+                return Ok(Err(why));
+            }
+            self.connect();
+            self.look();
+        }
+        Ok(Err(Uncommitted::Database))
+    }
+
+    fn sweep(&mut self, before_ms: u64) -> Result<Answer, Uncommitted> {
+        if let Some(problem) = &self.clock_problem {
+            return Ok(refused(problem.clone()));
+        }
+        let Some(connection) = self.connection.as_mut().filter(|of| of.is_writable) else {
+            return Err(Uncommitted::Database);
+        };
+        for _ in 0..SWEEPS_MAX {
+            match change::sweep(&mut *connection.session, before_ms) {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(Failure::Lost(why)) => {
+                    self.lose(Failure::Lost(why));
+                    return Err(Uncommitted::Database);
+                }
+                Err(failure) => return Ok(refused(failure.to_string())),
+            }
+        }
+        Ok(Answer::Done { revision: 0 })
+    }
+}
+
+/// The database does not take the values of a command: the writer is told its reason.
+fn refused(why: String) -> Answer {
+    let text = format!("The database refuses this: {why}");
+    Answer::Refused(Refused { code: Code::ServerError, text: text.into() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_that_has_waited_too_long_is_rejected_without_running() {
+        let (sender, reports) = sync_channel(1);
+        let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
+        let outlet = Outlet { sender, core_waker, is_closed: false };
+        let mut keeper = Worker::new(Vec::new(), Tenants { both: true }, outlet);
+        // A write that runs finds no connection.
+        for (waited_s, expected) in [(0, Uncommitted::Database), (16, Uncommitted::Full)] {
+            let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };
+            keeper.queue.push(job, now().checked_sub(Duration::from_secs(waited_s)).unwrap());
+            let pending = keeper.queue.pop(now()).unwrap();
+            keeper.carry_out(pending);
+            let Ok(Report::Changed { outcome, .. }) = reports.try_recv() else { panic!() };
+            assert_eq!(outcome, Err(expected));
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! Starts and stops the node: checks of the host, data directory, signals.
+//!
+//! Runs on the main thread, before the first core is started and after the last one has ended.
+
+#![allow(unsafe_code)]
+
+pub mod address_server;
+pub mod backups;
+mod budget;
+pub mod clock_file;
+pub mod cluster;
+pub mod consistency;
+pub mod core;
+pub mod data;
+pub mod data_key;
+mod dns;
+pub mod durable;
+pub mod hooks;
+pub mod host;
+pub mod host_check;
+mod join;
+pub mod kubernetes;
+pub mod listen;
+mod monitor;
+pub mod passwords;
+pub mod prepare;
+pub mod remembered;
+pub mod run;
+pub mod secret_file;
+mod serve;
+mod shared;
+pub mod token_key;
+pub mod version;

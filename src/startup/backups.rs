@@ -1,0 +1,30 @@
+//! Starts scheduled backups.
+
+use crate::settings::Settings;
+use nacre_api::local_admin::schedule::{BackupMetrics, Schedule};
+use nacre_node::telemetry::health::Readiness;
+use nacre_node::telemetry::metrics::Shape;
+use nacre_runtime::process::failure::{Failure, exit};
+use std::sync::Arc;
+
+/// Starts the schedule, if one is configured, and adds its metrics to `shape`. Call it on the main
+/// thread, because a thread inherits the CPU affinity of its creator.
+///
+/// # Errors
+/// The thread cannot be created.
+pub fn start(settings: &Settings, readiness: &Readiness, shape: Shape) -> Result<Shape, Failure> {
+    let Some(backup) = &settings.backup else { return Ok(shape) };
+    let metrics = Arc::new(BackupMetrics::new(backup.interval));
+    let schedule = Schedule {
+        settings: backup.clone(),
+        data: settings.data.clone(),
+        reserve_bytes: settings.config.reserve_bytes,
+        readiness: readiness.clone(),
+        members: shape.members.clone(),
+        metrics: Arc::clone(&metrics),
+    };
+    schedule.start().map_err(|error| {
+        Failure::new(exit::FAILED, format!("failed to start the backup thread: {error}"))
+    })?;
+    Ok(shape.with(metrics))
+}

@@ -1,0 +1,129 @@
+//! Sets up the memory budget of a node, keeps it up to date, and reports on it.
+
+use crate::settings::Settings;
+use nacre_node::reactor::node::Node;
+use nacre_node::telemetry::members::Members;
+use nacre_node::telemetry::tally::{GaugeFamily, Tallied, Tally};
+use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::process::memory_limit::{MemoryLimit, charged_bytes};
+use nacre_runtime::{heap, panic};
+use nacre_shards::budget::{Budget, Rejection};
+use std::sync::Arc;
+use std::time::Duration;
+
+const UPDATE_EVERY: Duration = Duration::from_millis(250);
+
+/// The lowest of this many samples counts, because the allocator releases memory with a delay.
+const OVERHEAD_SAMPLES: usize = 4;
+
+/// The alert stays raised for this long after a rejection.
+const ALERT_HOLD: Duration = Duration::from_secs(30);
+
+const ALERT: &str = "the memory budget is exhausted and requests that add state are rejected; \
+                     delete configs or instances, or raise nacre.memory.limit";
+
+/// Call it before any state is loaded.
+pub fn create(settings: &Settings) -> Arc<Budget> {
+    let detected = MemoryLimit::detect();
+    let configured = settings.memory.limit;
+    if let (Some(configured), Some(MemoryLimit { bytes, source })) = (configured, detected)
+        && configured > bytes
+    {
+        tracing::warn!(
+            target: "nacre::boot::budget",
+            configured,
+            available = bytes,
+            source,
+            "nacre.memory.limit exceeds the available memory; the node may be killed before it \
+             rejects writes"
+        );
+    }
+    let configured = configured.map(|bytes| MemoryLimit { bytes, source: "nacre.memory.limit" });
+    let limit = configured.or(detected).inspect(|MemoryLimit { bytes, source }| {
+        tracing::info!(target: "nacre::boot::budget", bytes, source, "memory limit");
+    });
+    let limit = limit.map_or(u64::MAX, |limit| limit.bytes);
+    let budget = Budget::new(limit, heap::allocated, settings.memory.quotas.clone());
+    heap::set_limit(budget.heap_limit());
+    Arc::new(budget)
+}
+
+/// Runs as long as its core does.
+pub async fn monitor(budget: Arc<Budget>, node: Arc<Node>, members: Members) {
+    let (mut rejections, mut exhausted_at) = (0, None);
+    let (detected, mut overheads) = (MemoryLimit::detect(), [0; OVERHEAD_SAMPLES]);
+    loop {
+        sleep(UPDATE_EVERY).await;
+        overheads.rotate_right(1);
+        overheads[0] = charged_bytes(detected).saturating_sub(heap::allocated());
+        budget.set_overhead(overheads.into_iter().min().unwrap_or(0), node.connections());
+        heap::set_limit(budget.heap_limit());
+        let current = budget.rejections(Rejection::Memory) + heap::rejections();
+        let (used, state_limit) = (budget.used(), budget.state_limit());
+        if std::mem::replace(&mut rejections, current) != current || used > state_limit {
+            exhausted_at = Some(now());
+        }
+        let is_raised = exhausted_at.is_some_and(|at| now() - at < ALERT_HOLD);
+        match (members.set_alert("memory", is_raised.then(|| ALERT.to_owned())), is_raised) {
+            (true, true) => {
+                tracing::warn!(target: "nacre::boot::budget", alert = "memory", used, state_limit, "{ALERT}")
+            }
+            (true, false) => {
+                tracing::info!(target: "nacre::boot::budget", alert = "memory", "alert resolved")
+            }
+            (false, _) => {}
+        }
+    }
+}
+
+/// The metrics of the budget, and of recovered panics.
+#[derive(Debug)]
+pub struct BudgetMetrics {
+    budget: Arc<Budget>,
+    counters: [Tally; 5],
+}
+
+impl BudgetMetrics {
+    pub fn new(budget: &Arc<Budget>) -> Arc<Self> {
+        let memory = |kind| {
+            let help = "Requests and connections rejected by the memory budget";
+            Tally::new("nacre_memory_rejected", help, [("kind", kind)])
+        };
+        let quota = |quota| {
+            let help = "Requests rejected by a namespace quota";
+            Tally::new("nacre_quota_rejected", help, [("quota", quota)])
+        };
+        let panics =
+            Tally::new("nacre_panics_recovered", "Operations that failed with a panic", []);
+        let counters =
+            [memory("state"), memory("buffer"), quota("instances"), quota("stored_bytes"), panics];
+        Arc::new(Self { budget: budget.clone(), counters })
+    }
+}
+
+impl Tallied for BudgetMetrics {
+    fn tallies(&self) -> Vec<&Tally> {
+        let values = [
+            self.budget.rejections(Rejection::Memory),
+            heap::rejections(),
+            self.budget.rejections(Rejection::InstanceQuota),
+            self.budget.rejections(Rejection::StorageQuota),
+            panic::recovered(),
+        ];
+        self.counters.iter().zip(values).for_each(|(counter, value)| counter.raise_to(value));
+        self.counters.iter().collect()
+    }
+
+    fn gauges(&self) -> Vec<GaugeFamily> {
+        let gauge = |name, help, value| GaugeFamily { name, help, series: vec![(vec![], value)] };
+        vec![
+            gauge("nacre_memory_limit_bytes", "The memory limit of the node", self.budget.limit()),
+            gauge("nacre_memory_used_bytes", "Use of the memory budget", self.budget.used()),
+            gauge(
+                "nacre_memory_state_limit_bytes",
+                "Use of the memory budget from which state may not grow",
+                self.budget.state_limit(),
+            ),
+        ]
+    }
+}

@@ -1,0 +1,191 @@
+//! Connects a node with the other members of its cluster, on the Raft core.
+
+use crate::settings::ClusterSettings;
+use crate::startup::consistency::Halt;
+use crate::startup::remembered::REDO;
+use crate::startup::secret_file::SecretFile;
+use bytes::{Buf, Bytes};
+use nacre_node::cluster::assessment::Assessment;
+use nacre_node::cluster::bootstrap::list_checksum;
+use nacre_node::cluster::hello::LocalNode;
+use nacre_node::cluster::links::Service;
+use nacre_node::cluster::port::{Handler, Handling, Port, Visit};
+use nacre_node::cluster::probe::{Observations, Prober};
+use nacre_node::cluster::transfer::TransferSlot;
+use nacre_node::cluster::{CurrentSecret, Distro, Links};
+use nacre_node::reactor::replica::Replica;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::health::Readiness;
+use nacre_node::telemetry::members::Members;
+use nacre_node::telemetry::metrics::Metrics;
+use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::process::stop::Stop;
+use nacre_shards::budget::Budget;
+use nacre_shards::distro::QUESTION;
+use nacre_shards::key::Map;
+use nacre_storage::raft::files::random;
+use nacre_storage::raft::group::JoinError;
+use nacre_storage::raft::runtime::spawn;
+use nacre_storage::raft::{Group, ProposeError, Status, messages};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeSet;
+use std::io;
+use std::net::TcpListener;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval of reading the secret's file again.
+const SECRET_EVERY: Duration = Duration::from_secs(2);
+
+/// What the cluster's tasks share with the rest of the node.
+pub struct Shared {
+    pub stop: Stop,
+    pub halt: Halt,
+    pub readiness: Readiness,
+    pub members: Members,
+    pub transfers: TransferSlot,
+    pub metrics: Arc<Metrics>,
+    pub budget: Arc<Budget>,
+    pub shard_client: ShardClient,
+    pub cores: u16,
+}
+
+/// This node's connections to the others, and the state of its membership.
+pub struct Node {
+    pub settings: ClusterSettings,
+    pub shared: Shared,
+    pub me: Rc<LocalNode>,
+    pub links: Rc<Links>,
+    pub port: Rc<Port>,
+    pub prober: Rc<Prober>,
+    pub distro: Rc<Distro>,
+    /// It is a voter and has caught up.
+    pub is_member: Cell<bool>,
+    /// It lists the instances of its last run, and their clients have not had time to reconnect.
+    pub awaits_clients: Cell<bool>,
+    /// The error of its last join request.
+    pub join_error: RefCell<Option<JoinError>>,
+    dispatcher: Rc<Dispatcher>,
+    listeners: Cell<Vec<TcpListener>>,
+}
+
+/// Answers questions of other members' consoles.
+pub type Answering = Rc<dyn Fn(Bytes) -> Handling>;
+
+/// Passes requests of other members to the parts of this node.
+struct Dispatcher {
+    group: OnceCell<Group<Replica>>,
+    distro: Rc<Distro>,
+    console: Answering,
+}
+
+impl Handler for Dispatcher {
+    fn handle(&self, from: &Rc<Visit>, service: Service, mut request: Bytes) -> Handling {
+        if service == Service::Call && request.starts_with(&QUESTION.to_le_bytes()) {
+            return (self.console)(request.split_off(size_of_val(&QUESTION)));
+        }
+        let (group, distro, from) = (self.group.get().cloned(), self.distro.clone(), from.clone());
+        Box::pin(async move {
+            match (service, group, from.hello.identity) {
+                (Service::Distro, ..) => distro.take(&from.hello, from.connection, request).await,
+                (Service::Call, ..) => distro.carry(&from.hello, request).await,
+                (Service::Raft, Some(group), Some(of))
+                    if request.try_get_u64_le() == Ok(group.identity().node) =>
+                {
+                    group.handle(of.node, &from.hello.address, request).await
+                }
+                _ => messages::Response::Refused(ProposeError::Starting).encode(),
+            }
+        })
+    }
+
+    fn left(&self, from: &Visit) {
+        self.distro.left(&from.hello, from.connection);
+    }
+}
+
+impl Node {
+    /// # Errors
+    /// The system has no random numbers.
+    pub fn new(
+        settings: &ClusterSettings,
+        shared: Shared,
+        listeners: Vec<TcpListener>,
+        console: Answering,
+    ) -> io::Result<Rc<Self>> {
+        let me = Rc::new(LocalNode {
+            address: settings.address.clone(),
+            incarnation: u64::from_le_bytes(random()?),
+            list: list_checksum(&settings.members),
+            identity: Cell::new(None),
+            clients: Cell::new(0),
+            serves: Cell::new(false),
+            cluster_version: Cell::new(1),
+            view: RefCell::default(),
+            settles: now() + REDO,
+        });
+        let secret = CurrentSecret::new(settings.secret.clone());
+        let links = Links::new(me.clone(), secret.clone());
+        let map = Map { cores: shared.cores };
+        let retention_ms = settings.unreachable_retention_ms;
+        let distro = Distro::new(shared.shard_client.clone(), map, links.clone(), retention_ms);
+        let dispatcher =
+            Rc::new(Dispatcher { group: OnceCell::new(), distro: distro.clone(), console });
+        let mut secret_file = SecretFile::new(settings.secret_file.clone(), secret.clone());
+        spawn(async move {
+            loop {
+                secret_file.look().await;
+                sleep(SECRET_EVERY).await;
+            }
+        });
+        Ok(Rc::new(Self {
+            settings: settings.clone(),
+            shared,
+            port: Port::new(me.clone(), secret, dispatcher.clone()),
+            prober: Prober::new(me.clone(), links.clone()),
+            me,
+            links,
+            distro,
+            is_member: Cell::new(false),
+            awaits_clients: Cell::new(false),
+            join_error: RefCell::default(),
+            dispatcher,
+            listeners: Cell::new(listeners),
+        }))
+    }
+
+    /// Starts to accept connections and to probe the listed nodes. `has_data` keeps empty nodes
+    /// from bootstrapping while this one loads its store.
+    pub fn listen(&self, has_data: bool) {
+        self.me.view.borrow_mut().is_loading = has_data;
+        for listener in self.listeners.take() {
+            let port = self.port.clone();
+            spawn(async move {
+                if let Err(error) = port.serve(listener).await {
+                    tracing::error!(target: "nacre::boot::cluster", %error, "failed to accept connections of other nodes");
+                }
+            });
+        }
+        self.prober.watch(self.settings.members.iter().cloned());
+    }
+
+    /// Passes Raft requests to this group from now on.
+    pub fn serve_raft(&self, group: &Group<Replica>) {
+        self.dispatcher.group.get_or_init(|| group.clone());
+    }
+
+    pub fn assess<'a>(
+        &'a self,
+        status: &'a Status,
+        observations: &'a Observations,
+    ) -> Assessment<'a> {
+        Assessment { status, observations, listed: &self.settings.members }
+    }
+
+    /// The addresses of the other members.
+    pub fn others(&self, status: &Status) -> Vec<String> {
+        let addresses: BTreeSet<&String> = status.members.iter().map(|(_, at, _)| at).collect();
+        addresses.into_iter().filter(|address| **address != self.me.address).cloned().collect()
+    }
+}

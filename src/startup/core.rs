@@ -1,0 +1,225 @@
+//! Creates the parts of one core, on its own thread.
+
+use crate::settings::Settings;
+use nacre_auth::{Authenticator, Policy, worker};
+use nacre_node::probe::Prober;
+use nacre_node::reactor::core_state::{CoreState, Shared};
+use nacre_node::reactor::datagram::Datagrams;
+use nacre_node::reactor::held::HeldCalls;
+use nacre_node::reactor::limits::PUSHES_IN_A_ROW;
+use nacre_node::reactor::node::Node;
+use nacre_node::reactor::parker::Parker;
+use nacre_node::reactor::read_barrier::ReadBarrier;
+use nacre_node::reactor::replica::Durable;
+use nacre_node::reactor::report::Report;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::reactor::task_calls::TaskCalls;
+use nacre_node::reactor::turn::Turn;
+use nacre_node::telemetry::health::Readiness;
+use nacre_node::telemetry::metrics::Core as CoreMetrics;
+use nacre_runtime::channels::{CoreWaker, LaneSizes, Port, ports};
+use nacre_runtime::clock::{Clock, Epoch};
+use nacre_runtime::engine::{Config, Engine, EngineError};
+use nacre_runtime::process::stop::Stop;
+use nacre_shards::config;
+use nacre_shards::config::rules::Quotas;
+use nacre_shards::config::table::Tables;
+use nacre_shards::health::policy as health;
+use nacre_shards::key::{Core, Home, Map};
+use nacre_shards::limits::LaneLimits;
+use nacre_shards::message::{CoreReply, CoreRequest};
+use nacre_shards::naming::rules::Rules;
+use nacre_shards::shard::Shard;
+use nacre_transport::grpc;
+use nacre_transport::http2;
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::sync::Arc;
+
+/// A core's end of the message queues, while it is moved to the core's thread.
+pub type ChannelPort = Port<CoreRequest, CoreReply>;
+
+/// Paths that answer a plain `GET` on the gRPC port, for load balancers and test tools.
+const HEALTH_PATHS: [&str; 2] = ["/health", "/"];
+
+/// Connection slots of a core in addition to the node's connection limit.
+const BEYOND_LIMIT: u32 = 64;
+
+/// Creates the message queues between this many cores. All exist before any listener does.
+///
+/// # Errors
+/// There is no free descriptor.
+pub fn channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
+    let lanes = LaneLimits::for_cores(cores);
+    let sizes = LaneSizes { requests_max: lanes.request_lane(), replies_max: lanes.reply_lane() };
+    let core_wakers = (0..cores)
+        .map(|_| Ok(Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?))))
+        .collect::<io::Result<Vec<_>>>()?;
+    Ok(ports(&core_wakers, sizes))
+}
+
+/// What is needed to create a core's reactor.
+pub struct Parts {
+    pub core: usize,
+    /// The configs and other replicated data, as all cores read them.
+    pub tables: Arc<Tables>,
+    pub port: ChannelPort,
+    pub node: Arc<Node>,
+    pub epoch: Epoch,
+    pub metrics: CoreMetrics,
+    pub readiness: Readiness,
+    pub stop: Stop,
+    pub policy: Arc<Policy>,
+    pub passwords: worker::Counter,
+}
+
+/// Creates the engine, shard and loop of one core. Call it on the core's own thread. Nothing
+/// listens yet.
+///
+/// # Errors
+/// What the host lacks, and how to solve it.
+pub fn make(parts: Parts, settings: &Settings) -> Result<Turn, EngineError> {
+    let Parts { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
+        parts;
+    let core_waker = Arc::clone(port.core_waker());
+    let mut engine = Engine::new(&engine_config(settings), &*core_waker)?;
+    let shard_client = ShardClient::new(Arc::clone(&core_waker));
+    let authenticator =
+        Authenticator::new(policy, Arc::clone(&tables), passwords, Arc::clone(&core_waker), epoch);
+    // Reads on a standalone node are linearizable anyway.
+    let read_barrier = settings.cluster.as_ref().map(|_| {
+        let is_linearizable = settings.consistency.linearizable_reads;
+        ReadBarrier::new(shard_client.clone(), metrics.clone(), readiness, is_linearizable)
+    });
+    let held = HeldCalls::new(Arc::clone(&core_waker), read_barrier);
+    let prober = Prober::new(Arc::clone(&core_waker));
+    let task_calls = TaskCalls::new(Arc::clone(&core_waker));
+    let durable = (core + 1 == usize::from(node.cores))
+        .then(|| Durable::new(core_waker.clone(), tables.clone()));
+    let parker = Parker::new(core_waker, epoch, &mut engine)
+        .map_err(|source| EngineError::Kernel { what: "wait on the wake-up descriptor", source })?;
+    let core = Core(core as u16);
+    let map = Map { cores: node.cores };
+    let shard = Shard::new(core, map, shard_settings(settings), RandomState::new().hash_one(core))
+        .with_revisions_above(epoch.revisions_above())
+        .with_tables(tables.clone());
+    let clock = Clock::new(epoch);
+    let codec = grpc::Codec::new(grpc_limits(settings));
+    let room = vec![0; usize::from(node.cores)];
+    let lanes = LaneLimits::for_cores(usize::from(node.cores));
+    let mut core_state = CoreState::new(
+        Home(core),
+        shard,
+        codec,
+        Shared { shard_client, authenticator, held, prober, task_calls },
+        clock,
+        metrics,
+        node,
+    );
+    core_state.datagrams = settings.http.first().and_then(|at| Datagrams::open(at.ip()).ok());
+    let drain_ms = u64::from(settings.drain_ms);
+    let report = Report::default();
+    Ok(Turn {
+        engine,
+        core_state,
+        port,
+        lanes,
+        parker,
+        stop,
+        drain_ms,
+        report,
+        room,
+        in_a_row: PUSHES_IN_A_ROW,
+        stopping_since_ms: None,
+        tables,
+        durable,
+        started: None,
+    })
+}
+
+fn engine_config(settings: &Settings) -> Config {
+    // The kernel distributes connections by a hash, which is uneven. So each core has slots for all
+    // of them and a few more: then the node's limit is always reached before that of a core.
+    let connections_max = settings.transport.connections_max.saturating_add(BEYOND_LIMIT);
+    Config { kind: settings.engine.kind, connections_max, ..Config::default() }
+}
+
+fn grpc_limits(settings: &Settings) -> grpc::Limits {
+    let transport = &settings.transport;
+    let body = bytes::Bytes::from_static(b"{\"status\":\"UP\"}");
+    let plain =
+        |path: &&str| grpc::PlainPath { path: path.as_bytes().to_vec(), body: body.clone() };
+    grpc::Limits {
+        http2: http2::Limits {
+            keep_alive_ms: transport.keep_alive_time_ms,
+            keep_alive_answer_ms: transport.keep_alive_timeout_ms,
+            ..http2::Limits::default()
+        },
+        message_bytes_max: transport.message_bytes_max,
+        plain_paths: HEALTH_PATHS.iter().map(plain).collect(),
+        ..grpc::Limits::default()
+    }
+}
+
+fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
+    let naming = &settings.naming;
+    nacre_shards::settings::Settings {
+        idle_ms: settings.transport.idle_ms,
+        push_delay_ms: naming.push_delay_ms,
+        push_timeout_ms: naming.push_timeout_ms,
+        push_retry_ms: naming.push_retry_ms,
+        has_peers: settings.cluster.is_some(),
+        naming: Rules {
+            param_check: naming.param_check,
+            metadata_units_max: naming.metadata_chars_max as usize,
+            fuzzy_patterns_max: naming.fuzzy_patterns_max as usize,
+            fuzzy_matches_max: naming.fuzzy_matches_max as usize,
+            empty_scan_ms: u64::from(naming.empty_interval_ms),
+            empty_expired_ms: u64::from(naming.empty_expired_ms),
+            metadata_scan_ms: u64::from(naming.metadata_interval_ms),
+            expired_metadata_ms: u64::from(naming.metadata_expired_ms),
+            expire_instance: naming.expire_instance,
+            client_expired_ms: naming.client_expired_ms,
+            sudden_loss: naming.sudden_loss_percent as f32 / 100.0,
+            redirect_grace_ms: u64::from(naming.redirect_grace_ms),
+            labels: !settings.dns_addresses().is_empty(),
+            probes: probes(settings),
+            ..Rules::default()
+        },
+        config: config_rules(settings),
+        ..nacre_shards::settings::Settings::default()
+    }
+}
+
+/// Health checks may connect to loopback addresses if the server listens on one, because then
+/// clients that register are on this host.
+fn probes(settings: &Settings) -> health::Policy {
+    let mut listened = settings.http.iter().chain(&settings.grpc);
+    health::Policy {
+        loopback: listened.any(|address| address.ip().is_loopback()),
+        targets: settings.naming.probe_targets.clone().into(),
+    }
+}
+
+/// The rules of configs, taken from the settings.
+pub fn config_rules(settings: &Settings) -> config::rules::Rules {
+    let rules = &settings.config;
+    config::rules::Rules {
+        param_check: settings.naming.param_check,
+        content_units_max: rules.content_chars_max,
+        grays_max: rules.grays_max,
+        retention_days: rules.retention_days,
+        history_entries_max: rules.history_entries_max,
+        history_bytes_max: rules.history_bytes_max,
+        quotas: rules.quotas.map(|[cluster, namespace, content_bytes]| Quotas {
+            cluster,
+            namespace,
+            content_bytes,
+        }),
+        push_timeout_ms: rules.push_timeout_ms,
+        push_tries_max: rules.push_tries_max,
+        fuzzy_batch: rules.fuzzy_batch,
+        fuzzy_patterns_max: rules.fuzzy_patterns_max,
+        fuzzy_matches_max: rules.fuzzy_matches_max,
+    }
+}

@@ -1,0 +1,225 @@
+//! The key of an encrypted data directory: opened or made at the start, and encrypted anew when its
+//! key service has another key.
+
+use crate::settings::Settings;
+use crate::startup::remembered;
+use nacre_node::telemetry::metrics::Shape;
+use nacre_node::telemetry::tally::{Tallied, Tally};
+use nacre_runtime::executor::now;
+use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::signals::Signals;
+use nacre_storage::at_rest::{Envelope, Kms, SmallFileCipher, Vault};
+use nacre_storage::raft::files::sealed::{encrypt, forget_other};
+use nacre_storage::raft::{self, store};
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::thread::{Builder, sleep};
+use std::time::Duration;
+
+/// How long a start waits for a key service that does not answer, and how often it asks: both may
+/// start at the same time.
+const PATIENCE: Duration = Duration::from_secs(60);
+const AGAIN: Duration = Duration::from_millis(500);
+
+/// Interval of asking which key the service has now.
+const LOOK_EVERY: Duration = Duration::from_secs(10);
+
+/// Small files with secrets, which are encrypted as a whole.
+const SECRETS: [&str; 2] = [crate::startup::token_key::FILE, nacre_node::hooks::webhook::FILE];
+
+/// Questions to the key service while the node runs.
+#[derive(Debug)]
+pub struct Checks {
+    same: Tally,
+    renewed: Tally,
+    failed: Tally,
+}
+
+impl Checks {
+    fn new() -> Self {
+        const HELP: &str = "Checks of the data key with the key service, by outcome";
+        let tally = |outcome| Tally::new("nacre_data_key_checks", HELP, [("outcome", outcome)]);
+        Self { same: tally("same"), renewed: tally("renewed"), failed: tally("failed") }
+    }
+}
+
+impl Tallied for Checks {
+    fn tallies(&self) -> Vec<&Tally> {
+        vec![&self.same, &self.renewed, &self.failed]
+    }
+}
+
+/// The data directory's key, if it is encrypted. Its service is followed until this is dropped.
+#[derive(Debug, Default)]
+pub struct DataKey(Option<(Vault, SyncSender<()>, Arc<Checks>)>);
+
+impl DataKey {
+    pub fn vault(&self) -> Option<&Vault> {
+        self.0.as_ref().map(|(vault, ..)| vault)
+    }
+
+    /// How small files are written.
+    pub fn texts(&self) -> SmallFileCipher {
+        SmallFileCipher::new(self.vault().map(|vault| vault.key.clone()))
+    }
+
+    /// Adds its counters to the metrics.
+    pub fn counted(&self, shape: Shape) -> Shape {
+        match &self.0 {
+            Some((_, _, checks)) => shape.with(checks.clone()),
+            None => shape,
+        }
+    }
+}
+
+/// Opens the data directory's key, and follows its key service. Makes a key if a service was named
+/// and there is none; then what is there in plain text is encrypted.
+///
+/// # Errors
+/// The key service does not answer or refuses; the files cannot be written.
+pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, Failure> {
+    let folder = settings.data.join(raft::FOLDER);
+    let failed = |error: io::Error| Failure::new(exit::DATA, format!("encrypted data: {error}"));
+    let vault = match (Envelope::read(&folder).map_err(failed)?, &settings.kms) {
+        (None, None) => return Ok(DataKey::default()),
+        (Some(envelope), kms) => {
+            // The service may have another socket since the last start.
+            let kms = kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
+            patiently(signals, || Vault::open_by(&kms, envelope.clone())).map_err(failed)?
+        }
+        (None, Some(kms)) => {
+            let vault = patiently(signals, || Vault::create(kms)).map_err(failed)?;
+            begin(&folder, &vault).map_err(failed)?;
+            vault
+        }
+    };
+    forget_other(&folder).map_err(failed)?;
+    let texts = SmallFileCipher::new(Some(vault.key.clone()));
+    for name in SECRETS {
+        encrypt_text(&settings.data, name, &texts).map_err(failed)?;
+    }
+    remembered::encrypt(&settings.data, &texts).map_err(failed)?;
+    let (running, checks) = follow(&vault, &folder).map_err(failed)?;
+    Ok(DataKey(Some((vault, running, checks))))
+}
+
+/// Repeats what needs the key service until it succeeds, in limited time.
+fn patiently(signals: &Signals, ask: impl Fn() -> io::Result<Vault>) -> io::Result<Vault> {
+    let began = now();
+    let mut was_told = false;
+    loop {
+        let error = match ask() {
+            Ok(vault) => return Ok(vault),
+            Err(error) => error,
+        };
+        if now() - began >= PATIENCE || signals.is_pending() {
+            return Err(error);
+        }
+        if !std::mem::replace(&mut was_told, true) {
+            tracing::warn!(
+                target: "nacre::start",
+                %error,
+                "cannot decrypt the data directory yet; retrying"
+            );
+        }
+        sleep(AGAIN);
+    }
+}
+
+fn begin(folder: &Path, vault: &Vault) -> io::Result<()> {
+    if !raft::is_new(folder) {
+        tracing::info!(
+            target: "nacre::start",
+            path = %folder.display(),
+            "encrypting the data directory"
+        );
+        return encrypt(folder, &store::FILES, vault);
+    }
+    raft::Folder::new(folder)?;
+    vault.envelope.write(folder)
+}
+
+fn encrypt_text(data: &Path, name: &str, texts: &SmallFileCipher) -> io::Result<()> {
+    let path = data.join(name);
+    let text = match fs::read(&path) {
+        Ok(text) if texts.must_seal(&text) => text,
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => return Ok(()),
+    };
+    raft::files::replace(&path, &texts.sealed(name, text)?)
+}
+
+/// Follows the key service until the sender is dropped.
+fn follow(vault: &Vault, folder: &Path) -> io::Result<(SyncSender<()>, Arc<Checks>)> {
+    let (running, ended) = sync_channel(1);
+    let checks = Arc::new(Checks::new());
+    let mut follower = Follower {
+        kms: Kms::new(vault.envelope.kms.clone()),
+        folder: folder.to_owned(),
+        vault: vault.clone(),
+        checks: checks.clone(),
+        refused: None,
+    };
+    let life = move || {
+        loop {
+            follower.look();
+            if ended.recv_timeout(LOOK_EVERY) != Err(RecvTimeoutError::Timeout) {
+                return;
+            }
+        }
+    };
+    Builder::new().name("data-key".to_owned()).spawn(life)?;
+    Ok((running, checks))
+}
+
+struct Follower {
+    kms: Kms,
+    folder: PathBuf,
+    vault: Vault,
+    checks: Arc<Checks>,
+    /// Why the last question failed, so that each reason is logged once.
+    refused: Option<String>,
+}
+
+impl Follower {
+    fn look(&mut self) {
+        match self.renew() {
+            Ok(is_new) => {
+                if self.refused.take().is_some() {
+                    tracing::warn!(target: "nacre::start", "the key service is available again");
+                }
+                if is_new { self.checks.renewed.inc() } else { self.checks.same.inc() }
+            }
+            Err(error) => {
+                self.checks.failed.inc();
+                let why = error.to_string();
+                if self.refused.as_ref() != Some(&why) {
+                    tracing::warn!(
+                        target: "nacre::start",
+                        error = %why,
+                        "key service check failed; the node keeps running, but cannot restart \
+                         until it succeeds"
+                    );
+                    self.refused = Some(why);
+                }
+            }
+        }
+    }
+
+    /// Encrypts the data key with the service's key of today. True if that is another one.
+    fn renew(&mut self) -> io::Result<bool> {
+        let key_id = self.kms.key_id()?;
+        if key_id == self.vault.envelope.key_id {
+            return Ok(false);
+        }
+        let renewed = self.vault.renewed(&self.kms)?;
+        renewed.envelope.write(&self.folder)?;
+        let key_id = &renewed.envelope.key_id;
+        tracing::info!(target: "nacre::start", %key_id, "re-encrypted the data key");
+        self.vault = renewed;
+        Ok(true)
+    }
+}

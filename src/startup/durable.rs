@@ -1,0 +1,220 @@
+//! Opens, maintains and stops the Raft group on its core.
+
+use crate::settings::{DatabaseSettings, Settings};
+use crate::startup::cluster::Node;
+use crate::startup::data_key::DataKey;
+use crate::startup::join::{self, unless_stopped};
+use crate::startup::remembered::Remembered;
+use nacre_api::local_admin::{outside, restore};
+use nacre_auth::Policy;
+use nacre_node::reactor::replica::{Durable, Replica};
+use nacre_runtime::clock::{Clock, Epoch};
+use nacre_runtime::executor;
+use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::stop::Stop;
+use nacre_shards::distro::peers::Instances;
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::history::SWEPT_MAX;
+use nacre_shards::durable::identity::change::Change;
+use nacre_storage::at_rest::SmallFileCipher;
+use nacre_storage::raft::files::sealed::files;
+use nacre_storage::raft::group::Beginning;
+use nacre_storage::raft::marker::Marker;
+use nacre_storage::raft::{self, Disk, Fault, Folder, Group};
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval of removing history that is too old, as in Nacos.
+const SWEEP_EVERY: Duration = Duration::from_secs(600);
+
+const DAY_MS: u64 = 86_400_000;
+
+/// What a member is told whose list has no other member: alone it would show its clients too few
+/// instances.
+const UNLISTED: &str = "the data directory belongs to a cluster, but no other member is listed; \
+                        list all members in nacos.member.list or conf/cluster.conf, or use an \
+                        empty data directory to run a standalone node";
+
+/// Interval of retrying to store a signing key that the group could not accept.
+const OFFER_EVERY: Duration = Duration::from_millis(200);
+
+/// The threads of a node's stores.
+pub struct Stores {
+    disk: Disk,
+    /// That of the external database, if there is one.
+    database: Option<nacre_sql::Ends>,
+    /// How small files of the data directory are written.
+    pub texts: SmallFileCipher,
+}
+
+/// Call it before anything is written to the data directory, so that the restore can be repeated.
+///
+/// # Errors
+/// A restore was interrupted.
+pub fn check_restore(settings: &Settings) -> Result<(), Failure> {
+    if !restore::is_interrupted(&settings.data) {
+        return Ok(());
+    }
+    let data = settings.data.display();
+    let message = format!(
+        "a restore into {data} was interrupted; run `nacre restore` again, or delete raft.new to \
+         start empty"
+    );
+    Err(Failure::new(exit::DATA, message))
+}
+
+/// Starts the threads. Call it on the main thread before the cores start, because a thread inherits
+/// the CPU affinity of its creator.
+///
+/// # Errors
+/// The directory or a thread cannot be created.
+pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
+    let folder = settings.data.join(raft::FOLDER);
+    raft::files::ballast::settle(&folder)?;
+    let disk = Disk::start(files(Folder::new(&folder)?, key.key()))?;
+    let of = settings.database.as_ref().and_then(|of| of.targets.first());
+    outside::note(&settings.data, of.map(ToString::to_string).as_deref())?;
+    let start = |of: &DatabaseSettings| {
+        let tenants = nacre_sql::Tenants { both: of.both_names };
+        nacre_sql::start(of.targets.clone(), tenants)
+    };
+    let database = settings.database.as_ref().map(start).transpose()?;
+    Ok(Stores { disk, database, texts: key.texts() })
+}
+
+/// Opens the group and replays its log. Readers see the state when this returns. Call it on the
+/// Raft core.
+///
+/// # Errors
+/// What is wrong with the files, as a sentence.
+pub async fn open(
+    Stores { disk, database, texts }: Stores,
+    settings: &Settings,
+    policy: &Arc<Policy>,
+    durable: &Rc<Durable>,
+    (cluster, remembered, stop): (Option<Rc<Node>>, Remembered, &Stop),
+) -> Result<(), Fault> {
+    let database = database.map(|ends| durable.use_database(ends)).transpose();
+    let database = database.map_err(|error| Fault::Refused(error.to_string()))?;
+    let folder = settings.data.join(raft::FOLDER);
+    let address = settings.grpc.first().or(settings.http.first());
+    let mut store = raft::Settings {
+        address: address.map(ToString::to_string).unwrap_or_default(),
+        reserve_bytes: settings.config.reserve_bytes,
+        memory_limit: durable.tables.budget().limit(),
+        texts,
+        ..raft::Settings::default()
+    };
+    if let Some(node) = &cluster {
+        let of = &node.settings;
+        (store.address, store.admitted) = (of.address.clone(), of.members.clone());
+        (store.transport, store.timing) = (node.links.clone(), of.timing);
+        store.initial_voters = of.bootstrap.initial_voters(of.members.len());
+        store.beginning = Beginning::Existing;
+        let is_new = raft::is_new(&folder);
+        node.listen(!is_new);
+        if is_new {
+            let found = unless_stopped(stop, join::discover(node, &folder)).await;
+            let Some(found) = found else { return Ok(()) };
+            store.beginning = found.map_err(|error| Fault::Refused(error.to_string()))?;
+        }
+    } else if Marker::Joining.is_set(&folder) {
+        return Err(Fault::Refused(UNLISTED.to_owned()));
+    }
+    store.folder = folder;
+    let group = Group::open(disk, store, durable.replica()).await?;
+    durable.serve(group.clone());
+    if cluster.is_none() && group.has_others().await? {
+        return Err(Fault::Refused(UNLISTED.to_owned()));
+    }
+    // These steps send requests to the other cores, which exit when the node is stopped.
+    let loaded = unless_stopped(stop, async {
+        let mut shows_earlier = remembered.load().await;
+        if let Some(node) = &cluster
+            && join::join(node, &group, shows_earlier).await? == Instances::Known
+            && shows_earlier
+        {
+            remembered.forget().await;
+            shows_earlier = false;
+        }
+        Ok::<_, Fault>(shows_earlier)
+    });
+    let Some(shows_earlier) = loaded.await.transpose()? else { return Ok(()) };
+    offer_key(durable, policy).await;
+    if let (Some(database), Some(of)) = (database, &settings.database)
+        && !database.ready(of.patience).await.map_err(Fault::Refused)?
+    {
+        return Ok(());
+    }
+    durable.tables.set_ready();
+    executor::spawn(remembered.keep(shows_earlier)).detach();
+    Ok(())
+}
+
+/// If tokens are required and no signing key is configured, stores a random one in the replicated
+/// state, so that clients can log in as soon as the node is ready. Retries while the disk refuses
+/// writes.
+async fn offer_key(durable: &Rc<Durable>, policy: &Arc<Policy>) {
+    if has_key(durable, policy).await {
+        return;
+    }
+    let (durable, policy) = (durable.clone(), policy.clone());
+    executor::spawn(async move {
+        while !has_key(&durable, &policy).await {
+            executor::sleep(OFFER_EVERY).await;
+        }
+    })
+    .detach();
+}
+
+async fn has_key(durable: &Durable, policy: &Policy) -> bool {
+    let is_there = || {
+        let all = durable.tables.identities().now();
+        !policy.guards_any() || policy.keys.is_named() || all.signing_key().is_some()
+    };
+    if is_there() {
+        return true;
+    }
+    if let Some(group) = durable.group() {
+        let key = policy.keys.to_offer();
+        // If another node has stored a key first, that one is used. A refused write is detected by
+        // `is_there`.
+        let _ = group.put(Command::Identity(Change::OfferKey { key: &key }).encode()).await;
+    }
+    is_there()
+}
+
+/// Removes history that is too old, as long as the node runs. Pauses while the clock is doubted
+/// after a large step. Nodes that are not the leader are refused, which does no harm.
+pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
+    let mut clock = Clock::new(epoch);
+    loop {
+        executor::sleep(SWEEP_EVERY).await;
+        if durable.database().is_some() && !epoch.is_doubted() {
+            let now_ms = clock.tick().now.unix_ms;
+            let before_ms = now_ms.saturating_sub(DAY_MS * u64::from(retention_days));
+            // What is refused now is done the next time.
+            let _ = durable.put(Command::SweepHistory { before_ms }.encode()).await;
+            continue;
+        }
+        let Some(group) = durable.group().filter(|_| !epoch.is_doubted()) else { continue };
+        let before_ms = clock.tick().now.unix_ms.saturating_sub(DAY_MS * u64::from(retention_days));
+        let is_old = |replica: &mut Replica| {
+            replica.state().history().oldest_ms().is_some_and(|oldest_ms| oldest_ms < before_ms)
+        };
+        let command = Command::SweepHistory { before_ms }.encode();
+        while group.try_with(is_old) == Some(true) && group.put(command.clone()).await.is_ok() {
+            tracing::debug!(target: "nacre::boot::durable", max_rows = SWEPT_MAX, "deleted expired config history");
+        }
+    }
+}
+
+/// Stops the group. Everything acknowledged is on the disk already; its last checkpoint makes the
+/// next start fast.
+pub async fn stop(durable: &Durable) {
+    if let Some(group) = durable.group() {
+        group.stop().await;
+    }
+}

@@ -1,0 +1,198 @@
+//! Facts about the machine. [`crate::startup::host_check`] judges them.
+
+use std::fs;
+use std::io;
+use std::os::fd::{FromRawFd, OwnedFd};
+
+/// Facts about this process on this machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Host {
+    /// The release, as in `uname -r`.
+    pub kernel: String,
+    /// Whether a ring with the engine's flags could be created, or the error number.
+    pub ring: Result<(), i32>,
+    /// `kernel.io_uring_disabled`: 1 and 2 forbid it; `None` if the kernel has no such setting.
+    pub io_uring_disabled: Option<u8>,
+    /// Whether a seccomp filter applies to this process, as in most containers.
+    pub seccomp: bool,
+    /// RLIMIT_MEMLOCK in bytes, after the soft limit was raised to the hard one; `u64::MAX`:
+    /// unlimited.
+    pub memlock_bytes: u64,
+    /// CAP_IPC_LOCK: with it, the kernel does not apply the limit above.
+    pub ipc_lock: bool,
+    /// RLIMIT_NOFILE, after the soft limit was raised to the hard one.
+    pub nofile: u64,
+}
+
+impl Host {
+    /// Reads the facts from the kernel. Also raises the soft limits of open files and locked memory
+    /// to the hard ones. That needs no privilege, and lower limits would only cause connections to
+    /// be refused.
+    pub fn ask() -> Host {
+        raise(libc::RLIMIT_NOFILE);
+        raise(libc::RLIMIT_MEMLOCK);
+        let status = fs::read_to_string("/proc/thread-self/status").unwrap_or_default();
+        Host {
+            kernel: first_line("/proc/sys/kernel/osrelease"),
+            ring: make_ring(),
+            io_uring_disabled: first_line("/proc/sys/kernel/io_uring_disabled").parse().ok(),
+            seccomp: field(&status, "Seccomp:").is_some_and(|mode| mode != "0"),
+            memlock_bytes: limit(libc::RLIMIT_MEMLOCK).0,
+            ipc_lock: field(&status, "CapEff:")
+                .and_then(|bits| u64::from_str_radix(bits, 16).ok())
+                .is_some_and(|bits| bits & (1 << CAP_IPC_LOCK) != 0),
+            nofile: limit(libc::RLIMIT_NOFILE).0,
+        }
+    }
+}
+
+/// Bit number of the capability (`capabilities(7)`).
+const CAP_IPC_LOCK: u32 = 14;
+
+/// CPUs this process may run on, ascending. In a container this is its cpuset, not all CPUs of the
+/// machine.
+pub fn cpus() -> Vec<u16> {
+    // SAFETY: a cpu_set_t is plain bits; all zero is the empty set.
+    let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
+    let bytes = size_of::<libc::cpu_set_t>();
+    // SAFETY: the kernel writes at most `bytes` bytes to `set`, which lives through the call.
+    if unsafe { libc::sched_getaffinity(0, bytes, &mut set) } != 0 {
+        return vec![0];
+    }
+    let member = |cpu: &u16| {
+        // SAFETY: `cpu` is below CPU_SETSIZE, so the bit lies within `set`.
+        unsafe { libc::CPU_ISSET(usize::from(*cpu), &set) }
+    };
+    (0..libc::CPU_SETSIZE as u16).filter(member).collect()
+}
+
+/// The parameter of `io_uring_setup`. We set `flags`; the kernel fills in the rest.
+#[repr(C)]
+#[derive(Default)]
+struct RingParams {
+    sq_entries: u32,
+    cq_entries: u32,
+    flags: u32,
+    sq_thread_cpu: u32,
+    sq_thread_idle: u32,
+    features: u32,
+    wq_fd: u32,
+    rest: [u32; 3],
+    offsets: [u64; 10],
+}
+
+// The kernel reads and writes exactly this many bytes (`struct io_uring_params`).
+const _: () = assert!(size_of::<RingParams>() == 120);
+
+/// IORING_SETUP_TASKRUN_FLAG, SINGLE_ISSUER and DEFER_TASKRUN, the flags of the engine's rings.
+/// DEFER_TASKRUN needs Linux 6.1.
+const RING_FLAGS: u32 = 1 << 9 | 1 << 12 | 1 << 13;
+
+/// Creates the smallest ring with the engine's flags and closes it again.
+fn make_ring() -> Result<(), i32> {
+    let mut params = RingParams { flags: RING_FLAGS, ..RingParams::default() };
+    // SAFETY: the kernel reads and writes one io_uring_params, whose size is asserted above, and
+    // `params` lives through the call.
+    let fd = unsafe { libc::syscall(libc::SYS_io_uring_setup, 2, &raw mut params) };
+    if fd < 0 {
+        return Err(io::Error::last_os_error().raw_os_error().unwrap_or_default());
+    }
+    // SAFETY: the call returned this descriptor to us alone.
+    drop(unsafe { OwnedFd::from_raw_fd(fd as i32) });
+    Ok(())
+}
+
+/// Soft and hard limit.
+fn limit(resource: libc::__rlimit_resource_t) -> (u64, u64) {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: `limit` is a valid, writable rlimit for the duration of the call.
+    let done = unsafe { libc::getrlimit(resource, &mut limit) };
+    if done == 0 { (limit.rlim_cur, limit.rlim_max) } else { (u64::MAX, u64::MAX) }
+}
+
+fn raise(resource: libc::__rlimit_resource_t) {
+    let (soft, hard) = limit(resource);
+    if soft < hard {
+        let raised = libc::rlimit { rlim_cur: hard, rlim_max: hard };
+        // SAFETY: the kernel only reads `raised`. If it refuses, the old limit stays and is judged.
+        unsafe { libc::setrlimit(resource, &raised) };
+    }
+}
+
+fn first_line(path: &str) -> String {
+    fs::read_to_string(path).unwrap_or_default().trim().to_owned()
+}
+
+fn field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
+    status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::EngineSettings;
+    use crate::startup::host_check::judge;
+    use nacre_runtime::engine::Kind;
+
+    #[test]
+    fn this_machine_answers() {
+        let host = Host::ask();
+        assert!(host.kernel.starts_with(|first: char| first.is_ascii_digit()), "{host:?}");
+        assert!(host.nofile > 0 && host.memlock_bytes > 0, "{host:?}");
+        let (soft, hard) = limit(libc::RLIMIT_NOFILE);
+        assert_eq!(soft, hard);
+    }
+
+    /// Applies the io_uring rule of a container engine's default seccomp profile to this thread.
+    fn forbid_io_uring() {
+        let step =
+            |code: u32, jt: u8, jf: u8, k: u32| libc::sock_filter { code: code as u16, jt, jf, k };
+        let equal = libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K;
+        let refuse = libc::SECCOMP_RET_ERRNO | libc::EPERM as u32;
+        let mut steps = [
+            // The first word of seccomp_data is the number of the system call.
+            step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, 0),
+            step(equal, 0, 1, libc::SYS_io_uring_setup as u32),
+            step(libc::BPF_RET | libc::BPF_K, 0, 0, refuse),
+            step(libc::BPF_RET | libc::BPF_K, 0, 0, libc::SECCOMP_RET_ALLOW),
+        ];
+        let program = libc::sock_fprog { len: 4, filter: steps.as_mut_ptr() };
+        // SAFETY: the kernel copies the program during the call; it binds the calling thread only.
+        unsafe {
+            assert_eq!(libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
+            let mode = libc::SECCOMP_MODE_FILTER;
+            assert_eq!(libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const program), 0);
+        }
+    }
+
+    #[test]
+    fn a_seccomp_profile_is_seen_and_named() {
+        let blocked = || {
+            forbid_io_uring();
+            Host::ask()
+        };
+        let host = std::thread::scope(|scope| scope.spawn(blocked).join().unwrap());
+        assert_eq!((host.ring, host.seccomp), (Err(libc::EPERM), true));
+        let wanted = Some(Kind::IoUring);
+        let mut engine = EngineSettings { wanted, kind: Kind::IoUring, why: None };
+        let verdict = judge(&host, 1, &mut engine);
+        assert!(verdict.lacks[0].what.contains("seccomp profile"), "{}", verdict.lacks[0]);
+    }
+
+    #[test]
+    fn cpus_are_ascending_and_ours() {
+        let cpus = cpus();
+        assert!(!cpus.is_empty());
+        assert!(cpus.windows(2).all(|pair| pair[0] < pair[1]));
+        let threads = std::thread::available_parallelism().unwrap().get();
+        assert!(threads <= cpus.len(), "a quota may only lower the number");
+    }
+
+    #[test]
+    fn fields_of_the_status_file() {
+        let status = "Name:\tx\nCapEff:\t0000000000004000\nSeccomp:\t2\n";
+        assert_eq!(field(status, "Seccomp:"), Some("2"));
+        assert_eq!(field(status, "CapEff:"), Some("0000000000004000"));
+        assert_eq!(field(status, "Absent:"), None);
+    }
+}

@@ -1,0 +1,348 @@
+//! Judges whether this machine can run the server, and says what to change if not.
+//!
+//! Contains no system calls: it turns the facts of [`Host`] into messages, so every case is tested.
+
+use crate::settings::EngineSettings;
+use crate::startup::host::Host;
+use nacre_runtime::engine::Kind;
+use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
+use std::fmt;
+
+/// The oldest kernel whose io_uring can be used: Linux 6.1 of December 2022 introduced
+/// IORING_SETUP_DEFER_TASKRUN. With it, completions are delivered only when a core asks for them,
+/// which its loop relies on. Multishot receive, provided buffer rings and direct accepts are older.
+/// Every long-term kernel since then has it.
+pub const KERNEL_MIN: (u32, u32) = (6, 1);
+
+/// Before Linux 6.13 a closed socket of a ring is released only after all older requests have
+/// ended. The receive of an idle client never ends, so sockets of disconnected clients stay
+/// allocated.
+pub const KERNEL_RELEASES: (u32, u32) = (6, 13);
+
+/// Open files needed at least, for listeners, rings, log and HTTP.
+pub const NOFILE_MIN: u64 = 256;
+
+/// With fewer open files there is a warning: a ring holds at most this many connections, and a core
+/// uses at most a few dozen rings.
+pub const NOFILE_COMFORTABLE: u64 = 4_096;
+
+/// Something that the machine lacks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Missing {
+    pub what: String,
+    /// A command or a change that fixes it.
+    pub remedy: String,
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}\n  remedy: {}", self.what, self.remedy)
+    }
+}
+
+/// The result of the check.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// Problems that stop the start.
+    pub lacks: Vec<Missing>,
+    /// Warnings for the log.
+    pub warnings: Vec<String>,
+}
+
+/// Judges a machine for a node with this many cores, and selects the engine for its sockets.
+pub fn judge(host: &Host, cores: usize, engine: &mut EngineSettings) -> Verdict {
+    let mut verdict = Verdict::default();
+    match engine.wanted {
+        None => {
+            engine.why = why_not_io_uring(host, cores);
+            engine.kind = if engine.why.is_some() { Kind::Epoll } else { Kind::IoUring };
+            verdict.warnings.extend(engine.why.as_ref().map(|why| {
+                format!(
+                    "using epoll, not io_uring: {why}. All features work, but small requests \
+                     cost more CPU (docs/performance.md). Set nacre.engine=io_uring to print the \
+                     required host changes, or nacre.engine=epoll to silence this warning"
+                )
+            }));
+        }
+        Some(Kind::IoUring) => {
+            verdict.lacks.extend(io_uring_lacks(host, cores).into_iter().map(|lack| {
+                let remedy = format!("{}; or leave nacre.engine at auto", lack.remedy);
+                Missing { remedy, ..lack }
+            }));
+            verdict.warnings.extend(releases_sockets_late(host));
+        }
+        Some(Kind::Epoll) => {}
+    }
+    verdict.lacks.extend(nofile(host));
+    if host.nofile < NOFILE_COMFORTABLE {
+        verdict.warnings.push(format!(
+            "a limit of {} open files restricts the connections per core (epoll) or per ring \
+             (io_uring); raise it with ulimit -n 1048576, or LimitNOFILE=1048576 in systemd",
+            host.nofile
+        ));
+    }
+    verdict
+}
+
+/// Why io_uring cannot be used on this machine.
+fn io_uring_lacks(host: &Host, cores: usize) -> Vec<Missing> {
+    // An old kernel also refuses the ring; report only the kernel, which is the cause.
+    kernel(host).or_else(|| ring(host)).into_iter().chain(memlock(host, cores)).collect()
+}
+
+fn why_not_io_uring(host: &Host, cores: usize) -> Option<String> {
+    let lacks = io_uring_lacks(host, cores);
+    lacks.into_iter().next().map(|lack| lack.what).or_else(|| releases_sockets_late(host))
+}
+
+fn releases_sockets_late(host: &Host) -> Option<String> {
+    let is_late = version(&host.kernel)? < KERNEL_RELEASES;
+    is_late.then(|| {
+        let (kernel, (major, minor)) = (&host.kernel, KERNEL_RELEASES);
+        format!(
+            "io_uring on Linux {kernel} does not release closed client sockets promptly (fixed \
+             in {major}.{minor})"
+        )
+    })
+}
+
+fn lack(what: impl Into<String>, remedy: impl Into<String>) -> Missing {
+    Missing { what: what.into(), remedy: remedy.into() }
+}
+
+/// Also `None` if the version cannot be read. Then the test of the ring decides.
+fn kernel(host: &Host) -> Option<Missing> {
+    let found = version(&host.kernel)?;
+    let (major, minor) = KERNEL_MIN;
+    (found < KERNEL_MIN).then(|| {
+        lack(
+            format!(
+                "Linux {} is too old: io_uring with deferred completions requires {major}.{minor}",
+                host.kernel
+            ),
+            format!(
+                "run on Linux {major}.{minor} or newer (Debian 12, Ubuntu 24.04, RHEL 10, Amazon \
+                 Linux 2023 with kernel6.1); a container uses the kernel of its host"
+            ),
+        )
+    })
+}
+
+fn version(release: &str) -> Option<(u32, u32)> {
+    let mut parts = release.split(|character: char| !character.is_ascii_digit());
+    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
+}
+
+fn ring(host: &Host) -> Option<Missing> {
+    let errno = host.ring.err()?;
+    let disabled = host.io_uring_disabled.unwrap_or(0);
+    Some(match errno {
+        libc::EPERM | libc::EACCES if disabled > 0 => lack(
+            format!("io_uring is disabled on this host: kernel.io_uring_disabled = {disabled}"),
+            "run sysctl -w kernel.io_uring_disabled=0, and persist the setting in /etc/sysctl.d/",
+        ),
+        libc::EPERM | libc::EACCES | libc::ENOSYS if host.seccomp => lack(
+            "io_uring is blocked by a seccomp profile, as container engines do by default",
+            "allow io_uring_setup, io_uring_enter and io_uring_register: with Docker or Podman \
+             --security-opt seccomp=PROFILE.json (or seccomp=unconfined to try it), in Kubernetes \
+             securityContext.seccompProfile {type: Localhost, localhostProfile: PROFILE.json}",
+        ),
+        libc::EPERM | libc::EACCES => lack(
+            "io_uring is denied to this process by a security module or host policy",
+            "allow io_uring to this user (SELinux: its io_uring class; see dmesg and audit log)",
+        ),
+        libc::ENOSYS => lack(
+            "this kernel has no io_uring: built without CONFIG_IO_URING, or emulated as by gVisor",
+            "run on a kernel with CONFIG_IO_URING=y; gVisor and WSL 1 do not support io_uring",
+        ),
+        libc::EINVAL => lack(
+            format!("io_uring on kernel {} does not support deferred completions", host.kernel),
+            format!("run on Linux {}.{} or newer", KERNEL_MIN.0, KERNEL_MIN.1),
+        ),
+        libc::ENOMEM => lack(
+            "failed to allocate memory for an io_uring",
+            "raise the locked-memory limit (ulimit -l unlimited; LimitMEMLOCK=infinity in systemd; \
+             --ulimit memlock=-1 with Docker) or the container's memory limit",
+        ),
+        libc::EMFILE | libc::ENFILE => lack(
+            "no file descriptor is available for an io_uring",
+            "raise the open-files limit: ulimit -n 1048576, or LimitNOFILE=1048576 in systemd",
+        ),
+        other => lack(
+            format!("io_uring_setup failed: {}", std::io::Error::from_raw_os_error(other)),
+            "see dmesg; io_uring must be usable by this process",
+        ),
+    })
+}
+
+fn memlock(host: &Host, cores: usize) -> Option<Missing> {
+    let needed = if host.ipc_lock { 0 } else { MEMLOCK_BYTES_PER_CORE * cores as u64 };
+    (host.memlock_bytes < needed).then(|| {
+        let kib = needed / 1024;
+        lack(
+            format!(
+                "the locked-memory limit is {} KiB, but {cores} cores need {kib} KiB for their \
+                 rings",
+                host.memlock_bytes / 1024
+            ),
+            format!(
+                "ulimit -l {kib} or more; LimitMEMLOCK=infinity in systemd; --ulimit memlock=-1 \
+                 with Docker; or fewer cores with --cores"
+            ),
+        )
+    })
+}
+
+fn nofile(host: &Host) -> Option<Missing> {
+    (host.nofile < NOFILE_MIN).then(|| {
+        lack(
+            format!(
+                "the open-files limit is {}, but at least {NOFILE_MIN} are needed",
+                host.nofile
+            ),
+            "ulimit -n 1048576; LimitNOFILE=1048576 in systemd; \
+             --ulimit nofile=1048576 with Docker",
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fine() -> Host {
+        Host {
+            kernel: "6.14.0-45-generic".to_owned(),
+            ring: Ok(()),
+            io_uring_disabled: Some(0),
+            seccomp: false,
+            memlock_bytes: 8 * 1024 * 1024,
+            ipc_lock: false,
+            nofile: 1_048_576,
+        }
+    }
+
+    fn lacks(change: impl FnOnce(&mut Host)) -> Vec<Missing> {
+        let mut host = fine();
+        change(&mut host);
+        let mut engine = wanted(Some(Kind::IoUring));
+        judge(&host, 2, &mut engine).lacks
+    }
+
+    fn wanted(wanted: Option<Kind>) -> EngineSettings {
+        EngineSettings { wanted, kind: Kind::IoUring, why: None }
+    }
+
+    #[test]
+    fn a_fine_machine() {
+        let mut engine = wanted(None);
+        assert_eq!(judge(&fine(), 2, &mut engine), Verdict::default());
+        assert_eq!((engine.kind, engine.why), (Kind::IoUring, None));
+    }
+
+    /// A change to a machine, and a part of the reason why io_uring is not used then.
+    type Case = (fn(&mut Host), &'static str);
+
+    #[test]
+    fn without_io_uring_it_runs_on_epoll_and_says_why() {
+        let cases: [Case; 6] = [
+            (|host| host.kernel = "5.15.0-100-generic".into(), "too old"),
+            (|host| host.kernel = "6.1.0-28-amd64".into(), "fixed in 6.13"),
+            (|host| host.kernel = "6.12.9".into(), "fixed in 6.13"),
+            (|host| (host.ring, host.seccomp) = (Err(libc::EPERM), true), "seccomp"),
+            (|host| host.ring = Err(libc::ENOSYS), "CONFIG_IO_URING"),
+            (|host| host.memlock_bytes = 64 * 1024, "64 KiB"),
+        ];
+        for (change, word) in cases {
+            let mut host = fine();
+            change(&mut host);
+            let mut engine = wanted(None);
+            let verdict = judge(&host, 2, &mut engine);
+            let why = engine.why.unwrap_or_default();
+            assert!(engine.kind == Kind::Epoll && why.contains(word), "{word}: {why}");
+            assert!(verdict.lacks.is_empty(), "{verdict:?}");
+            assert!(verdict.warnings[0].contains(&why), "{verdict:?}");
+            let mut engine = wanted(Some(Kind::Epoll));
+            assert_eq!(judge(&host, 2, &mut engine), Verdict::default());
+        }
+    }
+
+    #[test]
+    fn kernels() {
+        for (release, enough) in [
+            ("6.1.0", true),
+            ("6.1", true),
+            ("6.18.44-fc-v445", true),
+            ("7.0.0-rc1", true),
+            ("6.0.19", false),
+            ("5.15.0-100-generic", false),
+            ("4.18.0-553.el8", false),
+            ("unreadable", true),
+        ] {
+            let found = lacks(|host| host.kernel = release.to_owned());
+            assert_eq!(found.is_empty(), enough, "{release}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn an_old_kernel_is_told_once() {
+        let found = lacks(|host| {
+            host.kernel = "5.10.0".to_owned();
+            host.ring = Err(libc::EINVAL);
+        });
+        assert_eq!(found.len(), 1);
+        assert!(found[0].what.contains("5.10.0 is too old"));
+    }
+
+    #[test]
+    fn each_way_a_ring_can_fail() {
+        for (errno, disabled, seccomp, what, remedy) in [
+            (libc::EPERM, Some(2), false, "io_uring_disabled = 2", "sysctl -w"),
+            (libc::EPERM, Some(1), true, "io_uring_disabled = 1", "sysctl -w"),
+            (libc::EPERM, Some(0), true, "seccomp", "--security-opt seccomp="),
+            (libc::ENOSYS, Some(0), true, "seccomp", "seccompProfile"),
+            (libc::EACCES, None, false, "security module", "SELinux"),
+            (libc::ENOSYS, None, false, "no io_uring", "CONFIG_IO_URING"),
+            (libc::EINVAL, Some(0), false, "deferred completions", "6.1"),
+            (libc::ENOMEM, Some(0), false, "failed to allocate", "LimitMEMLOCK"),
+            (libc::EMFILE, Some(0), false, "file descriptor", "LimitNOFILE"),
+            (libc::EIO, Some(0), false, "io_uring_setup failed", "dmesg"),
+        ] {
+            let found = lacks(|host| {
+                host.ring = Err(errno);
+                host.io_uring_disabled = disabled;
+                host.seccomp = seccomp;
+            });
+            assert_eq!(found.len(), 1, "{errno}");
+            assert!(found[0].what.contains(what), "{errno}: {}", found[0]);
+            assert!(found[0].remedy.contains(remedy), "{errno}: {}", found[0]);
+        }
+    }
+
+    #[test]
+    fn locked_memory() {
+        let four = 4 * MEMLOCK_BYTES_PER_CORE;
+        for (bytes, cores, ipc_lock, enough) in [
+            (four, 4, false, true),
+            (four - 1, 4, false, false),
+            (0, 4, true, true),
+            (MEMLOCK_BYTES_PER_CORE - 1, 1, false, false),
+            (MEMLOCK_BYTES_PER_CORE, 1, false, true),
+            (u64::MAX, 128, false, true),
+        ] {
+            let host = Host { memlock_bytes: bytes, ipc_lock, ..fine() };
+            let found = judge(&host, cores, &mut wanted(Some(Kind::IoUring))).lacks;
+            assert_eq!(found.is_empty(), enough, "{bytes} bytes, {cores} cores, {ipc_lock}");
+        }
+    }
+
+    #[test]
+    fn open_files() {
+        let found = lacks(|host| host.nofile = NOFILE_MIN - 1);
+        assert!(found[0].what.contains("limit is 255"), "{}", found[0]);
+        assert!(lacks(|host| host.nofile = NOFILE_MIN).is_empty());
+        let mut host = fine();
+        host.nofile = NOFILE_COMFORTABLE - 1;
+        assert_eq!(judge(&host, 2, &mut wanted(None)).warnings.len(), 1);
+    }
+}

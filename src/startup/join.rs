@@ -1,0 +1,332 @@
+//! The steps that a node of a cluster takes before it is ready: find or bootstrap a cluster, become
+//! a voter, catch up, and take over the ephemeral instances.
+
+use crate::startup::cluster::Node;
+use crate::startup::monitor::Monitor;
+use crate::startup::remembered::REDO;
+use futures_lite::future;
+use nacre_node::cluster::assessment::{Assessment, HistoryConflict};
+use nacre_node::cluster::bootstrap::{Candidate, Decision};
+use nacre_node::cluster::hello::Hello;
+use nacre_node::cluster::limits::{BOOTSTRAP_DELAY, WARN_EVERY};
+use nacre_node::cluster::probe::Outcome;
+use nacre_node::reactor::replica::Replica;
+use nacre_node::telemetry::health::Impairment;
+use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::process::stop::{Phase, Stop};
+use nacre_shards::distro::peers::Instances;
+use nacre_shards::limits::TAKE_OVER_MS;
+use nacre_storage::raft::group::{Beginning, JoinError, Standing, fresh_identity};
+use nacre_storage::raft::marker::Marker;
+use nacre_storage::raft::runtime::spawn;
+use nacre_storage::raft::store::redb_file::Identity;
+use nacre_storage::raft::{Fault, Group};
+use std::fmt::Display;
+use std::io;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// How long a restarted member waits for a quorum before it serves reads without one.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long it waits instead if the cause may be the network: twice the time for which DNS caches
+/// in Kubernetes keep a pod's old address.
+const NETWORK_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Polling interval of each step.
+const POLL: Duration = Duration::from_millis(20);
+
+/// Intervals of join requests before and after the node has become a voter.
+const JOIN_EVERY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+
+/// A wait that is shorter than this is not logged.
+const FIRST_WARNING: Duration = Duration::from_secs(5);
+
+/// Reports what startup is waiting for, in `nacre status` and periodically in the log.
+struct Progress<'a> {
+    node: &'a Node,
+    warn_at: Instant,
+}
+
+impl<'a> Progress<'a> {
+    fn new(node: &'a Node) -> Self {
+        Self { node, warn_at: now() + FIRST_WARNING }
+    }
+
+    async fn wait(&mut self, reason: impl Display) {
+        if now() >= self.warn_at {
+            self.warn_at = now() + WARN_EVERY;
+            tracing::warn!(target: "nacre::boot::startup", %reason, "not ready yet");
+        }
+        self.node.shared.members.set_alert("startup", Some(reason.to_string()));
+        sleep(POLL).await;
+    }
+}
+
+impl Drop for Progress<'_> {
+    fn drop(&mut self) {
+        self.node.shared.members.set_alert("startup", None);
+    }
+}
+
+/// Runs a step of startup. `None` if the node is stopped first.
+pub async fn unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Option<T> {
+    let stopped = async {
+        while stop.phase() == Phase::Running {
+            sleep(POLL).await;
+        }
+        None
+    };
+    future::or(async { Some(step.await) }, stopped).await
+}
+
+/// Waits until a node without data can join a cluster or may bootstrap one.
+///
+/// # Errors
+/// The joining marker cannot be written, or the system has no random numbers.
+pub async fn discover(node: &Node, folder: &Path) -> io::Result<Beginning> {
+    let listed = &node.settings.members;
+    let members = listed.join(",");
+    tracing::info!(target: "nacre::start", members, "looking for the other members");
+    let mut progress = Progress::new(node);
+    let mut is_joining = Marker::Joining.is_set(folder);
+    let mut nominated_since = None;
+    loop {
+        let observations = node.prober.observations();
+        let hellos: Vec<&Hello> = observations.values().filter_map(|seen| seen.hello()).collect();
+        let (address, policy) = (node.me.address.as_str(), node.settings.bootstrap);
+        let candidate = Candidate { address, listed, policy, is_joining, hellos: &hellos };
+        node.me.view.borrow_mut().nominee = candidate.nominee().map(str::to_owned);
+        if candidate.has_found_cluster() && !is_joining {
+            Marker::Joining.set(folder)?;
+            is_joining = true;
+        }
+        match candidate.decide() {
+            Decision::Join { cluster } => {
+                return Ok(Beginning::Joining(Identity { cluster, ..fresh_identity()? }));
+            }
+            Decision::Bootstrap { is_unanimous } => {
+                let since = *nominated_since.get_or_insert_with(now);
+                if is_unanimous || now() >= since + BOOTSTRAP_DELAY {
+                    tracing::info!(target: "nacre::start", "bootstrapping a new cluster");
+                    return Ok(Beginning::Forming(fresh_identity()?));
+                }
+                progress.wait("waiting for the remaining listed nodes").await;
+            }
+            Decision::Wait(reason) => {
+                nominated_since = None;
+                progress.wait(reason).await;
+            }
+        }
+    }
+}
+
+/// Takes part in the group that was opened. Returns when the node may serve clients.
+/// `has_last_run`: it has loaded the instances of its last run.
+///
+/// # Errors
+/// It must not be a member of this cluster, or its data directory cannot be written.
+pub async fn join(
+    node: &Rc<Node>,
+    group: &Group<Replica>,
+    has_last_run: bool,
+) -> Result<Instances, Fault> {
+    node.awaits_clients.set(has_last_run);
+    node.me.identity.set(Some(group.identity()));
+    node.links.renew();
+    check_history(node, group).await?;
+    node.serve_raft(group);
+    spawn(Monitor::new(node.clone(), group.clone()).run());
+    spawn(maintain_membership(node.clone(), group.clone()));
+    spawn(step_down_at_stop(node.clone(), group.clone()));
+    catch_up(node, group).await?;
+    node.distro.start(group.identity().node, node.shared.stop.clone());
+    let others = node.others(&group.status());
+    node.distro.send_to(&others);
+    node.is_member.set(true);
+    let (status, observations) = (group.status(), node.prober.observations());
+    let cluster = node.assess(&status, &observations);
+    let is_stranger = |address: &&String| {
+        **address != node.me.address
+            && !others.contains(address)
+            && cluster.peers().all(|hello| hello.address != **address)
+    };
+    for address in node.settings.members.iter().filter(is_stranger) {
+        tracing::warn!(target: "nacre::boot::startup", address, "a listed node is not a member; add it with `nacre cluster add`");
+    }
+    let instances = take_over(node).await;
+    let node = node.clone();
+    spawn(async move {
+        if instances == Instances::Unknown {
+            sleep(REDO).await;
+        }
+        node.awaits_clients.set(false);
+    });
+    Ok(instances)
+}
+
+/// Transfers leadership as soon as a stop is requested, while clients are still being drained.
+async fn step_down_at_stop(node: Rc<Node>, group: Group<Replica>) {
+    if node.shared.stop.asked(usize::from(node.shared.cores) - 1).await.is_ok() {
+        group.step_down("the node is stopping").await;
+    }
+}
+
+/// A single voter elects itself, so it must not exchange Raft messages before it has checked that
+/// the listed nodes do not have a newer history.
+///
+/// # Errors
+/// They do.
+async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
+    loop {
+        let (status, observations) = (group.status(), node.prober.observations());
+        if let Some(conflict) = node.assess(&status, &observations).conflict() {
+            return Err(Fault::Refused(conflict.to_string()));
+        }
+        let is_pending = observations.values().any(|seen| match &seen.outcome {
+            Outcome::Responded(hello) => hello.identity.is_none() && hello.view.is_loading,
+            outcome => matches!(outcome, Outcome::Pending),
+        });
+        if !is_pending || group.is_joining() || group.has_others().await? {
+            return Ok(());
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Repeats the join request as long as the node runs, and stops the node when it must not be a
+/// member any longer.
+async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
+    loop {
+        let (status, observations) = (group.status(), node.prober.observations());
+        let cluster = node.assess(&status, &observations);
+        let others = cluster.same_cluster().filter_map(|hello| {
+            Some((hello.identity?.node, hello.address.clone())).filter(|of| of.0 != status.node)
+        });
+        let error = match cluster.original(&node.me) {
+            Some(address) => Some(JoinError::Duplicate(address.to_owned())),
+            None => group.join(&others.collect::<Vec<_>>()).await.err(),
+        };
+        node.join_error.replace(error.clone());
+        // During startup, `catch_up` returns these errors.
+        let failure = match (error, cluster.conflict()) {
+            _ if !node.is_member.get() => None,
+            (Some(JoinError::Removed), _) => {
+                // An operator asked for it, so the exit code is 0.
+                tracing::error!(target: "nacre::boot::startup", "stopping: {}", JoinError::Removed);
+                return node.shared.stop.ask(Phase::Drain);
+            }
+            (Some(error @ JoinError::Duplicate(_)), _) => Some(error.to_string()),
+            (_, Some(conflict @ HistoryConflict::Outdated(_))) => Some(conflict.to_string()),
+            _ => None,
+        };
+        if let Some(failure) = failure {
+            tracing::error!(target: "nacre::boot::startup", "stopping: {failure}");
+            node.shared.halt.set(failure);
+            return node.shared.stop.ask(Phase::Drain);
+        }
+        sleep(if node.is_member.get() { JOIN_EVERY.1 } else { JOIN_EVERY.0 }).await;
+    }
+}
+
+/// Waits until this node is a voter and may serve the replicated state.
+///
+/// # Errors
+/// It must not be a member of this cluster, or a marker file cannot be removed.
+async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
+    let (began, mut progress) = (now(), Progress::new(node));
+    let mut target = None;
+    loop {
+        let (status, observations) = (group.status(), node.prober.observations());
+        let cluster = node.assess(&status, &observations);
+        if let Some(conflict) = cluster.conflict().filter(|_| !group.is_joining()) {
+            return Err(Fault::Refused(conflict.to_string()));
+        }
+        let join_error = node.join_error.borrow().clone();
+        if let Some(error @ (JoinError::Removed | JoinError::Duplicate(_))) = &join_error {
+            return Err(Fault::Refused(error.to_string()));
+        }
+        let obstacle = if group.is_forming() {
+            let required = node.settings.bootstrap.initial_voters(node.settings.members.len());
+            Some(format!(
+                "a new, restored or recovered cluster needs {required} of the listed nodes; start \
+                 the others with empty data directories"
+            ))
+        } else if group.standing() != Standing::Member {
+            let reason = join_error.map(|error| format!(": {error}")).unwrap_or_default();
+            Some(format!("not a member yet{reason}"))
+        } else {
+            group.note_joined().map_err(|error| Fault::Refused(error.to_string()))?;
+            if status.is_current {
+                target = Some(cluster.committed().min(target.unwrap_or(u64::MAX)));
+            }
+            obstacle(node, &cluster, target, now() - began)
+        };
+        match obstacle {
+            Some(reason) => progress.wait(reason).await,
+            None => return Ok(()),
+        }
+    }
+}
+
+/// Why a voter may not serve yet. `target`: the commit index when it first had a leader.
+fn obstacle(
+    node: &Node,
+    cluster: &Assessment<'_>,
+    target: Option<u64>,
+    waited: Duration,
+) -> Option<String> {
+    let applied = cluster.status.applied.unwrap_or(0);
+    if cluster.status.is_forked {
+        return Some("the leader's log contradicts this node's data".to_owned());
+    }
+    if node.shared.readiness.has(Impairment::Foreign) || cluster.is_superseded() == Some(true) {
+        return Some("the listed nodes belong to another cluster".to_owned());
+    }
+    let target = match target {
+        Some(target) => target,
+        None if cluster.peers().any(|hello| hello.view.leader.is_some()) => {
+            return Some("the cluster has a leader, but it has not reached this node".to_owned());
+        }
+        None if waited < QUORUM_TIMEOUT
+            || (waited < NETWORK_TIMEOUT && cluster.may_be_partitioned()) =>
+        {
+            return Some("no quorum".to_owned());
+        }
+        None => cluster.committed(),
+    };
+    if applied < target {
+        return Some("catching up with the cluster".to_owned());
+    }
+    let connected = node.port.clients();
+    let mut peers = cluster.peers().map(|hello| &hello.address);
+    let isolated = peers.find(|address| connected.iter().all(|(at, _)| at != *address));
+    let isolated = isolated.filter(|_| waited < NETWORK_TIMEOUT)?;
+    Some(format!("member {isolated} has not been able to connect to this node"))
+}
+
+/// Waits until this node has the ephemeral instances of the others. Clients that connected earlier
+/// would receive incomplete lists.
+async fn take_over(node: &Node) -> Instances {
+    let (began, mut progress) = (now(), Progress::new(node));
+    let instances = loop {
+        // After a restart of all nodes, the instances of the last run are not replicated. A node
+        // without its own copy waits until their clients have registered with the others.
+        let observations = node.prober.observations();
+        let mut hellos = observations.values().filter_map(|seen| seen.hello());
+        let is_early = !node.awaits_clients.get()
+            && now() < began + REDO * 2
+            && hellos.any(|hello| hello.view.awaits_clients && !node.me.is_foreign(hello));
+        if let Some(instances) = node.distro.taken_over(now() - began).filter(|_| !is_early) {
+            break instances;
+        }
+        progress.wait("waiting for the ephemeral instances of the other members").await;
+    };
+    if instances == Instances::Unknown && now() >= began + Duration::from_millis(TAKE_OVER_MS) {
+        tracing::warn!(target: "nacre::boot::startup", "timed out waiting for the ephemeral instances of other members");
+    }
+    node.distro.serve(instances);
+    node.me.serves.set(true);
+    instances
+}

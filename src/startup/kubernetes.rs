@@ -1,0 +1,85 @@
+//! Starts the Kubernetes sync, if the build has the feature and it is enabled.
+
+use crate::settings::Settings;
+use nacre_api::local_admin::handler::ConfirmDeletions;
+use nacre_node::reactor::replica::Durable;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::members::Members;
+use nacre_node::telemetry::metrics::Shape;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::clock::redo::Redo;
+use nacre_shards::config::table::Tables;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub struct Kubernetes(#[cfg(feature = "kubernetes")] Option<nacre_kubernetes::CoreSide>);
+
+#[cfg(feature = "kubernetes")]
+impl Kubernetes {
+    /// Call it on the main thread before the cores start.
+    ///
+    /// # Errors
+    /// A thread cannot be created.
+    pub fn start(
+        settings: &Settings,
+        tables: &Arc<Tables>,
+        redo: &Redo,
+        epoch: Epoch,
+    ) -> io::Result<Self> {
+        let Some(of) = &settings.kubernetes else { return Ok(Self(None)) };
+        let context = nacre_kubernetes::SyncContext {
+            tables: tables.clone(),
+            cores: settings.cores.len() as u16,
+            epoch,
+            redo: redo.clone(),
+            counts: Arc::default(),
+        };
+        Ok(Self(Some(nacre_kubernetes::start(of, &context)?)))
+    }
+
+    /// Adds the counters to the metrics.
+    pub fn counted(&self, shape: Shape) -> Shape {
+        self.0.iter().fold(shape, |shape, sync| shape.with(sync.counts.clone()))
+    }
+
+    pub fn deletion_confirmation(&self) -> Option<ConfirmDeletions> {
+        let counts = self.0.as_ref()?.counts.clone();
+        Some(Box::new(move || counts.problems.confirm_deletions()))
+    }
+
+    /// Call it on the Raft core.
+    ///
+    /// # Errors
+    /// The limit of open files.
+    pub fn serve(
+        self,
+        durable: &Rc<Durable>,
+        client: &ShardClient,
+        members: &Members,
+    ) -> io::Result<()> {
+        let Some(sync) = self.0 else { return Ok(()) };
+        sync.serve(durable.clone(), client.for_component("kubernetes"), members.clone())
+    }
+}
+
+/// The settings reject the sync in such a build.
+#[cfg(not(feature = "kubernetes"))]
+impl Kubernetes {
+    pub fn start(_: &Settings, _: &Arc<Tables>, _: &Redo, _: Epoch) -> io::Result<Self> {
+        Ok(Self())
+    }
+
+    pub fn counted(&self, shape: Shape) -> Shape {
+        shape
+    }
+
+    pub fn deletion_confirmation(&self) -> Option<ConfirmDeletions> {
+        None
+    }
+
+    pub fn serve(self, _: &Rc<Durable>, _: &ShardClient, _: &Members) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,292 @@
+//! Monitors the cluster from the Raft core: routes to members, readiness, alerts, and the member
+//! list that all cores read.
+
+use crate::startup::cluster::Node;
+use nacre_node::cluster::assessment::Assessment;
+use nacre_node::cluster::balance::surplus;
+use nacre_node::cluster::hello::{Hello, View};
+use nacre_node::cluster::lag::Lag;
+use nacre_node::cluster::limits::LAG_MAX;
+use nacre_node::cluster::routes;
+use nacre_node::reactor::replica::Replica;
+use nacre_node::telemetry::counter::CONNECTIONS;
+use nacre_node::telemetry::health::{Impairment, State};
+use nacre_node::telemetry::members::{ClusterHealth, Member, Standing};
+use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::process::stop::Phase;
+use nacre_shards::key::Core;
+use nacre_shards::message::call::Call;
+use nacre_shards::message::reset::{Place, Reset, Which};
+use nacre_storage::raft::runtime::spawn;
+use nacre_storage::raft::{Group, Role};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// Interval of updating routes, readiness and the member list.
+const UPDATE_EVERY: Duration = Duration::from_millis(100);
+
+/// Interval of redirecting clients to other nodes.
+const REDIRECT_SECONDS: u64 = 2;
+
+const BEHIND: &str = "this node has not stored or applied committed entries and is not ready; \
+                      check its disk and its network";
+
+const FORKED: &str = "the other members have lost committed entries that this node has applied, \
+                      and have continued without them; this node keeps its data and is not ready. \
+                      Back it up, then see \"Disaster recovery\" in the manual";
+
+pub struct Monitor {
+    node: Rc<Node>,
+    group: Group<Replica>,
+    lag: Lag,
+    /// When the cluster last had a quorum.
+    quorum_at: Option<Instant>,
+    /// Members that were up and are now down.
+    lost: BTreeSet<u64>,
+    /// The memory limit that each member last reported. One that is down needs it when it returns.
+    memory_limits: BTreeMap<u64, u64>,
+}
+
+impl Monitor {
+    pub fn new(node: Rc<Node>, group: Group<Replica>) -> Self {
+        Self {
+            node,
+            group,
+            lag: Lag::default(),
+            quorum_at: None,
+            lost: BTreeSet::new(),
+            memory_limits: BTreeMap::new(),
+        }
+    }
+
+    /// Runs as long as the core does.
+    pub async fn run(mut self) {
+        spawn(redirect_clients(self.node.clone(), self.group.clone()));
+        loop {
+            self.update();
+            sleep(UPDATE_EVERY).await;
+        }
+    }
+
+    fn update(&mut self) {
+        let node = self.node.clone();
+        let (status, observations) = (self.group.status(), node.prober.observations());
+        let cluster = node.assess(&status, &observations);
+        // A member that has moved is found by its connections, an unlisted leader through peers.
+        let members = || status.members.iter().map(|(id, address, _)| (*id, address.as_str()));
+        let moved = node
+            .port
+            .clients()
+            .into_iter()
+            .filter(|(_, id)| id.is_some_and(|id| members().any(|(member, _)| member == id)));
+        let recorded = members().map(|(_, address)| address.to_owned());
+        let leaders = cluster.same_cluster().filter_map(|hello| hello.view.leader.clone());
+        let listed = node.settings.members.iter().cloned();
+        node.prober.watch(recorded.chain(moved.map(|(at, _)| at)).chain(leaders).chain(listed));
+        let own = (self.group.identity(), node.me.address.as_str());
+        self.group.set_routes(routes::resolve(own, members(), &observations));
+        self.update_readiness(&cluster);
+        self.update_budget(&cluster);
+        self.raise_alerts(&cluster);
+        self.publish_view(&cluster);
+        self.publish_members(&cluster);
+        if let Some(request) = node.shared.transfers.take() {
+            let group = self.group.clone();
+            spawn(async move {
+                let outcome = group.transfer_leadership(&request.address).await;
+                request.outcome.get_or_init(|| outcome.map_err(|error| error.to_string()));
+            });
+        }
+    }
+
+    fn update_readiness(&mut self, cluster: &Assessment<'_>) {
+        let readiness = &self.node.shared.readiness;
+        let (applied, has_leader) =
+            (cluster.status.applied.unwrap_or(0), cluster.status.is_current);
+        self.lag.observe(now(), applied, cluster.committed(), has_leader);
+        // A follower with a hung disk still applies some entries from memory, late and in bursts.
+        let is_stalled = cluster.status.disk_stall >= LAG_MAX
+            && (cluster.has_quorum() || readiness.has(Impairment::Behind));
+        readiness.impair(Impairment::Behind, self.lag.is_behind() || is_stalled);
+        readiness.impair(Impairment::Forked, cluster.status.is_forked);
+        if let Some(is_superseded) = cluster.is_superseded() {
+            readiness.impair(Impairment::Foreign, is_superseded);
+        }
+        self.group.set_ineligible(match self.node.shared.stop.phase() {
+            Phase::Running => {
+                (readiness.get() == State::Impaired).then_some("the node is not ready")
+            }
+            Phase::Drain | Phase::Now => Some("the node is stopping"),
+        });
+    }
+
+    fn update_budget(&mut self, cluster: &Assessment<'_>) {
+        let reported = cluster.peers().filter(|hello| hello.view.memory_limit > 0);
+        let limits = reported.filter_map(|of| Some((of.identity?.node, of.view.memory_limit)));
+        self.memory_limits.extend(limits);
+        let members = &cluster.status.members;
+        self.memory_limits.retain(|node, _| members.iter().any(|(member, ..)| member == node));
+        self.node.shared.budget.set_peer_limit(self.memory_limits.values().copied().min());
+    }
+
+    fn raise_alerts(&mut self, cluster: &Assessment<'_>) {
+        let shared = &self.node.shared;
+        let is_behind = shared.readiness.has(Impairment::Behind);
+        if cluster.has_quorum() {
+            self.quorum_at = Some(now());
+        }
+        // A leadership transfer is not a loss of quorum.
+        let grace = self.node.settings.timing.election_min();
+        let has_quorum = self.quorum_at.is_some_and(|at| now() - at < grace);
+        let (foreign, unreachable) = (cluster.foreign(), cluster.unreachable());
+        let is_forked = cluster.status.is_forked;
+        let addresses: Vec<&str> = foreign.iter().map(|hello| &*hello.address).collect();
+        let foreign_alert = format!(
+            "another cluster was found at the addresses of members [{}]; the clusters do not \
+             merge, and each keeps its data",
+            addresses.join(", ")
+        );
+        let is_foreign = !foreign.is_empty() || shared.readiness.has(Impairment::Foreign);
+        for (name, is_raised, message) in [
+            ("quorum", !has_quorum && !is_forked, "no quorum; writes are rejected"),
+            ("behind", is_behind && !is_forked && self.node.is_member.get(), BEHIND),
+            ("forked", is_forked, FORKED),
+            ("foreign-cluster", is_foreign, &foreign_alert),
+        ] {
+            let alert = is_raised.then(|| message.to_owned());
+            // Startup reports what it waits for by itself.
+            let is_logged = self.node.me.serves.get() || name != "quorum";
+            match (shared.members.set_alert(name, alert.clone()) && is_logged, alert) {
+                (true, Some(message)) => {
+                    tracing::warn!(target: "nacre::boot::monitor", alert = name, "{message}")
+                }
+                (true, None) => {
+                    tracing::info!(target: "nacre::boot::monitor", alert = name, "alert resolved")
+                }
+                (false, _) => {}
+            }
+        }
+        let message = || format!("unreachable members: {}", unreachable.join(", "));
+        shared.members.set_alert("members", (!unreachable.is_empty()).then(message));
+        let unready = cluster.unready(now());
+        let message = || format!("members are not ready: {}", unready.join(", "));
+        shared.members.set_alert("members-not-ready", (!unready.is_empty()).then(message));
+        shared.members.set_health(ClusterHealth {
+            has_quorum,
+            is_behind,
+            is_forked,
+            foreign_members: foreign.len() as u64,
+            leader_transfers: cluster.status.counters.leader_transfers,
+        });
+    }
+
+    /// Updates what this node reports to the others.
+    fn publish_view(&self, cluster: &Assessment<'_>) {
+        let (node, status) = (&self.node, cluster.status);
+        let leader = status.members.iter().find(|(id, ..)| Some(*id) == status.leader);
+        node.me.view.replace(View {
+            leader: leader.map(|(_, address, _)| address.clone()),
+            is_quorum_lost: status.role == Role::Leader && leader.is_none(),
+            is_ready: node.shared.readiness.get() == State::Up,
+            applied: status.applied.unwrap_or(0),
+            voters: status.voters() as u16,
+            membership_index: status.membership_index.unwrap_or(0),
+            awaits_clients: node.awaits_clients.get(),
+            memory_limit: node.shared.budget.limit(),
+            ..View::default()
+        });
+        let clients = CONNECTIONS[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));
+        node.me.clients.set(clients.sum());
+    }
+
+    fn publish_members(&mut self, cluster: &Assessment<'_>) {
+        let (node, status) = (self.node.clone(), cluster.status);
+        let differences = node.distro.differences();
+        let mut members = BTreeMap::<&str, Member>::new();
+        for (id, address, is_voter) in &status.members {
+            let differ = differences.iter().find(|(at, _)| at == address).and_then(|of| of.1);
+            let hello =
+                cluster.peers().find(|hello| hello.identity.is_some_and(|of| of.node == *id));
+            let (standing, clients) = match hello {
+                _ if *id == status.node => (Standing::Own, Some(node.me.clients.get())),
+                // Instances are exchanged only once this node is a member.
+                Some(hello) if differ.is_some() || !node.is_member.get() => {
+                    (Standing::Up, Some(hello.clients))
+                }
+                _ => (Standing::Down, None),
+            };
+            let member = Member {
+                address: address.clone(),
+                node: *id,
+                standing,
+                leads: cluster.has_quorum() && status.leader == Some(*id),
+                is_voter: *is_voter,
+                lag: status.follower_lag.get(id).copied(),
+                differ,
+                clients,
+            };
+            // A node that lost its data shares an address with the member it replaces.
+            if standing != Standing::Down || !members.contains_key(address.as_str()) {
+                members.insert(address, member);
+            }
+        }
+        let members: Vec<Member> = members.into_values().collect();
+        if node.is_member.get() {
+            node.distro.send_to(&node.others(status));
+        }
+        self.log_changes(&members);
+        node.shared.members.set(members);
+        node.shared.members.set_refused(node.port.refused());
+        node.shared.members.set_lost(node.distro.halved(), node.distro.spared());
+    }
+
+    fn log_changes(&mut self, members: &[Member]) {
+        let before = self.node.shared.members.now();
+        for Member { address, node, standing, .. } in members {
+            let was_up = before.iter().any(|of| of.node == *node && of.standing == Standing::Up);
+            if *standing == Standing::Down && was_up && self.node.me.serves.get() {
+                self.lost.insert(*node);
+                tracing::warn!(target: "nacre::boot::monitor", member = address, "a member is unreachable");
+            } else if *standing == Standing::Up && self.lost.remove(node) {
+                tracing::warn!(target: "nacre::boot::monitor", member = address, "a member is reachable again");
+            }
+        }
+    }
+}
+
+/// Sheds all clients while this node is impaired and another one is ready. Otherwise sends some to
+/// the least loaded node if this one has many more than the others.
+async fn redirect_clients(node: Rc<Node>, group: Group<Replica>) {
+    loop {
+        sleep(Duration::from_secs(REDIRECT_SECONDS)).await;
+        let (status, observations) = (group.status(), node.prober.observations());
+        let cluster = node.assess(&status, &observations);
+        let has_alternative = cluster.peers().chain(cluster.foreign()).any(Hello::is_ready);
+        let own = node.me.clients.get();
+        match node.shared.readiness.get() {
+            State::Impaired if has_alternative => redirect(&node, |_| own, None).await,
+            State::Up if node.settings.balances => {
+                // Clients may still be on their way to a node that has just started.
+                let others = cluster.peers().filter(|hello| hello.is_settled && hello.is_ready());
+                let others: Vec<_> = others.map(|of| (of.address.clone(), of.clients)).collect();
+                let Some((count, to)) = surplus(own, &others, REDIRECT_SECONDS) else { continue };
+                let Some((ip, port)) = to.rsplit_once(':') else { continue };
+                let cores = u64::from(node.shared.cores);
+                let share = |core: u16| (count + cores - 1 - u64::from(core)) / cores;
+                redirect(&node, share, Some(Place { ip: ip.into(), port: port.into() })).await;
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Asks `count(core)` clients of each core to reconnect, to `to` or to a server of their choice.
+async fn redirect(node: &Node, count: impl Fn(u16) -> u64, to: Option<Place>) {
+    for core in 0..node.shared.cores {
+        let reset = Reset { which: Which::Any(count(core) as usize), to: to.clone() };
+        let call = Call::Reset { core: Core(core), reset: Box::new(reset) };
+        // A busy core keeps its clients until the next round.
+        let _ = node.shared.shard_client.ask(call).await;
+    }
+}

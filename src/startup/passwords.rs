@@ -1,0 +1,72 @@
+//! Starts the threads of authentication. They start before the cores, and end after them.
+
+use crate::startup::token_key::{KeyFiles, LOOK_EVERY};
+use nacre_auth::known_passwords::Checker;
+use nacre_auth::ldap::Directory;
+use nacre_auth::oidc::client::Client;
+use nacre_auth::throttle::Throttle;
+use nacre_auth::worker::{self, Counter};
+use nacre_auth::{Authenticator, Policy, baselines};
+use nacre_node::reactor::replica::Durable;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::executor;
+use nacre_shards::config::table::Tables;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+const READY_POLL: Duration = Duration::from_millis(50);
+
+/// Starts the threads. They end when the last core has dropped its [`Counter`] and the policy.
+///
+/// # Errors
+/// A thread cannot be created.
+pub fn start(
+    mut files: KeyFiles,
+    policy: &Arc<Policy>,
+    tables: &Arc<Tables>,
+    epoch: Epoch,
+) -> io::Result<Counter> {
+    let (mut counter, inbox) = worker::pair();
+    let throttle = Arc::<Throttle>::default();
+    if let Some(oidc) = &policy.oidc {
+        let client = Client::new(oidc.clone(), policy.keys.clone(), epoch);
+        let (inbox, throttle) = (counter.add_provider(), throttle.clone());
+        spawn("oidc", move || worker::run_provider(inbox, &throttle, client, LOOK_EVERY))?;
+    }
+    let directory = policy.directory.clone().map(|ldap| Arc::new(Directory::new(ldap, epoch)));
+    spawn("passwords", move || {
+        worker::run(inbox, &throttle, directory.as_ref(), LOOK_EVERY, || files.look());
+    })?;
+    let (policy, tables) = (Arc::downgrade(policy), tables.clone());
+    spawn("known-passwords", move || {
+        let mut checker = Checker::default();
+        while let Some(policy) = policy.upgrade() {
+            checker.check(&tables.identities().kept(), &policy);
+            thread::sleep(LOOK_EVERY);
+        }
+    })?;
+    Ok(counter)
+}
+
+/// Records the credential baselines, if authentication is on. Does nothing except on the Raft core,
+/// which has `durable`.
+pub fn maintain_baselines(authenticator: &Authenticator, durable: Option<&Rc<Durable>>) {
+    let Some(durable) = durable.filter(|_| authenticator.policy().guards_any()) else { return };
+    let (authenticator, durable) = (authenticator.clone(), durable.clone());
+    executor::spawn(async move {
+        while !durable.tables.is_ready() {
+            executor::sleep(READY_POLL).await;
+        }
+        let propose = async |command| durable.put(command).await.map(drop);
+        baselines::maintain(&authenticator, &durable.tables, propose).await;
+    })
+    .detach();
+}
+
+/// The threads are not pinned: they use the CPU time that the cores leave.
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    thread::Builder::new().name(name.to_owned()).spawn(work).map(drop)
+}

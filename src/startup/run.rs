@@ -1,0 +1,358 @@
+//! Runs a node: starts one pinned thread for each core, waits, and stops them in order.
+
+use crate::settings::Settings;
+use crate::settings::certificates::Certificates;
+use crate::startup::budget::{self, BudgetMetrics};
+use crate::startup::consistency::Halt;
+use crate::startup::core;
+use crate::startup::data_key::{self, DataKey};
+use crate::startup::durable;
+use crate::startup::hooks::Webhook;
+use crate::startup::kubernetes::Kubernetes;
+use crate::startup::prepare::Ready;
+use crate::startup::remembered::REDO;
+use crate::startup::serve::{CoreResources, serve};
+use crate::startup::shared::{Gate, Shared};
+use crate::startup::token_key::{self, KeyFiles};
+use crate::startup::{backups, clock_file, listen, passwords, version};
+use nacre_api::http_api::{self, Facts, Ports, Switches, ops};
+use nacre_api::local_admin::socket;
+use nacre_auth::first::FirstToken;
+use nacre_auth::{Policy, worker};
+use nacre_node::cluster::transfer::TransferSlot;
+use nacre_node::rate_limit::Limits;
+use nacre_node::reactor::node::Node;
+use nacre_node::reactor::report;
+use nacre_node::reactor::turn::Started;
+use nacre_node::telemetry::health::Readiness;
+use nacre_node::telemetry::members::Members;
+use nacre_node::telemetry::metrics::{self, Bounds, Metrics};
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::executor;
+use nacre_runtime::process::cores::spawn_core;
+use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::memory;
+use nacre_runtime::process::signals::Signals;
+use nacre_runtime::process::stop::{Ending, Phase, RunningCore, Stop};
+use nacre_shards::config::table::Tables;
+use nacre_storage::at_rest::SmallFileCipher;
+use nacre_transport::tls;
+use nacre_transport::tls::handshakes::Handshakes;
+use std::io;
+use std::mem::take;
+use std::net::{SocketAddr, TcpListener};
+use std::os::unix::net::UnixListener;
+use std::path::Path;
+use std::sync::atomic::AtomicBool;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::sync::{Arc, Barrier};
+use std::time::Duration;
+
+/// Interval of looking for signals while the cores start.
+const SIGNALS_EVERY: Duration = Duration::from_millis(50);
+
+/// Runs the node until a stop was requested and all cores have ended.
+///
+/// # Errors
+/// A core could not start, or ended by itself.
+pub fn run(ready: Ready) -> Result<(), Failure> {
+    let Ready { settings, data, signals, mut console } = ready;
+    durable::check_restore(&settings)?;
+    let (settings, has_console) = (Arc::new(settings), !console.is_empty());
+    let count = settings.cores.len();
+    let made = Stop::new(count).and_then(|stop| Ok((stop, core::channels(count)?)));
+    let (stop, ports) = made.map_err(|error| failed("cannot create an eventfd", &error))?;
+    let tls = tls_ports(&settings)?;
+    let tables = Arc::new(Tables::new(budget::create(&settings)));
+    let time = clock_file::start(&settings.data);
+    let (redo, limits) = (Redo::new(time.epoch, REDO), Arc::<Limits>::default());
+    let key = data_key::open(&settings, &signals)?;
+    let (webhook, mut kubernetes) = outside(&settings, &tables, (&redo, time.epoch), &key)?;
+    let shape = kubernetes.counted(webhook.counted(counted(&settings, &tls, (&limits, &key))));
+    let readiness = shape.readiness.clone();
+    let metrics = start_metrics(&settings, &tables, shape)?;
+    let policy = Arc::new(settings.auth.policy(token_key::kept(&settings.data, &key.texts())));
+    let shared = Shared {
+        facts: Arc::new(facts(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
+        settings: Arc::clone(&settings),
+        stop: stop.clone(),
+        readiness: readiness.clone(),
+        metrics,
+        node: Arc::new(node(&settings).with_tls(tls[0].clone()).with_limits(limits)),
+        http_tls: tls[1].clone(),
+        epoch: time.epoch,
+        redo,
+        passwords: passwords(&settings, &policy, &tables, (time.epoch, key.texts()))
+            .map_err(|error| failed("failed to start the password thread", &error))?,
+        policy,
+        core_wakers: ports.iter().map(|port| Arc::clone(port.core_waker())).collect(),
+        gate: Arc::new(Gate { all: Barrier::new(count), failed: AtomicBool::new(false) }),
+        tables,
+        webhook: webhook.queue(),
+        halt: Halt::default(),
+    };
+    let disk = durable::start(&settings, &key).map_err(store_failed)?;
+    let (mut disk, mut peers) = (Some(disk), peer_port(&settings)?);
+    let (mut socket, (started, starts)) = (open_socket(&settings.data), sync_channel(count));
+    let threads: Vec<_> = ports
+        .into_iter()
+        .enumerate()
+        .map(|(core, port)| {
+            let is_last = core + 1 == count;
+            let (disk, socket) = if is_last { (disk.take(), socket.take()) } else { (None, None) };
+            // The console has few users, so one core is enough.
+            let console = if core == 0 { take(&mut console) } else { Vec::new() };
+            let peers = if is_last { take(&mut peers) } else { Vec::new() };
+            let kubernetes = if is_last { take(&mut kubernetes) } else { Kubernetes::default() };
+            let resources = CoreResources { core, port, disk, socket, console, peers, kubernetes };
+            spawn(resources, &shared, stop.running(), started.clone())
+        })
+        .collect::<Result<_, _>>()
+        .map_err(|error| failed("failed to start a core's thread", &error))?;
+    drop(started);
+    let (up, why) = first_words(&starts, &signals, &stop);
+    if up == count && stop.phase() == Phase::Running {
+        shared.up();
+        log_start(&settings, has_console);
+        memory::give_back_program();
+    } else {
+        stop.ask(Phase::Now);
+    }
+    let ending = stop.watch(&signals).map_err(|error| failed("failed to read signals", &error))?;
+    let ended = join(threads);
+    webhook.stop();
+    socket::close(&settings.data);
+    drop((time, key, data));
+    shared.halt.failure().or(why).map_or_else(|| outcome(ended, ending), Err)
+}
+
+fn start_metrics(
+    settings: &Settings,
+    tables: &Tables,
+    shape: metrics::Shape,
+) -> Result<Arc<Metrics>, Failure> {
+    let readiness = shape.readiness.clone();
+    let shape =
+        backups::start(settings, &readiness, shape.with(BudgetMetrics::new(tables.budget())))?;
+    Ok(Metrics::of(settings.cores.len(), shape))
+}
+
+fn store_failed(error: io::Error) -> Failure {
+    Failure::new(exit::DATA, format!("failed to start the store: {error}"))
+}
+
+fn failed(what: &str, error: &dyn std::fmt::Display) -> Failure {
+    Failure::new(exit::FAILED, format!("{what}: {error}"))
+}
+
+/// Starts the threads that talk to what is outside.
+fn outside(
+    settings: &Settings,
+    tables: &Arc<Tables>,
+    (redo, epoch): (&Redo, Epoch),
+    key: &DataKey,
+) -> Result<(Webhook, Kubernetes), Failure> {
+    let failed =
+        |error: io::Error| Failure::new(exit::FAILED, format!("failed to start a thread: {error}"));
+    let webhook = Webhook::start(settings, epoch, key.texts()).map_err(failed)?;
+    let kubernetes = Kubernetes::start(settings, tables, redo, epoch).map_err(failed)?;
+    Ok((webhook, kubernetes))
+}
+
+/// How a node that had started ended.
+fn outcome(ended: Result<(), String>, ending: Ending) -> Result<(), Failure> {
+    match (ended, ending) {
+        (Ok(()), Ending::Asked) => Ok(()),
+        (Ok(()), _) => Err(Failure::new(exit::FAILED, "a core exited unexpectedly")),
+        (Err(error), _) => Err(Failure::new(exit::FAILED, format!("a core failed: {error}"))),
+    }
+}
+
+/// What the gRPC port and the HTTP ports need for TLS; `None` for those that speak in the clear.
+fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], Failure> {
+    let port = |name, certificates: &Option<Certificates>| {
+        let Some(certificates) = certificates else { return Ok(None) };
+        let config = certificates.read().and_then(|files| certificates.config(&files));
+        let config = config.map_err(|why| Failure::new(exit::SETTINGS, why))?;
+        let plain_too = certificates.plain_too;
+        Ok(Some(Arc::new(tls::Port::new(config, plain_too, Handshakes::new(name)))))
+    };
+    Ok([port("grpc", &settings.tls.grpc)?, port("http", &settings.tls.http)?])
+}
+
+/// Listens on the port for other nodes, if there are any.
+fn peer_port(settings: &Settings) -> Result<Vec<TcpListener>, Failure> {
+    let addresses = settings.cluster.iter().flat_map(|cluster| &cluster.listen);
+    let listen = |address: &SocketAddr| {
+        listen::take(*address, listen::RELEASE).map_err(|error| {
+            let text = format!("cannot listen on the peer port {address}: {error}");
+            Failure::new(exit::ADDRESS, text)
+        })
+    };
+    addresses.map(listen).collect()
+}
+
+fn node(settings: &Settings) -> Node {
+    let own_ip = settings.grpc.first().map_or("127.0.0.1".into(), |at| at.ip().to_string());
+    let transport = &settings.transport;
+    let connections_max = u64::from(transport.connections_max);
+    Node::new(settings.cores.len() as u16, &own_ip, connections_max, transport.reflection)
+}
+
+/// Names and limits that the metrics need from other modules and from the settings.
+fn counted(
+    settings: &Settings,
+    tls: &[Option<Arc<tls::Port>>],
+    (limits, key): (&Arc<Limits>, &DataKey),
+) -> metrics::Shape {
+    let shape = metrics::Shape {
+        http2_reasons: report::http2_reasons(),
+        engine: [
+            settings.engine.kind.name().to_owned(),
+            settings.engine.why.clone().unwrap_or_default(),
+        ],
+        members: Members::default(),
+        readiness: Readiness::new(),
+        handshakes: tls.iter().flatten().map(|port| port.handshakes.clone()).collect(),
+        paths: http_api::rows().iter().map(|row| row.path).collect(),
+        tallied: Vec::new(),
+        bounds: Bounds {
+            connections: u64::from(settings.transport.connections_max),
+            http_connections: u64::from(settings.open.connections_max),
+            reserve_bytes: settings.config.reserve_bytes,
+        },
+    };
+    key.counted(shape.with(limits.clone()))
+}
+
+/// Logs the line at the start: version, build, formats of the store, addresses, cores, engine, data
+/// directory, settings file and authentication.
+fn log_start(settings: &Settings, has_console: bool) {
+    let console = settings.console.as_ref().filter(|_| has_console);
+    let dns = settings.dns_addresses();
+    tracing::info!(
+        target: "nacre::start",
+        version = env!("CARGO_PKG_VERSION"),
+        build = version::BUILD,
+        store = version::Formats.to_string(),
+        http = %joined(&settings.http),
+        grpc = %joined(&settings.grpc),
+        console = %console.map_or("none".into(), |console| joined(&console.addresses)),
+        dns = %if dns.is_empty() { "none".into() } else { joined(dns) },
+        cores = ?settings.cores,
+        engine = settings.engine.kind.name(),
+        data = %settings.data.display(),
+        config = %settings.file.as_ref().map_or("none".into(), |path| path.display().to_string()),
+        auth = if settings.auth.clients { "on" } else { "off" },
+        "nacre serves"
+    );
+}
+
+fn joined(addresses: &[SocketAddr]) -> String {
+    addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",")
+}
+
+/// Starts the thread for work that would block a core.
+fn passwords(
+    settings: &Settings,
+    policy: &Arc<Policy>,
+    tables: &Arc<Tables>,
+    (epoch, texts): (Epoch, SmallFileCipher),
+) -> io::Result<worker::Counter> {
+    let files = KeyFiles::new(settings, &policy.keys, tables, epoch, texts);
+    passwords::start(files, policy, tables, epoch)
+}
+
+/// The number of cores that have started, or the first error. After an error the others are not
+/// waited for. A signal meanwhile requests a stop: a node may wait for other members for hours.
+fn first_words(
+    starts: &Receiver<Result<(), Failure>>,
+    signals: &Signals,
+    stop: &Stop,
+) -> (usize, Option<Failure>) {
+    let mut up = 0;
+    loop {
+        match starts.recv_timeout(SIGNALS_EVERY) {
+            Ok(Ok(())) => up += 1,
+            Ok(Err(error)) => return (up, Some(error)),
+            Err(RecvTimeoutError::Disconnected) => return (up, None),
+            Err(RecvTimeoutError::Timeout) if signals.is_pending() => stop.ask(Phase::Drain),
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+    }
+}
+
+fn facts(
+    settings: &Settings,
+    readiness: Readiness,
+    metrics: Arc<Metrics>,
+    limits: &Arc<Limits>,
+) -> Facts {
+    let port = |addresses: &[SocketAddr]| addresses.first().map_or(0, |at| at.port());
+    let open = &settings.open;
+    let is_guarded = settings.auth.clients || settings.is_reachable();
+    Facts {
+        cores: settings.cores.len() as u16,
+        context_path: settings.context_path.as_str().into(),
+        ports: Ports { http: port(&settings.http), grpc: port(&settings.grpc) },
+        switches: Switches { client: open.client, admin: open.admin, console: open.console },
+        trusted_proxies: open.trusted_proxies.clone(),
+        first: FirstToken::of(&settings.data),
+        readiness,
+        members: metrics.shape().members.clone(),
+        transfers: TransferSlot::default(),
+        metrics,
+        discovery: open.discovery,
+        pages: open.pages,
+        hosts: (!is_guarded).then(|| open.hosts.clone()),
+        troubles: http_api::Kept::default(),
+        push_base: ops::PushBase::default(),
+        config: core::config_rules(settings),
+        plugins: Arc::new(settings.plugins.clone()),
+        limits: Arc::clone(limits),
+        cluster_id: std::sync::OnceLock::new(),
+        has_database: settings.database.is_some(),
+    }
+}
+
+type Thread = executor::Thread<io::Result<()>>;
+
+fn spawn(
+    resources: CoreResources,
+    shared: &Shared,
+    running: RunningCore,
+    started: Started,
+) -> io::Result<Thread> {
+    let cpu = usize::from(shared.settings.cores[resources.core]);
+    let shared = shared.clone();
+    spawn_core(cpu, move || async move {
+        // Dropped last, also if the executor cannot be created.
+        let _running = running;
+        serve(resources, shared, started).await
+    })
+}
+
+fn join(threads: Vec<Thread>) -> Result<(), String> {
+    let mut ended = Ok(());
+    for thread in threads {
+        match thread.join() {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => ended = Err(error.to_string()),
+            Err(error) => ended = Err(error.to_string()),
+        }
+    }
+    ended
+}
+
+/// If the operators' socket cannot be opened, the node still serves clients.
+fn open_socket(data: &Path) -> Option<UnixListener> {
+    let opened = socket::open(data);
+    opened
+        .inspect_err(|error| {
+            let file = data.join(socket::FILE);
+            let shown = file.display();
+            tracing::warn!(target: "nacre::boot::run", path = %shown, %error, "failed to open the admin socket");
+        })
+        .ok()
+}

@@ -1,0 +1,46 @@
+//! Reads the file with the cluster's secret again while the node runs, so that the secret can be
+//! changed without a stop.
+
+use crate::settings::read_secret;
+use nacre_node::cluster::{CurrentSecret, Secret};
+use nacre_runtime::executor::run_blocking;
+use std::path::PathBuf;
+
+pub struct SecretFile {
+    path: Option<PathBuf>,
+    secret: CurrentSecret,
+    /// Why it could not be read last time, so that each reason is logged once.
+    refused: Option<String>,
+}
+
+impl SecretFile {
+    /// `path`: `None` if the secret is not in a file.
+    pub fn new(path: Option<PathBuf>, secret: CurrentSecret) -> Self {
+        Self { path, secret, refused: None }
+    }
+
+    /// Uses the secret that is in the file now. A file that holds none changes nothing.
+    pub async fn look(&mut self) {
+        let Some(path) = self.path.clone() else { return };
+        let read = run_blocking(move || read_secret(&path)).await;
+        match read.and_then(|text| Secret::read(&text)) {
+            Ok(secret) if secret == self.secret.get() => self.refused = None,
+            Ok(secret) => {
+                self.secret.set(secret);
+                tracing::info!(
+                    target: "nacre::start",
+                    "reloaded the cluster secret for new connections"
+                );
+            }
+            Err(why) if self.refused.as_ref() == Some(&why) => {}
+            Err(why) => {
+                tracing::warn!(
+                    target: "nacre::boot::secret_file",
+                    error = %why,
+                    "failed to reload the cluster secret; keeping the previous one"
+                );
+                self.refused = Some(why);
+            }
+        }
+    }
+}

@@ -1,0 +1,424 @@
+//! Runs one core: opens its ports, and starts its tasks.
+
+use crate::startup::budget;
+use crate::startup::cluster::{self, Answering};
+use crate::startup::consistency;
+use crate::startup::core::{self, ChannelPort};
+use crate::startup::dns::DnsSockets;
+use crate::startup::durable::{self, Stores};
+use crate::startup::hooks;
+use crate::startup::kubernetes::Kubernetes;
+use crate::startup::remembered::Remembered;
+use crate::startup::shared::Shared;
+use crate::startup::{listen, passwords};
+use futures_lite::future;
+use nacre_api::http_api::Api;
+use nacre_api::local_admin::handler::{self, AdminHandler};
+use nacre_api::local_admin::socket;
+use nacre_api::typed_api::{self, Feeds, Lists, TypedApi};
+use nacre_auth::Policy;
+use nacre_auth::first::FirstToken;
+use nacre_node::reactor::replica::Durable;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::reactor::turn::{Started, Turn};
+use nacre_node::telemetry::counter::{Counter, Gauge};
+use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::metrics::Core;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::executor;
+use nacre_runtime::process::failure::{Failure, exit};
+use nacre_runtime::process::stop::{Phase, Stop};
+use nacre_shards::config::table::Tables;
+use nacre_transport::http1::server::Server;
+use nacre_transport::http1::{Ends, Request};
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::os::unix::net::UnixListener;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval of updating a core's gauges.
+const GAUGES_EVERY: Duration = Duration::from_millis(100);
+
+/// Interval of checking whether the first administrator exists.
+const FIRST_LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// What belongs to a single core.
+pub(super) struct CoreResources {
+    pub core: usize,
+    pub port: ChannelPort,
+    /// The storage threads, only for the Raft core.
+    pub disk: Option<Stores>,
+    /// The operators' socket, only for the Raft core.
+    pub socket: Option<UnixListener>,
+    /// Listeners of the console's own port, only for the first core.
+    pub console: Vec<TcpListener>,
+    /// Listeners of the port for other nodes, only for the Raft core.
+    pub peers: Vec<TcpListener>,
+    /// The Kubernetes sync, only for the Raft core.
+    pub kubernetes: Kubernetes,
+}
+
+/// Runs one core.
+pub(super) async fn serve(
+    resources: CoreResources,
+    shared: Shared,
+    started: Started,
+) -> io::Result<()> {
+    let CoreResources { core, port, disk, socket, console, peers, kubernetes } = resources;
+    let (mut turn, listeners, of_dns) = match open_all(core, port, &shared) {
+        Ok(made) => made,
+        Err(error) => {
+            let _ = started.send(Err(Failure::new(exit::FAILED, error.clone())));
+            return Err(io::Error::other(error));
+        }
+    };
+    let core_waker = turn.core_waker();
+    let (shard_client, authenticator) =
+        (turn.core_state.shard_client.clone(), turn.core_state.authenticator.clone());
+    let counted = (shared.metrics.core(core), shared.epoch);
+    let api = Api::new(
+        Arc::clone(&shared.facts),
+        Arc::clone(&shared.tables),
+        (shard_client.clone(), authenticator),
+        counted,
+    )
+    .with_read_barrier(turn.core_state.held.read_barrier());
+    offer_typed_api(&turn, &shared);
+    #[cfg(feature = "xds")]
+    offer_xds(&turn, &shared, core);
+    passwords::maintain_baselines(&turn.core_state.authenticator, turn.durable.as_ref());
+    of_dns.serve(&turn, &shared);
+    if let Some(datagrams) = &turn.core_state.datagrams {
+        executor::spawn(datagrams.receive(shard_client.clone())?).detach();
+    }
+    let (durable, of_peers) = (turn.durable.clone(), shard_client.clone());
+    if let (Some(socket), Some(durable)) = (socket, &durable) {
+        serve_operators(socket, &shared, core, shard_client, durable.clone(), &kubernetes);
+    }
+    let server = Server::with_places(shared.settings.open.connections_max as usize)
+        .with_tls(shared.http_tls.clone());
+    if core == 0 {
+        start_node_tasks(&shared);
+    }
+    if let (Some(durable), Some(webhook)) = (&durable, &shared.webhook) {
+        durable.tell(Arc::clone(webhook));
+    }
+    if let Some(durable) = &durable {
+        kubernetes.serve(durable, &of_peers, &shared.facts.members)?;
+    }
+    turn.started = Some(started.clone());
+    let reactor = executor::spawn(turn.run());
+    look_after(&server, &api, &shared, core, core_waker);
+    let mut serving = Vec::new();
+    let console_api = shared.settings.console.as_ref().map(|of| api.of_console(&of.context_path));
+    let of_console = console.into_iter().zip(console_api.into_iter().cycle());
+    for (listener, api) in listeners.into_iter().map(|it| (it, api.clone())).chain(of_console) {
+        let (server, stop) = (server.clone(), shared.stop.clone());
+        serving.push(executor::spawn(serve_http(server, listener, api, stop, core)));
+    }
+    if let (Some(disk), Some(durable)) = (disk, &durable)
+        && let Err(error) = open_store(disk, (peers, of_peers, api), &shared, durable).await
+    {
+        let _ = started.send(Err(error));
+    }
+    drop(started);
+    for task in serving {
+        task.await;
+    }
+    reactor.await;
+    if let Some(durable) = &durable {
+        durable::stop(durable).await;
+    }
+    future::or(server.close(), until_now(&shared.stop)).await;
+    Ok(())
+}
+
+/// Keeps deadlines and gauges of a core's HTTP connections, and passes on that the node stops.
+fn look_after(
+    server: &Server,
+    api: &Api,
+    shared: &Shared,
+    core: usize,
+    core_waker: Arc<CoreWaker>,
+) {
+    let metrics = shared.metrics.core(core);
+    let deadlines = server.clone();
+    executor::spawn(async move { deadlines.keep_deadlines().await }).detach();
+    let (counted, held) = (server.clone(), api.clone());
+    executor::spawn(async move { keep_gauges(&counted, &held, &metrics).await }).detach();
+    let (stop, readiness) = (shared.stop.clone(), shared.readiness.clone());
+    executor::spawn(async move {
+        if stop.asked(core).await.is_ok() {
+            readiness.set(State::Stopping);
+            core_waker.wake();
+        }
+    })
+    .detach();
+}
+
+/// Answers the calls of generated gRPC clients on this core.
+fn offer_typed_api(turn: &Turn, shared: &Shared) {
+    let typed = TypedApi {
+        shard_client: turn.core_state.shard_client.clone(),
+        authenticator: turn.core_state.authenticator.clone(),
+        tables: Arc::clone(&shared.tables),
+        rules: shared.facts.config.clone(),
+        plugins: Arc::clone(&shared.facts.plugins),
+        limits: Arc::clone(&shared.facts.limits),
+        readiness: shared.readiness.clone(),
+        read_barrier: turn.core_state.held.read_barrier(),
+        lists: Lists::default(),
+        feeds: Feeds::new(turn.core_state.shard_client.clone()),
+        metrics: turn.core_state.metrics.clone(),
+        epoch: shared.epoch,
+        redo: shared.redo.clone(),
+        cores: shared.settings.cores.len() as u16,
+    };
+    turn.core_state.task_calls.add_handler(typed_api::FIRST, Rc::new(Rc::new(typed)));
+}
+
+/// Answers proxies, gRPC clients without one, and istiod on this core.
+#[cfg(feature = "xds")]
+fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
+    let parts = nacre_xds::Parts {
+        shard_client: turn.core_state.shard_client.clone(),
+        authenticator: turn.core_state.authenticator.clone(),
+        tables: Arc::clone(&shared.tables),
+        cores: shared.settings.cores.len() as u16,
+        domain: &shared.settings.xds.domain,
+        metrics: shared.metrics.core(core),
+        redo: shared.redo.clone(),
+    };
+    turn.core_state.task_calls.add_handler(nacre_xds::FIRST, Rc::new(nacre_xds::Xds::new(parts)));
+}
+
+/// Starts the tasks that run once for the node: the memory budget, and reloading rate limits and
+/// certificates.
+fn start_node_tasks(shared: &Shared) {
+    let (budget, members) = (shared.tables.budget().clone(), shared.facts.members.clone());
+    executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
+    hooks::follow_rules(&shared.settings, &shared.facts.limits);
+    let tls = &shared.settings.tls;
+    for (certificates, port) in [(&tls.grpc, &shared.node.tls), (&tls.http, &shared.http_tls)] {
+        if let (Some(certificates), Some(port)) = (certificates, port) {
+            executor::spawn(certificates.clone().follow(Arc::clone(port))).detach();
+        }
+    }
+}
+
+/// Serves HTTP connections of one listener until a stop is requested.
+async fn serve_http(server: Server, listener: TcpListener, api: Api, stop: Stop, core: usize) {
+    let api = Rc::new(api);
+    let answer = move |ends: Ends, request: Request| Rc::clone(&api).answer(ends, request);
+    if let Err(error) = server.serve(listener, stop.asked(core), answer).await {
+        tracing::error!(target: "nacre::boot::run", core, %error, "failed to accept HTTP connections");
+    }
+}
+
+fn serve_operators(
+    socket: UnixListener,
+    shared: &Shared,
+    core: usize,
+    shard_client: ShardClient,
+    durable: Rc<Durable>,
+    kubernetes: &Kubernetes,
+) {
+    let settings = &shared.settings;
+    let configured = handler::Configured {
+        data: settings.data.clone(),
+        http: settings.http.clone(),
+        grpc: settings.grpc.clone(),
+        engine: settings.engine.kind.name(),
+        engine_why: settings.engine.why.clone(),
+        has_logins: settings.auth.clients,
+        known_passwords: shared.policy.known_passwords.clone(),
+        http_connections_max: u64::from(settings.open.connections_max)
+            * settings.cores.len() as u64,
+        reserve_bytes: settings.config.reserve_bytes,
+    };
+    let parts = handler::Parts {
+        configured,
+        readiness: shared.readiness.clone(),
+        members: shared.facts.members.clone(),
+        metrics: Arc::clone(&shared.metrics),
+        counted: shared.metrics.core(core),
+        node: Arc::clone(&shared.node),
+        shard_client,
+        durable,
+        confirm_deletions: kubernetes.deletion_confirmation(),
+    };
+    let Ok(handler) = AdminHandler::new(parts) else { return };
+    let stop = shared.stop.clone();
+    executor::spawn(async move {
+        socket::serve(socket, handler, stop.asked(core)).await;
+    })
+    .detach();
+}
+
+/// Replays the log, while the cores answer that the node is starting. Then starts the maintenance
+/// of the store.
+async fn open_store(
+    disk: Stores,
+    (peers, shard_client, api): (Vec<TcpListener>, ShardClient, Api),
+    shared: &Shared,
+    durable: &Rc<Durable>,
+) -> Result<(), Failure> {
+    let cores = shared.settings.cores.len() as u16;
+    let (data, texts) = (&shared.settings.data, disk.texts.clone());
+    let remembered = Remembered::new(data, texts, shard_client.clone(), cores);
+    let of = shared.settings.cluster.as_ref();
+    let node = cluster::Shared {
+        halt: shared.halt.clone(),
+        stop: shared.stop.clone(),
+        readiness: shared.readiness.clone(),
+        members: shared.facts.members.clone(),
+        transfers: shared.facts.transfers.clone(),
+        metrics: shared.metrics.clone(),
+        budget: shared.tables.budget().clone(),
+        shard_client,
+        cores,
+    };
+    let console: Answering = Rc::new(move |question| {
+        let api = api.clone();
+        Box::pin(async move { api.answer_node(&question).await })
+    });
+    let cluster = of.map(|of| cluster::Node::new(of, node, peers, console));
+    let cluster = cluster.transpose();
+    let cluster = cluster.map_err(|error| Failure::new(exit::MACHINE, error.to_string()))?;
+    if let Some(me) = cluster.as_ref().map(|node| node.me.clone()) {
+        durable.on_cluster_version(move |version| me.cluster_version.set(version));
+    }
+    let others = (cluster, remembered, &shared.stop);
+    let (stop, of) = (shared.stop.clone(), durable.clone());
+    let core = shared.settings.cores.len() - 1;
+    executor::spawn(async move {
+        if stop.asked(core).await.is_ok()
+            && let Some(database) = of.database()
+        {
+            database.stop();
+        }
+    })
+    .detach();
+    executor::spawn(shared.halt.clone().watch(durable.clone(), shared.stop.clone())).detach();
+    let opened = durable::open(disk, &shared.settings, &shared.policy, durable, others).await;
+    opened.map_err(|fault| Failure::new(exit::DATA, fault.text()))?;
+    if !shared.tables.is_ready() {
+        // Stopped before it found the other members.
+        return Ok(());
+    }
+    let members = shared.facts.members.clone();
+    let health = (shared.readiness.clone(), members, shared.metrics.core(core));
+    consistency::start(durable, &shared.settings, health)?;
+    if let Some(group) = durable.group() {
+        shared
+            .facts
+            .cluster_id
+            .get_or_init(|| nacre_reconcile::ClusterId(group.identity().cluster));
+    }
+    // Wake the cores, so that each opens its gRPC port.
+    shared.core_wakers.iter().for_each(|core_waker| core_waker.wake());
+    let days = shared.settings.config.retention_days;
+    if shared.settings.database.as_ref().is_none_or(|database| database.prunes_history) {
+        executor::spawn(durable::sweep(durable.clone(), shared.epoch, days)).detach();
+    }
+    let (facts, policy) = (Arc::clone(&shared.facts), Arc::clone(&shared.policy));
+    let tables = Arc::clone(&shared.tables);
+    executor::spawn(async move { offer_first_token(&facts.first, &policy, &tables).await })
+        .detach();
+    Ok(())
+}
+
+/// Creates the core's loop, opens its gRPC ports, and returns its HTTP listeners. Passes both
+/// barriers even after an error, because the other cores wait for it there.
+fn open_all(
+    core: usize,
+    port: ChannelPort,
+    shared: &Shared,
+) -> Result<(Turn, Vec<TcpListener>, DnsSockets), String> {
+    let parts = core::Parts {
+        core,
+        tables: Arc::clone(&shared.tables),
+        port,
+        node: Arc::clone(&shared.node),
+        epoch: shared.epoch,
+        metrics: shared.metrics.core(core),
+        readiness: shared.readiness.clone(),
+        stop: shared.stop.clone(),
+        policy: Arc::clone(&shared.policy),
+        passwords: shared.passwords.clone(),
+    };
+    let made = core::make(parts, &shared.settings).map_err(|error| error.to_string());
+    let all_made = shared.gate.pass(made.is_ok());
+    let opened = made.and_then(|mut turn| {
+        if !all_made {
+            return Err("another core failed to start".to_owned());
+        }
+        turn.engine.bind(&shared.settings.grpc_ports()).map_err(|error| error.to_string())?;
+        let listen = |address: &SocketAddr| {
+            listen::open(*address).map_err(|error| format!("cannot listen on {address}: {error}"))
+        };
+        let listeners = shared.settings.http.iter().map(listen).collect::<Result<_, _>>()?;
+        Ok((turn, listeners, DnsSockets::open(&shared.settings)?))
+    });
+    let all_open = shared.gate.pass(opened.is_ok());
+    opened.and_then(|made| if all_open { Ok(made) } else { Err("another core failed".to_owned()) })
+}
+
+/// While there is no administrator, allows to create the first one with a one-time token. Deletes
+/// the token afterwards.
+async fn offer_first_token(first: &FirstToken, policy: &Policy, tables: &Tables) {
+    let has_one = || tables.identities().now().has_administrator();
+    if policy.guards_any() && policy.has_local_users() && !has_one() {
+        let kept = first.keep();
+        let path = first.path().display();
+        match kept {
+            Ok(()) => tracing::warn!(
+                target: "nacre::start",
+                token_file = %path,
+                "no administrator exists; run `nacre user admin` here, or use the one-time token"
+            ),
+            Err(error) => {
+                tracing::warn!(target: "nacre::boot::run", %path, %error, "failed to write the one-time token")
+            }
+        }
+        while !has_one() {
+            executor::sleep(FIRST_LOOK_EVERY).await;
+        }
+    }
+    first.forget();
+}
+
+async fn until_now(stop: &Stop) {
+    while stop.phase() != Phase::Now {
+        executor::sleep(GAUGES_EVERY).await;
+    }
+}
+
+async fn keep_gauges(server: &Server, api: &Api, metrics: &Core) {
+    loop {
+        executor::sleep(GAUGES_EVERY).await;
+        let counters = server.counters();
+        for (counter, cell) in [
+            (Counter::HttpAccepted, &counters.accepted),
+            (Counter::HttpRefused, &counters.refused),
+            (Counter::HttpSlowHead, &counters.slow_heads),
+            (Counter::HttpSlowAnswer, &counters.slow_answers),
+            (Counter::HttpIdle, &counters.idle_closed),
+            (Counter::HttpHeadBytes, &counters.heads_refused),
+            (Counter::HttpBroken, &counters.broken),
+            (Counter::HttpAcceptErrors, &counters.accept_errors),
+            (Counter::HttpRequests, &counters.requests),
+            (Counter::HttpFine, &counters.fine),
+            (Counter::HttpRefusals, &counters.refusals),
+            (Counter::HttpFailures, &counters.failures),
+        ] {
+            metrics.set(counter, cell.get());
+        }
+        metrics.gauge(Gauge::HttpConnections, server.connections() as u64);
+        metrics.gauge(Gauge::HttpHeadsHeld, server.head_bytes() as u64);
+        metrics.gauge(Gauge::HttpBodiesHeld, api.body_bytes() as u64);
+        metrics.gauge(Gauge::ConfigExports, api.exports() as u64);
+    }
+}

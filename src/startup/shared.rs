@@ -1,0 +1,69 @@
+//! What the cores of a running node share.
+
+use crate::settings::Settings;
+use crate::startup::consistency::Halt;
+use nacre_api::http_api::Facts;
+use nacre_auth::{Policy, worker};
+use nacre_node::hooks::webhook::Queue;
+use nacre_node::reactor::node::Node;
+use nacre_node::telemetry::health::{Readiness, State};
+use nacre_node::telemetry::metrics::Metrics;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::clock::redo::Redo;
+use nacre_runtime::process::stop::Stop;
+use nacre_shards::config::table::Tables;
+use nacre_transport::tls;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Barrier};
+
+/// Shared by all cores.
+#[derive(Debug, Clone)]
+pub(super) struct Shared {
+    pub settings: Arc<Settings>,
+    pub stop: Stop,
+    pub metrics: Arc<Metrics>,
+    pub readiness: Readiness,
+    pub facts: Arc<Facts>,
+    pub node: Arc<Node>,
+    pub epoch: Epoch,
+    pub redo: Redo,
+    /// TLS of the HTTP ports.
+    pub http_tls: Option<Arc<tls::Port>>,
+    pub gate: Arc<Gate>,
+    pub tables: Arc<Tables>,
+    pub policy: Arc<Policy>,
+    pub passwords: worker::Counter,
+    /// Of all cores.
+    pub core_wakers: Arc<[Arc<CoreWaker>]>,
+    pub webhook: Option<Arc<Queue>>,
+    pub halt: Halt,
+}
+
+impl Shared {
+    /// The node takes clients from now on.
+    pub fn up(&self) {
+        self.redo.begin();
+        self.readiness.set(State::Up);
+    }
+}
+
+/// A barrier that all cores pass twice at the start: they open their ports when every core was
+/// created, and serve when every port is open.
+#[derive(Debug)]
+pub(super) struct Gate {
+    pub all: Barrier,
+    pub failed: AtomicBool,
+}
+
+impl Gate {
+    /// Waits for all cores. Returns false if one of them failed. Blocks the thread, which has
+    /// nothing else to do yet.
+    pub fn pass(&self, fine: bool) -> bool {
+        if !fine {
+            self.failed.store(true, Ordering::SeqCst);
+        }
+        self.all.wait();
+        !self.failed.load(Ordering::SeqCst)
+    }
+}

@@ -1,0 +1,27 @@
+//! What this binary is: its version, the commit it was built from, and the formats it writes.
+
+use nacre_storage::raft::store::{log_file, redb_file};
+use std::fmt;
+use std::sync::LazyLock;
+
+/// The commit of a release build; `unknown` for other builds, and without the repository's history.
+pub const BUILD: &str = env!("COMMIT_BUILT");
+
+/// The formats of the store's two files. An older binary refuses a newer format.
+#[derive(Debug, Clone, Copy)]
+pub struct Formats;
+
+impl fmt::Display for Formats {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "log format {}, ", log_file::FORMAT_VERSION)?;
+        write!(out, "state format {}", redb_file::FORMAT_VERSION)
+    }
+}
+
+/// What `--version` prints after the command's name. `-V` prints the version alone.
+pub fn long() -> &'static str {
+    static LONG: LazyLock<String> = LazyLock::new(|| {
+        format!("{}\nbuild: {BUILD}\nstore: {Formats}", env!("CARGO_PKG_VERSION"))
+    });
+    &LONG
+}

@@ -1,0 +1,98 @@
+//! A wrapper around each file of the store: measures fsyncs, and refuses writes after one failed.
+
+use crate::raft::counters::{Count, Counters};
+use nacre_runtime::executor::now;
+use redb::StorageBackend;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Whether the store may still write. Shared by all files of a node: if the disk lost a page of one
+/// file, none of them may be written.
+#[derive(Debug, Default)]
+pub struct Health {
+    sync_failed: AtomicBool,
+}
+
+impl Health {
+    /// Whether an fsync has failed since the start.
+    pub fn is_latched(&self) -> bool {
+        self.sync_failed.load(Ordering::Acquire)
+    }
+
+    /// Refuses writes from now on.
+    pub fn latch(&self) {
+        self.sync_failed.store(true, Ordering::Release);
+    }
+}
+
+/// A file as redb and the log use it.
+#[derive(Debug)]
+pub struct Guard {
+    inner: Box<dyn StorageBackend>,
+    health: Arc<Health>,
+    counters: Arc<Counters>,
+    length: fn(&Counters) -> &Count,
+}
+
+impl Guard {
+    /// `length` selects the gauge that shows the file's length.
+    pub fn new(
+        inner: Box<dyn StorageBackend>,
+        health: Arc<Health>,
+        counters: Arc<Counters>,
+        length: fn(&Counters) -> &Count,
+    ) -> Self {
+        if let Ok(bytes) = inner.len() {
+            length(&counters).set(bytes);
+        }
+        Self { inner, health, counters, length }
+    }
+
+    fn check(&self) -> io::Result<()> {
+        if self.health.is_latched() {
+            return Err(io::Error::other(
+                "an fsync has failed before; nothing is written until a restart",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl StorageBackend for Guard {
+    fn len(&self) -> io::Result<u64> {
+        self.inner.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.inner.read(offset, out)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.check()?;
+        self.inner.set_len(len)?;
+        (self.length)(&self.counters).set(len);
+        Ok(())
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.check()?;
+        let start = now();
+        let done = self.inner.sync_data();
+        self.counters.note_fsync((now() - start).as_micros() as u64);
+        if done.is_err() {
+            self.health.latch();
+        }
+        done
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.check()?;
+        self.counters.written_bytes.add(data.len() as u64);
+        self.inner.write(offset, data)
+    }
+
+    fn close(&self) -> io::Result<()> {
+        self.inner.close()
+    }
+}

@@ -1,0 +1,573 @@
+//! The public interface of the Raft group: commands are proposed, and answered when a majority has
+//! them on disk and this node has applied them.
+//!
+//! Commands that arrive while an entry is being written form the next entry, so they share one
+//! fsync and openraft's cost for an entry.
+
+mod admission;
+mod consistency;
+mod fork;
+mod forward;
+mod join;
+mod leadership;
+mod maintenance;
+mod majority;
+mod members;
+mod queue;
+mod read_index;
+mod status;
+
+pub use consistency::Roster;
+pub use join::{AdminError, JoinError, Standing};
+pub use queue::ProposeError;
+pub use status::{Role, State, Status};
+
+use super::counters::Counters;
+use super::fault::Fault;
+use super::files::random;
+use super::limits::{MEMBER_RETRY, RAFT_CHANNEL_ITEMS, RESERVE_BYTES, SNAPSHOT_STEP_MS};
+use super::log::Log;
+use super::machine::{self, Applied, Applier, Machine};
+use super::marker::Marker;
+use super::network::{Isolated, Peers, Transport};
+use super::runtime::{Spawned, spawn};
+use super::snapshot::{Copied, Parcel};
+use super::store::redb_file::Identity;
+use super::store::{Disk, Store};
+use super::timing::Timing;
+use super::types::{Entry, LogId, Membership, Payload, StoredMembership, Types, term_of};
+use crate::at_rest::SmallFileCipher;
+use crate::raft::limits::MEMORY_SHARE_DIVISOR;
+use bytes::Bytes;
+use forward::Leaderless;
+use nacre_shards::durable::Table;
+use openraft::async_runtime::WatchReceiver;
+use openraft::impls::BasicNode;
+use openraft::storage::RaftStateMachine;
+use openraft::{Config, LogIdOptionExt, Raft, ServerState, SnapshotPolicy};
+use queue::Queue;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// Settings of an operator.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Address at which other members reach this one.
+    pub address: String,
+    /// `nacre.store.reserve-bytes`: with less free space than this, writes are refused.
+    pub reserve_bytes: u64,
+    /// The memory limit of the node. A start reads the whole log, so it bounds what is kept.
+    pub memory_limit: u64,
+    /// The folder for temporary files, and how they are written.
+    pub folder: PathBuf,
+    pub texts: SmallFileCipher,
+    /// Carries requests to the other members.
+    pub transport: Rc<dyn Transport>,
+    /// How an empty data directory begins.
+    pub beginning: Beginning,
+    /// The configured member list: addresses that may join without an invitation. Empty if the node
+    /// runs alone.
+    pub admitted: Vec<String>,
+    /// Voters that a new cluster needs before it accepts writes; see [`Marker::Forming`].
+    pub initial_voters: usize,
+    pub timing: Timing,
+    /// Apply the whole log, including entries whose outcome is unknown. Only for tools that read a
+    /// copy of the files: a member does not store its commit index.
+    pub applies_whole_log: bool,
+}
+
+/// What a data directory without a log becomes.
+#[derive(Debug, Clone, Copy)]
+pub enum Beginning {
+    /// A standalone node with new ids.
+    Alone,
+    /// The first member of a new cluster.
+    Forming(Identity),
+    /// A node that waits to be added to an existing cluster.
+    Joining(Identity),
+    /// Nothing: the files exist. If the log is empty, the markers decide.
+    Existing,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            address: "127.0.0.1:0".to_owned(),
+            reserve_bytes: RESERVE_BYTES,
+            memory_limit: u64::MAX,
+            folder: std::env::temp_dir(),
+            texts: SmallFileCipher::default(),
+            transport: Rc::new(Isolated),
+            beginning: Beginning::Alone,
+            admitted: Vec::new(),
+            initial_voters: 1,
+            timing: Timing::default(),
+            applies_whole_log: false,
+        }
+    }
+}
+
+/// This node as a member of the group. Clones are the same member. Lives on the Raft core.
+pub struct Group<M: Machine>(Rc<Inner<M>>);
+
+impl<M: Machine> Clone for Group<M> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+type OpenRaft<M> = Raft<Types, Applier<M>>;
+
+struct Inner<M: Machine> {
+    store: Rc<Store>,
+    log: Log,
+    applied: Rc<Applied<M>>,
+    identity: Identity,
+    settings: Settings,
+    raft: RefCell<Option<OpenRaft<M>>>,
+    queue: Queue<M>,
+    leaderless: Leaderless,
+    state: RefCell<State>,
+    /// A write failed because the disk was full; the files must be reopened.
+    must_reopen: Cell<bool>,
+    driver: RefCell<Option<Spawned<()>>>,
+    /// The last checkpoint that was reported to openraft, and whether `trim` is running.
+    told: Cell<Option<LogId>>,
+    trimming: Cell<bool>,
+    /// A snapshot that another member is sending.
+    incoming: members::Incoming,
+    peers: Peers,
+    leader_contact: Cell<Option<majority::LeaderContact>>,
+    leadership: leadership::Leadership,
+    admission: admission::Admission,
+    /// This node has never been a voter.
+    is_joining: Cell<bool>,
+    has_forming_marker: Cell<bool>,
+    /// The leader's log contradicts applied entries.
+    is_forked: Cell<bool>,
+}
+
+impl<M: Machine> Group<M> {
+    /// Opens the files, loads the checkpoint into the machine, replays the log after it, and joins
+    /// the group. In a group of one, everything acknowledged is applied when this returns, and this
+    /// node is the leader. If its disk is full, it is read-only until there is space. Call it once,
+    /// on the Raft core.
+    ///
+    /// # Errors
+    /// Disk errors; contents that are damaged or belong to another node. Nothing was changed then.
+    pub async fn open(disk: Disk, settings: Settings, machine: M) -> Result<Self, Fault> {
+        let store = Store::new(disk).map_err(lacking)?;
+        match Self::open_on(&store, settings, machine).await {
+            Ok(group) => Ok(group),
+            Err(fault) => {
+                // Close the files in order, so that this fault does not cause another one.
+                let _ = store.log(|file| file.close()).await;
+                let _ = store.state(|file| file.close()).await;
+                store.close();
+                Err(fault)
+            }
+        }
+    }
+
+    async fn open_on(store: &Rc<Store>, settings: Settings, mut machine: M) -> Result<Self, Fault> {
+        let fresh = begin(&settings).map_err(lacking)?;
+        let has_state = store.state(|file| file.exists()).await?;
+        let opened = store.log(move |file| file.open(fresh, has_state)).await?;
+        let identity = opened.identity;
+        let may_make = opened.purged.is_none();
+        let state = machine::open(store, &mut machine, identity, may_make).await?;
+        let machine::Opened { identity: owner, head, is_read } = state;
+        if owner != identity {
+            return Err(Fault::Damaged(format!(
+                "log.wal is of node {:016x} and state.redb of node {:016x}: they are not from \
+                 one data directory; put back the two that belong together",
+                identity.node, owner.node
+            )));
+        }
+        check_ends(&opened, head.applied)?;
+        if is_read {
+            machine::finish(&mut machine);
+        } else {
+            machine::load(store, &mut machine).await?;
+        }
+        let log = Log::new(store.clone(), opened, head.applied)?;
+        let applied =
+            Applied::new(store.clone(), log.clone(), machine, head.applied, head.membership);
+        let applied = applied.map_err(lacking)?;
+        applied.limit_pending_bytes(settings.memory_limit / MEMORY_SHARE_DIVISOR);
+        let inner = Rc::new(Inner {
+            store: store.clone(),
+            log,
+            applied,
+            identity,
+            peers: Peers::new(settings.transport.clone()),
+            is_joining: Cell::new(Marker::Joining.is_set(&settings.folder)),
+            has_forming_marker: Cell::new(Marker::Forming.is_set(&settings.folder)),
+            settings,
+            raft: RefCell::default(),
+            queue: Queue::default(),
+            leaderless: Leaderless::default(),
+            state: RefCell::new(State::Starting),
+            must_reopen: Cell::new(false),
+            driver: RefCell::default(),
+            told: Cell::new(None),
+            trimming: Cell::new(false),
+            incoming: members::Incoming::default(),
+            is_forked: Cell::new(false),
+            leader_contact: Cell::new(None),
+            leadership: leadership::Leadership::default(),
+            admission: admission::Admission::default(),
+        });
+        Self::start(inner).await
+    }
+
+    async fn start(inner: Rc<Inner<M>>) -> Result<Self, Fault> {
+        let alone = inner.replay_alone().await?;
+        match inner.start_raft().await {
+            Ok(()) => inner.set_state(State::Ok),
+            // With a full disk the new term cannot be saved, so there is no leader. Reads are still
+            // served.
+            Err(Fault::Full(_)) if alone => {}
+            Err(fault) => return Err(fault),
+        }
+        inner.judge();
+        let weak = Rc::downgrade(&inner);
+        inner.applied.after_checkpoints(move || {
+            if let Some(inner) = weak.upgrade() {
+                spawn(async move { inner.trim().await });
+            }
+        });
+        *inner.driver.borrow_mut() = Some(spawn(inner.clone().drive()));
+        spawn(inner.clone().care());
+        if !inner.settings.admitted.is_empty() {
+            spawn(inner.clone().supervise());
+        }
+        Ok(Self(inner))
+    }
+
+    /// Proposes a command. `answer` is called exactly once, on this core, possibly before this
+    /// returns. Returns at once: the work is done by the group's own tasks.
+    pub fn propose(
+        &self,
+        command: Bytes,
+        answer: impl FnOnce(Result<M::Answer, ProposeError>) + 'static,
+    ) {
+        self.0.propose(command, Box::new(answer));
+    }
+
+    /// Proposes a command and waits for the answer.
+    ///
+    /// # Errors
+    /// Why the command was not applied, or may not have been.
+    pub async fn put(&self, command: Bytes) -> Result<M::Answer, ProposeError> {
+        let (done, outcome) = super::runtime::once();
+        self.propose(command, move |result| {
+            // The caller may have stopped waiting.
+            let _ = done.put(result);
+        });
+        outcome.await.unwrap_or(Err(ProposeError::Stopped))
+    }
+
+    /// Calls `look` with the machine, as of the last applied command (settled or not).
+    pub fn with<T>(&self, look: impl FnOnce(&mut M) -> T) -> T {
+        self.0.applied.with(look)
+    }
+
+    /// Reads records of one family ([`Table`]) as of the last applied command, in the order of
+    /// `keys`. `read` converts each of them, on this core or on the storage thread.
+    ///
+    /// # Errors
+    /// Disk errors, or the error that `read` returns.
+    pub async fn records<T: Send + 'static>(
+        &self,
+        family: Table,
+        keys: Vec<Bytes>,
+        read: impl Fn(usize, Option<&[u8]>) -> Result<T, String> + Send + 'static,
+    ) -> Result<Vec<T>, Fault> {
+        self.0.applied.records(family, keys, read).await
+    }
+
+    /// The ids of this node and its group.
+    pub fn identity(&self) -> Identity {
+        self.0.identity
+    }
+
+    /// Whether the group has voters beside this node, as the log has it. Alone, this node may not
+    /// have applied that yet.
+    ///
+    /// # Errors
+    /// Disk errors.
+    pub async fn has_others(&self) -> Result<bool, Fault> {
+        let entries = self.0.log.behind(self.0.applied.last()).await?;
+        Ok(!self.0.is_alone_after(&entries))
+    }
+
+    /// The state of the group and its disk.
+    pub fn status(&self) -> Status {
+        self.0.status()
+    }
+
+    /// Counters for the metrics; readable on any core.
+    pub fn counters(&self) -> Arc<Counters> {
+        self.0.store.shared.counters.clone()
+    }
+
+    /// Writes a checkpoint of everything applied so far and waits for it.
+    ///
+    /// # Errors
+    /// Disk errors.
+    pub async fn checkpoint(&self) -> Result<(), Fault> {
+        self.0.applied.checkpoint_now().await
+    }
+
+    /// Copies the state, including everything applied before this call. Writes a checkpoint if the
+    /// last one is older, then returns a reader of its pieces; later checkpoints do not change the
+    /// copy.
+    ///
+    /// # Errors
+    /// Disk errors, a full disk included, since the checkpoint must be written; too many copies are
+    /// being read.
+    pub async fn copy(&self) -> Result<Copied, Fault> {
+        if self.0.applied.is_ahead() {
+            self.checkpoint().await?;
+        }
+        let snapshot = self.0.applied.open_snapshot().await?;
+        let nothing = || Fault::Refused("nothing was ever applied here".to_owned());
+        let last = snapshot.meta.last_log_id.ok_or_else(nothing)?;
+        let Parcel { totals, pieces } = snapshot.snapshot;
+        let totals = totals.unwrap_or_default();
+        Ok(Copied { term: term_of(&last), index: last.index(), totals, pieces })
+    }
+
+    /// Stops the group: answers pending commands, transfers leadership, writes a checkpoint, closes
+    /// the files. New commands are refused from now on.
+    pub async fn stop(&self) {
+        self.0.stop().await;
+    }
+}
+
+#[cfg(test)]
+impl<M: Machine> Group<M> {
+    /// Purges all entries that the checkpoint contains, ignoring the number kept for other members.
+    pub async fn purge_behind_the_checkpoint(&self) {
+        let raft = self.0.raft.borrow().clone();
+        let Some((raft, upto)) = raft.zip(self.0.applied.checkpointed().index()) else { return };
+        let told = raft.trigger().snapshot().await;
+        let wait = raft.wait(None);
+        let known = wait.metrics(
+            |metrics| metrics.snapshot.index() >= Some(upto) || metrics.running_state.is_err(),
+            "know the checkpoint",
+        );
+        if told.is_ok() && known.await.is_ok() {
+            let _ = raft.trigger().purge_log(upto).await;
+        }
+    }
+}
+
+fn lacking(error: std::io::Error) -> Fault {
+    Fault::Refused(format!("the store cannot be opened: {error}"))
+}
+
+/// Records how a new data directory begins, before its files exist. Returns the ids for new files.
+fn begin(settings: &Settings) -> std::io::Result<Identity> {
+    match settings.beginning {
+        Beginning::Alone | Beginning::Existing => fresh_identity(),
+        Beginning::Forming(identity) => Marker::Forming.set(&settings.folder).map(|()| identity),
+        Beginning::Joining(identity) => {
+            Marker::Forming.clear(&settings.folder)?;
+            Marker::Joining.set(&settings.folder).map(|()| identity)
+        }
+    }
+}
+
+/// Random ids of a new node and a new group.
+///
+/// # Errors
+/// The system has no random numbers.
+pub fn fresh_identity() -> std::io::Result<Identity> {
+    let bytes: [u8; 24] = random()?;
+    let (node, cluster) = bytes.split_at(8);
+    let node = u64::from_le_bytes(node.try_into().expect("eight bytes"));
+    let cluster = u128::from_le_bytes(cluster.try_into().expect("sixteen bytes"));
+    Ok(Identity { node: node.max(1), cluster })
+}
+
+/// Checks that the log continues where the checkpoint ends.
+fn check_ends(
+    opened: &super::store::log_file::Opened,
+    applied: Option<LogId>,
+) -> Result<(), Fault> {
+    let reaches = applied.index();
+    if opened.purged.index() > reaches {
+        return Err(Fault::Damaged(format!(
+            "log.wal begins behind entry {} but the checkpoint in state.redb ends at {}: the \
+             entries between are missing; restore both files from one backup",
+            opened.purged.index().unwrap_or(0),
+            reaches.map_or("none".to_owned(), |index| index.to_string()),
+        )));
+    }
+    let same = |id: &LogId| {
+        opened.entries.iter().find(|entry| entry.index == id.index()).map(|entry| entry.term)
+    };
+    match applied.as_ref().and_then(|id| Some((term_of(id), same(id)?))) {
+        Some((said, found)) if said != found => Err(Fault::Damaged(format!(
+            "the checkpoint in state.redb ends in term {said}, log.wal has that entry in term \
+             {found}: they are not from one history; restore both files from one backup"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+impl<M: Machine> Inner<M> {
+    /// The effective membership: the last one in the log, committed or not.
+    fn membership(raft: &OpenRaft<M>) -> Arc<StoredMembership> {
+        raft.metrics().borrow_watched().membership_config.clone()
+    }
+
+    fn config(&self) -> Arc<Config> {
+        let timing = self.settings.timing;
+        let election_min = timing.election_min().as_millis() as u64;
+        Arc::new(Config {
+            cluster_name: format!("{:032x}", self.identity.cluster),
+            // In a cluster `supervise` triggers heartbeats, and this is only their timeout.
+            heartbeat_interval: election_min - 1,
+            enable_heartbeat: self.settings.admitted.is_empty(),
+            backoff: MEMBER_RETRY.to_owned(),
+            enable_pre_vote: Some(true),
+            install_snapshot_timeout: SNAPSHOT_STEP_MS,
+            election_timeout_min: election_min,
+            election_timeout_max: timing.election.as_millis() as u64,
+            // A follower that was rolled back to a disk snapshot is sent what it lost.
+            allow_log_reversion: Some(true),
+            // `trim` reports checkpoints to openraft and decides what is purged.
+            snapshot_policy: SnapshotPolicy::Never,
+            max_in_snapshot_log_to_keep: u64::MAX,
+            api_channel_size: Some(RAFT_CHANNEL_ITEMS),
+            notification_channel_size: Some(RAFT_CHANNEL_ITEMS),
+            // After a restart the leader stands for election, so that everything in its log is
+            // committed in a new term of its own.
+            enable_leader_restore: Some(false),
+            ..Config::default()
+        })
+    }
+
+    /// In a group of one, applies all entries of the log. An entry on this node's disk is committed
+    /// there, so nothing has to be written first. Returns whether it is a group of one.
+    async fn replay_alone(&self) -> Result<bool, Fault> {
+        let entries = self.log.behind(self.applied.last()).await?;
+        let alone = self.is_alone_after(&entries);
+        if alone || self.settings.applies_whole_log {
+            let mut applier = self.applied.applier().await;
+            let entries = entries.into_iter().map(|entry| Ok((entry, None)));
+            let applied = applier.apply(futures_lite::stream::iter(entries)).await;
+            applied.map_err(|error| self.why(&error))?;
+        }
+        Ok(alone)
+    }
+
+    /// Whether this node is the only voter, given the entries that follow the applied ones.
+    fn is_alone_after(&self, entries: &[Entry]) -> bool {
+        let is_mine = |membership: &Membership| is_alone(membership, self.identity.node);
+        let last = entries.iter().rev().find_map(|entry| match &entry.payload {
+            Payload::Membership(membership) => Some(is_mine(membership)),
+            _ => None,
+        });
+        last.unwrap_or_else(|| is_mine(self.applied.membership().membership()))
+    }
+
+    /// Starts openraft on the opened files. In a group of one, returns when this node is the leader
+    /// and has applied everything.
+    async fn start_raft(&self) -> Result<(), Fault> {
+        // Not from openraft's metrics, which do not contain the members yet.
+        let alone = self.is_alone_after(&self.log.behind(self.applied.last()).await?);
+        let (last, _, vote) = self.log.ends();
+        let is_pristine = last.is_none() && vote.is_none() && self.applied.last().is_none();
+        let node = self.identity.node;
+        let applier = self.applied.applier().await;
+        let raft = Raft::new(node, self.config(), self.peers.clone(), self.log.clone(), applier);
+        let raft = raft.await;
+        let raft: OpenRaft<M> = raft.map_err(|fatal| self.why(&fatal))?;
+        *self.raft.borrow_mut() = Some(raft.clone());
+        if is_pristine {
+            let is_first = match self.settings.beginning {
+                Beginning::Alone => !self.is_joining.get(),
+                _ => self.has_forming_marker.get(),
+            };
+            if !is_first {
+                self.is_joining.set(true);
+                return Ok(());
+            }
+            let nodes = BTreeMap::from([(node, BasicNode { addr: self.settings.address.clone() })]);
+            raft.initialize(nodes).await.map_err(|error| self.why(&error))?;
+        } else {
+            if !alone {
+                return Ok(());
+            }
+            raft.trigger().elect(false).await.map_err(|fatal| self.why(&fatal))?;
+        }
+        let leads = raft.wait(None).state(ServerState::Leader, "lead a group of one").await;
+        leads.map_err(|error| self.why(&error))?;
+        let (last, ..) = self.log.ends();
+        let applied = raft.wait(None).applied_index_at_least(last.index(), "replay the log").await;
+        applied.map_err(|error| self.why(&error))?;
+        Ok(())
+    }
+
+    /// The first disk error if there was one, else openraft's error.
+    fn why(&self, error: &dyn std::fmt::Display) -> Fault {
+        let told = || Fault::Latched(format!("the replicated log has stopped: {error}"));
+        self.store.first_error().unwrap_or_else(told)
+    }
+
+    fn set_state(&self, state: State) {
+        let counters = &self.store.shared.counters;
+        counters.read_only.set(u64::from(matches!(state, State::ReadOnly(_))));
+        counters.latched.set(u64::from(matches!(state, State::Latched(_))));
+        let old = self.state.replace(state.clone());
+        if old == state {
+            return;
+        }
+        match &state {
+            State::Ok if old != State::Starting => {
+                tracing::info!(target: "nacre::raft::group", "writes are taken again")
+            }
+            State::ReadOnly(why) => {
+                tracing::error!(target: "nacre::raft::group", "writes are refused: {why}")
+            }
+            State::Latched(why) => {
+                tracing::error!(target: "nacre::raft::group", "writes are refused until a restart: {why}")
+            }
+            _ => {}
+        }
+    }
+
+    async fn stop(&self) {
+        let was_fine = matches!(*self.state.borrow(), State::Ok | State::ReadOnly(_));
+        self.set_state(State::Stopped);
+        self.queue.wake();
+        let driver = self.driver.borrow_mut().take();
+        if let Some(driver) = driver {
+            let _ = driver.await;
+        }
+        self.step_down("the node is stopping").await;
+        if was_fine && self.applied.is_ahead() {
+            // If this fails, nothing is lost: the commands are in the log.
+            let _ = self.applied.checkpoint_now().await;
+        }
+        let raft = self.raft.borrow_mut().take();
+        if let Some(raft) = raft {
+            let _ = raft.shutdown().await;
+        }
+        let _ = self.store.log(|file| file.close()).await;
+        let _ = self.store.state(|file| file.close()).await;
+        self.store.close();
+    }
+}
+
+/// Whether the node is the only voter.
+fn is_alone(membership: &Membership, node: u64) -> bool {
+    membership.voter_ids().eq([node])
+}

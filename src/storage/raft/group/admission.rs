@@ -1,0 +1,316 @@
+//! Membership changes, on the leader.
+//!
+//! A node repeats its join request until it is a voter at its current address, and each request
+//! advances it by one step: learner, then voter. The steps depend only on the membership and on
+//! replication progress, so a new leader continues where the previous one stopped.
+
+use super::leadership::until;
+use super::{Inner, OpenRaft};
+use crate::raft::files::random;
+use crate::raft::limits::{NODES_MAX, RPC_TIMEOUT};
+use crate::raft::machine::Machine;
+use crate::raft::messages::Response;
+use crate::raft::types::Membership;
+use nacre_runtime::executor::{now, within};
+use openraft::errors::{ClientWriteError, RaftError};
+use openraft::impls::BasicNode;
+use openraft::{ChangeMembers, LogIdOptionExt, ReadPolicy};
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+
+type Change = ChangeMembers<u64, BasicNode>;
+
+/// The response to a request, or the reason why it failed.
+type Outcome = Result<Response, String>;
+
+#[derive(Debug, Default)]
+pub(super) struct Admission {
+    /// Addresses that an operator has allowed to join, with the ids of the members they replace.
+    invited: RefCell<BTreeMap<String, BTreeSet<u64>>>,
+    is_changing: Cell<bool>,
+}
+
+impl Admission {
+    pub fn invitations(&self) -> BTreeMap<String, BTreeSet<u64>> {
+        self.invited.borrow().clone()
+    }
+
+    /// Drops the invitations of nodes that are voters in the committed membership.
+    pub fn expire(&self, members: &Membership) {
+        self.invited.borrow_mut().retain(|address, _| !has_voter_at(members, address));
+    }
+}
+
+impl<M: Machine> Inner<M> {
+    /// On every member, because any of them may be the leader when the node arrives.
+    pub(super) fn invite(
+        &self,
+        raft: &OpenRaft<M>,
+        address: String,
+        replaces: Option<&str>,
+    ) -> Outcome {
+        let stored = Self::membership(raft);
+        let members = stored.membership();
+        let mut invited = self.admission.invited.borrow_mut();
+        if invited.len() >= NODES_MAX && !invited.contains_key(&address) {
+            return Err(format!("{NODES_MAX} invited nodes have not joined yet"));
+        }
+        invited.insert(address, replaces.map(|old| nodes_at(members, old)).unwrap_or_default());
+        Ok(Response::Done)
+    }
+
+    pub(super) fn revoke(&self, address: &str) -> Response {
+        match self.admission.invited.borrow_mut().remove(address) {
+            Some(_) => Response::Done,
+            None => Response::Failed(format!("{address} is not invited")),
+        }
+    }
+
+    /// Handles a join request.
+    pub(super) async fn admit(
+        &self,
+        raft: &OpenRaft<M>,
+        node: u64,
+        address: String,
+        was_member: bool,
+    ) -> Outcome {
+        let stored = Self::membership(raft);
+        let members = stored.membership();
+        let Some(recorded) = members.get_node(&node) else {
+            return match was_member {
+                true => self.confirm_removal(raft, node).await,
+                false => self.add_learner(raft, members, node, address).await,
+            };
+        };
+        if recorded.addr != address {
+            return self.change_address(raft, (node, &recorded.addr), address).await;
+        }
+        if members.voter_ids().any(|voter| voter == node) {
+            return Ok(Response::Done);
+        }
+        let mut replaced =
+            self.admission.invited.borrow().get(&address).cloned().unwrap_or_default();
+        replaced.retain(|other| *other != node && members.get_node(other).is_some());
+        // Another member with this address has lost its data, unless it was found elsewhere.
+        let is_lost =
+            |other: &u64| *other != node && self.peers.address(*other, &address) == address;
+        replaced.extend(nodes_at(members, &address).into_iter().filter(is_lost));
+        if replaced.is_empty() {
+            replaced.extend(self.displaced(members));
+        }
+        self.promote(raft, node, replaced).await
+    }
+
+    /// A member at whose address another member has responded since. When addresses are reused,
+    /// the node that lost this member's data comes back at a different one.
+    fn displaced(&self, members: &Membership) -> Option<u64> {
+        let seen = |node: u64| match node == self.identity.node {
+            true => Some(now()),
+            false => self.peers.last_response(node),
+        };
+        let located = || members.nodes().map(|(id, at)| (*id, self.peers.address(*id, &at.addr)));
+        let is_displaced = |(node, address): &(u64, String)| {
+            located()
+                .any(|(other, at)| other != *node && at == *address && seen(other) > seen(*node))
+        };
+        located().find(is_displaced).map(|(node, _)| node)
+    }
+
+    /// Responds with the committed membership that lacks the node, after a quorum has confirmed
+    /// that this member is still the leader.
+    async fn confirm_removal(&self, raft: &OpenRaft<M>, node: u64) -> Outcome {
+        let confirmed = within(RPC_TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
+        let committed = self.applied.membership();
+        let is_absent = committed.membership().get_node(&node).is_none();
+        Ok(match confirmed {
+            Some(Ok(_)) if is_absent => Response::Removed(*committed.log_id()),
+            _ => Response::NotLeader(None),
+        })
+    }
+
+    async fn change_address(
+        &self,
+        raft: &OpenRaft<M>,
+        (node, recorded): (u64, &str),
+        address: String,
+    ) -> Outcome {
+        if self.peers.is_duplicate(node, &address) {
+            return Ok(Response::Duplicate(recorded.to_owned()));
+        }
+        if node != self.identity.node && self.peers.address(node, recorded) != address {
+            return Err(format!(
+                "waiting until the leader reaches this member at {address} and no longer at \
+                 {recorded}"
+            ));
+        }
+        tracing::info!(target: "nacre::raft::group::admission", member = %hex(node), old = recorded, new = address, "changing an address");
+        let at = BTreeMap::from([(node, BasicNode { addr: address })]);
+        self.change(raft, Change::SetNodes(at)).await
+    }
+
+    async fn add_learner(
+        &self,
+        raft: &OpenRaft<M>,
+        members: &Membership,
+        node: u64,
+        address: String,
+    ) -> Outcome {
+        let earlier = nodes_at(members, &address);
+        let is_invited = self.admission.invited.borrow().contains_key(&address);
+        if earlier.is_empty() && !is_invited && !self.settings.admitted.contains(&address) {
+            return Err(format!(
+                "{address} is not among the members; run `nacre cluster add {address}` on one of \
+                 them first"
+            ));
+        }
+        if earlier.iter().any(|other| self.has_responded(*other, self.settings.timing.election)) {
+            return Err(format!("another member at {address} is alive"));
+        }
+        let abandoned: BTreeSet<u64> =
+            members.learner_ids().filter(|other| earlier.contains(other)).collect();
+        if members.nodes().count() - abandoned.len() >= NODES_MAX {
+            return Err(format!("the cluster has the maximum of {NODES_MAX} members"));
+        }
+        let added = Change::AddNodes(BTreeMap::from([(node, BasicNode { addr: address.clone() })]));
+        self.change(raft, Change::Batch(vec![Change::RemoveNodes(abandoned), added])).await?;
+        tracing::info!(target: "nacre::raft::group::admission", member = %hex(node), address, "added a learner");
+        Ok(Response::Done)
+    }
+
+    /// Makes a learner a voter once it has on disk what was committed before its request.
+    async fn promote(&self, raft: &OpenRaft<M>, node: u64, replaced: BTreeSet<u64>) -> Outcome {
+        let committed = self.applied.last().index();
+        let has_data = |node: u64| Self::matched(raft, node) >= committed;
+        if !until(self.settings.timing.quorum_timeout(), || has_data(node)).await {
+            return Err("the leader is still replicating to this node, or cannot reach it".into());
+        }
+        if !self.is_forming() {
+            return self.change_voters(raft, BTreeSet::from([node]), replaced, Vec::new()).await;
+        }
+        // All initial voters are promoted in one change, so no node serves a smaller cluster.
+        let stored = Self::membership(raft);
+        let members = stored.membership();
+        let ready: BTreeSet<u64> = members.learner_ids().filter(|node| has_data(*node)).collect();
+        let (found, required) = (ready.len() + 1, self.settings.initial_voters);
+        if found < required {
+            return Err(format!("{found} of the {required} nodes that form the cluster are ready"));
+        }
+        let absent = self.placeholders(members).map_err(|error| error.to_string())?;
+        self.change_voters(raft, ready, replaced, vec![Change::AddNodes(absent)]).await
+    }
+
+    /// Learners for the listed nodes that have not joined, so that status and metrics report them
+    /// as down. A node replaces its placeholder when it joins.
+    fn placeholders(&self, members: &Membership) -> std::io::Result<BTreeMap<u64, BasicNode>> {
+        let absent = self.settings.admitted.iter().filter(|at| nodes_at(members, at).is_empty());
+        absent
+            .map(|at| Ok((u64::from_le_bytes(random()?).max(1), BasicNode { addr: at.clone() })))
+            .collect()
+    }
+
+    /// Removes the member with this address or id.
+    pub(super) async fn remove(&self, raft: &OpenRaft<M>, member: &str) -> Outcome {
+        let stored = Self::membership(raft);
+        let members = stored.membership();
+        let mut removed = nodes_at(members, member);
+        removed.extend(members.nodes().map(|(node, _)| *node).filter(|node| hex(*node) == member));
+        if removed.is_empty() {
+            return Err(format!("{member} is no member"));
+        }
+        if members.voter_ids().filter(|voter| removed.contains(voter)).count() > 1 {
+            let ids: Vec<String> = removed.into_iter().map(hex).collect();
+            return Err(format!("several voters have this address; name one: {}", ids.join(", ")));
+        }
+        self.change_voters(raft, BTreeSet::new(), removed, Vec::new()).await
+    }
+
+    /// Promotes and removes members, together with other `changes`, if a quorum of the resulting
+    /// voters responds. Earlier responses do not count: a member may just have failed.
+    async fn change_voters(
+        &self,
+        raft: &OpenRaft<M>,
+        promoted: BTreeSet<u64>,
+        removed: BTreeSet<u64>,
+        mut changes: Vec<Change>,
+    ) -> Outcome {
+        let current: BTreeSet<u64> = Self::membership(raft).membership().voter_ids().collect();
+        let voters = &(&current | &promoted) - &removed;
+        if voters.is_empty() {
+            return Err("the last voter cannot be removed".to_owned());
+        }
+        let began = now();
+        let responding =
+            || voters.iter().filter(|node| self.has_responded(**node, now() - began)).count();
+        let _ = raft.trigger().heartbeat().await;
+        let timeout = self.settings.timing.quorum_timeout();
+        if !until(timeout, || responding() * 2 > voters.len()).await {
+            return Err(format!(
+                "the change would leave {} voters, of which {} respond: no majority for a quorum; \
+                 start the others first",
+                voters.len(),
+                responding()
+            ));
+        }
+        changes.push(Change::RemoveNodes(&removed - &current));
+        changes.push(Change::AddVoterIds(promoted.clone()));
+        changes.push(Change::RemoveVoters(removed.clone()));
+        if !Self::membership(raft).membership().voter_ids().eq(current) {
+            return Err(CHANGING.to_owned());
+        }
+        self.change(raft, Change::Batch(changes)).await?;
+        let ids = |nodes: BTreeSet<u64>| nodes.into_iter().map(hex).collect::<Vec<_>>().join(",");
+        tracing::info!(target: "nacre::raft::group::admission", promoted = ids(promoted), removed = ids(removed), "changed the membership");
+        Ok(Response::Done)
+    }
+
+    async fn change(&self, raft: &OpenRaft<M>, change: Change) -> Outcome {
+        if self.leadership.is_paused() || self.admission.is_changing.replace(true) {
+            return Err(CHANGING.to_owned());
+        }
+        let changed = within(RPC_TIMEOUT, raft.change_membership(change, false)).await;
+        self.admission.is_changing.set(false);
+        match changed {
+            Some(Ok(_)) => Ok(Response::Done),
+            Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
+                Err("the leader has changed or has no quorum".to_owned())
+            }
+            Some(Err(error)) => Err(format!("failed to change the membership: {error}")),
+            None => Err("the change is not committed yet; see `nacre status`".into()),
+        }
+    }
+
+    /// Whether a change was interrupted in its joint configuration, which openraft does not leave
+    /// by itself.
+    pub(super) fn has_unfinished_change(&self, raft: &OpenRaft<M>) -> bool {
+        let effective = Self::membership(raft);
+        !self.admission.is_changing.get()
+            && effective.membership().get_joint_config().len() > 1
+            && effective.log_id() == self.applied.membership().log_id()
+    }
+
+    pub(super) async fn finish_change(&self, raft: &OpenRaft<M>) {
+        match self.change(raft, Change::AddVoterIds(BTreeSet::new())).await {
+            Ok(_) => {
+                tracing::info!(target: "nacre::raft::group::admission", "completed an interrupted membership change")
+            }
+            Err(error) => {
+                tracing::debug!(target: "nacre::raft::group::admission", error, "an interrupted membership change is pending")
+            }
+        }
+    }
+}
+
+const CHANGING: &str = "another membership or leader change is in progress; retry";
+
+/// The members that are recorded with this address.
+pub(super) fn nodes_at(members: &Membership, address: &str) -> BTreeSet<u64> {
+    members.nodes().filter(|(_, at)| at.addr == address).map(|(node, _)| *node).collect()
+}
+
+pub(super) fn has_voter_at(members: &Membership, address: &str) -> bool {
+    members.voter_ids().any(|voter| members.get_node(&voter).is_some_and(|at| at.addr == address))
+}
+
+fn hex(node: u64) -> String {
+    format!("{node:016x}")
+}

@@ -1,0 +1,107 @@
+//! Commands that this member cannot write, because another one leads: the leader writes them, and
+//! they are answered when this member has applied them. So whoever gets the answer can read the
+//! result here.
+
+use super::majority::absent_for;
+use super::{Inner, OpenRaft};
+use crate::raft::group::ProposeError;
+use crate::raft::limits::LEADER_RETRY;
+use crate::raft::machine::{Awaiting, Machine};
+use crate::raft::messages::{Request, Response};
+use crate::raft::network::{CallError, Lane, Peer};
+use crate::raft::timing::{processing_time, write_timeout};
+use crate::raft::types::{Batch, LogId};
+use futures_lite::future;
+use nacre_runtime::executor::{now, sleep, within};
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
+/// How long writes have found no leader: those that come later wait less.
+#[derive(Debug, Default)]
+pub(super) struct Leaderless {
+    /// The first and the last attempt that found none.
+    seen: Cell<Option<(Instant, Instant)>>,
+}
+
+impl Leaderless {
+    /// Notes an attempt that found no leader. True if there has been none for this long. After as
+    /// long without an attempt it begins anew.
+    fn lasts(&self, patience: Duration) -> bool {
+        let now = now();
+        let known = self.seen.get().filter(|(_, last)| now - *last < patience);
+        let since = known.map_or(now, |(since, _)| since);
+        self.seen.set(Some((since, now)));
+        now - since >= patience
+    }
+}
+
+impl<M: Machine> Inner<M> {
+    /// Has the leader write a batch of commands. While there is none, waits for an election. If
+    /// this member is elected, it writes the batch itself.
+    pub(super) async fn write_elsewhere(
+        &self,
+        raft: &OpenRaft<M>,
+        batch: Batch,
+    ) -> Result<Vec<M::Answer>, ProposeError> {
+        let awaiting = self.applied.await_answers();
+        loop {
+            let leader = self.leader(raft);
+            let found = match &leader {
+                Some((node, _)) if *node == self.identity.node => {
+                    self.write_as_leader(raft, batch.clone()).await?.map(|(id, _)| id)
+                }
+                Some((node, peer)) => {
+                    let lost = async {
+                        self.leader_lost(raft, *node, batch.0.len()).await;
+                        Err(interrupted("the leader was lost meanwhile"))
+                    };
+                    future::or(propose_to(peer, &batch), lost).await?
+                }
+                None => None,
+            };
+            if let Some(id) = found {
+                self.leaderless.seen.set(None);
+                return self.await_applied(raft, &awaiting, (id, batch.0.len())).await;
+            }
+            if self.leaderless.lasts(self.settings.timing.leader_timeout()) {
+                return Err(ProposeError::NoLeader(leader.map(|(node, _)| node)));
+            }
+            sleep(LEADER_RETRY).await;
+        }
+    }
+
+    /// Waits until this member has applied a committed entry of this size, and returns its results.
+    async fn await_applied(
+        &self,
+        raft: &OpenRaft<M>,
+        awaiting: &Awaiting<M::Answer>,
+        (id, bytes): (LogId, usize),
+    ) -> Result<Vec<M::Answer>, ProposeError> {
+        let timeout = async {
+            let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
+            within(write_timeout(bytes), absent_for(grace, || self.leader(raft).is_some())).await;
+            None
+        };
+        let results = future::or(awaiting.answers(&id), timeout).await;
+        results.ok_or_else(|| interrupted("the write was committed but not applied on this member"))
+    }
+}
+
+/// Returns the entry that the leader wrote, or `None` if nothing was written and another attempt
+/// may succeed.
+async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, ProposeError> {
+    let request = Request::Propose(batch.clone());
+    match leader.call(Lane::Control, &request, write_timeout(batch.0.len())).await {
+        Ok(Response::Written(id)) => Ok(Some(id)),
+        Ok(Response::NotLeader(_)) | Err(CallError::NotSent(_)) => Ok(None),
+        Ok(Response::Refused(why @ ProposeError::Interrupted(_))) => Err(why),
+        // A leader that cannot write is about to step down.
+        Ok(Response::Refused(_)) => Ok(None),
+        Ok(other) => Err(ProposeError::Interrupted(format!("the leader says {other:?}").into())),
+        Err(CallError::Unanswered(why)) => Err(ProposeError::Interrupted(why.into())),
+    }
+}
+
+fn interrupted(why: &str) -> ProposeError {
+    ProposeError::Interrupted(why.into())
+}

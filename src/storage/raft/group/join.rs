@@ -1,0 +1,267 @@
+//! This node's own membership, and an operator's requests to the leader.
+
+use super::admission::{has_voter_at, nodes_at};
+use super::{Group, Inner};
+use crate::raft::limits::{LEADER_RETRY, RPC_TIMEOUT, WRITE_TIMEOUT};
+use crate::raft::machine::Machine;
+use crate::raft::marker::Marker;
+use crate::raft::messages::{Request, Response};
+use crate::raft::network::{CallError, Lane, Routes};
+use crate::raft::types::LogId;
+use nacre_runtime::executor::{now, sleep};
+use std::fmt;
+use std::io;
+
+/// A node's membership as of its last applied entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Standing {
+    /// It is a voter, recorded with its current address.
+    Member,
+    /// It is a voter, recorded with another address.
+    Moved,
+    /// It is not a voter yet, or is waiting for other nodes to form the cluster.
+    Unknown,
+}
+
+/// Why a join request did not succeed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum JoinError {
+    /// A committed membership that is newer than this node's own does not contain it.
+    Removed,
+    /// A member with this node's id is running at this address.
+    Duplicate(String),
+    /// A retry may succeed.
+    NotYet(String),
+}
+
+impl fmt::Display for JoinError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Removed => f.write_str(
+                "this node was removed from its cluster; its data is unchanged. To join as a new \
+                 member, start it with an empty data directory",
+            ),
+            Self::Duplicate(address) => write!(
+                f,
+                "another node with this member's id is running at {address}: one data directory is \
+                 a copy of the other. To add this node, start it with an empty data directory"
+            ),
+            Self::NotYet(reason) => f.write_str(reason),
+        }
+    }
+}
+
+impl std::error::Error for JoinError {}
+
+/// Why an operator's request failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AdminError(String);
+
+impl fmt::Display for AdminError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for AdminError {}
+
+impl<M: Machine> Group<M> {
+    /// Asks the leader, which is this node or one of `others`, for the next step towards being a
+    /// voter at the current address. A member repeats it to learn of its removal.
+    ///
+    /// # Errors
+    /// There is no leader, or it rejects the request.
+    pub async fn join(&self, others: &[(u64, String)]) -> Result<(), JoinError> {
+        let inner = &self.0;
+        let address = inner.settings.address.clone();
+        let own = (inner.identity.node, address.clone());
+        let request =
+            || Request::Join { address: address.clone(), was_member: !inner.is_joining.get() };
+        let leader = self.status().leader;
+        let mut targets: Vec<_> = others.iter().chain([&own]).collect();
+        targets.sort_by_key(|(node, _)| Some(*node) != leader);
+        let mut reason = "no leader with a quorum is reachable".to_owned();
+        for (node, at) in targets {
+            match inner.call(*node, at, request()).await {
+                Ok(Response::Done) => return Ok(()),
+                Ok(Response::Removed(proof)) if inner.is_removed(proof) => {
+                    return Err(JoinError::Removed);
+                }
+                Ok(Response::Duplicate(address)) => return Err(JoinError::Duplicate(address)),
+                Ok(Response::Failed(failure)) => return Err(JoinError::NotYet(failure)),
+                Ok(_) => {}
+                Err(error) => reason = error.to_string(),
+            }
+        }
+        Err(JoinError::NotYet(reason))
+    }
+
+    /// Records that this node is a voter of a formed cluster. From now on, a newer membership
+    /// without it means that it was removed.
+    ///
+    /// # Errors
+    /// A marker file cannot be removed.
+    pub fn note_joined(&self) -> io::Result<()> {
+        self.0.is_joining.set(false);
+        self.0.has_forming_marker.set(false);
+        Marker::Joining.clear(&self.0.settings.folder)?;
+        Marker::Forming.clear(&self.0.settings.folder)
+    }
+
+    /// Whether this node has never been a voter.
+    pub fn is_joining(&self) -> bool {
+        self.0.is_joining.get()
+    }
+
+    /// Whether this node is the first member of a new cluster and waits for others to join.
+    pub fn is_forming(&self) -> bool {
+        self.0.is_forming()
+    }
+
+    pub fn standing(&self) -> Standing {
+        let members = self.0.applied.membership();
+        let members = members.membership();
+        let node = self.0.identity.node;
+        let is_voter = members.get_joint_config().iter().all(|voters| voters.contains(&node));
+        match members.get_node(&node).filter(|_| is_voter && !self.is_forming()) {
+            None => Standing::Unknown,
+            Some(at) if at.addr != self.0.settings.address => Standing::Moved,
+            Some(_) => Standing::Member,
+        }
+    }
+
+    /// Sets the addresses at which members were found.
+    pub fn set_routes(&self, routes: Routes) {
+        self.0.peers.set_routes(routes);
+    }
+
+    /// Whether a voter is recorded with this address.
+    pub fn has_voter_at(&self, address: &str) -> bool {
+        has_voter_at(self.0.applied.membership().membership(), address)
+    }
+
+    /// Allows the node at `address` to join, optionally in place of the member at `replaces`.
+    ///
+    /// # Errors
+    /// There is no such member, or fewer than a quorum recorded the invitation.
+    pub async fn invite(&self, address: &str, replaces: Option<&str>) -> Result<(), AdminError> {
+        let members = self.0.applied.membership();
+        if let Some(other) = replaces.filter(|at| nodes_at(members.membership(), at).is_empty()) {
+            return Err(AdminError(format!("{other} is no member")));
+        }
+        let request = || Request::Invite {
+            address: address.to_owned(),
+            replaces: replaces.map(str::to_owned),
+        };
+        let (accepted, reason) = self.0.call_voters(request).await;
+        let voters = members.membership().voter_ids().count();
+        if accepted * 2 > voters {
+            return Ok(());
+        }
+        Err(AdminError(format!(
+            "only {accepted} of {voters} voters accepted the request: {reason}"
+        )))
+    }
+
+    /// Removes the member with this address or id, and cancels an invitation of that address.
+    ///
+    /// # Errors
+    /// There is no leader, no such member, or no quorum without it.
+    pub async fn remove(&self, member: &str) -> Result<(), AdminError> {
+        if self.0.admission.invitations().contains_key(member) {
+            self.0.call_voters(|| Request::Revoke { address: member.to_owned() }).await;
+            if self.status().members.iter().all(|(_, address, _)| address != member) {
+                return Ok(());
+            }
+        }
+        self.0.call_leader(|| Request::Remove { address: member.to_owned() }).await
+    }
+
+    /// Makes the voter at this address the leader. Returns when it is.
+    ///
+    /// # Errors
+    /// There is no leader, no such member, or it cannot take over.
+    pub async fn transfer_leadership(&self, address: &str) -> Result<(), AdminError> {
+        let status = self.status();
+        let voter = status.members.iter().find(|(_, at, is_voter)| at == address && *is_voter);
+        let (node, ..) = voter.ok_or_else(|| AdminError(format!("{address} is not a voter")))?;
+        self.0.call_leader(|| Request::MoveLeader { to: *node }).await
+    }
+}
+
+impl<M: Machine> Inner<M> {
+    pub(super) fn is_forming(&self) -> bool {
+        let has_others = || {
+            let members = self.applied.membership();
+            let configs = members.membership().get_joint_config();
+            configs.first().is_some_and(|voters| voters.len() > 1)
+        };
+        self.has_forming_marker.get() && self.settings.initial_voters > 1 && !has_others()
+    }
+
+    /// Whether this node was removed, given the id of a committed membership that lacks it. Older
+    /// leaders send no id; then only this node's own applied membership counts.
+    fn is_removed(&self, proof: Option<LogId>) -> bool {
+        let Some(raft) = self.raft.borrow().clone() else { return false };
+        let effective = Self::membership(&raft);
+        let is_absent = effective.membership().get_node(&self.identity.node).is_none();
+        match proof {
+            Some(_) => proof > *effective.log_id() || (is_absent && proof == *effective.log_id()),
+            None => is_absent && effective.log_id() == self.applied.membership().log_id(),
+        }
+    }
+
+    /// Sends a request to a member, which may be this one.
+    async fn call(&self, node: u64, at: &str, request: Request) -> Result<Response, CallError> {
+        if node == self.identity.node {
+            return Ok(self.handle(node, &self.settings.address, request).await);
+        }
+        let timeout = match request {
+            Request::Remove { .. } | Request::MoveLeader { .. } => WRITE_TIMEOUT,
+            _ => RPC_TIMEOUT,
+        };
+        self.peers.member(node, at).call(Lane::Control, &request, timeout).await
+    }
+
+    /// Sends a request to each voter. Returns how many accepted it, and the last error.
+    async fn call_voters(&self, request: impl Fn() -> Request) -> (usize, String) {
+        let members = self.applied.membership();
+        let members = members.membership();
+        let (mut accepted, mut reason) = (0, String::new());
+        for (node, at) in members.voter_ids().filter_map(|id| Some((id, members.get_node(&id)?))) {
+            match self.call(node, &at.addr, request()).await {
+                Ok(Response::Done) => accepted += 1,
+                Ok(Response::Failed(failure)) => reason = failure,
+                Ok(_) => reason = format!("{} is starting", at.addr),
+                Err(error) => reason = error.to_string(),
+            }
+        }
+        (accepted, reason)
+    }
+
+    /// Sends a request to the leader, waiting for an election if there is none.
+    async fn call_leader(&self, request: impl Fn() -> Request) -> Result<(), AdminError> {
+        let deadline = now() + self.settings.timing.leader_timeout();
+        while now() < deadline {
+            let raft = self.raft.borrow().clone();
+            if let Some((node, peer)) = raft.and_then(|raft| self.leader(&raft)) {
+                match self.call(node, peer.address(), request()).await {
+                    Ok(Response::Done) => return Ok(()),
+                    // The text with which version 1 rejects a request.
+                    Ok(Response::Failed(reason)) if reason.contains("request of unknown kind") => {
+                        return Err(AdminError(
+                            "the leader's version does not support this".into(),
+                        ));
+                    }
+                    Ok(Response::Failed(reason)) => return Err(AdminError(reason)),
+                    Err(CallError::Unanswered(reason)) => {
+                        return Err(AdminError(format!("the outcome is unknown: {reason}")));
+                    }
+                    Ok(_) | Err(CallError::NotSent(_)) => {}
+                }
+            }
+            sleep(LEADER_RETRY).await;
+        }
+        Err(AdminError("the cluster has no leader".to_owned()))
+    }
+}

@@ -1,0 +1,239 @@
+//! The leader's periodic duties, and leadership transfer.
+
+use super::{Group, Inner, OpenRaft, ProposeError, State};
+use crate::raft::limits::TRANSFER_POLL;
+use crate::raft::machine::Machine;
+use crate::raft::messages::{Request, Response};
+use crate::raft::network::Lane;
+use crate::raft::runtime::spawn;
+use nacre_runtime::executor::{now, sleep};
+use openraft::LogIdOptionExt;
+use openraft::async_runtime::WatchReceiver;
+use std::cell::Cell;
+use std::cmp::Reverse;
+use std::fmt;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+#[derive(Debug, Default)]
+pub(super) struct Leadership {
+    /// Why the node as a whole should not be the leader.
+    ineligible: Cell<Option<&'static str>>,
+    is_transferring: Cell<bool>,
+    /// New writes wait, so that none is in flight when the leader changes.
+    is_paused: Cell<bool>,
+}
+
+impl Leadership {
+    pub fn is_paused(&self) -> bool {
+        self.is_paused.get()
+    }
+}
+
+/// Why leadership was not transferred.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TransferError {
+    InProgress,
+    /// The target is not a voter, is unreachable or is unfit to lead.
+    NoCandidate,
+    /// The target runs a version without leadership transfer.
+    Unsupported,
+    Lagging,
+    NotElected,
+}
+
+impl fmt::Display for TransferError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::InProgress => "another leadership transfer is in progress",
+            Self::NoCandidate => "the target is not a reachable, healthy voter",
+            Self::Unsupported => "the target's version does not support leadership transfer",
+            Self::Lagging => "the target has not caught up with the leader",
+            Self::NotElected => "the target was not elected; see `nacre status`",
+        })
+    }
+}
+
+impl std::error::Error for TransferError {}
+
+impl<M: Machine> Group<M> {
+    /// Sets or clears a reason why this node should not be the leader. While one is set, the node
+    /// hands leadership to an eligible voter whenever it has it, and declines transfers.
+    pub fn set_ineligible(&self, reason: Option<&'static str>) {
+        self.0.leadership.ineligible.set(reason);
+    }
+
+    /// Hands leadership to another voter, if this node is the leader and one is eligible.
+    pub async fn step_down(&self, reason: &'static str) {
+        self.0.step_down(reason).await;
+    }
+}
+
+impl<M: Machine> Inner<M> {
+    /// Runs until the group has stopped.
+    ///
+    /// Heartbeats are triggered here because openraft uses its heartbeat interval as their timeout
+    /// too, which would limit the round-trip time between members to that interval.
+    pub(super) async fn supervise(self: Rc<Self>) {
+        let timing = self.settings.timing;
+        let (mut quorum_at, mut step_down_at) = (now(), now());
+        loop {
+            sleep(timing.heartbeat).await;
+            let raft = self.raft.borrow().clone();
+            if raft.is_none() && *self.state.borrow() == State::Stopped {
+                return;
+            }
+            self.admission.expire(self.applied.membership().membership());
+            let raft = raft.filter(OpenRaft::<M>::is_leader);
+            if raft.as_ref().is_none_or(|raft| self.has_majority(raft)) {
+                quorum_at = now();
+            }
+            let Some(raft) = raft else { continue };
+            if is_heartbeat_due(quorum_at, timing.quorum_timeout() + timing.election) {
+                // If openraft has stopped, `judge` reports it.
+                let _ = raft.trigger().heartbeat().await;
+            }
+            let inner = self.clone();
+            if let Some(reason) = self.unfit_to_lead().filter(|_| now() >= step_down_at) {
+                step_down_at = now() + timing.election;
+                spawn(async move { inner.step_down(reason).await });
+            } else if self.has_unfinished_change(&raft) {
+                spawn(async move { inner.finish_change(&raft).await });
+            }
+        }
+    }
+
+    /// Why this member should not be the leader, if there is a reason.
+    fn unfit_to_lead(&self) -> Option<&'static str> {
+        match &*self.state.borrow() {
+            State::Ok if self.log.stalled_for() >= self.settings.timing.disk_timeout() => {
+                Some("the disk is not responding")
+            }
+            State::Ok => self.leadership.ineligible.get(),
+            State::ReadOnly(_) => Some("the disk is full"),
+            State::Latched(_) => Some("the disk has failed"),
+            State::Starting | State::Stopped => Some("the node is starting or stopping"),
+        }
+    }
+
+    /// Responds to a leader that is choosing its successor.
+    pub(super) fn offer_to_lead(&self) -> Response {
+        match self.unfit_to_lead() {
+            None => Response::Done,
+            Some(_) => Response::Refused(ProposeError::Stopped),
+        }
+    }
+
+    pub(super) async fn step_down(&self, reason: &'static str) {
+        let timeout = self.settings.timing.election * 4;
+        until(timeout, || !self.leadership.is_transferring.get()).await;
+        let raft = self.raft.borrow().clone();
+        let Some(raft) = raft.filter(OpenRaft::<M>::is_leader) else { return };
+        match self.transfer(&raft, None).await {
+            Ok(()) => {
+                tracing::info!(target: "nacre::raft::group::leadership", reason, "stepped down as leader")
+            }
+            // Expected in a group of one, and when all members stop or have a full disk.
+            Err(TransferError::NoCandidate) => {}
+            Err(error) => {
+                tracing::warn!(target: "nacre::raft::group::leadership", reason, %error, "failed to step down as leader")
+            }
+        }
+    }
+
+    /// On the leader: transfers leadership to `to`, or else to the most up-to-date eligible voter.
+    pub(super) async fn transfer(
+        &self,
+        raft: &OpenRaft<M>,
+        to: Option<u64>,
+    ) -> Result<(), TransferError> {
+        if self.leadership.is_transferring.replace(true) {
+            return Err(TransferError::InProgress);
+        }
+        let result = self.hand_over(raft, to).await;
+        self.leadership.is_paused.set(false);
+        self.leadership.is_transferring.set(false);
+        if result.is_ok() {
+            self.store.shared.counters.leader_transfers.add(1);
+        }
+        result
+    }
+
+    async fn hand_over(&self, raft: &OpenRaft<M>, to: Option<u64>) -> Result<(), TransferError> {
+        let election = self.settings.timing.election;
+        let target = self.successor(raft, to).await?;
+        self.leadership.is_paused.set(true);
+        let last = || self.log.ends().0.index();
+        let has_log = || Self::matched(raft, target) >= last();
+        until(election, || has_log() && self.applied.last().index() >= last()).await;
+        if to.is_some() && !has_log() {
+            return Err(TransferError::Lagging);
+        }
+        let term = raft.metrics().borrow_watched().current_term;
+        raft.trigger().transfer_leader(target).await.map_err(|_| TransferError::NotElected)?;
+        // Judged by the requests that arrive, because openraft blocks if the disk hangs.
+        let is_replaced = || self.has_leader_contact_after(term);
+        let is_target =
+            || to.is_none() || self.leader(raft).is_some_and(|(node, _)| node == target);
+        match until(election * 3, || is_replaced() && is_target()).await {
+            true => Ok(()),
+            false => Err(TransferError::NotElected),
+        }
+    }
+
+    async fn successor(&self, raft: &OpenRaft<M>, to: Option<u64>) -> Result<u64, TransferError> {
+        let timing = self.settings.timing;
+        let membership = Self::membership(raft);
+        let membership = membership.membership();
+        let is_candidate = |node: &u64| {
+            *node != self.identity.node
+                && to.is_none_or(|to| to == *node)
+                && self.has_responded(*node, timing.quorum_timeout())
+        };
+        let mut candidates: Vec<u64> = membership.voter_ids().filter(is_candidate).collect();
+        candidates.sort_by_key(|node| {
+            Reverse((Self::matched(raft, *node), self.peers.last_response(*node)))
+        });
+        let mut older = None;
+        for node in candidates {
+            let Some(at) = membership.get_node(&node) else { continue };
+            let peer = self.peers.member(node, &at.addr);
+            match peer.call(Lane::Control, &Request::CanLead, timing.election_min()).await {
+                Ok(Response::Done) => return Ok(node),
+                Ok(Response::Failed(_)) => older = older.or(Some(node)),
+                _ => {}
+            }
+        }
+        // An older member ignores the transfer, but heartbeats stop and an election follows.
+        match older {
+            Some(node) if to.is_none() => Ok(node),
+            Some(_) => Err(TransferError::Unsupported),
+            None => Err(TransferError::NoCandidate),
+        }
+    }
+
+    /// On the leader: the index of the last entry that a member has on disk.
+    pub(super) fn matched(raft: &OpenRaft<M>, node: u64) -> Option<u64> {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.replication.as_ref()?.get(&node)?.index()
+    }
+}
+
+/// A leader without a quorum sends heartbeats only in every other `period`. Otherwise the followers
+/// that it still reaches would never vote for a member that can form a quorum with them.
+fn is_heartbeat_due(quorum_at: Instant, period: Duration) -> bool {
+    ((now() - quorum_at).as_millis() / period.as_millis()).is_multiple_of(2)
+}
+
+/// Waits until `condition` holds, at most for `timeout`. Returns whether it holds.
+pub(super) async fn until(timeout: Duration, condition: impl Fn() -> bool) -> bool {
+    let deadline = now() + timeout;
+    while !condition() {
+        if now() >= deadline {
+            return false;
+        }
+        sleep(TRANSFER_POLL).await;
+    }
+    true
+}

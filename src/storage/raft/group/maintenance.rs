@@ -1,0 +1,176 @@
+//! Maintenance, once a second: checks free space, reopens the files after a full disk, writes
+//! checkpoints that are due by time, and purges old log entries.
+
+use super::{Inner, OpenRaft, State};
+use crate::raft::fault::Fault;
+use crate::raft::limits::{
+    CHECKPOINT_EVERY, GIVE_BACK_COMMANDS, LOG_KEEP_ALONE_BYTES, LOG_KEEP_BYTES,
+    LOG_KEEP_CATCH_UP_BYTES, LOG_KEEP_ENTRIES, LOOK_EVERY, MEMORY_SHARE_DIVISOR,
+    REOPEN_FREE_BYTES_MIN,
+};
+use crate::raft::machine::Machine;
+use crate::raft::runtime::CoreRuntime;
+use nacre_runtime::process::memory;
+use openraft::LogIdOptionExt;
+use openraft::async_runtime::{AsyncRuntime, WatchReceiver};
+use std::rc::Rc;
+
+impl<M: Machine> Inner<M> {
+    /// Runs until the group stops.
+    pub(super) async fn care(self: Rc<Self>) {
+        let looks_per_checkpoint = CHECKPOINT_EVERY.as_millis() / LOOK_EVERY.as_millis();
+        let mut looks = 0;
+        let mut given_back = 0;
+        loop {
+            CoreRuntime::sleep(LOOK_EVERY).await;
+            if *self.state.borrow() == State::Stopped {
+                return;
+            }
+            self.judge();
+            if self.must_reopen.get() {
+                self.recover().await;
+                continue;
+            }
+            looks += 1;
+            if looks >= looks_per_checkpoint {
+                looks = 0;
+                if self.applied.is_ahead() && self.store.first_error().is_none() {
+                    // An error is handled by the next call of `judge`.
+                    let _ = self.applied.checkpoint_now().await;
+                }
+            }
+            self.trim().await;
+            self.give_back(&mut given_back);
+        }
+    }
+
+    /// Returns unused memory to the system after a burst of commands, once its checkpoint is
+    /// written. `given_back`: number of commands at the last time.
+    fn give_back(&self, given_back: &mut u64) {
+        let commands = self.store.shared.counters.commands.get();
+        if commands - *given_back >= GIVE_BACK_COMMANDS && !self.applied.is_ahead() {
+            *given_back = commands;
+            memory::give_back();
+        }
+    }
+
+    /// Decides whether writes are accepted, from disk errors and free space.
+    pub(super) fn judge(&self) {
+        let state = self.state.borrow().clone();
+        if matches!(state, State::Stopped | State::Latched(_)) {
+            return;
+        }
+        let free = self.store.shared.counters.free_bytes.get();
+        let reserve = self.settings.reserve_bytes;
+        match self.store.first_error().or_else(|| self.stopped_raft()) {
+            Some(Fault::Full(why)) => {
+                self.must_reopen.set(true);
+                self.set_state(State::ReadOnly(why.into()));
+            }
+            Some(fault) => self.set_state(State::Latched(fault.text().into())),
+            None if state == State::Starting || self.must_reopen.get() => {}
+            None if free < reserve => {
+                let why = format!(
+                    "{free} bytes are free, less than the reserve of {reserve} \
+                     (nacre.store.reserve-bytes)"
+                );
+                self.set_state(State::ReadOnly(why.into()));
+            }
+            None if free >= reserve + reserve / 4 => self.set_state(State::Ok),
+            None => {}
+        }
+    }
+
+    /// The error with which openraft stopped, if it did. It stops by itself only after an error
+    /// that our storage did not report.
+    fn stopped_raft(&self) -> Option<Fault> {
+        let raft = self.raft.borrow();
+        let metrics = raft.as_ref()?.metrics();
+        let running = metrics.borrow_watched().running_state.clone();
+        let fatal = running.err()?;
+        Some(Fault::Latched(format!("the replicated log has stopped: {fatal}; restart nacre")))
+    }
+
+    /// Reopens the files and restarts openraft once there is space. The state in memory is kept.
+    async fn recover(&self) {
+        let reserve = self.settings.reserve_bytes;
+        let enough = (reserve + reserve / 4).max(REOPEN_FREE_BYTES_MIN);
+        let is_read_only = matches!(*self.state.borrow(), State::ReadOnly(_));
+        if !is_read_only || self.store.shared.counters.free_bytes.get() < enough {
+            return;
+        }
+        match self.reopen().await {
+            Ok(()) => {
+                self.store.shared.counters.reopened.add(1);
+                self.must_reopen.set(false);
+                if *self.state.borrow() != State::Stopped {
+                    self.set_state(State::Ok);
+                }
+            }
+            Err(Fault::Full(why)) => self.set_state(State::ReadOnly(why.into())),
+            Err(fault) => self.set_state(State::Latched(fault.text().into())),
+        }
+    }
+
+    async fn reopen(&self) -> Result<(), Fault> {
+        self.told.set(None);
+        let raft = self.raft.borrow_mut().take();
+        if let Some(raft) = raft {
+            // It has stopped already, or stops now.
+            let _ = raft.shutdown().await;
+        }
+        let opened = self.applied.while_held(async {
+            self.store.clear_error();
+            let head = self.store.state(|file| file.reopen()).await?;
+            let opened = self.store.log(|file| file.reopen()).await?;
+            self.applied.reopened(head.applied);
+            Ok(opened)
+        });
+        self.log.reload(opened.await?, self.applied.last())?;
+        self.start_raft().await
+    }
+
+    /// Reports a new checkpoint to openraft, and purges log entries beyond what is kept.
+    pub(super) async fn trim(&self) {
+        let raft = self.raft.borrow().clone();
+        let Some(raft) = raft.filter(|_| !self.trimming.replace(true)) else { return };
+        let checkpointed = self.applied.checkpointed();
+        if checkpointed > self.told.get() && raft.trigger().snapshot().await.is_ok() {
+            self.told.set(checkpointed);
+            let wait = raft.wait(Some(LOOK_EVERY));
+            let knows = wait.metrics(
+                |metrics| metrics.snapshot >= checkpointed || metrics.running_state.is_err(),
+                "know the checkpoint",
+            );
+            // If openraft does not know it yet, the next round purges.
+            let _ = knows.await;
+        }
+        if let Some(upto) = self.purge_point(&raft) {
+            // If openraft has stopped, the next call of `judge` finds out.
+            let _ = raft.trigger().purge_log(upto).await;
+        }
+        self.trimming.set(false);
+    }
+
+    /// The index of the last log entry that need not be kept.
+    fn purge_point(&self, raft: &OpenRaft<M>) -> Option<u64> {
+        let checkpointed = raft.metrics().borrow_watched().snapshot.index()?;
+        let members = Self::membership(raft);
+        let others = || members.nodes().map(|(id, _)| *id).filter(|id| *id != self.identity.node);
+        let keep = if others().next().is_none() { LOG_KEEP_ALONE_BYTES } else { LOG_KEEP_BYTES };
+        let share = self.settings.memory_limit / MEMORY_SHARE_DIVISOR;
+        let usual = self
+            .log
+            .purge_for_bytes(keep.min(share))
+            .max(checkpointed.checked_sub(LOG_KEEP_ENTRIES));
+        let timeout = self.settings.timing.quorum_timeout();
+        let responding = others().filter(|node| self.has_responded(*node, timeout));
+        let upto = match responding.map(|node| Self::matched(raft, node)).min() {
+            Some(slowest) if slowest < usual => {
+                slowest.max(self.log.purge_for_bytes(LOG_KEEP_CATCH_UP_BYTES.min(2 * share)))
+            }
+            _ => usual,
+        };
+        Some(upto?.min(checkpointed)).filter(|upto| Some(*upto) > self.log.ends().1.index())
+    }
+}

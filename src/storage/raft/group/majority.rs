@@ -1,0 +1,112 @@
+//! Detects loss of quorum. openraft keeps a leader in its role, and a follower's leader in its
+//! metrics, however long they have been out of contact.
+
+use super::{Inner, OpenRaft};
+use crate::raft::limits::LEADER_LOOK;
+use crate::raft::machine::Machine;
+use crate::raft::network::Peer;
+use crate::raft::timing::{processing_time, write_timeout};
+use crate::raft::types::{Membership, Types};
+use nacre_runtime::executor::{now, sleep, within};
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::AppendEntriesRequest;
+use openraft::{LogIdOptionExt, ServerState};
+use std::future::pending;
+use std::time::{Duration, Instant};
+
+/// The last AppendEntries request from a leader.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LeaderContact {
+    term: u64,
+    at: Instant,
+    /// The leader's commit index.
+    pub committed: Option<u64>,
+}
+
+impl<M: Machine> Inner<M> {
+    /// Records a request on arrival, because handling it may block on this node's disk.
+    pub(super) fn record_leader_contact(&self, request: &AppendEntriesRequest<Types>) {
+        let term = request.vote.leader_id.term;
+        if self.leader_contact.get().is_none_or(|last| last.term <= term) {
+            let committed = request.leader_commit.index();
+            self.leader_contact.set(Some(LeaderContact { term, at: now(), committed }));
+        }
+    }
+
+    /// The last request from a leader, unless it is older than the quorum timeout.
+    pub(super) fn recent_leader_contact(&self) -> Option<LeaderContact> {
+        let timeout = self.settings.timing.quorum_timeout();
+        self.leader_contact.get().filter(|contact| now() - contact.at < timeout)
+    }
+
+    /// Whether a request has arrived from the leader of a later term.
+    pub(super) fn has_leader_contact_after(&self, term: u64) -> bool {
+        self.leader_contact.get().is_some_and(|contact| contact.term > term)
+    }
+
+    /// On the leader: whether a member has responded within this time.
+    pub(super) fn has_responded(&self, node: u64, within: Duration) -> bool {
+        node == self.identity.node
+            || self.peers.last_response(node).is_some_and(|at| now() - at < within)
+    }
+
+    /// False if this member is the leader and no quorum has responded within the quorum timeout.
+    pub(super) fn has_majority(&self, raft: &OpenRaft<M>) -> bool {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let timeout = self.settings.timing.quorum_timeout();
+        metrics.state != ServerState::Leader
+            || is_quorum(metrics.membership_config.membership(), |node| {
+                self.has_responded(node, timeout)
+            })
+    }
+
+    /// The leader and a client for it, if this member is the leader and has a quorum, or is in
+    /// contact with the leader.
+    pub(super) fn leader(&self, raft: &OpenRaft<M>) -> Option<(u64, Peer)> {
+        let metrics = raft.metrics();
+        let leader = metrics.borrow_watched().current_leader?;
+        let is_live = match leader == self.identity.node {
+            true => self.has_majority(raft),
+            false => self.recent_leader_contact().is_some(),
+        };
+        let metrics = metrics.borrow_watched();
+        let node = metrics.membership_config.membership().get_node(&leader)?;
+        is_live.then(|| (leader, self.peers.member(leader, &node.addr)))
+    }
+
+    /// Resolves when a write of this size that this leader has begun should be given up. Never in a
+    /// group of one.
+    pub(super) async fn majority_lost(&self, raft: &OpenRaft<M>, bytes: usize) {
+        if Self::membership(raft).membership().voter_ids().nth(1).is_none() {
+            return pending().await;
+        }
+        let grace = LEADER_LOOK + processing_time(bytes);
+        within(write_timeout(bytes), absent_for(grace, || self.has_majority(raft))).await;
+    }
+
+    /// Resolves when `leader` is no longer this member's leader, and a write of this size that was
+    /// sent to it should be given up. It may have been committed.
+    pub(super) async fn leader_lost(&self, raft: &OpenRaft<M>, leader: u64, bytes: usize) {
+        // A leader that has handed over still sends its responses.
+        let grace = self.settings.timing.election_min() + processing_time(bytes);
+        absent_for(grace, || self.leader(raft).is_some_and(|(node, _)| node == leader)).await;
+    }
+}
+
+/// Resolves when `is_present` has been false for `grace`.
+pub(super) async fn absent_for(grace: Duration, is_present: impl Fn() -> bool) {
+    let mut absent_since = None;
+    while absent_since.is_none_or(|since| now() - since < grace) {
+        sleep(LEADER_LOOK).await;
+        absent_since = if is_present() { None } else { absent_since.or_else(|| Some(now())) };
+    }
+}
+
+/// Whether the selected voters are a quorum; in a joint configuration, of both voter sets.
+fn is_quorum(membership: &Membership, is_selected: impl Fn(u64) -> bool) -> bool {
+    membership
+        .get_joint_config()
+        .iter()
+        .all(|voters| voters.iter().filter(|node| is_selected(**node)).count() * 2 > voters.len())
+}

@@ -1,0 +1,69 @@
+//! Read index (Ongaro's dissertation, 6.4): the leader confirms its commit index with a quorum, and
+//! this member waits until it has applied that index.
+
+use super::{Group, Inner, OpenRaft};
+use crate::raft::encoding::pack;
+use crate::raft::limits::{LEADER_RETRY, READ_INDEX_TIMEOUT};
+use crate::raft::machine::Machine;
+use crate::raft::messages::{Request, Response};
+use crate::raft::network::Lane;
+use futures_lite::future;
+use nacre_runtime::executor::{sleep, within};
+use openraft::ReadPolicy;
+
+impl<M: Machine> Group<M> {
+    /// Waits until readers on this node see every write that was committed before the call. False
+    /// if that cannot be confirmed within [`READ_INDEX_TIMEOUT`].
+    pub async fn linearize(&self) -> bool {
+        let linearized = async {
+            loop {
+                match self.0.read_index().await {
+                    Some(index) => return self.0.applied.visible(index).await,
+                    // An election may be in progress.
+                    None => sleep(LEADER_RETRY).await,
+                }
+            }
+        };
+        within(READ_INDEX_TIMEOUT, linearized).await.is_some()
+    }
+}
+
+impl<M: Machine> Inner<M> {
+    async fn read_index(&self) -> Option<u64> {
+        let raft = self.raft.borrow().clone()?;
+        let (leader, peer) = self.leader(&raft)?;
+        if leader == self.identity.node {
+            return confirm(&raft).await;
+        }
+        let call =
+            async |request| peer.call(Lane::Control, &request, READ_INDEX_TIMEOUT).await.ok();
+        let requested = async {
+            match call(Request::ReadIndex).await? {
+                Response::ReadIndex(index) => Some(index),
+                // An older leader does not know the request. An empty entry that it commits gives
+                // the same guarantee, at the cost of a write.
+                Response::Failed(_) => match call(Request::Propose(pack(&[]))).await? {
+                    Response::Written(id) => Some(id.index()),
+                    _ => None,
+                },
+                _ => None,
+            }
+        };
+        let leader_changed = async {
+            self.leader_lost(&raft, leader, 0).await;
+            None
+        };
+        future::or(requested, leader_changed).await
+    }
+
+    pub(super) async fn handle_read_index(&self, raft: &OpenRaft<M>) -> Response {
+        confirm(raft).await.map_or(Response::NotLeader(None), Response::ReadIndex)
+    }
+}
+
+/// The read index, if a quorum confirms that this member is still the leader. Uses no lease, so it
+/// does not depend on clocks.
+async fn confirm<M: Machine>(raft: &OpenRaft<M>) -> Option<u64> {
+    let linearizer = raft.get_read_linearizer(ReadPolicy::ReadIndex).await.ok()?;
+    Some(linearizer.read_log_id().index())
+}

@@ -1,0 +1,421 @@
+//! The replicated state: entries are applied to memory in log order, and the changed records are
+//! written to disk in checkpoints.
+
+mod awaited;
+mod checkpoint;
+mod digests;
+mod installed;
+
+pub use awaited::Awaiting;
+pub use installed::{Opened, finish, load, open};
+
+use super::encoding::unpack;
+use super::fault::Fault;
+use super::limits::{
+    APPLY_SLICE, CHECKPOINT_WAITING_BYTES_MAX, POSITION_BITS, SETTLE_COMMANDS_MAX,
+};
+use super::log::Log;
+use super::runtime::{LocalGuard, LocalMutex, Sleepers};
+use super::snapshot::Parcel;
+use super::store::{StateFile, Store};
+use super::types::{Entry, LogId, Payload, Reply, SnapshotMeta, StoredMembership, Types};
+use awaited::Awaited;
+use bytes::Bytes;
+use checkpoint::Waiting;
+use digests::Digests;
+use futures_lite::{Stream, StreamExt};
+use nacre_runtime::executor;
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::{Record, Table, version};
+use openraft::OptionalSend;
+use openraft::async_runtime::Mutex;
+use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use openraft::type_config::alias::SnapshotOf;
+use std::cell::{Cell, RefCell};
+use std::fmt::Debug;
+use std::io;
+use std::rc::Rc;
+
+/// The replicated state machine, as the Raft core uses it.
+pub trait Machine: 'static {
+    /// The result of a command. A command that cannot be carried out has an error as its answer;
+    /// applying never fails.
+    type Answer: Clone + Debug + 'static;
+
+    /// Called for all commands of a committed entry before the first of them is applied.
+    ///
+    /// # Errors
+    /// The command needs a newer binary; then the node halts before the entry.
+    fn check(&self, _command: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Applies one command. `at` is its position: the entry's index × 1,024 + its place in the
+    /// entry. Positions grow strictly and are the same on every member. Changed records are pushed
+    /// to `records` with their new values. The command shares the memory of its entry, so copy what
+    /// is kept for long.
+    fn apply(&mut self, at: u64, command: &Bytes, records: &mut Vec<Record>) -> Self::Answer;
+
+    /// Called after some commands were applied and before they are answered: publish the result to
+    /// readers and to the other cores.
+    fn settle(&mut self);
+
+    /// Removes all state, before a snapshot is loaded.
+    fn clear(&mut self);
+
+    /// Loads one record of a checkpoint or snapshot. Its bytes are a slice of a larger buffer, so
+    /// copy what is kept.
+    ///
+    /// # Errors
+    /// The record is invalid; then the node does not start.
+    fn load(&mut self, record: Record) -> Result<(), String>;
+
+    /// Called after the last record was loaded.
+    fn loaded(&mut self);
+}
+
+/// Position of a command, see [`Machine::apply`].
+pub fn position(index: u64, place: usize) -> u64 {
+    (index << POSITION_BITS) | place as u64
+}
+
+/// The machine, and how much of its state is on the disk. Lives on the Raft core.
+pub struct Applied<M: Machine> {
+    store: Rc<Store>,
+    log: Log,
+    machine: RefCell<M>,
+    last: Cell<Option<LogId>>,
+    membership: RefCell<StoredMembership>,
+    waiting: RefCell<Waiting>,
+    waiting_bytes_max: Cell<usize>,
+    /// Records of the entry that is being applied. A checkpoint must not contain them: it ends at
+    /// the previous entry, so this one is applied again after a restart or a snapshot.
+    partial: RefCell<Vec<Record>>,
+    pub(super) digests: Digests,
+    /// The highest cluster version that this node agrees to.
+    pub(super) max_version: Cell<u16>,
+    awaited: Rc<Awaited<M::Answer>>,
+    /// The last entry that the durable checkpoint contains.
+    checkpointed: Cell<Option<LogId>>,
+    /// A checkpoint is being written or a snapshot installed.
+    writing: Cell<bool>,
+    written: RefCell<Sleepers>,
+    /// Called after each checkpoint that `checkpoint_or_wait` started.
+    then: RefCell<Option<Box<dyn Fn()>>>,
+    /// Held while entries are applied or a snapshot is installed. Holds the number of the newest
+    /// [`Applier`]; older ones may no longer change the state.
+    turn: LocalMutex<u64>,
+}
+
+impl<M: Machine> Applied<M> {
+    /// Call it after the machine was loaded from the checkpoint that ends at `checkpointed`.
+    ///
+    /// # Errors
+    /// The limit of open files.
+    pub fn new(
+        store: Rc<Store>,
+        log: Log,
+        machine: M,
+        checkpointed: Option<LogId>,
+        membership: StoredMembership,
+    ) -> io::Result<Rc<Self>> {
+        let awaited = Rc::<Awaited<M::Answer>>::default();
+        awaited.settled(checkpointed);
+        Ok(Rc::new(Self {
+            store,
+            log,
+            machine: RefCell::new(machine),
+            last: Cell::new(checkpointed),
+            membership: RefCell::new(membership),
+            waiting: RefCell::default(),
+            waiting_bytes_max: Cell::new(CHECKPOINT_WAITING_BYTES_MAX),
+            partial: RefCell::default(),
+            digests: Digests::default(),
+            max_version: Cell::new(version::INITIAL),
+            awaited,
+            checkpointed: Cell::new(checkpointed),
+            writing: Cell::new(false),
+            written: RefCell::default(),
+            then: RefCell::default(),
+            turn: LocalMutex::new(0),
+        }))
+    }
+
+    /// Creates the applier for a new openraft instance. Waits until an older applier has finished
+    /// its current call; later calls of it fail.
+    pub async fn applier(self: &Rc<Self>) -> Applier<M> {
+        let mut turn = self.turn.lock().await;
+        *turn += 1;
+        Applier { applied: self.clone(), number: *turn }
+    }
+
+    /// Sets a function that is called after each checkpoint that `checkpoint_or_wait` started.
+    pub fn after_checkpoints(&self, then: impl Fn() + 'static) {
+        *self.then.borrow_mut() = Some(Box::new(then));
+    }
+
+    /// Sets the durable checkpoint after the files were reopened. Records that wait are written
+    /// with the next one.
+    pub fn reopened(&self, checkpointed: Option<LogId>) {
+        self.checkpointed.set(checkpointed);
+    }
+
+    /// The last entry that was applied.
+    pub fn last(&self) -> Option<LogId> {
+        self.last.get()
+    }
+
+    /// The members as of the last applied entry.
+    pub fn membership(&self) -> StoredMembership {
+        self.membership.borrow().clone()
+    }
+
+    /// The last entry in the durable checkpoint.
+    pub fn checkpointed(&self) -> Option<LogId> {
+        self.checkpointed.get()
+    }
+
+    /// Keeps the answers of entries from now on, until the result is dropped.
+    pub fn await_answers(&self) -> Awaiting<M::Answer> {
+        Awaiting::new(&self.awaited)
+    }
+
+    /// Waits until readers see the entry with this index.
+    pub async fn visible(&self, index: u64) {
+        self.awaited.visible(index).await;
+    }
+
+    /// Calls `look` with the machine.
+    pub fn with<T>(&self, look: impl FnOnce(&mut M) -> T) -> T {
+        look(&mut self.machine.borrow_mut())
+    }
+
+    /// Like [`with`](Self::with), but `None` while a snapshot is being loaded.
+    pub fn try_with<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
+        Some(read(&mut *self.machine.try_borrow_mut().ok()?))
+    }
+
+    /// Reads the current records of one family, in the order of `keys`: from those that wait for
+    /// the next checkpoint, else from the file. `read` runs on this core or on the storage thread.
+    ///
+    /// # Errors
+    /// Disk errors, or the error that `read` returns.
+    pub async fn records<T: Send + 'static>(
+        &self,
+        family: Table,
+        keys: Vec<Bytes>,
+        read: impl Fn(usize, Option<&[u8]>) -> Result<T, String> + Send + 'static,
+    ) -> Result<Vec<T>, Fault> {
+        let waiting: Vec<Option<Option<Bytes>>> = {
+            let (partial, waiting) = (self.partial.borrow(), self.waiting.borrow());
+            let newest = |key: &Bytes| {
+                let found = partial.iter().rfind(|it| it.table == family && it.key == key);
+                found.map(|record| record.value.clone()).or_else(|| waiting.get(family, key))
+            };
+            keys.iter().map(newest).collect()
+        };
+        // A checkpoint that is being written is complete when the thread starts this job.
+        let job = move |file: &mut StateFile| {
+            let mut all = Vec::with_capacity(keys.len());
+            for (at, waiting) in waiting.iter().enumerate() {
+                match waiting {
+                    Some(value) => all.push(read(at, value.as_deref()).map_err(Fault::Refused)?),
+                    None => {
+                        let key = &keys[at..=at];
+                        all.extend(file.records(family, key, |_, value| read(at, value))?);
+                    }
+                }
+            }
+            Ok(all)
+        };
+        self.store.state(job).await
+    }
+
+    /// The commands of an entry, if the machine supports all of them. Otherwise the node halts
+    /// before the entry.
+    fn supported_commands(&self, entry: &Entry) -> Result<Vec<Bytes>, Fault> {
+        let Payload::Normal(batch) = &entry.payload else { return Ok(Vec::new()) };
+        let checked = unpack(batch).and_then(|commands| {
+            let machine = self.machine.borrow();
+            commands.iter().try_for_each(|command| machine.check(command))?;
+            Ok(commands)
+        });
+        checked.map_err(|reason| {
+            let index = entry.log_id.index();
+            let fault =
+                Fault::unsupported(format_args!("cannot apply log entry {index}: {reason}"));
+            self.store.note(&fault);
+            fault
+        })
+    }
+
+    /// Applies the commands of one entry in slices, and lets other tasks of the core run between
+    /// them.
+    async fn apply_batch(
+        &self,
+        index: u64,
+        commands: &[Bytes],
+        answers: &mut Option<Vec<M::Answer>>,
+    ) {
+        for (slice_at, slice) in commands.chunks(APPLY_SLICE).enumerate() {
+            if slice_at > 0 {
+                executor::yield_now().await;
+            }
+            let (mut machine, mut records) = (self.machine.borrow_mut(), self.partial.borrow_mut());
+            for (at, command) in slice.iter().enumerate() {
+                let place = slice_at * APPLY_SLICE + at;
+                let answer = machine.apply(position(index, place), command, &mut records);
+                if let Some(answers) = answers {
+                    answers.push(answer);
+                }
+            }
+        }
+        let counters = &self.store.shared.counters;
+        counters.commands.add(commands.len() as u64);
+        counters.command_bytes.add(commands.iter().map(|c| c.len() as u64).sum());
+        let mut waiting = self.waiting.borrow_mut();
+        waiting.add(&mut self.partial.take());
+        waiting.commands += commands.len() as u64;
+    }
+
+    async fn apply_entry(&self, entry: &Entry, commands: &[Bytes], answered: bool) -> Reply {
+        let is_awaited = self.awaited.is_wanted();
+        let mut answers = (answered || is_awaited).then(Vec::new);
+        match &entry.payload {
+            Payload::Blank => {}
+            Payload::Normal(_) => {
+                self.apply_batch(entry.log_id.index(), commands, &mut answers).await;
+            }
+            Payload::Membership(membership) => {
+                let stored = StoredMembership::new(Some(entry.log_id), membership.clone());
+                *self.membership.borrow_mut() = stored;
+            }
+        }
+        self.last.set(Some(entry.log_id));
+        self.store.shared.counters.entries.add(1);
+        if is_awaited && let Some(answers) = &answers {
+            self.awaited.keep(entry.log_id, answers.clone());
+        }
+        Reply(answers.map(|answers| Box::new(answers) as _))
+    }
+
+    /// Publishes what was applied, then answers the commands.
+    fn settle(&self, replies: &mut Vec<(ApplyResponder<Types>, Reply)>) {
+        self.machine.borrow_mut().settle();
+        for (responder, reply) in replies.drain(..) {
+            responder.send(reply);
+        }
+        self.awaited.settled(self.last.get());
+        if let Some(last) = self.last.get() {
+            self.log.applied(last.index());
+        }
+    }
+}
+
+/// openraft's interface to [`Applied`].
+pub struct Applier<M: Machine> {
+    applied: Rc<Applied<M>>,
+    number: u64,
+}
+
+impl<M: Machine> Applier<M> {
+    /// Locks the state for changes. Fails if a newer applier exists.
+    async fn turn(&self) -> io::Result<LocalGuard<'_, u64>> {
+        let turn = self.applied.turn.lock().await;
+        if *turn == self.number {
+            Ok(turn)
+        } else {
+            Err(io::Error::other("the store has been opened again"))
+        }
+    }
+}
+
+impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
+    type SnapshotData = Parcel;
+    type SnapshotBuilder = Builder<M>;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        Ok((self.applied.last.get(), self.applied.membership.borrow().clone()))
+    }
+
+    async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
+    where
+        Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
+    {
+        let _turn = self.turn().await?;
+        let mut replies = Vec::new();
+        let mut unsettled = 0;
+        while let Some(next) = entries.next().await {
+            let (entry, responder) = next?;
+            let commands = self.applied.supported_commands(&entry);
+            let commands = commands.inspect_err(|_| self.applied.settle(&mut replies))?;
+            let reply = self.applied.apply_entry(&entry, &commands, responder.is_some()).await;
+            if let Some(responder) = responder {
+                replies.push((responder, reply));
+            }
+            unsettled += commands.len();
+            if commands.iter().any(|command| Command::is_check_state(command)) {
+                self.applied.settle(&mut replies);
+                Applied::start_digest(&self.applied, entry.log_id.index()).await;
+            }
+            if unsettled >= SETTLE_COMMANDS_MAX {
+                self.applied.settle(&mut replies);
+                unsettled = 0;
+                executor::yield_now().await;
+            }
+            if self.applied.is_due() {
+                self.applied.settle(&mut replies);
+                unsettled = 0;
+                Applied::checkpoint_or_wait(&self.applied).await;
+            }
+        }
+        self.applied.settle(&mut replies);
+        Ok(())
+    }
+
+    /// Not forced if [`trim`](super::group) asked for it; then the last checkpoint is used as it
+    /// is.
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder<M>> {
+        Some(Builder { applied: self.applied.clone(), fresh: force })
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder<M> {
+        Builder { applied: self.applied.clone(), fresh: true }
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: Parcel,
+    ) -> Result<(), io::Error> {
+        let _turn = self.turn().await?;
+        Ok(self.applied.install(meta, snapshot).await?)
+    }
+
+    async fn get_current_snapshot(
+        &mut self,
+    ) -> Result<Option<SnapshotOf<Types, Parcel>>, io::Error> {
+        if self.applied.checkpointed.get().is_none() {
+            return Ok(None);
+        }
+        Ok(Some(self.applied.open_snapshot().await?))
+    }
+}
+
+/// Builds a snapshot from the last checkpoint.
+pub struct Builder<M: Machine> {
+    applied: Rc<Applied<M>>,
+    /// Write a checkpoint of everything applied first.
+    fresh: bool,
+}
+
+impl<M: Machine> RaftSnapshotBuilder<Types> for Builder<M> {
+    type SnapshotData = Parcel;
+
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, Parcel>, io::Error> {
+        if self.fresh || self.applied.checkpointed.get().is_none() {
+            self.applied.checkpoint_now().await?;
+        }
+        Ok(self.applied.open_snapshot().await?)
+    }
+}

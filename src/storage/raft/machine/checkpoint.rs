@@ -1,0 +1,228 @@
+//! Records that changed since the last checkpoint, and writing the next one.
+
+use super::{Applied, Machine};
+use crate::raft::encoding::Totals;
+use crate::raft::fault::Fault;
+use crate::raft::limits::{CHECKPOINT_BYTES, CHECKPOINT_COMMANDS, CHECKPOINT_WAITING_BYTES_MAX};
+use crate::raft::types::{LogId, StoredMembership};
+use bytes::Bytes;
+use nacre_runtime::executor;
+use nacre_shards::durable::{Record, Table};
+use std::collections::HashMap;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+
+/// Changed records, with the latest value of each key.
+#[derive(Debug, Default)]
+pub struct Waiting {
+    records: HashMap<(Table, Bytes), Option<Bytes>, ahash::RandomState>,
+    bytes: usize,
+    /// Commands applied since the last checkpoint was taken.
+    pub commands: u64,
+}
+
+/// What one checkpoint writes: the changes of whole entries, up to `last`.
+pub(super) struct Changes {
+    records: Vec<Record>,
+    commands: u64,
+    last: Option<LogId>,
+    membership: StoredMembership,
+}
+
+fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
+    key.len() + value.map_or(0, Bytes::len)
+}
+
+impl Waiting {
+    /// Adds changed records; they replace earlier ones of the same key.
+    pub fn add(&mut self, records: &mut Vec<Record>) {
+        for Record { table, key, value } in records.drain(..) {
+            self.bytes += weight(&key, value.as_ref());
+            let key_bytes = key.len();
+            if let Some(old) = self.records.insert((table, key), value) {
+                self.bytes -= key_bytes + old.as_ref().map_or(0, Bytes::len);
+            }
+        }
+    }
+
+    /// The waiting value of a record, or `Some(None)` if it was removed; `None`: it has not
+    /// changed.
+    pub fn get(&self, table: Table, key: &Bytes) -> Option<Option<Bytes>> {
+        self.records.get(&(table, key.clone())).cloned()
+    }
+
+    /// Puts back records that could not be written, except those changed since.
+    fn give_back(&mut self, records: Vec<Record>, commands: u64) {
+        for Record { table, key, value } in records {
+            if let std::collections::hash_map::Entry::Vacant(place) =
+                self.records.entry((table, key))
+            {
+                self.bytes += weight(&place.key().1, value.as_ref());
+                place.insert(value);
+            }
+        }
+        self.commands += commands;
+    }
+
+    fn take(&mut self) -> (Vec<Record>, u64) {
+        let records = self.records.drain();
+        let records = records.map(|((table, key), value)| Record { table, key, value }).collect();
+        self.bytes = 0;
+        // Do not keep the memory of a burst.
+        self.records.shrink_to(CHECKPOINT_COMMANDS as usize);
+        (records, std::mem::take(&mut self.commands))
+    }
+
+    /// Drops all records, because a snapshot has replaced the state.
+    pub fn clear(&mut self) {
+        *self = Self::default();
+    }
+}
+
+impl<M: Machine> Applied<M> {
+    /// Lowers [`CHECKPOINT_WAITING_BYTES_MAX`].
+    pub fn limit_pending_bytes(&self, bytes: u64) {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        self.waiting_bytes_max.set(bytes.clamp(CHECKPOINT_BYTES, CHECKPOINT_WAITING_BYTES_MAX));
+    }
+
+    /// Whether enough has changed for a checkpoint.
+    pub(super) fn is_due(&self) -> bool {
+        let waiting = self.waiting.borrow();
+        waiting.commands >= CHECKPOINT_COMMANDS || waiting.bytes >= CHECKPOINT_BYTES
+    }
+
+    /// Whether anything was applied that is not in the checkpoint.
+    pub fn is_ahead(&self) -> bool {
+        self.last.get() > self.checkpointed.get()
+    }
+
+    /// Starts a checkpoint in the background. If one is being written, waits only while too many
+    /// bytes of records are pending.
+    pub(super) async fn checkpoint_or_wait(this: &Rc<Self>) {
+        if !this.writing.get() {
+            this.writing.set(true);
+            let applied = this.clone();
+            executor::spawn(async move {
+                // The store keeps the error, and the group checks it every second. The records stay
+                // pending for the next checkpoint.
+                if applied.write_checkpoint().await.is_ok()
+                    && let Some(then) = &*applied.then.borrow()
+                {
+                    then();
+                }
+            })
+            .detach();
+            return;
+        }
+        let too_much =
+            || this.waiting.borrow().bytes >= this.waiting_bytes_max.get() && this.writing.get();
+        poll_fn(|cx| {
+            if !too_much() {
+                return Poll::Ready(());
+            }
+            this.written.borrow_mut().add(cx);
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// Writes a checkpoint of everything applied, after one that is being written.
+    ///
+    /// # Errors
+    /// Disk errors.
+    pub async fn checkpoint_now(&self) -> Result<(), Fault> {
+        self.hold().await;
+        self.write_checkpoint().await
+    }
+
+    /// Waits until no checkpoint is being written, then blocks new ones until `allow_next`.
+    pub(super) async fn hold(&self) {
+        poll_fn(|cx| {
+            if !self.writing.replace(true) {
+                return Poll::Ready(());
+            }
+            self.written.borrow_mut().add(cx);
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// Runs `work` while no checkpoint is being written.
+    pub async fn while_held<T>(&self, work: impl Future<Output = T>) -> T {
+        self.hold().await;
+        let done = work.await;
+        self.allow_next();
+        done
+    }
+
+    /// Allows the next checkpoint.
+    pub(super) fn allow_next(&self) {
+        self.writing.set(false);
+        self.written.borrow_mut().wake();
+    }
+
+    async fn write_checkpoint(&self) -> Result<(), Fault> {
+        self.write_changes(self.take_changes()).await.map(drop)
+    }
+
+    /// Call it after [`hold`](Self::hold), and pass the result to `write_changes`.
+    pub(super) fn take_changes(&self) -> Changes {
+        let (records, commands) = self.waiting.borrow_mut().take();
+        Changes { records, commands, last: self.last.get(), membership: self.membership() }
+    }
+
+    /// Writes a checkpoint and allows the next one. Returns its totals.
+    pub(super) async fn write_changes(&self, changes: Changes) -> Result<Totals, Fault> {
+        let Changes { mut records, commands, last, membership } = changes;
+        let job = move |file: &mut crate::raft::store::StateFile| {
+            let done = file.checkpoint(&mut records, last, membership);
+            Ok((done, records))
+        };
+        // If the thread has ended, the records are lost, but then nothing is written any more
+        // either.
+        let (done, records) = self.store.state(job).await.unwrap_or_else(|f| (Err(f), Vec::new()));
+        match &done {
+            Ok(_) => self.checkpointed.set(last),
+            Err(fault) => {
+                self.store.note(fault);
+                self.waiting.borrow_mut().give_back(records, commands);
+            }
+        }
+        self.allow_next();
+        done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(key: &'static str, value: Option<&'static str>) -> Record {
+        let value = value.map(|value| Bytes::from_static(value.as_bytes()));
+        Record { table: Table::Config, key: Bytes::from_static(key.as_bytes()), value }
+    }
+
+    #[test]
+    fn later_records_replace_earlier_ones() {
+        let mut waiting = Waiting::default();
+        waiting.add(&mut vec![record("a", Some("1")), record("a", Some("22")), record("b", None)]);
+        assert_eq!(waiting.bytes, 4);
+        let (mut records, _) = waiting.take();
+        records.sort_by(|a, b| a.key.cmp(&b.key));
+        assert_eq!(records, [record("a", Some("22")), record("b", None)]);
+        assert_eq!(waiting.bytes, 0);
+    }
+
+    #[test]
+    fn what_is_given_back_never_replaces_what_is_newer() {
+        let mut waiting = Waiting::default();
+        waiting.add(&mut vec![record("a", Some("new"))]);
+        waiting.give_back(vec![record("a", Some("old")), record("b", Some("kept"))], 2);
+        assert_eq!((waiting.bytes, waiting.commands), (9, 2));
+        let (mut records, _) = waiting.take();
+        records.sort_by(|a, b| a.key.cmp(&b.key));
+        assert_eq!(records, [record("a", Some("new")), record("b", Some("kept"))]);
+    }
+}

@@ -1,0 +1,96 @@
+//! Digests of the state at the log entries that contain [`Command::CheckState`].
+//!
+//! A checkpoint keeps an order-independent hash of each table up to date as records are written. A
+//! digest is therefore a checkpoint that ends exactly at the entry; it never scans the state.
+
+use super::{Applied, Machine};
+use crate::raft::encoding::Totals;
+use crate::raft::limits::DIGESTS_KEPT;
+use nacre_runtime::executor;
+use nacre_shards::durable::Table;
+#[cfg(doc)]
+use nacre_shards::durable::command::Command;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+/// The most recent digests of this node by log index, oldest first.
+#[derive(Debug, Default)]
+pub struct Digests {
+    recent: RefCell<VecDeque<(u64, Totals)>>,
+    in_progress: Cell<bool>,
+}
+
+impl Digests {
+    pub fn latest(&self) -> Option<(u64, Totals)> {
+        self.recent.borrow().back().cloned()
+    }
+
+    pub fn at(&self, index: u64) -> Option<Totals> {
+        let recent = self.recent.borrow();
+        recent.iter().find(|(at, _)| *at == index).map(|(_, digest)| digest.clone())
+    }
+
+    fn push(&self, index: u64, digest: Totals) {
+        let mut recent = self.recent.borrow_mut();
+        if recent.len() == DIGESTS_KEPT {
+            recent.pop_front();
+        }
+        recent.push_back((index, digest));
+    }
+}
+
+/// Removes what depends on the release that wrote a record. History rows exist in two formats, one
+/// with the content inline, so only their number is comparable.
+fn canonical(mut totals: Totals) -> Totals {
+    totals.0.remove(&(Table::HistoryRow as u8));
+    if let Some(history) = totals.0.get_mut(&(Table::History as u8)) {
+        history.digest = 0;
+    }
+    totals
+}
+
+impl<M: Machine> Applied<M> {
+    /// Starts the digest of the entry that was just applied. Waits for a running checkpoint, but
+    /// not for its own. Skips the entry while the previous digest is in progress, so that replaying
+    /// many checks does not write a checkpoint for each.
+    pub(super) async fn start_digest(this: &Rc<Self>, index: u64) {
+        if this.digests.in_progress.get() {
+            return;
+        }
+        this.hold().await;
+        this.digests.in_progress.set(true);
+        let (applied, changes) = (this.clone(), this.take_changes());
+        executor::spawn(async move {
+            // The store records an error, and the group acts on it.
+            if let Ok(totals) = applied.write_changes(changes).await {
+                applied.digests.push(index, canonical(totals));
+            }
+            applied.digests.in_progress.set(false);
+        })
+        .detach();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_format_of_history_rows_does_not_change_the_digest() {
+        let (mut inline, mut apart) = (Totals::default(), Totals::default());
+        inline.add(Table::History as u8, 1, 100);
+        apart.add(Table::History as u8, 2, 40);
+        apart.add(Table::HistoryRow as u8, 3, 60);
+        assert_eq!(canonical(inline.clone()), canonical(apart.clone()));
+        apart.add(Table::History as u8, 4, 40);
+        assert_ne!(canonical(inline), canonical(apart));
+    }
+
+    #[test]
+    fn only_recent_digests_are_kept() {
+        let digests = Digests::default();
+        (0..=DIGESTS_KEPT as u64).for_each(|index| digests.push(index, Totals::default()));
+        assert!(digests.at(0).is_none() && digests.at(1).is_some());
+    }
+}

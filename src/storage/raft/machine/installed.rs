@@ -1,0 +1,175 @@
+//! Loads the checkpoint into memory, at the start and after a snapshot was installed.
+
+use super::{Applied, Machine};
+use crate::raft::encoding::{Totals, table};
+use crate::raft::fault::Fault;
+use crate::raft::snapshot::{Parcel, Reading};
+use crate::raft::store::Store;
+use crate::raft::store::early_open::{Verified, VerifiedWaiter};
+use crate::raft::store::redb_file::Identity;
+use crate::raft::store::state_file::{Cursor, Head, Piece};
+use crate::raft::types::{SnapshotMeta, Types};
+use futures_lite::future::zip;
+use nacre_runtime::process::memory;
+use nacre_shards::durable::Record;
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{Snapshot, storage};
+
+/// Loads the checkpoint into a machine.
+///
+/// # Errors
+/// Disk errors; an invalid record; contents that differ from the checkpoint's totals.
+pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), Fault> {
+    let read = |cursor, found| store.state(move |file| file.load(cursor, found));
+    take_all(read, machine).await?;
+    finish(machine);
+    Ok(())
+}
+
+/// `state.redb` after it was opened.
+#[derive(Debug)]
+pub struct Opened {
+    pub identity: Identity,
+    pub head: Head,
+    /// Its records are already loaded into the machine.
+    pub is_read: bool,
+}
+
+/// Opens `state.redb` and, if possible, loads it into an empty machine at the same time. The loaded
+/// state is kept only if the opened file has the same head; else the machine is cleared.
+///
+/// # Errors
+/// As [`StateFile::open`](crate::raft::store::StateFile::open).
+pub async fn open<M: Machine>(
+    store: &Store,
+    machine: &mut M,
+    fresh: Identity,
+    may_make: bool,
+) -> Result<Opened, Fault> {
+    if !store.opens_early() {
+        let opened = store.state(move |file| file.open(fresh, may_make, None)).await;
+        return opened.map(|(identity, head)| Opened { identity, head, is_read: false });
+    }
+    let (verified, hears) = Verified::new();
+    let opening = store.state(move |file| file.open(fresh, may_make, Some(verified)));
+    let (opened, read) = zip(opening, read_early(store, machine, hears)).await;
+    // Must end before anything is written.
+    store.end_early().await;
+    let (identity, head) = opened?;
+    let is_read = read.is_ok_and(|early| early == head);
+    if is_read {
+        store.shared.counters.loaded_early.add(1);
+    } else {
+        machine.clear();
+    }
+    Ok(Opened { identity, head, is_read })
+}
+
+/// Loads the state while the file is being opened. Returns the head that it read.
+async fn read_early<M: Machine>(
+    store: &Store,
+    machine: &mut M,
+    hears: VerifiedWaiter,
+) -> Result<Head, Fault> {
+    let head = store.early(move |file| file.open(hears)).await?;
+    take_all(|cursor, found| store.early(move |file| file.load(cursor, found)), machine).await?;
+    Ok(head)
+}
+
+/// Called when the whole checkpoint was loaded.
+pub fn finish(machine: &mut impl Machine) {
+    machine.loaded();
+    // The pieces were allocated on one thread and freed on another.
+    memory::give_back();
+}
+
+/// Loads all records piece by piece; the next piece is read while the current one is loaded.
+async fn take_all<M: Machine, F: Future<Output = Result<Piece, Fault>>>(
+    read: impl Fn(Option<Cursor>, Totals) -> F,
+    machine: &mut M,
+) -> Result<(), Fault> {
+    let mut piece = read(None, Totals::default()).await?;
+    loop {
+        let (records, cursor, found) = piece;
+        let Some(cursor) = cursor else { return take_in(machine, records) };
+        let next = read(Some(cursor), found);
+        // Polled first, so that reading and loading run in parallel.
+        let (next, taken) = zip(next, async { take_in(machine, records) }).await;
+        taken?;
+        piece = next?;
+    }
+}
+
+fn take_in<M: Machine>(machine: &mut M, records: Vec<Record>) -> Result<(), Fault> {
+    for record in records {
+        let table = record.table;
+        let key = record.key.clone();
+        machine.load(record).map_err(|why| {
+            let key = key.escape_ascii();
+            // Its checksum is correct, so it is not damaged.
+            Fault::unsupported(format_args!("cannot load record {key} of table {table:?}: {why}"))
+        })?;
+    }
+    Ok(())
+}
+
+impl<M: Machine> Applied<M> {
+    /// Replaces the state by a snapshot, first on disk in one transaction, then in memory. Vote and
+    /// log are not changed.
+    ///
+    /// # Errors
+    /// Disk errors; an invalid piece. Then the old state is kept. After an unsupported record the
+    /// snapshot stays on disk, where a newer binary finds it.
+    pub(super) async fn install(&self, meta: &SnapshotMeta, parcel: Parcel) -> Result<(), Fault> {
+        self.hold().await;
+        let done = self.install_held(meta, parcel).await;
+        self.allow_next();
+        if let Err(fault @ Fault::Unsupported(_)) = &done {
+            self.store.note(fault);
+        }
+        done
+    }
+
+    async fn install_held(&self, meta: &SnapshotMeta, mut parcel: Parcel) -> Result<(), Fault> {
+        let mut tables = parcel.totals.iter().flat_map(|totals| totals.0.keys());
+        if let Some(unknown) = tables.find(|number| table(**number).is_none()) {
+            return Err(Fault::unsupported(format_args!("a snapshot has unknown table {unknown}")));
+        }
+        self.store.state(|file| file.begin_install()).await?;
+        while let Some(piece) = parcel.pieces.next().await? {
+            self.store.state(move |file| file.install_piece(piece)).await?;
+        }
+        let (last, membership) = (meta.last_log_id, meta.last_membership.clone());
+        let kept = membership.clone();
+        let said = parcel.totals.take();
+        self.store.state(move |file| file.end_install(last, kept, said)).await?;
+        self.waiting.borrow_mut().clear();
+        self.checkpointed.set(last);
+        self.last.set(last);
+        *self.membership.borrow_mut() = membership;
+        self.load_again().await?;
+        self.awaited.settled(last);
+        Ok(())
+    }
+
+    /// Holds the borrow across awaits: openraft installs and applies in one task, and other tasks
+    /// use [`Applied::try_with`].
+    #[allow(clippy::await_holding_refcell_ref)]
+    async fn load_again(&self) -> Result<(), Fault> {
+        let mut machine = self.machine.borrow_mut();
+        machine.clear();
+        load(&self.store, &mut *machine).await
+    }
+
+    /// A snapshot of the checkpoint that is on the disk now.
+    ///
+    /// # Errors
+    /// Disk errors; too many snapshots are being read.
+    pub(in crate::raft) async fn open_snapshot(&self) -> Result<SnapshotOf<Types, Parcel>, Fault> {
+        let (reader, head) = self.store.state(|file| file.open_reader()).await?;
+        let pieces = Box::new(Reading::new(self.store.clone(), reader));
+        let meta =
+            storage::SnapshotMeta { last_log_id: head.applied, last_membership: head.membership };
+        Ok(Snapshot { meta, snapshot: Parcel { totals: Some(head.totals), pieces } })
+    }
+}

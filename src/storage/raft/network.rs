@@ -1,0 +1,302 @@
+//! openraft's way to the other members. The bytes are carried by a [`Transport`], which another
+//! part of the server provides.
+
+use super::limits::CONTROL_BYTES_MAX;
+use super::messages::{Request, Response};
+use super::runtime::spawn;
+use super::snapshot::Parcel;
+use super::timing::rpc_timeout;
+use super::types::{Types, Vote};
+use bytes::Bytes;
+use futures_lite::future;
+use nacre_runtime::executor::now;
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::impls::BasicNode;
+use openraft::network::RPCOption;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Debug};
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// The future result of a call.
+pub type Answering = Pin<Box<dyn Future<Output = Result<Bytes, CallError>>>>;
+
+/// Which connection to a member carries a request. Heartbeats never wait behind snapshots.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Lane {
+    /// Short requests, handled at the same time.
+    Control,
+    /// Large requests and snapshots.
+    Bulk,
+    /// Changes of ephemeral instances, handled one after the other.
+    Changes,
+}
+
+/// Why a call has no response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CallError {
+    /// Nothing was sent.
+    NotSent(String),
+    /// It was sent, and may have been carried out.
+    Unanswered(String),
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::NotSent(why) | Self::Unanswered(why)) = self;
+        f.write_str(why)
+    }
+}
+
+/// Carries requests to other members.
+pub trait Transport: Debug {
+    /// Sends a request to the member `to`, which was last known at `address`.
+    fn call(&self, to: u64, address: &str, lane: Lane, request: Bytes, max: Duration) -> Answering;
+}
+
+/// The transport of a node that runs alone.
+#[derive(Debug)]
+pub struct Isolated;
+
+impl Transport for Isolated {
+    fn call(&self, to: u64, address: &str, _: Lane, _: Bytes, _: Duration) -> Answering {
+        let why = format!("there is no link to member {to:016x} ({address}): this node runs alone");
+        Box::pin(future::ready(Err(CallError::NotSent(why))))
+    }
+}
+
+/// Where members were found. A member may have moved since its address was recorded, and openraft
+/// keeps using the address that a replication stream was created with.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Routes {
+    pub addresses: BTreeMap<u64, String>,
+    /// Nodes that use the id of a member which is running at another address.
+    pub duplicates: BTreeSet<(u64, String)>,
+}
+
+/// Creates a [`Peer`] for each member. Clones share their state.
+#[derive(Clone)]
+pub struct Peers(Rc<Shared>);
+
+struct Shared {
+    transport: Rc<dyn Transport>,
+    routes: RefCell<Routes>,
+    /// When each member last accepted this node as its leader or candidate.
+    responses: RefCell<BTreeMap<u64, Instant>>,
+}
+
+/// Another member.
+#[derive(Clone)]
+pub struct Peer {
+    node: u64,
+    address: String,
+    peers: Peers,
+}
+
+impl RaftNetworkFactory<Types> for Peers {
+    type Network = Peer;
+
+    async fn new_client(&mut self, target: u64, node: &BasicNode) -> Peer {
+        self.member(target, &node.addr)
+    }
+}
+
+impl Peers {
+    pub fn new(transport: Rc<dyn Transport>) -> Self {
+        let (routes, responses) = Default::default();
+        Self(Rc::new(Shared { transport, routes, responses }))
+    }
+
+    pub fn member(&self, node: u64, address: &str) -> Peer {
+        Peer { node, address: address.to_owned(), peers: self.clone() }
+    }
+
+    pub fn set_routes(&self, routes: Routes) {
+        self.0.routes.replace(routes);
+    }
+
+    /// The address at which a member was found, or else the recorded one.
+    pub fn address(&self, node: u64, recorded: &str) -> String {
+        self.0.routes.borrow().addresses.get(&node).map_or(recorded, String::as_str).to_owned()
+    }
+
+    pub fn is_duplicate(&self, node: u64, address: &str) -> bool {
+        self.0.routes.borrow().duplicates.contains(&(node, address.to_owned()))
+    }
+
+    pub fn last_response(&self, node: u64) -> Option<Instant> {
+        self.0.responses.borrow().get(&node).copied()
+    }
+}
+
+impl Peer {
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Sends a request and decodes the response. A large request always uses the bulk lane.
+    ///
+    /// # Errors
+    /// There is no response, or it is invalid.
+    pub async fn call(
+        &self,
+        lane: Lane,
+        request: &Request,
+        max: Duration,
+    ) -> Result<Response, CallError> {
+        self.send(lane, request.encode(), max).await
+    }
+
+    async fn send(&self, lane: Lane, request: Bytes, max: Duration) -> Result<Response, CallError> {
+        let (node, address) = (self.node, self.peers.address(self.node, &self.address));
+        let lane = if request.len() > CONTROL_BYTES_MAX { Lane::Bulk } else { lane };
+        let response = self.peers.0.transport.call(node, &address, lane, request, max).await?;
+        let response = Response::decode(response).map_err(|error| {
+            CallError::Unanswered(format!("invalid response from {node:016x} ({address}): {error}"))
+        })?;
+        let is_accepted = match &response {
+            Response::Appended(response) => {
+                !matches!(response, AppendEntriesResponse::HigherVote(_))
+            }
+            Response::Voted(response) => response.vote_granted,
+            _ => false,
+        };
+        if is_accepted {
+            self.peers.0.responses.borrow_mut().insert(node, now());
+        }
+        Ok(response)
+    }
+
+    /// Sends entries or a heartbeat. openraft's timeout for this call is meant for heartbeats and
+    /// is ignored. openraft drops a heartbeat at that timeout, so it runs in a task of its own and
+    /// a late response still counts as contact with the member.
+    async fn append(&self, request: AppendEntriesRequest<Types>) -> Result<Response, CallError> {
+        let is_heartbeat = request.entries.is_empty();
+        let (peer, request) = (self.clone(), Request::Append(request).encode());
+        let timeout = rpc_timeout(request.len());
+        let call = async move { peer.send(Lane::Control, request, timeout).await };
+        match is_heartbeat {
+            true => spawn(call).await.map_err(|error| CallError::Unanswered(error.to_string()))?,
+            false => call.await,
+        }
+    }
+
+    async fn ask_for_vote(
+        &self,
+        request: Request,
+        option: &RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        match self.call(Lane::Control, &request, option.hard_ttl()).await {
+            Ok(Response::Voted(response)) => Ok(response),
+            Ok(other) => Err(self.unexpected(&other)),
+            Err(error) => Err(failed(&error)),
+        }
+    }
+
+    fn unexpected(&self, response: &Response) -> RPCError<Types> {
+        let Self { node, address, .. } = self;
+        let why = format!("member {node:016x} ({address}) answered {response:?}");
+        RPCError::Network(NetworkError::from_string(why))
+    }
+
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, Parcel>,
+        max: Duration,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let lost = |error: &CallError| {
+            StreamingError::Unreachable(Unreachable::from_string(error.to_string()))
+        };
+        let Parcel { totals, mut pieces } = snapshot.snapshot;
+        let begin = Request::SnapshotBegin { vote, meta: snapshot.meta, totals };
+        let mut response = self.call(Lane::Bulk, &begin, max).await.map_err(|e| lost(&e))?;
+        while let Response::Done = response {
+            let piece = pieces.next().await.map_err(|fault| {
+                StreamingError::Unreachable(Unreachable::from_string(fault.text()))
+            })?;
+            let max = max + rpc_timeout(piece.as_ref().map_or(0, Bytes::len));
+            let request = piece.map_or(Request::SnapshotEnd, Request::SnapshotPiece);
+            response = self.call(Lane::Bulk, &request, max).await.map_err(|e| lost(&e))?;
+        }
+        match response {
+            Response::Snapshot(vote) => Ok(SnapshotResponse::new(vote)),
+            other => {
+                let why = format!("member {:016x} answered {other:?}", self.node);
+                Err(StreamingError::Network(NetworkError::from_string(why)))
+            }
+        }
+    }
+}
+
+/// openraft waits before it retries a member that is unreachable.
+fn failed(error: &CallError) -> RPCError<Types> {
+    match error {
+        CallError::NotSent(why) => RPCError::Unreachable(Unreachable::from_string(why)),
+        CallError::Unanswered(why) => RPCError::Network(NetworkError::from_string(why)),
+    }
+}
+
+impl RaftNetworkV2<Types> for Peer {
+    type SnapshotData = Parcel;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<Types>,
+        _: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        match self.append(request).await {
+            Ok(Response::Appended(response)) => Ok(response),
+            Ok(other) => Err(self.unexpected(&other)),
+            Err(error) => Err(failed(&error)),
+        }
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.ask_for_vote(Request::Vote(request), &option).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.ask_for_vote(Request::PreVote(request), &option).await
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        match self.call(Lane::Control, &Request::TransferLeader(request), option.hard_ttl()).await {
+            Ok(Response::Done) => Ok(Ok(())),
+            Ok(other) => Err(self.unexpected(&other)),
+            Err(error) => Err(failed(&error)),
+        }
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, Parcel>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let cancelled = async { Err(StreamingError::Closed(cancel.await)) };
+        future::or(self.send_snapshot(vote, snapshot, option.soft_ttl()), cancelled).await
+    }
+}

@@ -1,0 +1,205 @@
+//! openraft's async runtime on our executor: tasks, timers, and channels for tasks of one thread.
+//!
+//! Nothing here leaves the executor's thread, so there are no locks and no atomics. Results of
+//! other threads arrive through [`store`](crate::raft::store). Passes openraft's own runtime test
+//! suite.
+
+mod channel;
+mod lock;
+mod moment;
+mod once;
+mod watch;
+
+pub use channel::{Channel, ChannelReceiver, ChannelSender, ChannelWeak};
+pub use lock::{LocalGuard, LocalMutex};
+pub use moment::Moment;
+pub use once::{Once, OnceReceiver, OnceSender, Unanswered, once};
+pub use watch::{Watched, WatchedReceiver, WatchedSender};
+
+use nacre_runtime::executor;
+use openraft::Instant;
+use openraft::async_runtime::AsyncRuntime;
+use std::fmt;
+use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+/// The executor of the Raft core. Only tests create one through this type; the server's executors
+/// are created in `boot`, and openraft uses the one it runs on.
+#[derive(Debug)]
+pub struct CoreRuntime;
+
+/// Starts a task. Dropping the returned handle does not cancel it.
+pub fn spawn<F>(future: F) -> Spawned<F::Output>
+where
+    F: Future + 'static,
+    F::Output: 'static,
+{
+    let (done, outcome) = once();
+    executor::spawn(async move {
+        // The handle may have been dropped.
+        let _ = done.put(future.await);
+    })
+    .detach();
+    Spawned(outcome)
+}
+
+impl AsyncRuntime for CoreRuntime {
+    type JoinError = Unanswered;
+    type JoinHandle<T: 'static> = Spawned<T>;
+    type Sleep = Sleep;
+    type Instant = Moment;
+    type TimeoutError = Elapsed;
+    type Timeout<R, T: Future<Output = R>> = Timeout<T>;
+    #[cfg(not(test))]
+    type ThreadLocalRng = rand::rngs::ThreadRng;
+    #[cfg(test)]
+    type ThreadLocalRng = rand::rngs::StdRng;
+    type Mpsc = Channel;
+    type Watch = Watched;
+    type Oneshot = Once;
+    type Mutex<T: 'static> = LocalMutex<T>;
+
+    fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
+    where
+        T: Future + 'static,
+        T::Output: 'static,
+    {
+        spawn(future)
+    }
+
+    fn sleep(duration: Duration) -> Self::Sleep {
+        Sleep(executor::sleep(duration))
+    }
+
+    fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
+        Self::sleep(deadline.saturating_duration_since(Moment::now()))
+    }
+
+    fn timeout<R, F: Future<Output = R>>(duration: Duration, future: F) -> Timeout<F> {
+        Timeout { future: Box::pin(future), sleep: Self::sleep(duration) }
+    }
+
+    fn timeout_at<R, F: Future<Output = R>>(deadline: Self::Instant, future: F) -> Timeout<F> {
+        Timeout { future: Box::pin(future), sleep: Self::sleep_until(deadline) }
+    }
+
+    /// A panicking task ends the process (in tests, its thread), so no join handle ever reports
+    /// one.
+    fn is_panic(_: &Self::JoinError) -> bool {
+        false
+    }
+
+    fn thread_rng() -> Self::ThreadLocalRng {
+        #[cfg(not(test))]
+        return rand::rng();
+        #[cfg(test)]
+        executor::simulated::random()
+    }
+
+    fn new(_: usize) -> Self {
+        Self
+    }
+
+    fn block_on<F, T>(&mut self, future: F) -> T
+    where
+        F: Future<Output = T>,
+    {
+        executor::run(future).expect("an executor for a test")
+    }
+}
+
+/// Handle of a task: resolves to its output.
+#[derive(Debug)]
+pub struct Spawned<T>(OnceReceiver<T>);
+
+impl<T> Future for Spawned<T> {
+    type Output = Result<T, Unanswered>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(cx)
+    }
+}
+
+/// A timer.
+#[derive(Debug)]
+pub struct Sleep(executor::Sleep);
+
+impl Future for Sleep {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        Pin::new(&mut self.0).poll(cx)
+    }
+}
+
+/// The error of a [`Timeout`] that expired.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Elapsed;
+
+impl fmt::Display for Elapsed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the time is over")
+    }
+}
+
+/// A future with a deadline.
+#[derive(Debug)]
+pub struct Timeout<F> {
+    future: Pin<Box<F>>,
+    sleep: Sleep,
+}
+
+impl<F: Future> Future for Timeout<F> {
+    type Output = Result<F::Output, Elapsed>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        if let Poll::Ready(output) = self.future.as_mut().poll(cx) {
+            return Poll::Ready(Ok(output));
+        }
+        ready!(Pin::new(&mut self.sleep).poll(cx));
+        Poll::Ready(Err(Elapsed))
+    }
+}
+
+/// Wakers of tasks that wait for the same event. All are woken: if only one were and its task had
+/// been cancelled meanwhile, the wake-up would be lost.
+#[derive(Debug, Default)]
+pub struct Sleepers(Vec<Waker>);
+
+impl Sleepers {
+    pub fn add(&mut self, cx: &Context<'_>) {
+        if !self.0.iter().any(|waker| waker.will_wake(cx.waker())) {
+            self.0.push(cx.waker().clone());
+        }
+    }
+
+    pub fn wake(&mut self) {
+        for waker in self.0.drain(..) {
+            waker.wake();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn openrafts_runtime_suite() {
+        openraft::testing::runtime::Suite::<CoreRuntime>::test_all();
+    }
+
+    #[test]
+    fn a_dropped_handle_does_not_cancel() {
+        CoreRuntime::new(1).block_on(async {
+            let (done, outcome) = once();
+            drop(spawn(async move {
+                CoreRuntime::sleep(Duration::from_millis(1)).await;
+                done.put(7).expect("somebody waits");
+            }));
+            assert_eq!(outcome.await, Ok(7));
+        });
+    }
+}

@@ -1,0 +1,307 @@
+//! The Raft core's access to the disk: jobs are sent to the storage threads, and an eventfd
+//! (`CoreWaker`) announces their results.
+//!
+//! There are two threads, one for each file, because an append to the log must never wait for a
+//! checkpoint's fsync. A third one reads the checkpoint while it is being opened, then ends. Each
+//! thread runs its jobs in order. Nothing here blocks the core, and the threads do not access the
+//! core's data.
+
+pub mod early_open;
+mod first_error;
+pub mod log_file;
+pub mod redb_file;
+pub mod state_file;
+mod worker;
+
+pub use early_open::EarlyOpen;
+pub use log_file::LogFile;
+pub use state_file::StateFile;
+
+use super::counters::Counters;
+use super::fault::Fault;
+use super::files::{Files, Health};
+use super::limits::STORAGE_JOBS_MAX;
+use super::runtime::{OnceReceiver, once};
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::engine::event_fd;
+use nacre_runtime::executor;
+use nacre_runtime::executor::Pollable;
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, sync_channel};
+use worker::{Job, Keeper, Message, Results, Thread, Worker};
+
+/// All files of a store, of any version.
+pub const FILES: [&str; 3] = [log_file::NAME, log_file::OLDER_NAME, state_file::NAME];
+
+/// Shared by the threads and the core.
+#[derive(Debug, Clone)]
+pub struct Shared {
+    pub place: Arc<dyn Files>,
+    pub health: Arc<Health>,
+    pub counters: Arc<Counters>,
+}
+
+/// The started storage threads, without open files. Created before the cores start, because a
+/// thread inherits the CPU affinity of its creator, then moved to the Raft core.
+#[derive(Debug)]
+pub struct Disk {
+    shared: Shared,
+    log: Thread<LogFile>,
+    state: Thread<StateFile>,
+    /// Only if a checkpoint exists.
+    early: Option<Thread<EarlyOpen>>,
+    results: Receiver<Message>,
+    core_waker: Arc<CoreWaker>,
+}
+
+impl Disk {
+    /// Starts the threads.
+    ///
+    /// # Errors
+    /// A thread or the eventfd cannot be created.
+    pub fn start(place: Arc<dyn Files>) -> io::Result<Self> {
+        let core_waker = Arc::new(CoreWaker::new(event_fd()?));
+        // Sending a result never blocks: the queue holds one for every unfinished job.
+        let (sender, results) = sync_channel(2 * STORAGE_JOBS_MAX);
+        let shared =
+            Shared { place, health: Arc::default(), counters: Arc::new(Counters::default()) };
+        let answers = Results { sender, core_waker: core_waker.clone() };
+        let log = Thread::start("raft-log", LogFile::new(&shared), answers.clone())?;
+        let state = Thread::start("raft-state", StateFile::new(&shared), answers.clone())?;
+        // If this cannot be read, opening the file will report the error.
+        let has_state = shared.place.exists(state_file::NAME).unwrap_or(false);
+        // In a simulation there are no threads that could wait for each other.
+        #[cfg(test)]
+        let has_state = has_state && !executor::simulated::is_on();
+        let early =
+            has_state.then(|| Thread::start("raft-early", EarlyOpen::new(&shared), answers));
+        Ok(Self { shared, log, state, early: early.transpose()?, results, core_waker })
+    }
+
+    /// Counters for the metrics; readable on any core.
+    pub fn counters(&self) -> Arc<Counters> {
+        self.shared.counters.clone()
+    }
+}
+
+type Then = Box<dyn FnOnce(Result<Box<dyn Any + Send>, Fault>)>;
+
+/// The core's handle to the storage threads.
+pub struct Store {
+    pub shared: Shared,
+    log: Worker<LogFile>,
+    state: Worker<StateFile>,
+    early: RefCell<Option<Rc<Worker<EarlyOpen>>>>,
+    results: Receiver<Message>,
+    core_waker: Arc<CoreWaker>,
+    woken: Pollable<OwnedFd>,
+    in_flight: RefCell<HashMap<u64, Then>>,
+    next: Cell<u64>,
+    closed: Cell<bool>,
+    /// The first disk error since the files were opened.
+    first_error: RefCell<Option<Fault>>,
+}
+
+impl Store {
+    /// Takes over the threads, on the Raft core, and starts receiving their results.
+    ///
+    /// # Errors
+    /// The limit of open files.
+    pub fn new(disk: Disk) -> io::Result<Rc<Self>> {
+        let Disk { shared, log, state, early, results, core_waker } = disk;
+        let woken = Pollable::new(core_waker.descriptor()?)?;
+        let store = Rc::new(Self {
+            shared,
+            log: Worker::new(log),
+            state: Worker::new(state),
+            early: RefCell::new(early.map(|early| Rc::new(Worker::new(early)))),
+            results,
+            core_waker,
+            woken,
+            in_flight: RefCell::default(),
+            next: Cell::new(0),
+            closed: Cell::new(false),
+            first_error: RefCell::default(),
+        });
+        executor::spawn(store.clone().listen()).detach();
+        Ok(store)
+    }
+
+    /// Delivers results until the store is closed and no job is unfinished.
+    async fn listen(self: Rc<Self>) {
+        while !(self.closed.get() && self.in_flight.borrow().is_empty()) {
+            if self.drain() > 0 {
+                continue;
+            }
+            if !self.core_waker.rest(|| self.drain() == 0, self.woken.readable()).await {
+                return;
+            }
+        }
+    }
+
+    /// Delivers the results that have arrived, and returns their number.
+    fn drain(&self) -> usize {
+        let mut handed_out = 0;
+        while let Ok((ticket, result)) = self.results.try_recv() {
+            let then = self.in_flight.borrow_mut().remove(&ticket);
+            if let Err(fault) = &result {
+                self.note(fault);
+            }
+            then.expect("each job answers once")(result);
+            handed_out += 1;
+        }
+        handed_out
+    }
+
+    /// Keeps a disk error if it is the first one.
+    pub fn note(&self, fault: &Fault) {
+        if !matches!(fault, Fault::Refused(_)) {
+            self.first_error.borrow_mut().get_or_insert_with(|| fault.clone());
+        }
+    }
+
+    /// The first disk error since the files were opened. A failed fsync takes precedence.
+    pub fn first_error(&self) -> Option<Fault> {
+        let first_error = self.first_error.borrow().clone();
+        if self.shared.health.is_latched() && !matches!(first_error, Some(Fault::Latched(_))) {
+            return Some(Fault::Latched("an fsync has failed; restart nacre".to_owned()));
+        }
+        first_error
+    }
+
+    /// Clears the error before the files are reopened.
+    pub fn clear_error(&self) {
+        self.first_error.borrow_mut().take();
+    }
+
+    /// Runs a job on the log thread. `then` is called with its result, on this core.
+    pub async fn log_then<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut LogFile) -> Result<T, Fault> + Send + 'static,
+        then: impl FnOnce(Result<T, Fault>) + 'static,
+    ) {
+        self.hand_over(&self.log, work, then).await;
+    }
+
+    /// Runs a job on the log thread and waits for its result.
+    ///
+    /// # Errors
+    /// The error of the job.
+    pub async fn log<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut LogFile) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, Fault> {
+        self.ask(&self.log, work).await
+    }
+
+    /// Runs a job on the state file's thread and waits for its result.
+    ///
+    /// # Errors
+    /// The error of the job.
+    pub async fn state<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut StateFile) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, Fault> {
+        self.ask(&self.state, work).await
+    }
+
+    /// Whether the thread exists that reads the checkpoint while it is being opened.
+    pub fn opens_early(&self) -> bool {
+        self.early.borrow().is_some()
+    }
+
+    /// Runs a job on that thread and waits for its result.
+    ///
+    /// # Errors
+    /// The error of the job, or that the thread has ended.
+    pub async fn early<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut EarlyOpen) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, Fault> {
+        let early = self.early.borrow().clone();
+        let early = early.ok_or_else(|| Fault::Refused("it has ended".to_owned()))?;
+        self.ask(&early, work).await
+    }
+
+    /// Closes its file and ends that thread. Call it before anything is written to the file.
+    pub async fn end_early(&self) {
+        let closed = self.early(|file| {
+            file.close();
+            Ok(())
+        });
+        // If the thread has already ended, there is nothing to close.
+        let _ = closed.await;
+        self.early.borrow_mut().take();
+    }
+
+    /// Runs a job on the state file's thread without waiting for it.
+    pub fn state_later(self: &Rc<Self>, work: impl FnOnce(&mut StateFile) + Send + 'static) {
+        let store = self.clone();
+        executor::spawn(async move {
+            let work = move |file: &mut StateFile| {
+                work(file);
+                Ok(())
+            };
+            let _ = store.state(work).await;
+        })
+        .detach();
+    }
+
+    async fn ask<F: Keeper, T: Send + 'static>(
+        &self,
+        worker: &Worker<F>,
+        work: impl FnOnce(&mut F) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, Fault> {
+        let (done, outcome): (_, OnceReceiver<Result<T, Fault>>) = once();
+        let then = move |result| {
+            // The caller may have stopped waiting.
+            let _ = done.put(result);
+        };
+        self.hand_over(worker, work, then).await;
+        outcome.await.unwrap_or_else(|_| Err(gone()))
+    }
+
+    async fn hand_over<F: Keeper, T: Send + 'static>(
+        &self,
+        worker: &Worker<F>,
+        work: impl FnOnce(&mut F) -> Result<T, Fault> + Send + 'static,
+        then: impl FnOnce(Result<T, Fault>) + 'static,
+    ) {
+        let taken = worker.room().await;
+        let ticket = self.next.get();
+        self.next.set(ticket + 1);
+        let job: Job<F> =
+            Box::new(move |file| work(file).map(|done| Box::new(done) as Box<dyn Any + Send>));
+        let then: Then = Box::new(move |result| {
+            drop(taken);
+            let typed = |done: Box<dyn Any + Send>| {
+                *done.downcast().expect("a job answers with its own type")
+            };
+            then(result.map(typed));
+        });
+        self.in_flight.borrow_mut().insert(ticket, then);
+        if !worker.send(ticket, job) {
+            let then = self.in_flight.borrow_mut().remove(&ticket);
+            then.expect("put there above")(Err(gone()));
+        }
+    }
+
+    /// Ends the threads after their remaining jobs. Close the files first.
+    pub fn close(&self) {
+        self.closed.set(true);
+        self.log.close();
+        self.state.close();
+        self.early.borrow_mut().take();
+        self.core_waker.wake();
+    }
+}
+
+fn gone() -> Fault {
+    Fault::Latched("the storage thread has ended; restart nacre".to_owned())
+}

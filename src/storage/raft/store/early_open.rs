@@ -1,0 +1,174 @@
+//! Reads `state.redb` on a thread of its own while another thread is still opening it. Opening
+//! takes long because redb rebuilds its free list.
+//!
+//! Reading begins when redb has verified the checksum of every page ([`Verified`]), so redb cannot
+//! meet damaged pages here. The loaded records are used only if all were read, they match the
+//! checkpoint's totals, and the opened file has the same head. Otherwise the records are loaded
+//! again from the opened file.
+
+use super::Shared;
+use super::redb_file::{Broken, META};
+use super::state_file::{self, Cursor, Head, Piece, read_head};
+use super::worker::Keeper;
+use crate::raft::encoding::Totals;
+use crate::raft::fault::Fault;
+use crate::raft::files::{Files, Overlay};
+use crate::raft::limits::STORE_CACHE_BYTES;
+use nacre_runtime::process::memory;
+use redb::{Builder, Database, ReadTransaction, ReadableDatabase, RepairSession, StorageBackend};
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::{fmt, io};
+
+/// Signals once that every page of the file was read and has the right checksum. Dropped without a
+/// signal if a page is damaged, or if nothing had to be checked.
+#[derive(Debug)]
+pub struct Verified {
+    told: SyncSender<()>,
+    opened: Receiver<()>,
+    rolled_back: Cell<bool>,
+}
+
+/// Waits for the signal of [`Verified`]. Until this is dropped, the thread that opens the file
+/// waits, so nothing in it changes, not even its header.
+#[derive(Debug)]
+pub struct VerifiedWaiter {
+    told: Receiver<()>,
+    _opened: SyncSender<()>,
+}
+
+impl Verified {
+    /// redb's progress value after which all pages have been checked: its second pass begins.
+    const PAGES_CHECKED: f64 = 0.5;
+
+    /// Creates both ends.
+    pub fn new() -> (Self, VerifiedWaiter) {
+        let ((told, hears), (opening, opened)) = (sync_channel(1), sync_channel(1));
+        let verified = Self { told, opened, rolled_back: Cell::new(false) };
+        (verified, VerifiedWaiter { told: hears, _opened: opening })
+    }
+
+    /// Follows redb's progress while it checks the file. A progress value between the beginning and
+    /// the end of the first pass means that the last commit was torn and is rolled back. Then the
+    /// file will still change, and no signal is sent.
+    pub fn follow(&self, session: &RepairSession) {
+        let progress = session.progress();
+        if progress > 0.0 && progress < Self::PAGES_CHECKED {
+            self.rolled_back.set(true);
+        }
+        let is_right = progress >= Self::PAGES_CHECKED && !self.rolled_back.get();
+        if is_right && self.told.try_send(()).is_ok() {
+            // Wait until the reader has opened the file, about a millisecond, or has failed to.
+            let _ = self.opened.recv();
+        }
+    }
+}
+
+/// The file, opened with an [`Overlay`] on a thread of its own: it is never changed.
+pub struct EarlyOpen {
+    place: Arc<dyn Files>,
+    open: Option<Database>,
+    shut: Arc<AtomicBool>,
+}
+
+impl fmt::Debug for EarlyOpen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Early").field("place", &self.place).finish_non_exhaustive()
+    }
+}
+
+impl EarlyOpen {
+    /// Creates it without opening the file.
+    pub fn new(shared: &Shared) -> Self {
+        Self { place: shared.place.clone(), open: None, shut: Arc::default() }
+    }
+
+    /// Waits until the pages were checked, then opens the file if it needs no repair, which is so
+    /// if its last commit was a checkpoint.
+    ///
+    /// # Errors
+    /// The file cannot be read early. All errors here are [`Fault::Refused`] and have no
+    /// consequences.
+    pub fn open(&mut self, hears: VerifiedWaiter) -> Result<Head, Fault> {
+        hears.told.recv().map_err(|_| refused("not every page was found right"))?;
+        let file = self.place.open(state_file::NAME).map_err(refused)?;
+        let overlay = Overlay::new(file).map_err(refused)?;
+        let mut builder = Builder::new();
+        builder.set_cache_size(STORE_CACHE_BYTES);
+        builder.set_repair_callback(RepairSession::abort);
+        let pane = ClosableOverlay { overlay, shut: self.shut.clone() };
+        self.open = Some(builder.create_with_backend(pane).map_err(refused)?);
+        self.read(|txn| read_head(&txn.open_table(META)?))
+    }
+
+    /// As [`StateFile::load`](super::StateFile::load).
+    ///
+    /// # Errors
+    /// Any error; see [`open`](Self::open).
+    pub fn load(&mut self, cursor: Option<Cursor>, found: Totals) -> Result<Piece, Fault> {
+        self.read(|txn| state_file::piece(txn, cursor, found))
+    }
+
+    /// Closes the file.
+    pub fn close(&mut self) {
+        // Without this, redb would write a final commit that nothing needs.
+        self.shut.store(true, Ordering::Release);
+        self.open = None;
+        memory::give_back();
+    }
+
+    fn read<T>(
+        &self,
+        work: impl FnOnce(&ReadTransaction) -> Result<T, Broken>,
+    ) -> Result<T, Fault> {
+        let open = self.open.as_ref().ok_or_else(|| refused("it is not open"))?;
+        let txn = open.begin_read().map_err(refused)?;
+        work(&txn).map_err(|broken| refused(format!("{broken:?}")))
+    }
+}
+
+fn refused(why: impl ToString) -> Fault {
+    Fault::Refused(why.to_string())
+}
+
+impl Keeper for EarlyOpen {
+    fn maintain(&mut self, _: bool) {}
+}
+
+/// An overlay whose calls all fail after it was closed.
+#[derive(Debug)]
+struct ClosableOverlay {
+    overlay: Overlay,
+    shut: Arc<AtomicBool>,
+}
+
+impl ClosableOverlay {
+    fn open(&self) -> io::Result<&Overlay> {
+        let shut = self.shut.load(Ordering::Acquire);
+        if shut { Err(io::Error::other("read to the end")) } else { Ok(&self.overlay) }
+    }
+}
+
+impl StorageBackend for ClosableOverlay {
+    fn len(&self) -> io::Result<u64> {
+        self.open()?.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.open()?.read(offset, out)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.open()?.set_len(len)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.open()?.sync_data()
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.open()?.write(offset, data)
+    }
+}

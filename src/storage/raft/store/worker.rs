@@ -1,0 +1,213 @@
+//! One storage thread: receives jobs, and sends one result for each.
+
+use crate::raft::fault::Fault;
+use crate::raft::limits::{STORAGE_IDLE, STORAGE_JOBS_MAX};
+use crate::raft::runtime::Sleepers;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::executor::now;
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::fmt;
+use std::future::poll_fn;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::task::Poll;
+use std::thread;
+use std::time::Instant;
+
+/// A job: a function that runs on the thread with access to its file.
+pub type Job<F> = Box<dyn FnOnce(&mut F) -> Result<Box<dyn Any + Send>, Fault> + Send>;
+
+type Jobs<F> = SyncSender<(u64, Job<F>)>;
+
+/// The number of a job, and its result.
+pub type Message = (u64, Result<Box<dyn Any + Send>, Fault>);
+
+/// The data that a storage thread owns.
+pub trait Keeper: Send + 'static {
+    /// Does maintenance between jobs: after [`STORAGE_IDLE`] without a job, and about as often
+    /// under load.
+    fn maintain(&mut self, is_idle: bool);
+}
+
+/// The channel for results, and the eventfd that announces them.
+#[derive(Clone)]
+pub struct Results {
+    pub sender: SyncSender<Message>,
+    pub core_waker: Arc<CoreWaker>,
+}
+
+/// A started thread, not yet taken over by the core that uses it.
+pub struct Thread<F> {
+    jobs: Jobs<F>,
+    /// In a simulation there is no thread: the core itself runs the jobs.
+    #[cfg(test)]
+    runner: Option<Runner<F>>,
+}
+
+impl<F> fmt::Debug for Thread<F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Thread")
+    }
+}
+
+impl<F: Keeper> Thread<F> {
+    /// Starts a thread. It closes its file and ends when the sender of its jobs is dropped.
+    ///
+    /// # Errors
+    /// The thread cannot be created.
+    pub fn start(name: &str, keeper: F, results: Results) -> io::Result<Self> {
+        let (jobs, inbox) = sync_channel(STORAGE_JOBS_MAX);
+        let runner = Runner { keeper, inbox, results, maintained: now(), has_failed: false };
+        #[cfg(test)]
+        if nacre_runtime::executor::simulated::is_on() {
+            return Ok(Self { jobs, runner: Some(runner) });
+        }
+        // Created while the process starts; it is not pinned to a CPU.
+        thread::Builder::new().name(name.to_owned()).spawn(|| runner.run())?;
+        Ok(Self {
+            jobs,
+            #[cfg(test)]
+            runner: None,
+        })
+    }
+}
+
+/// Runs jobs one after the other.
+struct Runner<F> {
+    keeper: F,
+    inbox: Receiver<(u64, Job<F>)>,
+    results: Results,
+    maintained: Instant,
+    /// A job has panicked: redb cannot process the file. In a release build that ends the process.
+    /// Otherwise every later job on the file fails.
+    has_failed: bool,
+}
+
+impl<F: Keeper> Runner<F> {
+    fn run(mut self) {
+        loop {
+            match self.inbox.recv_timeout(STORAGE_IDLE) {
+                Ok((ticket, job)) => {
+                    if !self.run_job(ticket, job) {
+                        return;
+                    }
+                }
+                Err(RecvTimeoutError::Timeout) => self.maintain(true),
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+        }
+    }
+
+    /// Returns false if nobody waits for results any more.
+    fn run_job(&mut self, ticket: u64, job: Job<F>) -> bool {
+        let mut result = Err(failed());
+        if !self.has_failed {
+            let done = catch_unwind(AssertUnwindSafe(|| job(&mut self.keeper)));
+            self.has_failed = done.is_err();
+            result = done.unwrap_or(result);
+        }
+        if self.results.sender.send((ticket, result)).is_err() {
+            return false;
+        }
+        self.results.core_waker.wake_if_asleep();
+        if now() - self.maintained > STORAGE_IDLE {
+            self.maintain(false);
+        }
+        true
+    }
+
+    fn maintain(&mut self, is_idle: bool) {
+        if !self.has_failed {
+            let done = catch_unwind(AssertUnwindSafe(|| self.keeper.maintain(is_idle)));
+            self.has_failed = done.is_err();
+        }
+        self.maintained = now();
+    }
+}
+
+fn failed() -> Fault {
+    Fault::Latched("a storage thread has failed; restart nacre".to_owned())
+}
+
+/// The core's side of one thread.
+pub struct Worker<F> {
+    jobs: RefCell<Option<Jobs<F>>>,
+    room: Rc<Room>,
+    #[cfg(test)]
+    runner: Option<Rc<RefCell<Runner<F>>>>,
+}
+
+/// Counts unfinished jobs, and holds the tasks that wait to submit another.
+#[derive(Debug, Default)]
+struct Room {
+    taken: Cell<usize>,
+    waiting: RefCell<Sleepers>,
+}
+
+/// Counts one unfinished job until dropped.
+#[derive(Debug)]
+pub struct Taken(Rc<Room>);
+
+impl Drop for Taken {
+    fn drop(&mut self) {
+        self.0.taken.set(self.0.taken.get() - 1);
+        self.0.waiting.borrow_mut().wake();
+    }
+}
+
+impl<F: Keeper> Worker<F> {
+    /// Takes over a thread.
+    pub fn new(thread: Thread<F>) -> Self {
+        Self {
+            jobs: RefCell::new(Some(thread.jobs)),
+            room: Rc::default(),
+            #[cfg(test)]
+            runner: thread.runner.map(|runner| Rc::new(RefCell::new(runner))),
+        }
+    }
+
+    /// Waits until fewer than [`STORAGE_JOBS_MAX`] jobs are unfinished, and counts one more.
+    pub async fn room(&self) -> Taken {
+        poll_fn(|cx| {
+            if self.room.taken.get() < STORAGE_JOBS_MAX {
+                return Poll::Ready(());
+            }
+            self.room.waiting.borrow_mut().add(cx);
+            Poll::Pending
+        })
+        .await;
+        self.room.taken.set(self.room.taken.get() + 1);
+        Taken(self.room.clone())
+    }
+
+    /// Sends a job; never blocks, because `room` was awaited before. Returns false if the thread
+    /// has ended.
+    pub fn send(&self, ticket: u64, job: Job<F>) -> bool {
+        #[cfg(test)]
+        self.run_simulated();
+        self.jobs.borrow().as_ref().is_some_and(|jobs| jobs.try_send((ticket, job)).is_ok())
+    }
+
+    /// Runs the job that is being sent after the time that a disk needs.
+    #[cfg(test)]
+    fn run_simulated(&self) {
+        let Some(runner) = self.runner.clone() else { return };
+        let run = async move {
+            nacre_runtime::executor::simulated::use_disk().await;
+            let mut runner = runner.borrow_mut();
+            if let Ok((ticket, job)) = runner.inbox.try_recv() {
+                runner.run_job(ticket, job);
+            }
+        };
+        nacre_runtime::executor::spawn(run).detach();
+    }
+
+    /// Ends the thread after its remaining jobs.
+    pub fn close(&self) {
+        self.jobs.borrow_mut().take();
+    }
+}

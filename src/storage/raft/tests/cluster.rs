@@ -1,0 +1,126 @@
+//! Whole groups in simulated time: real openraft, log and checkpoints on simulated disks, a network
+//! that loses, delays and cuts, members that stand still or lose their power, and new members in
+//! the place of those that have lost their disks. Clients write all the time, and [`history`]
+//! judges what they were told.
+//!
+//! `NACRE_RAFT_SEEDS=1000 cargo test -p nacre --lib raft::tests::cluster` runs more seeds,
+//! `NACRE_RAFT_SEED=7 …` one of them.
+
+mod clients;
+mod history;
+mod members;
+mod network;
+mod registers;
+
+use crate::raft::runtime::spawn;
+use history::History;
+use members::Members;
+use nacre_runtime::executor::simulated;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Seeds of one test run.
+const SEEDS: u64 = 10;
+
+/// Seeds within which a lying disk has to be found.
+const LIES_SEEDS: u64 = 100;
+
+const CLIENTS: usize = 5;
+
+/// How long faults happen, and how long the group may need afterwards.
+const UNREST: Duration = Duration::from_secs(30);
+const RECOVERY: Duration = Duration::from_secs(30);
+
+/// What happened, so that a test can tell whether the runs prove anything.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+struct Summary {
+    kills: u64,
+    stops: u64,
+    replaced: u64,
+    stalls: u64,
+    cuts: u64,
+    lost: u64,
+    late: u64,
+    done: u64,
+    refused: u64,
+    unknown: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Disks {
+    Honest,
+    /// They report an fsync that they have not done.
+    Lying,
+}
+
+fn run(seed: u64, disks: Disks) -> Result<Summary, String> {
+    let outcome = simulated::run(seed, async {
+        let history = Rc::new(RefCell::new(History::default()));
+        let members = Members::start(disks).await?;
+        let clients: Vec<_> =
+            (0..CLIENTS).map(|_| spawn(clients::write(members.clone(), history.clone()))).collect();
+        members.disturb(UNREST).await?;
+        members.heal().await?;
+        for client in clients {
+            client.await.map_err(|error| error.to_string())??;
+        }
+        let state = members.agree(RECOVERY).await?;
+        members.end().await;
+        let mut summary = members.summary();
+        history.borrow().judge(&state, &mut summary)?;
+        Ok(summary)
+    });
+    outcome.expect("an executor").map_err(|why: String| {
+        format!(
+            "seed {seed}: {why}\nreplay: NACRE_RAFT_SEED={seed} cargo test -p nacre --lib \
+             raft::tests::cluster -- --nocapture"
+        )
+    })
+}
+
+fn number(variable: &str) -> Option<u64> {
+    std::env::var(variable).ok()?.parse().ok()
+}
+
+#[test]
+fn writes_are_linearizable_whatever_fails() {
+    let seeds = match number("NACRE_RAFT_SEED") {
+        Some(seed) => seed..seed + 1,
+        None => 0..number("NACRE_RAFT_SEEDS").unwrap_or(SEEDS),
+    };
+    let mut total = Summary::default();
+    for seed in seeds.clone() {
+        let of = run(seed, Disks::Honest).unwrap_or_else(|failure| panic!("{failure}"));
+        total.kills += of.kills;
+        total.stops += of.stops;
+        total.replaced += of.replaced;
+        total.stalls += of.stalls;
+        total.cuts += of.cuts;
+        total.lost += of.lost;
+        total.late += of.late;
+        total.done += of.done;
+        total.refused += of.refused;
+        total.unknown += of.unknown;
+    }
+    println!("{total:?}");
+    if seeds.end - seeds.start >= SEEDS {
+        let Summary { kills, stops, replaced, stalls, cuts, .. } = total;
+        let Summary { lost, late, done, refused, unknown, .. } = total;
+        let faults = [kills, stops, replaced, stalls, cuts, lost, late];
+        let is_idle = faults.contains(&0) || [refused, unknown].contains(&0);
+        assert!(!is_idle && done > 100 * SEEDS, "these runs prove little: {total:?}");
+    }
+}
+
+#[test]
+fn the_same_seed_is_the_same_run() {
+    let first = run(0, Disks::Honest).expect("a seed of the other test");
+    assert_eq!(first, run(0, Disks::Honest).expect("the same"));
+}
+
+#[test]
+fn a_skipped_fsync_is_found() {
+    let found = (0..LIES_SEEDS).any(|seed| run(seed, Disks::Lying).is_err());
+    assert!(found, "none of {LIES_SEEDS} seeds notices lost writes");
+}

@@ -1,0 +1,352 @@
+//! The members of a simulated group, and what happens to them.
+
+use super::network::{Network, Way};
+use super::registers::{Registers, State};
+use super::{Disks, Summary};
+use crate::raft::files::sim::{Seed, SimFiles};
+use crate::raft::group::{Beginning, Standing};
+use crate::raft::runtime::spawn;
+use crate::raft::store::log_file;
+use crate::raft::store::redb_file::Identity;
+use crate::raft::{Disk, Files, Group, Settings};
+use nacre_runtime::executor::{now, simulated, sleep};
+use rand::RngExt;
+use std::cell::RefCell;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    /// A member loses its power for this time.
+    Kill {
+        down_ms: u64,
+    },
+    KillAll,
+    /// A member is stopped in order, and started again.
+    Stop,
+    /// A member loses its disk. A new one takes its place.
+    Replace {
+        down_ms: u64,
+    },
+    /// Nothing that a member says or hears arrives in this time; all of it does afterwards.
+    Stall {
+        ms: u64,
+    },
+    /// A member does not reach the others, is not reached, or both.
+    Cut {
+        sends: bool,
+        hears: bool,
+        ms: u64,
+    },
+}
+
+struct Member {
+    /// Another one after each replacement.
+    id: u64,
+    disk: SimFiles,
+    /// Rises with each start.
+    life: u64,
+    group: Option<Group<Registers>>,
+}
+
+/// Ids of members at one place differ by this.
+const PLACES: u64 = 10;
+
+/// Interval of trying to join the group.
+const JOIN_EVERY: Duration = Duration::from_millis(250);
+
+/// All members. Clones are the same.
+#[derive(Clone)]
+pub struct Members(Rc<Inner>);
+
+struct Inner {
+    members: RefCell<Vec<Member>>,
+    network: Network,
+    disks: Disks,
+    summary: RefCell<Summary>,
+    /// A start that failed.
+    failure: RefCell<Option<String>>,
+    /// For what members keep outside of their disks. Each run has its own.
+    folder: PathBuf,
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.folder);
+    }
+}
+
+impl Members {
+    /// Starts three or five members of a new group.
+    pub async fn start(disks: Disks) -> Result<Self, String> {
+        let count = [3, 3, 5][simulated::random().random_range(0..3)];
+        let member = |at| Member { id: at + 1, disk: SimFiles::default(), life: 0, group: None };
+        static RUNS: AtomicU64 = AtomicU64::new(0);
+        let run = RUNS.fetch_add(1, Ordering::Relaxed);
+        let folder = format!("nacre-sim-{}-{run}", std::process::id());
+        let members = Self(Rc::new(Inner {
+            members: RefCell::new((0..count as u64).map(member).collect()),
+            network: Network::new(),
+            disks,
+            summary: RefCell::default(),
+            failure: RefCell::default(),
+            folder: std::env::temp_dir().join(folder),
+        }));
+        for at in 0..count {
+            members.open(at).await?;
+        }
+        Ok(members)
+    }
+
+    pub fn id(&self, at: usize) -> u64 {
+        self.0.members.borrow()[at].id
+    }
+
+    pub fn place_of(id: u64) -> usize {
+        ((id - 1) % PLACES) as usize
+    }
+
+    pub fn network(&self) -> &Network {
+        &self.0.network
+    }
+
+    pub fn count(&self) -> usize {
+        self.0.members.borrow().len()
+    }
+
+    /// The current run of a member that serves, and its number.
+    pub fn group(&self, at: usize) -> Option<(Group<Registers>, u64)> {
+        let members = self.0.members.borrow();
+        members[at].group.clone().map(|group| (group, members[at].life))
+    }
+
+    /// The same of the member with this id, unless another one has its place.
+    pub fn group_of(&self, id: u64) -> Option<(Group<Registers>, u64)> {
+        let at = Self::place_of(id);
+        self.group(at).filter(|_| self.id(at) == id)
+    }
+
+    /// The number of a member's run, started or starting.
+    pub fn life(&self, at: usize) -> Option<u64> {
+        Some(self.0.members.borrow()[at].life)
+    }
+
+    pub fn summary(&self) -> Summary {
+        let network = self.network();
+        let (lost, late) = (network.lost.get(), network.late.get());
+        Summary { lost, late, ..self.0.summary.borrow().clone() }
+    }
+
+    async fn open(&self, at: usize) -> Result<(), String> {
+        let (disk, life) = {
+            let members = &mut self.0.members.borrow_mut();
+            members[at].life += 1;
+            (members[at].disk.clone(), members[at].life)
+        };
+        let is_restart = disk.exists(log_file::NAME).map_err(|error| error.to_string())?;
+        disk.faults(|faults| faults.sync_lies = self.0.disks == Disks::Lying);
+        let identity = Identity { node: self.id(at), cluster: 7 };
+        let beginning = match identity.node {
+            _ if is_restart => Beginning::Existing,
+            1 => Beginning::Forming(identity),
+            _ => Beginning::Joining(identity),
+        };
+        let folder = self.0.folder.join(identity.node.to_string());
+        std::fs::create_dir_all(&folder).map_err(|error| error.to_string())?;
+        let settings = Settings {
+            address: format!("member-{at}"),
+            reserve_bytes: 0,
+            folder,
+            transport: Rc::new(Way { members: self.clone(), from: at, life }),
+            beginning,
+            admitted: (0..self.count()).map(|at| format!("member-{at}")).collect(),
+            initial_voters: self.count(),
+            ..Settings::default()
+        };
+        let disk = Disk::start(Arc::new(disk) as Arc<dyn Files>).map_err(|e| e.to_string())?;
+        let opened = Group::open(disk, settings, Registers::default()).await;
+        let group = match opened {
+            Ok(group) => group,
+            // It has lost its power meanwhile.
+            Err(_) if self.life(at) != Some(life) => return Ok(()),
+            Err(fault) => return Err(format!("member {at} does not start: {fault}")),
+        };
+        let of = &mut self.0.members.borrow_mut()[at];
+        if of.life == life {
+            spawn(self.clone().join(at, group.clone(), life));
+            of.group = Some(group);
+        } else {
+            spawn(async move { group.stop().await });
+        }
+        Ok(())
+    }
+
+    /// Joins the group, as `boot::cluster` does.
+    async fn join(self, at: usize, group: Group<Registers>, life: u64) {
+        while self.life(at) == Some(life) {
+            let others = (0..self.count()).filter(|other| *other != at);
+            let others: Vec<_> =
+                others.map(|other| (self.id(other), format!("member-{other}"))).collect();
+            let is_member = group.standing() == Standing::Member;
+            if group.join(&others).await.is_ok() && is_member {
+                return group.note_joined().expect("remove the markers");
+            }
+            sleep(JOIN_EVERY).await;
+        }
+    }
+
+    /// Whether all members serve and vote.
+    fn is_whole(&self) -> bool {
+        let members = self.0.members.borrow();
+        let votes = |of: &Group<Registers>| of.standing() == Standing::Member;
+        members.iter().all(|of| of.group.as_ref().is_some_and(votes))
+    }
+
+    /// A member loses its power. What it has not synced may be lost.
+    fn kill(&self, at: usize) {
+        let of = &mut self.0.members.borrow_mut()[at];
+        let mut seed = Seed(simulated::random().random());
+        let rest = of.disk.after_the_cut(&mut seed);
+        of.disk.faults(|faults| faults.calls_left = Some(0));
+        of.disk = rest;
+        of.life += 1;
+        if let Some(group) = of.group.take() {
+            // Its tasks do no harm: they reach neither its disk nor anybody else.
+            spawn(async move { group.stop().await });
+        }
+    }
+
+    fn start_later(&self, at: usize, after_ms: u64) {
+        let members = self.clone();
+        spawn(async move {
+            let life = members.life(at);
+            sleep(Duration::from_millis(after_ms)).await;
+            if members.life(at) == life
+                && let Err(why) = members.open(at).await
+            {
+                members.0.failure.borrow_mut().get_or_insert(why);
+            }
+        });
+    }
+
+    /// Lets faults happen for this time.
+    pub async fn disturb(&self, time: Duration) -> Result<(), String> {
+        let mut random = simulated::random();
+        let until = now() + time;
+        while now() < until {
+            sleep(Duration::from_millis(random.random_range(100..4_000))).await;
+            let at = random.random_range(0..self.count());
+            let fault = match random.random_range(0..10) {
+                0..3 => Fault::Kill { down_ms: random.random_range(0..5_000) },
+                3 => Fault::KillAll,
+                4 => Fault::Stop,
+                5 => Fault::Replace { down_ms: random.random_range(0..2_000) },
+                6 => Fault::Stall { ms: random.random_range(500..8_000) },
+                _ => Fault::Cut {
+                    sends: random.random_bool(0.7),
+                    hears: random.random_bool(0.7),
+                    ms: random.random_range(100..8_000),
+                },
+            };
+            self.cause(at, fault).await;
+        }
+        self.0.failure.take().map_or(Ok(()), Err)
+    }
+
+    async fn cause(&self, at: usize, fault: Fault) {
+        let mut random = simulated::random();
+        match fault {
+            Fault::Kill { down_ms } => {
+                self.0.summary.borrow_mut().kills += 1;
+                self.kill(at);
+                self.start_later(at, down_ms);
+            }
+            // More than one lost disk at a time may be a majority.
+            Fault::Replace { .. } if !self.is_whole() => {}
+            Fault::Replace { down_ms } => {
+                self.0.summary.borrow_mut().replaced += 1;
+                self.kill(at);
+                let of = &mut self.0.members.borrow_mut()[at];
+                (of.id, of.disk) = (of.id + PLACES, SimFiles::default());
+                self.start_later(at, down_ms);
+            }
+            Fault::Stall { ms } => {
+                self.0.summary.borrow_mut().stalls += 1;
+                self.network().stall(at, Duration::from_millis(ms));
+            }
+            Fault::KillAll => {
+                for at in 0..self.count() {
+                    self.0.summary.borrow_mut().kills += 1;
+                    self.kill(at);
+                    self.start_later(at, random.random_range(0..1_000));
+                }
+            }
+            Fault::Stop => {
+                let group = self.0.members.borrow_mut()[at].group.take();
+                let Some(group) = group else { return };
+                self.0.summary.borrow_mut().stops += 1;
+                group.stop().await;
+                self.0.members.borrow_mut()[at].life += 1;
+                self.start_later(at, random.random_range(0..2_000));
+            }
+            Fault::Cut { sends, hears, ms } => {
+                self.0.summary.borrow_mut().cuts += 1;
+                let time = Duration::from_millis(ms);
+                for other in (0..self.count()).filter(|other| *other != at) {
+                    if sends {
+                        self.network().cut(at, other, time);
+                    }
+                    if hears {
+                        self.network().cut(other, at, time);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Ends all faults. Members that are down start within their times.
+    pub async fn heal(&self) -> Result<(), String> {
+        self.network().heal();
+        sleep(Duration::from_secs(6)).await;
+        match self.0.failure.take() {
+            Some(why) => Err(why),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until all members serve the same state, and returns it.
+    pub async fn agree(&self, time: Duration) -> Result<State, String> {
+        let until = now() + time;
+        loop {
+            let states: Vec<Option<State>> = (0..self.count())
+                .map(|at| self.group(at).map(|(group, _)| group.with(|of| of.state.clone())))
+                .collect();
+            // Nobody writes any more, so what all of them have applied is all.
+            let commits: Vec<_> = (0..self.count())
+                .filter_map(|at| self.group(at).map(|(group, _)| group.status().applied))
+                .collect();
+            let is_same = states.windows(2).all(|pair| pair[0] == pair[1])
+                && commits.windows(2).all(|pair| pair[0] == pair[1]);
+            if let (true, Some(state)) = (is_same, states[0].clone()) {
+                return Ok(state);
+            }
+            if now() > until {
+                return Err(format!("the members differ: {commits:?} {states:?}"));
+            }
+            sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    /// Stops all members.
+    pub async fn end(&self) {
+        for at in 0..self.count() {
+            let group = self.0.members.borrow_mut()[at].group.take();
+            if let Some(group) = group {
+                group.stop().await;
+            }
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The network between simulated members.
+
+use super::members::Members;
+use crate::raft::network::{Answering, CallError, Lane, Transport};
+use crate::raft::runtime::spawn;
+use bytes::Bytes;
+use nacre_runtime::executor::{now, simulated, sleep, within};
+use rand::RngExt;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::{Duration, Instant};
+
+/// What becomes of messages. Members are numbered from 0.
+#[derive(Debug)]
+pub struct Network {
+    pub delay_ms_max: Cell<u64>,
+    pub lost_percent: Cell<u32>,
+    /// From one member to another, nothing arrives until this time.
+    cuts: RefCell<BTreeMap<(usize, usize), Instant>>,
+    /// Members that do nothing until this time.
+    stalled: RefCell<BTreeMap<usize, Instant>>,
+    pub lost: Cell<u64>,
+    pub late: Cell<u64>,
+}
+
+/// After this time a connection without a sign of its other end is broken.
+const SILENCE: Duration = Duration::from_secs(3);
+
+/// How late a message may arrive whose sender has given it up.
+const LATE_MS_MAX: u64 = 6_000;
+
+impl Network {
+    pub fn new() -> Self {
+        let mut random = simulated::random();
+        Self {
+            delay_ms_max: Cell::new([1, 10, 60][random.random_range(0..3)]),
+            lost_percent: Cell::new([0, 1, 5][random.random_range(0..3)]),
+            cuts: RefCell::default(),
+            stalled: RefCell::default(),
+            lost: Cell::new(0),
+            late: Cell::new(0),
+        }
+    }
+
+    pub fn cut(&self, from: usize, to: usize, time: Duration) {
+        self.cuts.borrow_mut().insert((from, to), now() + time);
+    }
+
+    pub fn stall(&self, member: usize, time: Duration) {
+        self.stalled.borrow_mut().insert(member, now() + time);
+    }
+
+    pub fn heal(&self) {
+        self.cuts.borrow_mut().clear();
+        self.stalled.borrow_mut().clear();
+        self.lost_percent.set(0);
+    }
+
+    /// Waits until a message has arrived. False if it never does.
+    async fn pass(&self, from: usize, to: usize) -> bool {
+        let mut random = simulated::random();
+        for member in [from, to] {
+            let until = self.stalled.borrow().get(&member).copied();
+            sleep(until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now())))
+                .await;
+        }
+        let is_cut = self.cuts.borrow().get(&(from, to)).is_some_and(|until| now() < *until);
+        if is_cut || random.random_range(0..100) < self.lost_percent.get() {
+            self.lost.set(self.lost.get() + 1);
+            return false;
+        }
+        sleep(Duration::from_micros(random.random_range(0..=self.delay_ms_max.get() * 1_000)))
+            .await;
+        true
+    }
+}
+
+/// The way from one run of a member to the others.
+pub struct Way {
+    pub members: Members,
+    pub from: usize,
+    pub life: u64,
+}
+
+impl fmt::Debug for Way {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Way from {}", self.from)
+    }
+}
+
+impl Transport for Way {
+    fn call(&self, to: u64, _: &str, _: Lane, request: Bytes, max: Duration) -> Answering {
+        let (members, from, life) = (self.members.clone(), self.from, self.life);
+        Box::pin(async move {
+            let called = within(max, call(members, (from, life), to, request)).await;
+            called.unwrap_or_else(|| Err(CallError::Unanswered("silence".to_owned())))
+        })
+    }
+}
+
+async fn call(
+    members: Members,
+    (from, life): (usize, u64),
+    node: u64,
+    request: Bytes,
+) -> Result<Bytes, CallError> {
+    let (to, caller) = (Members::place_of(node), members.id(from));
+    if members.life(from) != Some(life) {
+        return Err(CallError::NotSent("this run is over".to_owned()));
+    }
+    let network = members.network();
+    if !network.pass(from, to).await {
+        if simulated::random().random_bool(0.5) {
+            network.late.set(network.late.get() + 1);
+            let members = members.clone();
+            spawn(async move {
+                let late_ms = simulated::random().random_range(0..LATE_MS_MAX);
+                sleep(Duration::from_millis(late_ms)).await;
+                if let Some((group, _)) = members.group_of(node) {
+                    group.handle(caller, &format!("member-{from}"), request).await;
+                }
+            });
+        }
+        return silence().await;
+    }
+    let Some((group, life)) = members.group_of(node) else {
+        return Err(CallError::NotSent("refused".to_owned()));
+    };
+    // It goes on if the caller stops waiting.
+    let answer =
+        spawn(async move { group.handle(caller, &format!("member-{from}"), request).await }).await;
+    let answer = answer.map_err(|error| CallError::Unanswered(error.to_string()))?;
+    if members.life(to) != Some(life) || !network.pass(to, from).await {
+        return silence().await;
+    }
+    Ok(answer)
+}
+
+/// The connection breaks when its other end acknowledges nothing.
+async fn silence() -> Result<Bytes, CallError> {
+    sleep(SILENCE).await;
+    Err(CallError::Unanswered("silence".to_owned()))
+}

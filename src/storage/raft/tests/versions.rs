@@ -1,0 +1,186 @@
+//! Data of newer releases, the cluster version, and checkpoints at entry boundaries.
+
+use super::*;
+use crate::raft::Machine;
+use crate::raft::check::{Thoroughness, look};
+use crate::raft::encoding::{Totals, put_chunk, record_checksum};
+use crate::raft::limits::{BATCH_COMMANDS_MAX, CHUNK_BYTES};
+use crate::raft::messages::{Request, Response};
+use crate::raft::types::{SnapshotMeta, StoredMembership, Vote, log_id};
+use nacre_runtime::executor::yield_now;
+use nacre_shards::durable::state::State;
+use nacre_shards::durable::{Record, Table};
+
+/// Stores each command in the table that its first byte names, with its position as the key.
+#[derive(Default)]
+struct Journal {
+    /// It does not know commands that contain a `!`.
+    is_older: bool,
+    /// Records that were loaded or applied.
+    records: usize,
+}
+
+impl Machine for Journal {
+    type Answer = ();
+
+    fn check(&self, command: &[u8]) -> Result<(), String> {
+        if self.is_older && command.contains(&b'!') { Err("unknown".to_owned()) } else { Ok(()) }
+    }
+
+    fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) {
+        let table = crate::raft::encoding::table(command[0]).unwrap();
+        let key = Bytes::copy_from_slice(&position.to_be_bytes());
+        records.push(Record { table, key, value: Some(command.clone()) });
+        self.records += 1;
+    }
+
+    fn settle(&mut self) {}
+
+    fn loaded(&mut self) {}
+
+    fn clear(&mut self) {
+        self.records = 0;
+    }
+
+    fn load(&mut self, _: Record) -> Result<(), String> {
+        self.records += 1;
+        Ok(())
+    }
+}
+
+/// Loads records into the real state, which knows the formats of this release.
+struct Loader(State);
+
+impl Machine for Loader {
+    type Answer = ();
+
+    fn apply(&mut self, _: u64, _: &Bytes, _: &mut Vec<Record>) {}
+
+    fn settle(&mut self) {}
+
+    fn loaded(&mut self) {}
+
+    fn clear(&mut self) {
+        self.0.clear();
+    }
+
+    fn load(&mut self, record: Record) -> Result<(), String> {
+        self.0.load(record)
+    }
+}
+
+async fn open_loader(place: &SimFiles) -> Result<Group<Loader>, Fault> {
+    open_as(place, Loader(State::new(Arc::default()))).await
+}
+
+async fn open_as<M: Machine>(place: &SimFiles, machine: M) -> Result<Group<M>, Fault> {
+    let settings = Settings { reserve_bytes: 0, ..Settings::default() };
+    within(Group::open(disk(place), settings, machine)).await
+}
+
+#[test]
+fn tables_on_both_sides_of_the_disk_only_table_are_loaded() {
+    on_a_core(async {
+        let place = SimFiles::default();
+        let group = open_as(&place, Journal::default()).await.unwrap();
+        // Large enough that pieces end in each table.
+        for table in [Table::Global, Table::DISK_ONLY, Table::Cluster].repeat(4) {
+            group.put(vec![table as u8; CHUNK_BYTES / 2].into()).await.unwrap();
+        }
+        within(group.stop()).await;
+        let group = open_as(&place, Journal::default()).await.unwrap();
+        assert_eq!(group.with(|journal| journal.records), 8);
+        within(group.stop()).await;
+    });
+}
+
+#[test]
+fn an_unknown_command_halts_the_node_before_its_entry_and_a_newer_binary_continues() {
+    on_a_core(async {
+        let (place, older) = (SimFiles::default(), || Journal { is_older: true, records: 0 });
+        let group = open_as(&place, older()).await.unwrap();
+        group.put(Bytes::from_static(b"\x01")).await.unwrap();
+        let before = group.status().applied;
+        for command in [&b"\x01"[..], b"\x01!", b"\x01"] {
+            group.propose(Bytes::from_static(command), |outcome| assert!(outcome.is_err()));
+        }
+        until(|| group.unsupported().is_some()).await;
+        assert_eq!((group.with(|journal| journal.records), group.status().applied), (1, before));
+        group.checkpoint().await.unwrap();
+        assert_eq!(group.status().checkpointed, before);
+        within(group.stop()).await;
+        let refused = open_as(&place, older()).await.err();
+        assert!(matches!(refused, Some(Fault::Unsupported(_))), "{refused:?}");
+        let group = open_as(&place, Journal::default()).await.unwrap();
+        assert_eq!(group.with(|journal| journal.records), 4);
+        within(group.stop()).await;
+    });
+}
+
+/// Otherwise a restart, or a member that gets the checkpoint as a snapshot, applies them twice.
+#[test]
+fn a_checkpoint_never_contains_a_part_of_an_entry() {
+    on_a_core(async {
+        let place = SimFiles::default();
+        let group = open_as(&place, Journal::default()).await.unwrap();
+        let before = group.status().applied;
+        for _ in 0..BATCH_COMMANDS_MAX {
+            group.propose(Bytes::from_static(b"\x01"), |outcome| outcome.unwrap());
+        }
+        while group.with(|journal| journal.records) == 0 {
+            yield_now().await;
+        }
+        assert_eq!(group.status().applied, before, "the entry is partly applied");
+        group.checkpoint().await.unwrap();
+        let head = look(&after_a_kill(&place), Thoroughness::Quick).unwrap().state.unwrap().head;
+        assert_eq!((head.applied.map(|id| id.index()), head.totals.count()), (before, 0));
+        within(group.stop()).await;
+    });
+}
+
+/// Sends a snapshot with one record, as a leader of a later term.
+async fn send_snapshot(group: &Group<Loader>, table: u8, key: &[u8]) -> Response {
+    let mut totals = Totals::default();
+    let known = crate::raft::encoding::table(table);
+    totals.add(table, known.map_or(0, |table| record_checksum(table, key, b"\x01")), 1);
+    let last_log_id = Some(log_id(9, 100));
+    let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::default() };
+    let vote = Vote::new_committed(9, 7);
+    let begin = Request::SnapshotBegin { vote, meta, totals: Some(totals) };
+    let piece = Request::SnapshotPiece(put_chunk([(table, key, &b"\x01"[..])].into_iter()));
+    let mut response = Bytes::new();
+    for request in [begin, piece, Request::SnapshotEnd] {
+        response = within(group.handle(7, "leader:1", request.encode())).await;
+    }
+    Response::decode(response).unwrap()
+}
+
+#[test]
+fn a_snapshot_with_an_unknown_table_halts_the_node_and_changes_nothing() {
+    on_a_core(async {
+        let place = SimFiles::default();
+        let group = open_loader(&place).await.unwrap();
+        assert!(matches!(send_snapshot(&group, 200, b"key").await, Response::Failed(_)));
+        assert!(group.unsupported().unwrap().text().contains("unknown table 200"));
+        within(group.stop()).await;
+        let group = open_loader(&place).await.unwrap();
+        assert!(group.status().applied < Some(100));
+        within(group.stop()).await;
+    });
+}
+
+#[test]
+fn a_snapshot_with_an_unknown_record_halts_the_node_and_a_newer_binary_loads_it() {
+    on_a_core(async {
+        let place = SimFiles::default();
+        let group = open_loader(&place).await.unwrap();
+        let response = send_snapshot(&group, Table::Global as u8, b"of the future").await;
+        assert!(matches!(response, Response::Failed(_)));
+        assert!(group.unsupported().unwrap().text().contains("of the future"));
+        within(group.stop()).await;
+        assert!(matches!(open_loader(&place).await.err(), Some(Fault::Unsupported(_))));
+        let group = open_as(&place, Journal::default()).await.unwrap();
+        assert_eq!((group.with(|journal| journal.records), group.status().applied), (1, Some(100)));
+        within(group.stop()).await;
+    });
+}

@@ -1,0 +1,53 @@
+//! HTTP/1.1 of one core: hyper on sockets that the core's executor polls.
+//!
+//! Invariants: a core has at most [`limits::CONNECTIONS_MAX`] connections and at most
+//! [`limits::HEAD_BYTES_CORE_MAX`] bytes of unfinished request heads; no connection outlives its
+//! deadline; nothing a client sends causes a panic. Paths and everything specific to Nacos belong
+//! to the handler.
+
+mod bad_head;
+pub mod body;
+pub mod date;
+pub mod form;
+pub mod limits;
+mod readiness;
+pub mod reply;
+pub mod server;
+mod stream;
+mod watch;
+
+use limits::BESIDE_NICE;
+use nacre_runtime::executor;
+use rustix::process::{getpriority_process, setpriority_process};
+
+pub use watch::DeadlineExtension;
+
+pub use hyper::body::Incoming;
+pub use hyper::{Method, StatusCode, header};
+
+/// A request as passed to handlers.
+pub type Request = hyper::Request<hyper::body::Incoming>;
+
+/// The two addresses of the connection that a request came on, and the deadline of its response.
+#[derive(Debug, Clone)]
+pub struct Ends {
+    pub peer: std::net::SocketAddr,
+    /// The server's address that the client connected to.
+    pub local: std::net::SocketAddr,
+    /// Lets the handler extend the deadline of the response.
+    pub patience: DeadlineExtension,
+}
+
+/// Lowers the priority of the calling thread: it gets a tenth of the CPU time of a core's thread
+/// that competes with it. Failing to do so is harmless.
+pub fn stand_back() {
+    let nice = getpriority_process(None).unwrap_or(0);
+    if nice < BESIDE_NICE {
+        _ = setpriority_process(None, BESIDE_NICE);
+    }
+}
+
+/// Suspends the task for this long; other tasks of the core run meanwhile.
+pub async fn pause(duration: std::time::Duration) {
+    executor::sleep(duration).await;
+}

@@ -1,0 +1,293 @@
+//! Accepts, serves and closes the connections of one core.
+
+use crate::http1::limits::UNCHECKED_CONNECTIONS;
+use crate::http1::readiness::HEARD;
+use crate::http1::reply::{self, Reply};
+use crate::http1::stream::{Socket, Stream};
+use crate::http1::watch::{Place, Verdict, Watch, Watches};
+use crate::http1::{Ends, Request, bad_head, limits};
+use crate::tls;
+use futures_lite::future;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{StatusCode, Version, header};
+use nacre_runtime::executor;
+use nacre_runtime::executor::Pollable;
+use nacre_runtime::heap;
+use rustix::io::Errno;
+use rustix::net::{SocketFlags, accept_with};
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::future::{Future, poll_fn};
+use std::io;
+use std::net::{TcpListener, TcpStream};
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+/// Counters of one core since its start.
+#[derive(Debug, Default)]
+pub struct Counters {
+    pub accepted: Cell<u64>,
+    /// Closed at once: the connection limit was reached.
+    pub refused: Cell<u64>,
+    /// The kernel refused an accept.
+    pub accept_errors: Cell<u64>,
+    pub requests: Cell<u64>,
+    /// Closed: the request head was not complete in time.
+    pub slow_heads: Cell<u64>,
+    /// Closed: the handler did not respond in time.
+    pub slow_answers: Cell<u64>,
+    /// Closed: no request for too long, or a response was not read.
+    pub idle_closed: Cell<u64>,
+    /// Closed: the unfinished heads of the core used up their shared budget.
+    pub heads_refused: Cell<u64>,
+    /// Closed: the input was not HTTP, or the client disconnected within a message.
+    pub broken: Cell<u64>,
+    /// Responses by the first digit of their status: 2, 4, 5. Others are rare and not counted.
+    pub fine: Cell<u64>,
+    pub refusals: Cell<u64>,
+    pub failures: Cell<u64>,
+}
+
+fn count(counter: &Cell<u64>) {
+    counter.set(counter.get() + 1);
+}
+
+/// The HTTP/1 server of one core; several listeners share its limits.
+#[derive(Debug, Clone)]
+pub struct Server {
+    watches: Rc<Watches>,
+    tls: Option<Arc<tls::Port>>,
+}
+
+impl Server {
+    /// A server for at most this many connections at a time, on the executor of this core.
+    pub fn with_places(connections_max: usize) -> Server {
+        Server { watches: Rc::new(Watches::new(connections_max)), tls: None }
+    }
+
+    /// The same, for connections that speak TLS if this is `Some`.
+    pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Server {
+        Server { tls, ..self }
+    }
+
+    pub fn counters(&self) -> &Counters {
+        &self.watches.counters
+    }
+
+    /// Connections open now.
+    pub fn connections(&self) -> usize {
+        self.watches.len()
+    }
+
+    /// Bytes of heads that have not ended.
+    pub fn head_bytes(&self) -> usize {
+        self.watches.head_bytes()
+    }
+
+    /// Serves until `until` resolves, then closes the listener. Call [`Server::close`] afterwards.
+    ///
+    /// `handle` is called once per request, on this core. Every core has a listener of its own on
+    /// the same address.
+    ///
+    /// An invalid listener, or an executor that is shutting down.
+    pub async fn serve<H, F>(
+        &self,
+        listener: TcpListener,
+        until: impl Future,
+        handle: H,
+    ) -> io::Result<()>
+    where
+        H: Fn(Ends, Request) -> F + Clone + 'static,
+        F: Future<Output = Reply> + 'static,
+    {
+        listener.set_nonblocking(true)?;
+        let listener = Pollable::new(listener)?;
+        let mut until = pin!(async { Accepted::Stop(until.await) });
+        let mut at_once = 0;
+        loop {
+            let accept = async { Accepted::Stream(accept(&listener, &mut at_once).await) };
+            let stream = match future::or(until.as_mut(), accept).await {
+                Accepted::Stop(_) => return Ok(()),
+                Accepted::Stream(Ok(stream)) => stream,
+                Accepted::Stream(Err(_)) => {
+                    count(&self.counters().accept_errors);
+                    executor::sleep(Duration::from_millis(limits::ACCEPT_RETRY_MS)).await;
+                    continue;
+                }
+            };
+            self.take(stream, handle.clone());
+        }
+    }
+
+    fn take<H, F>(&self, stream: TcpStream, handle: H)
+    where
+        H: Fn(Ends, Request) -> F + 'static,
+        F: Future<Output = Reply> + 'static,
+    {
+        let has_memory = || self.connections() < UNCHECKED_CONNECTIONS || heap::admit(0);
+        let Some(place) = self.watches.enter().filter(|_| has_memory()) else {
+            count(&self.counters().refused);
+            return;
+        };
+        count(&self.counters().accepted);
+        // A client that has already disconnected has no address any more.
+        let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else { return };
+        let ends = Ends { peer, local, patience: place.watch().patience() };
+        let Ok(watched) = executor::watch(&stream, HEARD, Rc::clone(place.watch()) as _) else {
+            count(&self.counters().accept_errors);
+            return;
+        };
+        // If this fails, responses are only slower.
+        let _ = stream.set_nodelay(true);
+        let stream = match &self.tls {
+            None => Socket::Plain(stream),
+            Some(port) => match tls::Socket::new(stream, Arc::clone(port)) {
+                Ok(socket) => Socket::Secured(Box::new(socket)),
+                Err(_) => return,
+            },
+        };
+        let watches = Rc::clone(&self.watches);
+        executor::spawn(async move {
+            if connection(stream, ends, &place, &watches, handle).await.is_err() {
+                count(&watches.counters.broken);
+            }
+            drop(watched);
+        })
+        .detach();
+    }
+
+    /// Checks deadlines once a second and never returns; spawn it once per core.
+    pub async fn keep_deadlines(&self) {
+        loop {
+            executor::sleep(Duration::from_secs(1)).await;
+            self.watches.sweep();
+        }
+    }
+
+    /// Closes all connections: each after its current response, all after [`limits::DRAIN_SECONDS`]
+    /// at the latest.
+    pub async fn close(&self) {
+        self.watches.end_all(Verdict::Finish);
+        for _ in 0..u32::from(limits::DRAIN_SECONDS) * 100 {
+            if self.watches.len() == 0 {
+                return;
+            }
+            executor::sleep(Duration::from_millis(10)).await;
+        }
+        self.watches.end_all(Verdict::Expired);
+    }
+}
+
+enum Accepted<S, T> {
+    Stop(S),
+    Stream(T),
+}
+
+/// Accepts the next connection, non-blocking. `at_once` counts the accepts since the last wait.
+async fn accept(listener: &Pollable<TcpListener>, at_once: &mut usize) -> io::Result<TcpStream> {
+    loop {
+        if *at_once < limits::ACCEPTS_AT_ONCE {
+            *at_once += 1;
+            let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
+            match accept_with(listener.get_ref(), flags) {
+                Err(Errno::WOULDBLOCK) => {}
+                accepted => return Ok(accepted?.into()),
+            }
+        }
+        *at_once = 0;
+        listener.readable().await?;
+    }
+}
+
+/// Serves one connection from accept to close. Returns `Ok` if the server itself decided to close
+/// it.
+async fn connection<H, F>(
+    stream: Socket,
+    ends: Ends,
+    place: &Place,
+    watches: &Rc<Watches>,
+    handle: H,
+) -> Result<(), hyper::Error>
+where
+    H: Fn(Ends, Request) -> F,
+    F: Future<Output = Reply>,
+{
+    let watch = place.watch();
+    let stream = Stream::new(stream, Rc::clone(watch));
+    let service = service_fn(|request: Request| {
+        count(&watches.counters.requests);
+        watch.answering();
+        let reply = names_a_host(&request).then(|| handle(ends.clone(), request));
+        async {
+            let reply = match reply {
+                Some(reply) => reply.await,
+                None => reply::text(StatusCode::BAD_REQUEST, "the request names no host, or two"),
+            };
+            watch.answered();
+            let counters = &watches.counters;
+            match reply.status().as_u16() {
+                200..300 => count(&counters.fine),
+                400..500 => count(&counters.refusals),
+                500.. => count(&counters.failures),
+                _ => {}
+            }
+            Ok::<_, Infallible>(reply)
+        }
+    });
+    let mut served = http1::Builder::new()
+        .max_buf_size(limits::HEAD_BYTES_MAX)
+        // A client may close its side after the request; its watch ends what takes long.
+        .half_close(true)
+        // Deadlines are kept by `Watch`: hyper's timers must be Send, a core's are not.
+        .header_read_timeout(None)
+        .serve_connection(stream, service);
+    let ended = watched(&mut served, watch).await;
+    if let Err(error) = &ended
+        && let Some(refusal) = bad_head::told(served.into_parts(), error)
+    {
+        refusal.await;
+    }
+    ended
+}
+
+/// RFC 9112 3.2: an HTTP/1.1 request must have exactly one Host header.
+fn names_a_host(request: &Request) -> bool {
+    let mut hosts = request.headers().get_all(header::HOST).iter();
+    let named = hosts.next().is_some() || request.version() != Version::HTTP_11;
+    named && hosts.next().is_none()
+}
+
+/// Polls the connection until it ends or its watch says that it must.
+async fn watched<I, S, B>(
+    served: &mut http1::Connection<I, S>,
+    watch: &Watch,
+) -> Result<(), hyper::Error>
+where
+    I: hyper::rt::Read + hyper::rt::Write + Unpin,
+    S: hyper::service::HttpService<hyper::body::Incoming, ResBody = B>,
+    S::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+    B: hyper::body::Body + 'static,
+    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+{
+    let mut served = Pin::new(served);
+    let mut finishing = false;
+    poll_fn(|cx| {
+        match watch.verdict(cx.waker()) {
+            Verdict::Expired => return Poll::Ready(Ok(())),
+            Verdict::Finish if !finishing => {
+                finishing = true;
+                served.as_mut().graceful_shutdown();
+            }
+            Verdict::Finish | Verdict::GoOn => {}
+        }
+        served.as_mut().poll(cx)
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests;

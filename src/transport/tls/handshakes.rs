@@ -1,0 +1,61 @@
+//! TLS handshakes of one port: counted by all cores, and those that failed logged now and then.
+
+use nacre_runtime::executor::now;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+/// Milliseconds between two lines of the log about clients that were refused: a scanner must not
+/// fill the disk.
+const WARN_EVERY_MS: u64 = 10_000;
+
+/// The counts of one port; clones are the same.
+#[derive(Debug, Clone)]
+pub struct Handshakes {
+    /// The port's name in metrics and logs.
+    pub port: &'static str,
+    counts: Arc<Counts>,
+}
+
+#[derive(Debug)]
+struct Counts {
+    done: AtomicU64,
+    refused: AtomicU64,
+    since: Instant,
+    /// Milliseconds after `since` until which nothing more is logged.
+    silent_until_ms: AtomicU64,
+}
+
+impl Handshakes {
+    pub fn new(port: &'static str) -> Self {
+        let counts = Counts {
+            done: AtomicU64::new(0),
+            refused: AtomicU64::new(0),
+            since: now(),
+            silent_until_ms: AtomicU64::new(0),
+        };
+        Self { port, counts: Arc::new(counts) }
+    }
+
+    /// Handshakes that succeeded, and that did not.
+    pub fn counted(&self) -> [u64; 2] {
+        [&self.counts.done, &self.counts.refused].map(|count| count.load(Ordering::Relaxed))
+    }
+
+    pub fn note_done(&self) {
+        self.counts.done.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts a client that was refused, and logs why if nothing was logged for a while.
+    pub fn note_refused(&self, peer: impl Display, why: impl Display) {
+        let Counts { refused, since, silent_until_ms, .. } = &*self.counts;
+        let count = refused.fetch_add(1, Ordering::Relaxed) + 1;
+        let now_ms = now().duration_since(*since).as_millis() as u64;
+        if now_ms >= silent_until_ms.load(Ordering::Relaxed) {
+            silent_until_ms.store(now_ms + WARN_EVERY_MS, Ordering::Relaxed);
+            let port = self.port;
+            tracing::warn!(target: "nacre::tls::handshakes", %peer, %port, error = %why, total = count, "TLS handshake failed");
+        }
+    }
+}

@@ -1,0 +1,57 @@
+use super::*;
+
+const KEY: &[u8] = include_bytes!("testdata/key.pem");
+
+fn key(bytes: &[u8], password: &str) -> Result<Vec<u8>, String> {
+    private_key(bytes, password).map(|key| key.secret_der().to_vec())
+}
+
+#[test]
+fn private_keys_as_openssl_writes_them() {
+    let plain = key(KEY, "").expect("a plain key");
+    let sealed = include_bytes!("testdata/sealed-key.pem");
+    assert_eq!(key(sealed, "secret"), Ok(plain.clone()));
+    assert_eq!(key(&plain, ""), Ok(plain), "as DER");
+    assert!(key(include_bytes!("testdata/sec1-key.pem"), "").is_ok());
+    for (bytes, password, why) in [
+        (&sealed[..], "", "no password is configured"),
+        (sealed, "wrong", "wrong password"),
+        (include_bytes!("testdata/old-sealed-key.pem"), "secret", "openssl pkcs8 -topk8"),
+        (b"hello", "", "-----BEGIN PRIVATE KEY-----"),
+        (b"-----BEGIN ENCRYPTED PRIVATE KEY-----\n?\n-----END", "x", "damaged"),
+    ] {
+        let refused = key(bytes, password).expect_err(why);
+        assert!(refused.contains(why), "{refused}");
+    }
+}
+
+#[test]
+fn stores_as_java_and_openssl_write_them() {
+    let java = include_bytes!("testdata/java.p12");
+    for (store, name) in
+        [(&java[..], ""), (java, "Server"), (include_bytes!("testdata/legacy.p12"), "first")]
+    {
+        let identity = Identity::of_store(store, "changeit", name).expect(name);
+        assert_eq!(identity.chain.len(), 1);
+    }
+    for (store, password, name, why) in [
+        (&java[..], "changeit", "other", "named other"),
+        (java, "wrong", "", "wrong password"),
+        (include_bytes!("testdata/java.jks"), "changeit", "", "keytool -importkeystore"),
+        (KEY, "changeit", "", "not a PKCS #12 store"),
+        (include_bytes!("testdata/trust.p12"), "changeit", "", "contains no private key"),
+    ] {
+        let refused = Identity::of_store(store, password, name).expect_err(why);
+        assert!(refused.contains(why), "{refused}");
+    }
+}
+
+#[test]
+fn trusted_certificates() {
+    let java =
+        Identity::of_store(include_bytes!("testdata/java.p12"), "changeit", "").expect("a key");
+    let trusted = trusted_of_store(include_bytes!("testdata/trust.p12"), "changeit");
+    assert_eq!(trusted.expect("a certificate"), java.chain);
+    assert_eq!(certificates(&java.chain[0]).expect("as DER"), java.chain);
+    assert!(certificates(KEY).expect_err("no certificate").contains("BEGIN CERTIFICATE"));
+}
