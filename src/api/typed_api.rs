@@ -131,13 +131,13 @@ pub struct TypedApi {
 
 type Outcome<T> = Result<T, Refusal>;
 
-impl Handler for Rc<TypedApi> {
+impl Handler for TypedApi {
     fn method(&self, path: &[u8]) -> Option<Method> {
         let at = METHODS.iter().position(|(known, ..)| known.as_bytes() == path)?;
         Some(Method { id: FIRST + at as u8, kind: METHODS[at].2 })
     }
 
-    fn answer_directly(&self, method: Method, message: &[u8], reply: Reply) -> Option<Reply> {
+    fn answer_directly(self: Rc<Self>, method: Method, message: &[u8], reply: Reply) -> Option<Reply> {
         let op = METHODS[usize::from(method.id - FIRST)].1;
         let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
         if !matches!(op, Op::Query | Op::Register) || self.is_guarded() || is_limited() {
@@ -155,7 +155,7 @@ impl Handler for Rc<TypedApi> {
                 return Some(reply);
             }
             Ok((call, answered)) => {
-                let api = Rc::clone(self);
+                let api = Rc::clone(&self);
                 let then = move |answer| reply.end(said(answered.message(&api, answer)));
                 self.shard_client.ask_then(call, then);
             }
@@ -164,8 +164,8 @@ impl Handler for Rc<TypedApi> {
         None
     }
 
-    fn answer(&self, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
-        let (api, op) = (Rc::clone(self), METHODS[usize::from(call.method.id - FIRST)].1);
+    fn answer(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
+        let (api, op) = (self, METHODS[usize::from(call.method.id - FIRST)].1);
         // A future has the size of its largest part, and streams are held for long: so each of them
         // has one of its own.
         match op {
@@ -255,7 +255,7 @@ impl TypedApi {
 
 /// Decodes a request, if there is memory for the worst case: an element of a repeated field may have
 /// two bytes on the wire and 24 in memory.
-pub(crate) fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
+pub fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     const EXPANSION: usize = 24;
     if message.len() > heap::UNCHECKED_BYTES && !heap::admit(message.len() * EXPANSION) {
         return Err(Refusal::new(Status::ResourceExhausted, "not enough memory for the request"));

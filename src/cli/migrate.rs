@@ -145,15 +145,43 @@ impl From<Conflict> for Policy {
     }
 }
 
-impl From<Fault> for Refusal {
-    fn from(fault: Fault) -> Self {
-        Self::unseen(fault.to_string())
+/// Why a migration command failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Server(#[from] Fault),
+    #[error(transparent)]
+    State(#[from] StateError),
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error("{}", .0.text)]
+    Refused(Refusal),
+}
+
+impl Error {
+    /// The command was understood and rejected.
+    fn no(text: impl Into<String>) -> Self {
+        Self::Refused(Refusal::no(text))
+    }
+
+    /// The command could not run.
+    fn unseen(text: impl Into<String>) -> Self {
+        Self::Refused(Refusal::unseen(text))
     }
 }
 
-impl From<StateError> for Refusal {
-    fn from(error: StateError) -> Self {
-        Self::unseen(error.to_string())
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Refused(refusal) => refusal,
+            other => Self::unseen(other.to_string()),
+        }
     }
 }
 
@@ -167,7 +195,7 @@ pub fn run(
     moving: &Migration,
     data: &Path,
     environment: &Environment,
-) -> Result<(String, u8), Refusal> {
+) -> Result<(String, u8), Error> {
     match moving {
         Migration::Import(command) => import(command, data, environment),
         Migration::Bridge(command) => bridge::run(command, data, environment),
@@ -179,7 +207,7 @@ fn import(
     command: &ImportCommand,
     data: &Path,
     environment: &Environment,
-) -> Result<(String, u8), Refusal> {
+) -> Result<(String, u8), Error> {
     let clock = Epoch::now();
     let limits = Limits { connections: usize::from(command.jobs), within: IMPORT_WITHIN };
     let namespaces = command.namespace.iter().map(|id| id.trim().to_owned());
@@ -241,8 +269,8 @@ fn import(
 }
 
 /// Reads an exported file for the one namespace that was named.
-fn file(path: &Path, namespaces: &[String]) -> Result<Archive, Refusal> {
-    let unseen = |why: String| Refusal::unseen(format!("{}: {why}", path.display()));
+fn file(path: &Path, namespaces: &[String]) -> Result<Archive, Error> {
+    let unseen = |why: String| Error::unseen(format!("{}: {why}", path.display()));
     let namespace = match namespaces {
         [] => PUBLIC,
         [one] => one,
@@ -282,12 +310,12 @@ impl Servers {
         existing.or_else(created).map_or_else(|| create(below(data)), Ok)
     }
 
-    fn old_login(&self, environment: &Environment) -> Result<Login, Refusal> {
+    fn old_login(&self, environment: &Environment) -> Result<Login, Error> {
         let files = (self.password_file.as_deref(), self.token_file.as_deref());
         login(self.user.as_deref(), files, "NACRE_FROM_PASSWORD", "the old server", environment)
     }
 
-    fn new_login(&self, environment: &Environment) -> Result<Login, Refusal> {
+    fn new_login(&self, environment: &Environment) -> Result<Login, Error> {
         let files = (self.to_password_file.as_deref(), self.to_token_file.as_deref());
         login(self.to_user.as_deref(), files, "NACRE_TO_PASSWORD", "the new server", environment)
     }
@@ -299,7 +327,7 @@ fn login(
     variable: &str,
     server: &str,
     environment: &Environment,
-) -> Result<Login, Refusal> {
+) -> Result<Login, Error> {
     if let Some(token) = token {
         return Ok(Login::Token(secret(token)?));
     }
@@ -310,7 +338,7 @@ fn login(
         (None, Some((_, password))) => password.clone(),
         (None, None) => {
             prompt::known_password(&format!("{user} on {server}")).map_err(|error| {
-                Refusal::unseen(format!("failed to read the password of {user}: {error}"))
+                Error::unseen(format!("failed to read the password of {user}: {error}"))
             })?
         }
     };
@@ -318,8 +346,8 @@ fn login(
 }
 
 /// The one line of a file.
-fn secret(path: &Path) -> Result<String, Refusal> {
-    let unseen = |why: String| Refusal::unseen(format!("{}: {why}", path.display()));
+fn secret(path: &Path) -> Result<String, Error> {
+    let unseen = |why: String| Error::unseen(format!("{}: {why}", path.display()));
     let bytes = fs::read(path).map_err(|error| unseen(error.to_string()))?;
     let text = text::decode(&bytes).map_err(unseen)?.text;
     let line = text.trim_end_matches(['\r', '\n']);

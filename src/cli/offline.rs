@@ -54,7 +54,7 @@ pub fn run(
         #[cfg(feature = "migrate")]
         Tool::Migration(migration) => {
             let data = prepare::data_directory(command, environment.clone())?;
-            super::migrate::run(migration, &data, &environment)
+            super::migrate::run(migration, &data, &environment).map_err(Refusal::from)
         }
         Tool::Completions { shell } => Ok((manual::completions(*shell), FINE)),
         Tool::Man { directory } => match manual::write(directory) {

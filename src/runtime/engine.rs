@@ -19,7 +19,7 @@ mod counters;
 mod epoll;
 mod error;
 pub mod limits;
-pub(crate) mod listen;
+pub mod listen;
 mod outbox;
 mod sends;
 mod sys;

@@ -73,7 +73,7 @@ pub fn check_restore(settings: &Settings) -> Result<(), Failure> {
 pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
     let folder = settings.data.join(raft::FOLDER);
     raft::files::ballast::settle(&folder)?;
-    let disk = Disk::start(files(Folder::new(&folder)?, key.key()))?;
+    let disk = Disk::start(files(Folder::new(&folder)?, key.vault()))?;
     let of = settings.database.as_ref().and_then(|of| of.targets.first());
     outside::note(&settings.data, of.map(ToString::to_string).as_deref())?;
     let start = |of: &DatabaseSettings| {

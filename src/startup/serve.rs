@@ -176,7 +176,7 @@ fn offer_typed_api(turn: &Turn, shared: &Shared) {
         redo: shared.redo.clone(),
         cores: shared.settings.cores.len() as u16,
     };
-    turn.core_state.task_calls.add_handler(typed_api::FIRST, Rc::new(Rc::new(typed)));
+    turn.core_state.task_calls.add_handler(typed_api::FIRST, Rc::new(typed));
 }
 
 /// Answers proxies, gRPC clients without one, and istiod on this core.
@@ -191,7 +191,7 @@ fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
         metrics: shared.metrics.core(core),
         redo: shared.redo.clone(),
     };
-    turn.core_state.task_calls.add_handler(nacre_xds::FIRST, Rc::new(nacre_xds::Xds::new(parts)));
+    turn.core_state.task_calls.add_handler(nacre_xds::FIRST, nacre_xds::Xds::new(parts));
 }
 
 /// Starts the tasks that run once for the node: the memory budget, and reloading rate limits and

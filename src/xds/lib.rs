@@ -139,14 +139,14 @@ pub struct Xds {
 
 type Outcome<T> = Result<T, Refusal>;
 
-impl Handler for Rc<Xds> {
+impl Handler for Xds {
     fn method(&self, path: &[u8]) -> Option<Method> {
         let at = METHODS.iter().position(|(known, ..)| known.as_bytes() == path)?;
         Some(Method { id: FIRST + at as u8, kind: Kind::Bidi })
     }
 
-    fn answer(&self, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
-        let xds = Rc::clone(self);
+    fn answer(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
+        let xds = self;
         Box::pin(async move {
             let (_, protocol, only) = METHODS[usize::from(call.method.id - FIRST)];
             let Call { message, mut inbox, metadata, peer, client, .. } = call;

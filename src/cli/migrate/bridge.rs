@@ -2,7 +2,7 @@
 
 use super::{DELETIONS_MAX, Environment, Servers, jobs};
 use clap::{Args, ValueEnum};
-use nacre_api::local_admin::wire::Refusal;
+use super::Error;
 use nacre_migrate::bridge::Bridge;
 use nacre_migrate::bridge::conflicts::{self, ConflictList};
 use nacre_migrate::bridge::options::{Mode, Options, share_a_database};
@@ -116,10 +116,10 @@ pub fn run(
     command: &BridgeCommand,
     data: &Path,
     environment: &Environment,
-) -> Result<(String, u8), Refusal> {
+) -> Result<(String, u8), Error> {
     let bases = [&command.source, &command.servers.to].map(|address| http::base(address));
     if bases[0] == bases[1] {
-        return Err(Refusal::unseen(format!("{} is the new server itself", bases[0])));
+        return Err(Error::unseen(format!("{} is the new server itself", bases[0])));
     }
     let state =
         command.servers.state([&bases[0], &bases[1]], data, environment, command.dry_run)?;
@@ -156,7 +156,7 @@ pub fn run(
         return Ok((String::new(), 0));
     }
     let (mut report, is_complete) =
-        bridge.run_once().map_err(|it| Refusal::unseen(it.to_string()))?;
+        bridge.run_once().map_err(|it| Error::unseen(it.to_string()))?;
     if command.dry_run {
         report.push_str("nothing was written: this was a dry run\n");
     }
@@ -170,7 +170,7 @@ fn connect(
     state: &StateDirectory,
     environment: &Environment,
     clock: Epoch,
-) -> Result<[Side; 2], Refusal> {
+) -> Result<[Side; 2], Error> {
     let limits = Limits { connections: 2 * usize::from(command.jobs), within: REQUEST_TIMEOUT };
     let find = |address: &str, login: &Login, pinned: Vec<SocketAddr>| {
         let http = Http::new(address, login.clone(), limits, clock);
@@ -203,7 +203,7 @@ fn connect(
         }
         return Ok([old, new]);
     }
-    let itself = || Refusal::unseen(format!("{} is the new server itself", command.source));
+    let itself = || Error::unseen(format!("{} is the new server itself", command.source));
     let addresses: Vec<SocketAddr> = state.load(OLD_ADDRESSES)?.ok_or_else(itself)?;
     match find(&command.source, &login, addresses.clone()) {
         Ok((id, old)) if !is_new(id) => {
@@ -218,9 +218,9 @@ fn connect(
 }
 
 /// Lists conflicts, or asks the bridge to resolve some and waits until it has.
-pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Refusal> {
+pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Error> {
     let state = StateDirectory(command.state.clone());
-    let unused = || Refusal::unseen(format!("no bridge has used {}", state.0.display()));
+    let unused = || Error::unseen(format!("no bridge has used {}", state.0.display()));
     let load = || ConflictList::load(&state)?.ok_or_else(unused);
     let ConflictList { mode, conflicts } = load()?;
     let keep = match command.keep {
@@ -235,11 +235,11 @@ pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Refusal> {
         Some(Keep::New) => Replica::Local,
     };
     if !mode.writes_to(keep.other()) {
-        return Err(Refusal::no("the bridge's --mode does not allow writes to the other server"));
+        return Err(Error::no("the bridge's --mode does not allow writes to the other server"));
     }
     let listed: Vec<_> = conflicts.into_iter().map(|it| it.id).collect();
     if let Some(id) = command.ids.iter().find(|id| !listed.contains(id)) {
-        return Err(Refusal::no(format!(
+        return Err(Error::no(format!(
             "no conflict {id}; it was resolved, or the item has changed"
         )));
     }
@@ -254,7 +254,7 @@ pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Refusal> {
     let (clock, mut deadline_ms) = (Epoch::now(), RESOLVE_TIMEOUT_MS);
     while !ids.is_empty() {
         if clock.elapsed_ms() > deadline_ms {
-            return Err(Refusal::no(format!(
+            return Err(Error::no(format!(
                 "{} requests are still pending; see the bridge's log",
                 ids.len()
             )));

@@ -40,7 +40,7 @@ impl Conversation for Call {
         match done.first() {
             Some((_, answer)) => Some(judge(answer)),
             None if received.is_err() || self.read > GRPC_ANSWER_BYTES_MAX => {
-                Some(Outcome::ConnectionError)
+                Some(Outcome::Broken)
             }
             None => None,
         }
@@ -56,10 +56,10 @@ fn judge(answer: &Answer) -> Outcome {
         (Some(200), Some(OK)) => match answer.message().map(HealthCheckResponse::decode) {
             Some(Ok(message)) if message.status == ServingStatus::Serving as i32 => Outcome::Passed,
             Some(Ok(_)) => Outcome::Wrong,
-            _ => Outcome::ConnectionError,
+            _ => Outcome::Broken,
         },
         (Some(200), _) => Outcome::Wrong,
-        _ => Outcome::ConnectionError,
+        _ => Outcome::Broken,
     }
 }
 

@@ -31,12 +31,12 @@ pub trait Handler {
 
     /// Answers a unary call without a task, which costs as much as a question to the shard. Gives
     /// `reply` back if the call needs one.
-    fn answer_directly(&self, _: Method, _: &[u8], reply: Reply) -> Option<Reply> {
+    fn answer_directly(self: Rc<Self>, _: Method, _: &[u8], reply: Reply) -> Option<Reply> {
         Some(reply)
     }
 
     /// Answers one call. The future is dropped when the client gives up.
-    fn answer(&self, call: Call) -> Pin<Box<dyn Future<Output = ()>>>;
+    fn answer(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>>;
 }
 
 /// Header fields of a request, by name.
@@ -229,7 +229,7 @@ impl TaskCalls {
         let Some(handler) = self.handler(method) else { return };
         let mut reply = Reply { calls: self.clone(), conn, stream };
         if method.kind == Kind::Unary {
-            match handler.answer_directly(method, message, reply) {
+            match Rc::clone(&handler).answer_directly(method, message, reply) {
                 Some(unused) => reply = unused,
                 None => return,
             }
