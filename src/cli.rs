@@ -1,6 +1,7 @@
 //! The command line, and the commands that do not start a node.
 
 pub mod command;
+pub mod load;
 mod manual;
 #[cfg(feature = "migrate")]
 mod migrate;

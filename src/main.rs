@@ -2,7 +2,7 @@
 
 use clap::Parser;
 use nacre::cli::command::Command;
-use nacre::cli::offline;
+use nacre::cli::{load, offline};
 use nacre::settings::source;
 use nacre::startup::prepare;
 use nacre::startup::run;
@@ -35,7 +35,7 @@ fn serve() -> Result<ExitCode, Failure> {
     if let Some(instead) = &command.instead {
         return offline::run(instead, &command, environment);
     }
-    let settings = prepare::settings_to_serve(&command, environment)?;
+    let settings = load::settings_to_serve(&command, environment)?;
     run::run(prepare::prepare(settings)?)?;
     Ok(ExitCode::SUCCESS)
 }

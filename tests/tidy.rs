@@ -21,64 +21,6 @@ const FUNCTION_LINES_MAX: usize = 70;
 /// never grow; a new entry needs a reason.
 const FUNCTION_EXCEPTIONS: &[(&str, &str, usize, &str)] = &[];
 
-/// A foreign crate has one home, so that swapping it touches one place. Test code may use what it
-/// judges with.
-const FENCES: &[(&str, &[&str])] = &[
-    ("io_uring::", &["src/runtime/engine", "loadgen/src/engine", "bench/src/bin/bare_echo.rs"]),
-    ("async_task::", &["src/runtime/executor"]),
-    ("hyper::", &["src/transport/http1"]),
-    ("crossbeam::", &["src/runtime/channels", "src/runtime/executor", "src/node/hooks/webhook"]),
-    ("h2::", &["loadgen/client"]),
-    ("prost::", &["proto"]),
-    ("openraft::", &["src/storage/raft"]),
-    ("redb::", &["src/storage/raft"]),
-    ("clap::", &["src/startup", "src/main.rs", "loadgen"]),
-    ("clap_complete::", &["src/startup"]),
-    ("clap_mangen::", &["src/startup"]),
-    ("prometheus_client::", &["src/node/telemetry"]),
-    ("nacre_shards::", &["src", "bench"]),
-    ("ldap3::", &["src/auth"]),
-    ("kube::", &["src/kubernetes"]),
-    ("k8s_openapi::", &["src/kubernetes"]),
-    ("tower::", &["src/kubernetes"]),
-    ("regex_syntax::", &["src/xds"]),
-    (
-        "tokio::",
-        &["loadgen/client", "proto/examples", "src/auth", "src/sql/postgres", "src/kubernetes"],
-    ),
-    ("tokio_rustls::", &["src/sql/postgres"]),
-    ("zip::", &["src/api/http_api"]),
-    ("serde_saphyr::", &["src/api/http_api", "src/node/hooks", "src/xds"]),
-    (
-        "rustls::",
-        &[
-            "src/auth",
-            "src/node/cluster",
-            "src/sql",
-            "src/migrate",
-            "src/node/probe/query.rs",
-            "src/transport/tls",
-            "src/settings/certificates.rs",
-            "loadgen/src/tls.rs",
-        ],
-    ),
-    ("rcgen::", &["src/transport/tls"]),
-    ("p12_keystore::", &["src/transport/tls"]),
-    ("pkcs8::", &["src/transport/tls"]),
-    ("rustls_native_certs::", &["src/auth", "src/sql", "src/migrate"]),
-    ("ureq::", &["src/auth/oidc", "src/migrate"]),
-    ("jsonwebtoken::", &["src/auth/oidc"]),
-    ("aes::", &["src/storage/at_rest", "src/node/hooks/encryption"]),
-    ("xts_mode::", &["src/storage/at_rest"]),
-    ("cbc::", &["src/node/hooks/encryption"]),
-    ("quick_xml::", &["src/node/hooks/format"]),
-    ("toml::", &["src/node/hooks/format"]),
-    ("similar::", &["src/api/http_api/config/review"]),
-    ("mysql::", &["src/sql"]),
-    ("tokio_postgres::", &["src/sql"]),
-    ("chrono_tz::", &["src/sql"]),
-];
-
 /// Where `unsafe` may stand; each block says why it holds (clippy checks the comment).
 const UNSAFE_HOMES: &[&str] = &[
     "src/runtime/engine",
@@ -173,29 +115,6 @@ fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//"))
 }
 
-/// `needle` stands at a word's start, so `http2::` is not `h2::`.
-fn names(line: &str, needle: &str) -> bool {
-    line.match_indices(needle).any(|(at, _)| {
-        !line[..at]
-            .ends_with(|before: char| before.is_alphanumeric() || before == '_' || before == ':')
-    })
-}
-
-#[test]
-fn a_foreign_crate_has_one_home() {
-    let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| !source.is_test()) {
-        for (needle, homes) in FENCES {
-            for (line, text) in code_lines(source.shipped()) {
-                if names(text, needle) && !source.within(homes) {
-                    broken.push(format!("{}:{} uses {needle}", source.path, line + 1));
-                }
-            }
-        }
-    }
-    verdict("a crate is used outside its room (see FENCES)", &broken);
-}
-
 #[test]
 fn unsafe_lives_where_it_may() {
     let mut broken = Vec::new();
@@ -224,7 +143,7 @@ fn carriage_knows_no_nacos_word() {
             }
         }
     }
-    verdict("engine, http2, grpc, http1 and mesh carry bytes and know no Nacos word", &broken);
+    verdict("engine, http2, grpc, http1 and channels carry bytes and know no Nacos word", &broken);
 }
 
 #[test]
@@ -238,6 +157,25 @@ fn the_heart_has_no_hands() {
         }
     }
     verdict("shards has no socket, clock, thread, file or async", &broken);
+}
+
+/// Log targets are a released interface, so they must not follow the names of crates and modules.
+#[test]
+fn log_statements_name_their_target() {
+    let mut broken = Vec::new();
+    for source in sources().iter().filter(|it| it.path.starts_with("src/") && !it.is_test()) {
+        let text = source.shipped();
+        for level in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
+            for (at, _) in text.match_indices(level) {
+                let is_log =
+                    !text[..at].ends_with(|char: char| char.is_alphabetic() || char == '_');
+                if is_log && !text[at + level.len()..].trim_start().starts_with("target:") {
+                    broken.push(format!("{}:{}", source.path, text[..at].lines().count()));
+                }
+            }
+        }
+    }
+    verdict("a log statement without `target:`", &broken);
 }
 
 #[test]

@@ -137,7 +137,12 @@ impl Handler for TypedApi {
         Some(Method { id: FIRST + at as u8, kind: METHODS[at].2 })
     }
 
-    fn answer_directly(self: Rc<Self>, method: Method, message: &[u8], reply: Reply) -> Option<Reply> {
+    fn answer_directly(
+        self: Rc<Self>,
+        method: Method,
+        message: &[u8],
+        reply: Reply,
+    ) -> Option<Reply> {
         let op = METHODS[usize::from(method.id - FIRST)].1;
         let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
         if !matches!(op, Op::Query | Op::Register) || self.is_guarded() || is_limited() {
@@ -253,8 +258,8 @@ impl TypedApi {
     }
 }
 
-/// Decodes a request, if there is memory for the worst case: an element of a repeated field may have
-/// two bytes on the wire and 24 in memory.
+/// Decodes a request, if there is memory for the worst case: an element of a repeated field may
+/// have two bytes on the wire and 24 in memory.
 pub fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     const EXPANSION: usize = 24;
     if message.len() > heap::UNCHECKED_BYTES && !heap::admit(message.len() * EXPANSION) {

@@ -7,7 +7,7 @@ use clap_complete::Shell;
 use nacre_api::local_admin::wire::ROWS;
 use std::path::PathBuf;
 
-/// The parsed command line. See [`crate::startup::prepare::settings`] for how it is used.
+/// The parsed command line. See [`crate::cli::load::settings`] for how it is used.
 #[derive(Debug, Parser)]
 #[command(
     name = "nacre",

@@ -4,9 +4,8 @@
 use crate::cli::command::{
     AboutNode, Chosen, Cluster, Command, Inspect, Kubernetes, Rows, Tool, Trace, User,
 };
-use crate::cli::{manual, prompt};
+use crate::cli::{load, manual, prompt};
 use crate::startup::data::DataDirectory;
-use crate::startup::prepare;
 use nacre_api::local_admin::wire::{
     Hash, Listing, MemberChange, Refusal, Request, Sink, Traced, UserChange, Watched,
 };
@@ -53,7 +52,7 @@ pub fn run(
         Tool::Tls { directory, names } => certificates(directory, names),
         #[cfg(feature = "migrate")]
         Tool::Migration(migration) => {
-            let data = prepare::data_directory(command, environment.clone())?;
+            let data = load::data_directory(command, environment.clone())?;
             super::migrate::run(migration, &data, &environment).map_err(Refusal::from)
         }
         Tool::Completions { shell } => Ok((manual::completions(*shell), FINE)),
@@ -62,13 +61,13 @@ pub fn run(
             Err(error) => Err(Refusal::unseen(format!("{}: {error}", directory.display()))),
         },
         Tool::Restore { directory } => {
-            let path = prepare::data_directory(command, environment.clone())?;
-            let settings = prepare::settings(command, environment)?;
+            let path = load::data_directory(command, environment.clone())?;
+            let settings = load::settings(command, environment)?;
             let address = settings.grpc.first().map(ToString::to_string).unwrap_or_default();
             restored(directory, &path, address, settings.kms.as_ref())
         }
         Tool::AboutNode(tool) => {
-            let path = prepare::data_directory(command, environment)?;
+            let path = load::data_directory(command, environment)?;
             say_what_panics();
             there(&path).and_then(|()| of_a_node(tool, &path))
         }

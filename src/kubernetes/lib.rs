@@ -1,4 +1,4 @@
-//! Syncs services and configs with a Kubernetes cluster. See `kubernetes/README.md`.
+//! Syncs services and configs with a Kubernetes cluster. See `src/kubernetes/README.md`.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

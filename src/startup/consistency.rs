@@ -1,4 +1,4 @@
-//! Starts the tasks of [`nacre_node::consistency`] on the Raft core, and ends a node that has halted.
+//! Starts the tasks of [`nacre_node::consistency`] on the Raft core, and stops a halted node.
 
 use crate::settings::Settings;
 use nacre_node::consistency::{state_check, upgrade};

@@ -1,26 +1,16 @@
 //! Prepares everything that a node needs before its cores start, or says why it cannot start.
 
-use crate::cli::command::Command;
-use crate::settings::source::Refusal;
-use crate::settings::text::read_bounded;
-use crate::settings::{self, Settings, Sources};
-use crate::settings::{image, text};
+use crate::settings::Settings;
 use crate::startup::data::DataDirectory;
 use crate::startup::dns::DnsSockets;
-use crate::startup::host::{self, Host};
+use crate::startup::host::Host;
 use crate::startup::{address_server, host_check, listen};
 use nacre_node::telemetry::{log, process};
 use nacre_runtime::process::failure::{Failure, exit};
 use nacre_runtime::process::signals::Signals;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-fn refused(refusals: Vec<Refusal>) -> Failure {
-    let lines: Vec<_> = refusals.iter().map(Refusal::to_string).collect();
-    Failure::new(exit::SETTINGS, lines.join("\n"))
-}
 
 /// Everything that a node needs before its first core.
 #[derive(Debug)]
@@ -31,109 +21,6 @@ pub struct Ready {
     pub signals: Signals,
     /// Listeners of the console's own port, one for each host; empty if it has none.
     pub console: Vec<TcpListener>,
-}
-
-/// The properties file that is read from the directory `conf` if no other is given.
-const DEFAULT_FILE: &str = "application.properties";
-
-/// Nacos' list of members, which is in the same directory as its properties file.
-const MEMBERS_FILE: &str = "cluster.conf";
-
-/// Reads and checks the settings of the command line, the environment and the file.
-///
-/// # Errors
-/// An invalid value, or a file that cannot be read.
-pub fn settings(
-    command: &Command,
-    environment: Vec<(String, String)>,
-) -> Result<Settings, Failure> {
-    Ok(read(command, environment)?.1)
-}
-
-/// The same for a node that is to start: its members may be listed by an address server.
-///
-/// # Errors
-/// As [`settings`]; or there is no list.
-pub fn settings_to_serve(
-    command: &Command,
-    environment: Vec<(String, String)>,
-) -> Result<Settings, Failure> {
-    let (mut sources, settings) = read(command, environment)?;
-    let Some(server) = &settings.address_server else { return Ok(settings) };
-    let url = server.url();
-    let (list, is_old) = address_server::members(server, &settings.data).map_err(|why| {
-        let text = format!(
-            "failed to fetch the member list from {url}: {why}; set nacos.member.list instead"
-        );
-        Failure::new(exit::SETTINGS, text)
-    })?;
-    sources.member_files = vec![(url.clone().into(), list.clone())];
-    let mut settings = Settings::read(&sources).map_err(refused)?;
-    if is_old {
-        let text = format!("{url} is unavailable; using the member list of the previous start");
-        settings.warnings.push(text);
-    }
-    settings.listed = Some(list);
-    Ok(settings)
-}
-
-fn read(
-    command: &Command,
-    environment: Vec<(String, String)>,
-) -> Result<(Sources, Settings), Failure> {
-    let mut sources =
-        Sources { flags: command.flags(), environment, cpus: host::cpus(), ..Sources::default() };
-    let data = Settings::data_directory(&sources).map_err(refused)?;
-    let mut directories = vec![data.join("conf")];
-    directories.extend(image::conf(&sources.environment));
-    let file = match &command.config {
-        Some(named) => Some(named.clone()),
-        None => directories.iter().map(|conf| conf.join(DEFAULT_FILE)).find(|path| path.exists()),
-    };
-    if let Some(path) = file {
-        let bytes = read_bounded(&path)
-            .map_err(|error| refused(vec![settings::bad_file(&path, &error.to_string())]))?;
-        directories.extend(path.parent().map(Path::to_owned));
-        sources.file = Some((path, bytes));
-    }
-    let unread = match member_files(directories) {
-        Ok(files) => {
-            sources.member_files = files;
-            None
-        }
-        Err(failure) => Some(failure),
-    };
-    let mut settings = Settings::read(&sources).map_err(refused)?;
-    if let Some(failure) = unread {
-        // Somebody may be writing the file, which does not count if the settings list the members.
-        if settings.cluster.is_none() {
-            return Err(failure);
-        }
-        settings.warnings.push(failure.text);
-    }
-    if command.config.is_none() && settings.data != data {
-        let text = format!(
-            "nacre.data = \"{}\": a file inside the data directory {} cannot move it; specify \
-             the file with --config, or the directory with --data",
-            settings.data.display(),
-            data.display()
-        );
-        return Err(Failure::new(exit::SETTINGS, text));
-    }
-    Ok((sources, settings))
-}
-
-/// The data directory, according to the command line and the environment.
-///
-/// # Errors
-/// Its value is invalid.
-pub fn data_directory(
-    command: &Command,
-    environment: Vec<(String, String)>,
-) -> Result<PathBuf, Failure> {
-    let sources =
-        Sources { flags: command.flags(), environment, cpus: host::cpus(), ..Sources::default() };
-    Settings::data_directory(&sources).map_err(refused)
 }
 
 /// Checks the machine, locks the data directory, takes over the signals and opens the log.
@@ -218,117 +105,9 @@ fn taken(address: SocketAddr, error: &io::Error) -> Failure {
     Failure::new(exit::ADDRESS, format!("cannot listen on {address}: {error}; {hint}"))
 }
 
-fn absent(kind: io::ErrorKind) -> bool {
-    matches!(kind, io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
-}
-
-fn member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, Failure> {
-    let mut files = Vec::new();
-    for directory in directories {
-        let path = directory.join(MEMBERS_FILE);
-        match read_bounded(&path) {
-            Ok(bytes) => match text::decode(&bytes) {
-                Ok(text) => files.push((path, text.text)),
-                Err(why) => {
-                    let text = format!("{}: {why}", path.display());
-                    return Err(Failure::new(exit::SETTINGS, text));
-                }
-            },
-            Err(error) if absent(error.kind()) => {}
-            Err(error) => {
-                let text = format!("{} cannot be read: {error}", path.display());
-                return Err(Failure::new(exit::SETTINGS, text));
-            }
-        }
-    }
-    files.dedup();
-    Ok(files)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::Parser;
-
-    /// A temporary directory, removed when dropped.
-    struct Scratch(PathBuf);
-
-    impl Scratch {
-        fn new(name: &str) -> Scratch {
-            let name = format!("nacre-start-{}-{name}", std::process::id());
-            let path = std::env::temp_dir().join(name);
-            let _ = std::fs::remove_dir_all(&path);
-            std::fs::create_dir_all(path.join("data/conf")).unwrap();
-            Scratch(path)
-        }
-
-        fn write(&self, path: &str, text: &str) {
-            std::fs::write(self.0.join(path), text).unwrap();
-        }
-
-        fn read(&self, arguments: &[&str]) -> Result<Settings, Failure> {
-            let data = self.0.join("data");
-            let all = ["nacre", "--data", data.to_str().unwrap()];
-            let all = all.iter().chain(arguments);
-            settings(&Command::try_parse_from(all).unwrap(), Vec::new())
-        }
-    }
-
-    impl Drop for Scratch {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
-        }
-    }
-
-    #[test]
-    fn the_file_in_the_data_directory_unless_one_is_named() {
-        let scratch = Scratch::new("file");
-        assert_eq!(scratch.read(&[]).unwrap().http[0].port(), 8848);
-        scratch.write("data/conf/application.properties", "server.port=1000");
-        assert_eq!(scratch.read(&[]).unwrap().http[0].port(), 1000);
-        assert_eq!(scratch.read(&["--port", "3000"]).unwrap().http[0].port(), 3000);
-        scratch.write("other.properties", "server.port=2000");
-        let other = scratch.0.join("other.properties");
-        let named = scratch.read(&["--config", other.to_str().unwrap()]).unwrap();
-        assert_eq!((named.http[0].port(), named.file), (2000, Some(other)));
-    }
-
-    #[test]
-    fn files_that_cannot_be_read() {
-        let scratch = Scratch::new("unreadable");
-        let failure = scratch.read(&["--config", "/does/not/exist"]).unwrap_err();
-        assert_eq!(failure.exit, exit::SETTINGS);
-        assert!(failure.text.contains("/does/not/exist"), "{}", failure.text);
-        scratch.write("data/conf/application.properties", &"#".repeat(FILE_BYTES_MAX + 1));
-        assert!(scratch.read(&[]).unwrap_err().text.contains("exceeds the limit"));
-    }
-
-    #[test]
-    fn members_beside_either_file() {
-        let scratch = Scratch::new("members");
-        scratch.write("data/conf/cluster.conf", "10.0.0.1\n10.0.0.2\n");
-        let failure = scratch.read(&[]).unwrap_err();
-        assert!(failure.text.contains("requires a shared secret"), "{}", failure.text);
-        assert!(scratch.read(&["-D", "nacos.standalone=true"]).is_ok());
-        std::fs::remove_file(scratch.0.join("data/conf/cluster.conf")).unwrap();
-        scratch.write("cluster.conf", "10.0.0.1\n10.0.0.2\n");
-        scratch.write("app.properties", "");
-        let config = scratch.0.join("app.properties");
-        assert!(scratch.read(&[]).is_ok());
-        assert!(scratch.read(&["--config", config.to_str().unwrap()]).is_err());
-    }
-
-    #[test]
-    fn a_file_found_through_the_directory_cannot_move_it() {
-        let scratch = Scratch::new("moves");
-        let text = "nacre.data=/elsewhere";
-        scratch.write("data/conf/application.properties", text);
-        // The flag overrides the file, so the directory does not change.
-        assert!(scratch.read(&[]).is_ok());
-        let path = scratch.0.join("data/conf/application.properties");
-        let named = Command::try_parse_from(["nacre", "--config", path.to_str().unwrap()]).unwrap();
-        assert_eq!(settings(&named, Vec::new()).unwrap().data, PathBuf::from("/elsewhere"));
-    }
 
     #[test]
     fn an_address_that_is_taken() {

@@ -78,13 +78,9 @@ pub(super) async fn serve(
     let (shard_client, authenticator) =
         (turn.core_state.shard_client.clone(), turn.core_state.authenticator.clone());
     let counted = (shared.metrics.core(core), shared.epoch);
-    let api = Api::new(
-        Arc::clone(&shared.facts),
-        Arc::clone(&shared.tables),
-        (shard_client.clone(), authenticator),
-        counted,
-    )
-    .with_read_barrier(turn.core_state.held.read_barrier());
+    let (facts, tables) = (Arc::clone(&shared.facts), Arc::clone(&shared.tables));
+    let api = Api::new(facts, tables, (shard_client.clone(), authenticator), counted)
+        .with_read_barrier(turn.core_state.held.read_barrier());
     offer_typed_api(&turn, &shared);
     #[cfg(feature = "xds")]
     offer_xds(&turn, &shared, core);
@@ -102,10 +98,10 @@ pub(super) async fn serve(
     if core == 0 {
         start_node_tasks(&shared);
     }
-    if let (Some(durable), Some(webhook)) = (&durable, &shared.webhook) {
-        durable.tell(Arc::clone(webhook));
-    }
     if let Some(durable) = &durable {
+        if let Some(webhook) = &shared.webhook {
+            durable.tell(Arc::clone(webhook));
+        }
         kubernetes.serve(durable, &of_peers, &shared.facts.members)?;
     }
     turn.started = Some(started.clone());

@@ -1,5 +1,5 @@
-//! Who imports whom. Between the folders of a crate imports lead one way only, and the files of a
-//! folder import each other in small circles at most.
+//! The import order inside a crate, which the compiler does not check: the modules of the large
+//! crates depend on each other in one direction, and import cycles between files stay small.
 
 use super::{Source, sources, verdict};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,55 +26,39 @@ const LAYERS: &[(&str, &[&str])] = &[
             "counts",
             "message",
             "response",
-            "accept",
+            "validate",
             "owner",
             "home",
-            "look",
+            "inspect",
             "core_notifier",
             "shard",
         ],
     ),
+    ("src", &["settings", "startup", "cli"]),
     (
-        "src",
+        "src/node",
         &[
-            "heap",
-            "panic",
-            "escape",
             "properties",
-            "reconcile",
-            "executor",
-            "engine",
-            "process",
-            "mesh",
-            "clock",
-            "http2",
-            "grpc",
-            "at_rest",
-            "tls",
-            "http1",
-            "raft",
             "telemetry",
             "jobs",
-            "auth",
-            "plugins",
-            "external_store",
+            "audit",
+            "rate_limit",
+            "hooks",
             "probe",
             "grpc_api",
             "reactor",
             "cluster",
             "consistency",
-            "console",
-            "typed_api",
-            "xds",
-            "dns",
-            "kubernetes",
-            "http_api",
-            "local_admin",
-            "moving",
-            "boot",
         ],
     ),
+    ("src/api", &["console", "typed_api", "http_api", "local_admin"]),
 ];
+
+/// The directories of the crates that make up the server.
+fn crates(sources: &[Source]) -> Vec<&str> {
+    let roots = sources.iter().filter_map(|source| source.path.strip_suffix("/lib.rs"));
+    roots.filter(|root| root.starts_with("src") || root.starts_with("shards")).collect()
+}
 
 /// Files that may import each other in a circle.
 const CIRCLE_FILES_MAX: usize = 6;
@@ -149,15 +133,16 @@ fn paths(module: &Path, text: &str) -> Vec<Path> {
 
 /// The files of a crate that ship, by module path.
 fn modules(root: &str, sources: &[Source]) -> BTreeMap<Path, String> {
-    let is_own =
-        |path: &str| !path.contains("base2histogram") && !path.ends_with("console/pack.rs");
+    let inner: Vec<_> =
+        crates(sources).into_iter().filter(|it| it.starts_with(&format!("{root}/"))).collect();
+    let is_own = |source: &Source| !source.within(&inner) && !source.path.ends_with("/build.rs");
     let of = |source: &Source| {
         let path = source.path.strip_prefix(root)?.strip_prefix('/')?.strip_suffix(".rs")?;
         let path: Path = path.split('/').map(str::to_owned).collect();
         let first = path[0].as_str();
         let is_test =
             path.iter().any(|name| name == "tests" || name == "fixture" || name == "model");
-        let ships = !is_test && !["lib", "main", "sim"].contains(&first) && is_own(&source.path);
+        let ships = !is_test && !["lib", "main", "sim"].contains(&first) && is_own(source);
         ships.then(|| (path, source.shipped().to_owned()))
     };
     sources.iter().filter_map(of).collect()
@@ -200,7 +185,7 @@ fn folders_import_each_other_one_way_only() {
 fn files_import_each_other_in_small_circles_at_most() {
     let sources = sources();
     let mut broken = Vec::new();
-    for (root, _) in LAYERS {
+    for root in crates(&sources) {
         let modules = modules(root, &sources);
         let imports = imports(&modules);
         let reached = |from: &Path| {

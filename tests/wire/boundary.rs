@@ -2,8 +2,8 @@
 //! panics.
 //!
 //! The requests are generated, so new routes and fields are covered automatically: those of HTTP
-//! from the OpenAPI document of the route table, those of the typed API from the `.proto` files, and
-//! those of Nacos' gRPC from recorded SDK requests. `NACRE_BOUNDARY_SEED` selects other values.
+//! from the OpenAPI document of the route table, those of the typed API from the `.proto` files,
+//! and those of Nacos' gRPC from recorded SDK requests. `NACRE_BOUNDARY_SEED` selects other values.
 
 mod grpc;
 mod http;

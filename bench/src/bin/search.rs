@@ -159,7 +159,6 @@ fn main() {
         ConfigKey::new(ConfigName { data_id: &data_id, group: "GROUP", namespace: "public" })
             .expect("a valid name")
     });
-
     let exact = |turn: usize| key(turn * 7_919 % CONFIGS).name().data_id.to_owned();
     measure("exact name, exact group", 2_000, |turn| {
         let key = key(turn * 7_919 % CONFIGS);

@@ -59,8 +59,8 @@ fn map(size: usize) -> *mut u8 {
     block_or_null(unsafe { libc::mmap(null_mut(), size, access, flags, -1, 0) })
 }
 
-// SAFETY: a block's layout decides whether it is a mapping or belongs to mimalloc, and that decision
-// never changes. Mappings are zeroed and aligned to a page.
+// SAFETY: a block's layout decides whether it is a mapping or belongs to mimalloc, and that
+// decision never changes. Mappings are zeroed and aligned to a page.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {

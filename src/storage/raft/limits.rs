@@ -44,8 +44,8 @@ pub const CHECKPOINT_EVERY: Duration = Duration::from_secs(5);
 /// applying pauses, so that a slow disk fills the bounded queue and not the memory.
 pub const CHECKPOINT_WAITING_BYTES_MAX: usize = 32 << 20;
 
-/// Pending records and the kept log may each take this fraction of the memory limit, if that is less
-/// than their own limits; the log twice as much for a member that is catching up.
+/// Pending records and the kept log may each take this fraction of the memory limit, if that is
+/// less than their own limits; the log twice as much for a member that is catching up.
 pub const MEMORY_SHARE_DIVISOR: u64 = 16;
 
 /// Log entries kept after a checkpoint, for members that are behind.

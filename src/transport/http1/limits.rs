@@ -4,8 +4,8 @@
 /// 1.x client holds one or two; gRPC clients, up to a million, use the other port.
 pub const CONNECTIONS_MAX: usize = 16_384;
 
-/// Connections of one core that are accepted although the memory budget is exhausted, so that probes
-/// and deletions still work.
+/// Connections of one core that are accepted although the memory budget is exhausted, so that
+/// probes and deletions still work.
 pub const UNCHECKED_CONNECTIONS: usize = 256;
 
 /// Bytes of one request head; beyond it the response is 431 and the connection is closed. Nacos

@@ -58,7 +58,7 @@ fn page() -> String {
 
 #[test]
 fn the_page_of_paths_is_the_table() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("http_api/PATHS.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("http_api").join("PATHS.md");
     if std::env::var_os("NACRE_BLESS").is_some() {
         std::fs::write(&path, page()).expect("write the page");
     }
