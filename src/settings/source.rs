@@ -244,14 +244,18 @@ impl Layers {
 }
 
 /// Variables of the project's tests and load generator. Servers that they start inherit them.
-const OF_TESTS: [&str; 17] = [
+const OF_TESTS: [&str; 21] = [
     "NACRE_AVAILABILITY",
     "NACRE_BIN",
+    "NACRE_BOUNDARY_ALL",
+    "NACRE_BOUNDARY_SEED",
     "NACRE_COMMIT",
     "NACRE_EXPLORER_JOBS",
     "NACRE_EXPLORER_OPERATIONS",
     "NACRE_EXPLORER_SEEDS",
+    "NACRE_FAILPOINT_PANIC",
     "NACRE_FLIPS",
+    "NACRE_FLOOD_SECONDS",
     "NACRE_FUZZ_SECONDS",
     "NACRE_FUZZ_SEED",
     "NACRE_KILLS",
