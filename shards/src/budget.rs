@@ -32,6 +32,11 @@ const SMALL_NAMESPACE_PERCENT: u64 = 3;
 /// A connection with fewer subscriptions or listeners has few.
 const FEW_WATCHES: usize = 1_000;
 
+const UNCHECKED_BUFFER_BYTES: usize = 64 << 10;
+
+/// The share of a smaller member's limit that is assumed to be capacity. Its overhead is unknown.
+const PEER_PERCENT: u64 = 85;
+
 /// Kernel memory of an idle TCP socket.
 const SOCKET_BYTES: u64 = 4_608;
 
@@ -110,7 +115,8 @@ impl Budget {
 
     /// Sets the lowest limit among the other members. State is replicated to all of them.
     pub fn set_peer_limit(&self, limit: Option<u64>) {
-        self.cluster_limit.store(limit.map_or(self.limit, |peer| peer.min(self.limit)), Relaxed);
+        let smaller = limit.filter(|peer| *peer < self.limit);
+        self.cluster_limit.store(smaller.map_or(self.limit, |it| share(it, PEER_PERCENT)), Relaxed);
     }
 
     /// Sets the memory of the process that is not live heap, such as stacks and fragmentation, and
@@ -138,6 +144,15 @@ impl Budget {
     /// Whether this many bytes may be allocated temporarily.
     pub fn has_buffer_room(&self, bytes: u64) -> bool {
         (self.heap)() + bytes <= self.heap_limit()
+    }
+
+    /// Checks that a response of this size may be built. Small ones always may.
+    ///
+    /// # Errors
+    /// The budget is exhausted. The rejection is counted.
+    pub fn admit_buffer(&self, bytes: usize) -> Result<(), Rejection> {
+        let fits = bytes <= UNCHECKED_BUFFER_BYTES || self.has_buffer_room(bytes as u64);
+        if fits { Ok(()) } else { Err(self.count(Rejection::Memory)) }
     }
 
     /// Whether the smallest member has room for this many temporary bytes to apply a command.

@@ -67,6 +67,8 @@ pub struct HomeState {
     pub(crate) subscriptions: Subscriptions<Services>,
     /// Filters of the subscriptions.
     pub(crate) filters: Interner<Filter>,
+    /// Bytes of this turn's pushes that were built for a single subscriber.
+    pub(crate) copied_bytes: usize,
     pub(crate) followers: Followers,
     pub(crate) patterns: Patterns<ServiceKey>,
     /// Read by every core, written by the Raft core.
@@ -119,6 +121,7 @@ impl HomeState {
             wheel: Wheel::default(),
             lanes: Lanes::new(core, map, limits).overtaking(overtakes),
             ids: Ids::new(core),
+            copied_bytes: 0,
             counters: Counters::default(),
             trace: Trace::default(),
             reset_from: 0,

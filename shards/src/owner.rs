@@ -461,6 +461,12 @@ impl OwnerState {
                 followed = service.interest.contains(from).then_some(view.revision);
                 if filter.clusters.as_deref() == Some("") && !filter.healthy_only {
                     view.body(filter)
+                } else if purpose == QueryPurpose::Query
+                    && let Err(rejection) = self.log.tables.budget().admit_buffer(view.bytes())
+                {
+                    let refusal = response::naming::Refusal::from(rejection);
+                    let body = refusal.body(nacre_proto::request::Kind::ServiceQuery);
+                    return CoreReply::Answer { waiter, body };
                 } else {
                     service.bodies().get(&view, filter)
                 }

@@ -20,6 +20,7 @@ mod identity;
 mod input;
 mod instance;
 mod loader;
+mod memory;
 mod namespace;
 mod node;
 mod operator;
@@ -54,7 +55,6 @@ use nacre_node::telemetry::health::{Probe, Shape};
 use nacre_node::telemetry::metrics;
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::heap;
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::Answer as Decision;
@@ -302,7 +302,7 @@ impl Api {
             Found::Route(route) => {
                 number = number_of(route);
                 let reply = self.serve(route, ends, &head, body).await;
-                within_budget(reply, &head.method, route)
+                memory::within_budget(reply, &head.method, route)
             }
             Found::OtherMethods(rows, at) => self.other_method(&head.method, path, rows, &at),
             Found::Nothing => self.nothing_there(&head.method, path),
@@ -543,10 +543,18 @@ impl Api {
         }
     }
 
-    /// The instances of a service: its state, and which of them the caller sees.
-    async fn instances(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), Refused> {
+    /// The instances of a service, in the form that `write` gives them.
+    async fn instances(
+        &self,
+        call: Call,
+        write: impl FnOnce(&View, &Filter) -> Bytes,
+    ) -> Result<Bytes, Refused> {
         match self.ask(call).await? {
-            Answer::Instances { view, filter } => Ok((view, filter)),
+            Answer::Instances { view, filter } => {
+                // The list, and a copy with another name or in an envelope.
+                let _room = memory::reserve(2 * view.bytes())?;
+                Ok(write(&view, &filter))
+            }
             other => Err(unexpected(&other)),
         }
     }
@@ -676,16 +684,6 @@ fn strange() -> Refused {
 
 fn off(why: &'static str) -> Refused {
     Refused::new(Reason::NotOffered, Code::ApiFunctionDisabled, why)
-}
-
-/// A large response stays in memory until the client has read it.
-fn within_budget(reply: Reply, method: &Method, route: &Route) -> Reply {
-    let is_large = method == Method::GET && reply.body().bytes().len() > heap::UNCHECKED_BYTES;
-    if !is_large || matches!(route.endpoint, Endpoint::Metrics) || heap::admit(0) {
-        return reply;
-    }
-    let refused = Refused::busy("not enough memory for the response; retry later");
-    response::refused(&refused, route.version())
 }
 
 fn of_body(refusal: BodyRefusal, bytes_max: usize) -> Refused {

@@ -179,7 +179,8 @@ impl Handler for TypedApi {
             Op::Subscribe => Box::pin(serve(api, op, call, naming::subscribe)),
             Op::Watch => Box::pin(serve(api, op, call, config::watch)),
             Op::Events => Box::pin(serve(api, op, call, events::watch)),
-            _ => Box::pin(serve(api, op, call, async move |caller, message, _| {
+            _ => Box::pin(serve(api, op, call, async move |caller, message, client| {
+                client.ready().await;
                 answer_unary(op, caller, message).await
             })),
         }

@@ -23,6 +23,7 @@ impl Archive {
     pub fn read(bytes: &[u8], namespace: &str) -> Result<Self, String> {
         let unpacked = archive::unpack(bytes, true).map_err(|bad| match bad {
             Bad::DecodeError(why) | Bad::Metadata(why) => why,
+            Bad::Memory => "not enough memory to unpack the archive".to_owned(),
         })?;
         let named = |item: archive::Item| {
             let name =

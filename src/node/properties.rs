@@ -45,6 +45,15 @@ impl fmt::Display for BadProperties {
 /// A malformed `\uXXXX`, which Java refuses as well.
 pub fn parse(text: &str) -> Result<Vec<Line>, BadProperties> {
     let mut lines = Vec::new();
+    for_each(text, |line| lines.push(line))?;
+    Ok(lines)
+}
+
+/// Passes each entry to `visit`, in order.
+///
+/// # Errors
+/// As [`parse`].
+pub fn for_each(text: &str, mut visit: impl FnMut(Line)) -> Result<(), BadProperties> {
     let mut rest = NaturalLines { text, number: 0 };
     while let Some((number, line)) = rest.next() {
         let start = line.trim_start_matches(is_blank);
@@ -62,14 +71,14 @@ pub fn parse(text: &str) -> Result<Vec<Line>, BadProperties> {
         }
         let (key, value) = split(&logical);
         let bad = |why| BadProperties { number, why };
-        lines.push(Line {
+        visit(Line {
             number,
             last: rest.number,
             key: unescape(key).map_err(bad)?,
             value: unescape(value).map_err(bad)?,
         });
     }
-    Ok(lines)
+    Ok(())
 }
 
 /// Splits text into lines that end with `\n`, `\r` or `\r\n`.

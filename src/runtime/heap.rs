@@ -95,6 +95,32 @@ pub fn admit(bytes: usize) -> bool {
     counted(allocated() + bytes as u64 <= LIMIT.load(Relaxed))
 }
 
+/// The heap size from which buffers are rejected.
+pub fn limit() -> u64 {
+    LIMIT.load(Relaxed)
+}
+
+/// Counts as allocated until it is dropped, so that two threads cannot be promised the same room.
+#[derive(Debug)]
+pub struct Reservation(isize);
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        if self.0 > 0 {
+            ALLOCATED.fetch_sub(self.0, Relaxed);
+        }
+    }
+}
+
+/// Reserves room for a buffer that is about to be built. Counts a rejection if there is none.
+pub fn reserve(bytes: usize) -> Option<Reservation> {
+    if bytes <= UNCHECKED_BYTES {
+        return Some(Reservation(0));
+    }
+    ALLOCATED.fetch_add(bytes as isize, Relaxed);
+    Some(Reservation(bytes as isize)).filter(|_| admit(0))
+}
+
 /// Whether a core that buffers `buffered` bytes of requests may continue to receive one that has
 /// `request` bytes so far.
 pub fn admit_request(buffered: usize, request: usize) -> bool {
@@ -113,7 +139,8 @@ pub fn rejections() -> u64 {
     REJECTIONS.load(Relaxed)
 }
 
-fn counted(is_admitted: bool) -> bool {
+/// Counts a rejection unless `is_admitted`, and returns it.
+pub fn counted(is_admitted: bool) -> bool {
     if !is_admitted {
         REJECTIONS.fetch_add(1, Relaxed);
     }

@@ -446,7 +446,7 @@ keys! {
     LINEARIZABLE_READS = "nacre.config.linearizable-reads", [], Shape::Flag, "false",
         "A config read on this node sees every acknowledged write, and fails without a quorum.";
     MEMORY_LIMIT = "nacre.memory.limit", [],
-        Shape::Text("a size of at least 64MiB, such as 512MiB or 4GiB"), "",
+        Shape::Text("a whole number with a unit, at least 64MiB, such as 512MiB or 4GiB"), "",
         "Memory limit of the node. Default: the lowest of cgroup, rlimit and physical memory.";
     INSTANCE_QUOTA = "nacre.quota.instances", [],
         Shape::Text("limits by namespace ID, such as *=10000,dev=500,prod=unlimited"), "",

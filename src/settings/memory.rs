@@ -61,6 +61,10 @@ fn quota(text: &str, limit: impl Fn(&str) -> Option<u64>) -> Option<Quota> {
             value => Some(limit(value)?),
         };
         let namespace = Some(namespace.trim()).filter(|namespace| !namespace.is_empty())?;
+        // Patterns are not supported, and would match no namespace.
+        if namespace != "*" && namespace.contains('*') {
+            return None;
+        }
         if quota.by_namespace.insert(namespace.into(), value).is_some() {
             return None;
         }
@@ -88,6 +92,7 @@ mod tests {
         let parsed = quota("*=1k, dev = 10 ,prod=unlimited,", size).unwrap();
         assert_eq!(["dev", "prod", "x"].map(|of| parsed.of(of)), [Some(10), None, Some(1_024)]);
         assert_eq!(quota("5", size).unwrap().of("x"), Some(5));
+        assert!(quota("dev*=5", size).is_none());
         assert_eq!(quota("dev=5", size).unwrap().of("x"), None);
         for text in ["dev", "dev=", "=5", "dev=1,dev=2", "1,2"] {
             assert_eq!(quota(text, size), None, "{text}");

@@ -20,7 +20,8 @@ const OVERHEAD_SAMPLES: usize = 4;
 const ALERT_HOLD: Duration = Duration::from_secs(30);
 
 const ALERT: &str = "the memory budget is exhausted and requests that add state are rejected; \
-                     delete configs or instances, or raise nacre.memory.limit";
+                     delete configs or instances, disconnect clients with many watches, or raise \
+                     nacre.memory.limit";
 
 /// Call it before any state is loaded.
 pub fn create(settings: &Settings) -> Arc<Budget> {

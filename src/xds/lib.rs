@@ -230,8 +230,10 @@ impl Session {
     async fn serve(&mut self, inbox: &mut Inbox, client: &Client) -> Outcome<()> {
         let mut inbox = Some(inbox);
         loop {
+            client.ready().await;
             while let Some(response) = self.respond() {
                 client.push(response).await;
+                client.ready().await;
             }
             self.xds.report();
             if inbox.is_none() && self.has_answered() {

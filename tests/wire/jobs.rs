@@ -24,7 +24,7 @@ fn submit(server: &Server, path: &str, of_type: &str, content: &str) -> Answer {
     send(server, "POST", path, &form, "")
 }
 
-fn zip(entries: &[(&str, &[u8])]) -> Vec<u8> {
+pub fn zip(entries: &[(&str, &[u8])]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, content) in entries {
         zip.start_file(*name, SimpleFileOptions::default()).expect("start an entry");

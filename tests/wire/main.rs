@@ -60,6 +60,7 @@ mod limits;
 mod limits_by_point;
 mod liveness;
 mod memory;
+mod memory_peaks;
 mod naming;
 mod node_queries;
 mod one_slow_reader;

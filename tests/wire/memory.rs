@@ -9,12 +9,17 @@ use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-const MB: usize = 1_000_000;
+pub const MB: usize = 1_000_000;
 const EXHAUSTED: &str = "memory budget is exhausted";
 const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
 
-fn limited_server() -> Server {
-    let server = Server::start_in(Directory::new("memory"), &[], &[(DATA_LIMIT, "268435456")]);
+pub fn limited_server() -> Server {
+    limited_server_with(&[])
+}
+
+pub fn limited_server_with(arguments: &[&str]) -> Server {
+    let limit = [(DATA_LIMIT, "268435456")];
+    let server = Server::start_in(Directory::new("memory"), arguments, &limit);
     assert_eq!(metric(&server, "nacre_memory_limit_bytes"), 268_435_456.0);
     server
 }
@@ -44,7 +49,7 @@ fn fill_with_configs(server: &Server, prefix: &str, content: &str) -> usize {
 }
 
 /// Registers batches of instances and reads their lists until one is rejected.
-fn fill_with_instances(client: &Client) -> usize {
+pub fn fill_with_instances(client: &Client) -> usize {
     let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
     for count in 0..1_000 {
         let service = service_in("large", format!("s{count}"));
@@ -180,6 +185,10 @@ fn responses_that_nobody_reads_and_unfinished_requests_stay_within_the_limit() {
         .collect();
     let rejected = r#"nacre_memory_rejected_total{kind="buffer"}"#;
     until_metric(&server, rejected, 1.0);
+    let (provider, orders) = (client(&server), service_in("other", "orders"));
+    until("another tenant can register", || {
+        provider.register(&orders, &instance("127.0.0.1", 1, &[])).is_ok()
+    });
     drop(unread);
     let before = settled(&server, rejected);
     let part = vec![b'x'; 9 * MB];

@@ -50,6 +50,16 @@ fn the_instance_quota_covers_every_kind_of_instance() {
 }
 
 #[test]
+fn a_batch_with_one_known_address_is_not_a_reconnect() {
+    let server = Server::start_with(&["-D", "nacre.quota.instances=3"]);
+    let (first, second, service) = (client(&server), client(&server), service_in("a", "s"));
+    let batch = |ports: [u16; 3]| ports.map(|port| instance("127.0.0.1", port, &[]));
+    first.batch(&service, &batch([1, 2, 3])).unwrap();
+    assert_over_quota(second.batch(&service, &batch([1, 8, 9])));
+    second.batch(&service, &batch([1, 2, 3])).unwrap();
+}
+
+#[test]
 fn the_storage_quota_covers_every_kind_of_content_and_survives_a_restart() {
     let mut server = Server::start_with(&["-D", "nacre.quota.stored-bytes=a=10KiB"]);
     let content = "x".repeat(9_700);

@@ -156,6 +156,11 @@ impl View {
         self.hosts.is_empty()
     }
 
+    /// About the size of the largest body that a filter can select.
+    pub fn bytes(&self) -> usize {
+        self.text.len()
+    }
+
     /// The `ServiceInfo` JSON for a filter. Shared if it is the same as for [`Filter::all`],
     /// otherwise built.
     pub fn body(&self, filter: &Filter) -> Bytes {

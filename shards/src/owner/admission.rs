@@ -11,8 +11,8 @@ const SEARCHED_MAX: usize = 32_768;
 impl OwnerState {
     /// Admits what a client of this node publishes. `publisher` is `None` for a new HTTP client.
     ///
-    /// A client that reconnects is still listed under its old connection. So a registration of an
-    /// address that is listed once counts as a replacement, and is admitted at the limit.
+    /// A client that reconnects is still listed under its old connection. So a registration of
+    /// addresses that are listed once counts as a replacement, and is admitted at the limit.
     pub(super) fn admit(
         &self,
         key: &ServiceKey,
@@ -26,10 +26,12 @@ impl OwnerState {
         let Some(service) = self.service(key) else { return Err(budget.count(rejection)) };
         let own = publisher.and_then(|publisher| service.publishers.get(publisher));
         let replaced = own.or_else(|| {
-            let host = publication.hosts().first()?;
+            let hosts = publication.hosts();
             let others = service.publishers.versions().take(SEARCHED_MAX).map(|(.., it)| it);
             let mut same = others.filter(|other| {
-                other.hosts().first().is_some_and(|other| other.is_at(host.ip(), host.port()))
+                let mut pairs = other.hosts().iter().zip(hosts);
+                other.hosts().len() >= hosts.len()
+                    && pairs.all(|(other, host)| other.is_at(host.ip(), host.port()))
             });
             let only = same.next().filter(|_| same.next().is_none());
             only.filter(|_| budget.has_buffer_room(new.bytes() as u64))

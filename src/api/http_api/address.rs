@@ -147,10 +147,10 @@ async fn listed(api: &Api, place: Place<'_>) -> Result<Found, Refused> {
     // A comma would separate several clusters.
     let asked = match place.cluster.contains(',') {
         true => Err(Refused::invalid("not a valid cluster name")),
-        false => api.instances(call).await,
+        false => api.instances(call, |view, filter| view.hosts_body(filter, false)).await,
     };
     let json = match asked {
-        Ok((view, filter)) => view.hosts_body(&filter, false),
+        Ok(hosts) => hosts,
         Err(refused) if !is_unknown(&refused) => return Err(refused),
         Err(_) if is_there(api, place).await? => return Ok(Found::NoCluster),
         Err(_) => return Ok(Found::NoProduct),

@@ -4,10 +4,10 @@
 //! many requests in parallel.
 
 use super::input::Input;
-use super::response;
 use super::route::Version;
 use super::service_detail::ServiceForm;
 use super::{Api, Outcome, Refused};
+use super::{memory, response};
 use bytes::Bytes;
 use nacre_proto::json;
 use nacre_shards::key::{PUBLIC, ServiceKey};
@@ -50,8 +50,12 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         (true, Version::V3) => ServiceForm::Whole,
         (true, _) => ServiceForm::Hosts,
     };
-    let mut lines = b"[".to_vec();
-    for line in shown(api, &services, form).await? {
+    let shown = shown(api, &services, form).await?;
+    let bytes = shown.iter().map(|line| line.len() + 1).sum::<usize>() + 2;
+    let _room = memory::reserve(bytes)?;
+    let mut lines = Vec::with_capacity(bytes);
+    lines.push(b'[');
+    for line in shown {
         if lines.len() > 1 {
             lines.push(b',');
         }
@@ -113,7 +117,11 @@ async fn shown(
     form: ServiceForm,
 ) -> Result<Vec<Vec<u8>>, Refused> {
     let mut lines = Vec::with_capacity(services.len());
-    for services in services.chunks(ASKED_AT_ONCE) {
+    // Each response with instances is a copy of a service.
+    let (at_once, mut bytes) = (if form.has_hosts() { 2 } else { ASKED_AT_ONCE }, 0);
+    for services in services.chunks(at_once) {
+        // Stops early if there is no memory to join the lines.
+        drop(memory::reserve(bytes)?);
         let ask = |service: &ServiceKey| {
             let (namespace, group) = (service.namespace().to_owned(), service.group().to_owned());
             let name = Name { namespace, group, service: service.service().to_owned() };
@@ -124,7 +132,11 @@ async fn shown(
         let asked: Vec<_> = services.iter().map(ask).collect();
         for call in asked {
             match call.await {
-                Ok(Answer::Service(service)) => lines.push(form.write(&service)),
+                Ok(Answer::Service(service)) => {
+                    let line = form.write(&service);
+                    bytes += line.len();
+                    lines.push(line);
+                }
                 Err(refused) if refused.reason == Reason::Busy => return Err(refused),
                 _ => {}
             }

@@ -31,8 +31,10 @@ pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (clusters, needs) = (input.text("clusters"), Needs::Nothing);
     let call = Call::List { name, clusters, healthy_only, needs, poller: None };
-    let (view, filter) = api.instances(call).await?;
-    let list: Value = serde_json::from_slice(&view.grouped_body(&filter)).expect("our own text");
+    let list = api.instances(call, |view, filter| view.grouped_body(filter)).await?;
+    // Two trees of JSON values, each many times the size of the text.
+    let _room = super::memory::reserve(20 * list.len())?;
+    let list: Value = serde_json::from_slice(&list).expect("our own text");
     let host = |host: &Value| {
         let mut host = host.clone();
         host["valid"] = host["healthy"].clone();

@@ -103,8 +103,8 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (name, poller) = (input.name()?, poller(input)?);
     let call = Call::List { name, clusters, healthy_only, needs: Needs::Nothing, poller };
-    let (view, filter) = api.instances(call).await?;
-    Ok(response::json_of(input.version, view.grouped_body(&filter)))
+    let list = api.instances(call, |view, filter| view.grouped_body(filter)).await?;
+    Ok(response::json_of(input.version, list))
 }
 
 /// The UDP address for notifications of a 1.x client: the given port at the request's source
@@ -131,8 +131,8 @@ pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
     let call =
         Call::List { name, clusters, healthy_only: false, needs: Needs::Nothing, poller: None };
-    let (view, filter) = api.instances(call).await?;
-    Ok(response::json_of(input.version, view.hosts_body(&filter, true)))
+    let hosts = api.instances(call, |view, filter| view.hosts_body(filter, true)).await?;
+    Ok(response::json_of(input.version, hosts))
 }
 
 /// v3 administrator: includes disabled instances, of the default cluster unless another is given.
@@ -143,8 +143,8 @@ pub(super) async fn all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (needs, poller) = (Needs::Service, None);
     let call = Call::List { name, clusters, healthy_only, needs, poller };
-    let (view, filter) = api.instances(call).await?;
-    Ok(response::json_of(input.version, view.hosts_body(&filter, false)))
+    let hosts = api.instances(call, |view, filter| view.hosts_body(filter, false)).await?;
+    Ok(response::json_of(input.version, hosts))
 }
 
 /// v3 client: registers an instance, or with `heartBeat=true` sends a heartbeat without its data.

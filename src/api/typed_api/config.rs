@@ -155,6 +155,7 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
         if std::mem::take(&mut is_first) {
             caller.linearize().await?;
         }
+        client.ready().await;
         let found = caller.find(&key)?;
         let md5 = found.variant().map(|variant| hex(variant.md5)).unwrap_or_default();
         if md5 != known || !is_told {
@@ -168,7 +169,9 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
                 None => WatchConfigResponse { absent: true, ..WatchConfigResponse::default() },
             };
             (known, is_told) = (md5, true);
-            client.push(response.encode_to_vec()).await;
+            let message = response.encode_to_vec();
+            drop((response, found));
+            client.push(message).await;
             continue;
         }
         let item = PollItem { key: key.clone(), md5: known.as_str().into(), with_tenant: true };

@@ -7,7 +7,9 @@ use ahash::RandomState;
 use nacre_proto::client::{Instance as Listed, ServiceInfo};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::naming::{Instance, Instances};
+use nacre_runtime::heap;
 use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::Refused;
 use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::grpc::Status;
 use std::cell::RefCell;
@@ -21,6 +23,8 @@ const OVERHEAD_BYTES: usize = 128;
 
 /// Filters of a service whose messages are kept.
 const FILTERS_MAX: usize = 16;
+
+const NO_MEMORY: &str = "not enough memory for the response; retry later";
 
 /// The latest messages of one core.
 #[derive(Debug, Default)]
@@ -49,6 +53,8 @@ impl Lists {
         if let Some(known) = self.kept.borrow().find(view, filter) {
             return Ok(known.message.clone());
         }
+        // The JSON, its parsed form and the message.
+        let _room = heap::reserve(view.bytes() * 3).ok_or_else(|| Refused::busy(NO_MEMORY))?;
         let message = instances(&view.body(filter))?.encode_to_vec();
         // Services that nobody has registered have a new revision each time.
         if !view.is_empty() {

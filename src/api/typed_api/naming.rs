@@ -266,6 +266,7 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
             view = Box::pin(settled(caller, &feed, view)).await?;
         }
         after = view.revision;
+        client.ready().await;
         let message = caller.api.lists.message(&view, &filter)?;
         drop(view);
         client.push(message).await;

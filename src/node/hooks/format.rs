@@ -55,7 +55,7 @@ pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), Str
         "yaml" => yaml::check(content, deadline, yaml::REPLAYED_MAX),
         "xml" => xml::check(content),
         "html" => html(content),
-        "properties" => parsed(content).map(drop),
+        "properties" => visit_properties(content, drop),
         _ => Ok(()),
     };
     // Nacos' text, then the reason.
@@ -79,16 +79,13 @@ pub fn problems(of_type: &str, content: &str, deadline: Deadline) -> Vec<Problem
         "xml" => first(xml::check(content)),
         "html" => first(html(content)),
         "toml" => toml::problems(content),
-        "properties" => match parsed(content) {
-            Ok(lines) => repeated(content, &lines),
-            Err(problem) => vec![problem],
-        },
+        "properties" => repeated(content).unwrap_or_else(|problem| vec![problem]),
         _ => Vec::new(),
     }
 }
 
-fn parsed(content: &str) -> Result<Vec<properties::Line>, Problem> {
-    properties::parse(content).map_err(|bad| {
+fn visit_properties(content: &str, visit: impl FnMut(properties::Line)) -> Result<(), Problem> {
+    properties::for_each(content, visit).map_err(|bad| {
         // The only error is an escape without its digits.
         let is_bad = |text: &str, at: usize| {
             let digits = text[at + 2..].bytes().take(4).filter(u8::is_ascii_hexdigit).count();
@@ -106,18 +103,19 @@ fn line_of(content: &str, number: usize) -> &str {
 }
 
 /// Keys of which only the last value counts.
-fn repeated(content: &str, lines: &[properties::Line]) -> Vec<Problem> {
-    let mut seen = HashMap::new();
+fn repeated(content: &str) -> Result<Vec<Problem>, Problem> {
+    let (mut seen, mut problems) = (HashMap::new(), Vec::new());
     let (mut texts, mut consumed) = (content.lines(), 0);
-    let again = lines.iter().filter_map(|line| {
-        let first = seen.insert(&line.key, line.number)?;
-        let text = texts.nth(line.number.saturating_sub(consumed + 1)).unwrap_or_default();
-        consumed = line.number;
+    visit_properties(content, |properties::Line { key, number, .. }| {
+        let first = seen.insert(key.clone(), number);
+        let Some(first) = first.filter(|_| problems.len() < PROBLEMS_MAX) else { return };
+        let text = texts.nth(number.saturating_sub(consumed + 1)).unwrap_or_default();
+        consumed = number;
         let column = 1 + text.chars().take_while(|char| char.is_whitespace()).count();
-        let why = format!("duplicate key \"{}\", first defined in line {first}", line.key);
-        Some(Problem { line: line.number, column, why })
-    });
-    again.take(PROBLEMS_MAX).collect()
+        let why = format!("duplicate key \"{key}\", first defined in line {first}");
+        problems.push(Problem { line: number, column, why });
+    })?;
+    Ok(problems)
 }
 
 /// Browsers read any text as HTML, so it only has to have one tag.

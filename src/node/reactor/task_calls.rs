@@ -12,6 +12,7 @@ pub use inbox::Inbox;
 use inbox::{Full, Held, Waiting};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor::{self, Task};
+use nacre_runtime::heap;
 use nacre_shards::key::ConnKey;
 use nacre_transport::grpc::{Kind, Method, Status};
 use std::cell::{Cell, RefCell};
@@ -67,6 +68,22 @@ pub enum Said {
     Fail { status: Status, text: String, details: Vec<u8> },
 }
 
+impl Said {
+    fn message_bytes(&self) -> usize {
+        match self {
+            Self::Reply(message) | Self::Push(message) => message.len(),
+            Self::Finish | Self::Fail { .. } => 0,
+        }
+    }
+}
+
+/// Tasks build no further messages while this many bytes wait for the reactor. One change can wake
+/// thousands of streams, and each message is a copy.
+const SAID_BYTES_MAX: usize = 1 << 20;
+
+/// Waiting tasks that are woken in one turn.
+const PRODUCERS_PER_TURN: usize = 64;
+
 /// The calls of one core; cheap to clone.
 #[derive(Clone)]
 pub struct TaskCalls(Rc<Shared>);
@@ -80,6 +97,10 @@ struct Shared {
     /// Bytes in all inboxes of the core.
     held: Held,
     said: RefCell<VecDeque<(ConnKey, u32, Said)>>,
+    /// Bytes of the messages in `said`.
+    said_bytes: Cell<usize>,
+    /// Tasks that wait for `said` to be sent before they build a message.
+    producers: RefCell<VecDeque<Waker>>,
     /// Of each connection, the metadata of calls whose message has not arrived yet. Apart from
     /// `running`, since nearly all connections have none most of the time.
     metadata: RefCell<ByConnection<VecDeque<(u32, Metadata)>>>,
@@ -123,8 +144,14 @@ impl Reply {
         self.say(said);
     }
 
-    fn say(&self, said: Said) {
+    fn say(&self, mut said: Said) {
         let shared = &self.calls.0;
+        // The connection makes a copy.
+        if heap::reserve(said.message_bytes()).is_none() {
+            let text = "not enough memory for the response; retry later".to_owned();
+            said = Said::Fail { status: Status::Unavailable, text, details: Vec::new() };
+        }
+        shared.said_bytes.set(shared.said_bytes.get() + said.message_bytes());
         shared.said.borrow_mut().push_back((self.conn, self.stream, said));
         shared.core_waker.wake_if_asleep();
     }
@@ -140,6 +167,20 @@ impl Client {
     /// Answers a unary call, or ends a call that failed.
     pub fn end(self, said: Said) {
         self.reply.end(said);
+    }
+
+    /// Waits until the core has sent the messages of other tasks. Call it before building a message
+    /// that may be large.
+    pub async fn ready(&self) {
+        let shared = &self.reply.calls.0;
+        poll_fn(|cx| {
+            if shared.said_bytes.get() < SAID_BYTES_MAX {
+                return Poll::Ready(());
+            }
+            shared.producers.borrow_mut().push_back(cx.waker().clone());
+            Poll::Pending
+        })
+        .await;
     }
 
     /// Sends a message, and waits until the client takes another one.
@@ -171,6 +212,8 @@ impl TaskCalls {
             handlers: RefCell::default(),
             held: Held::default(),
             said: RefCell::default(),
+            said_bytes: Cell::new(0),
+            producers: RefCell::default(),
             metadata: RefCell::default(),
             running: RefCell::default(),
         }))
@@ -307,12 +350,20 @@ impl TaskCalls {
 
     /// What to send next.
     pub(super) fn take(&self) -> Option<(ConnKey, u32, Said)> {
-        self.0.said.borrow_mut().pop_front()
+        let next = self.0.said.borrow_mut().pop_front();
+        if let Some((.., said)) = &next {
+            self.0.said_bytes.set(self.0.said_bytes.get() - said.message_bytes());
+        } else {
+            let mut producers = self.0.producers.borrow_mut();
+            let woken = producers.len().min(PRODUCERS_PER_TURN);
+            producers.drain(..woken).for_each(Waker::wake);
+        }
+        next
     }
 
-    /// True if no task has said anything.
+    /// True if no task has a message, or waits to build one.
     pub fn is_idle(&self) -> bool {
-        self.0.said.borrow().is_empty()
+        self.0.said.borrow().is_empty() && self.0.producers.borrow().is_empty()
     }
 
     /// A message of a stream has left, or a client reads again: its tasks may go on.

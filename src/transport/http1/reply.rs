@@ -27,6 +27,17 @@ impl Content {
         Self { now: (!bytes.is_empty()).then_some(bytes), later: None }
     }
 
+    /// Drops `guard` when the complete body has been sent, compressed or abandoned.
+    pub fn keep_until_sent(&mut self, guard: impl Send + 'static) {
+        struct Guarded<G>(Bytes, G);
+        impl<G> AsRef<[u8]> for Guarded<G> {
+            fn as_ref(&self) -> &[u8] {
+                &self.0
+            }
+        }
+        self.now = self.now.take().map(|bytes| Bytes::from_owner(Guarded(bytes, guard)));
+    }
+
     /// The complete body; empty if it is streamed.
     pub fn bytes(&self) -> &[u8] {
         self.now.as_deref().unwrap_or_default()

@@ -37,6 +37,7 @@ impl HomeState {
     /// topics wait), then a slice of each topic in turn. Returns how many were sent.
     pub(crate) fn push_some<M: PushModule>(&mut self, budget: usize, turn: &mut Turn<'_>) -> usize {
         let mut left = budget;
+        self.copied_bytes = 0;
         let mut visits = VISITS_PER_TURN_MAX;
         let others = !M::subscriptions(self).fanning.is_empty() || M::patterns(self).has_work();
         let mut single = if others { budget.div_ceil(2) } else { budget };
@@ -50,6 +51,7 @@ impl HomeState {
                 if self.offer::<M>(index, turn) {
                     single -= 1;
                     left -= 1;
+                    self.pause_after_copies(&mut visits);
                 }
             }
         }
@@ -127,7 +129,15 @@ impl HomeState {
             *visits = visits.saturating_sub(1);
             if self.offer::<M>(subscriber, turn) {
                 *left -= 1;
+                self.pause_after_copies(visits);
             }
+        }
+    }
+
+    /// Ends the turn's pushes if many were copies, so that these are sent before more are built.
+    fn pause_after_copies(&self, visits: &mut usize) {
+        if self.copied_bytes > crate::limits::FILTERED_BYTES_MAX {
+            *visits = 0;
         }
     }
 

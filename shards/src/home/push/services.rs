@@ -92,6 +92,9 @@ impl PushModule for Services {
         let view = state.view.as_ref().expect("a service without a state has no revision");
         home.counters.pushes_empty += u64::from(view.is_empty());
         let info = state.bodies.get(view, home.filters.get(subscription.client));
+        if info.is_unique() {
+            home.copied_bytes += info.len();
+        }
         response::naming::notify(id::of_subscription(number, index), info)
     }
 

@@ -220,8 +220,8 @@ pub async fn statuses(api: &Api, input: &Input<'_>) -> Outcome {
         needs: Needs::Service,
         poller: None,
     };
-    let hosts = match api.instances(call).await {
-        Ok((view, filter)) => view.hosts_body(&filter, false),
+    let hosts = match api.instances(call, |view, filter| view.hosts_body(filter, false)).await {
+        Ok(hosts) => hosts,
         // An unknown service has no instances.
         Err(refused) if refused.reason == Reason::NotFound => bytes::Bytes::from_static(b"[]"),
         Err(refused) => return Err(refused),

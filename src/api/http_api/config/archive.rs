@@ -10,6 +10,7 @@ mod metadata;
 mod path;
 
 use crate::http_api::encoding;
+use nacre_runtime::heap;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Cursor, Read, Write};
@@ -92,6 +93,8 @@ pub enum Bad {
     DecodeError(String),
     /// The metadata is missing or invalid.
     Metadata(String),
+    /// The memory budget has no room for the unpacked entries.
+    Memory,
 }
 
 /// Receives the output of the zip writer in pieces.
@@ -346,6 +349,9 @@ fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
         let path = if is_text { name.replace('\\', "/") } else { name.clone() };
         if path.ends_with('/') {
             continue;
+        }
+        if !heap::admit(size as usize) {
+            return Err(Bad::Memory);
         }
         // The declared size is not trusted: the unpacked bytes are counted.
         let mut content = Vec::new();

@@ -193,6 +193,9 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
     let unpacked = jobs::run("import", move || archive::unpack(&bytes, may_be_old)).await?;
     let Unpacked { mut items, mut unrecognized } = match unpacked {
         Ok(unpacked) => unpacked,
+        Err(Bad::Memory) => {
+            return Err(Refused::busy("not enough memory to unpack the archive; retry later"));
+        }
         Err(Bad::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
         Err(Bad::DecodeError(why)) => return Ok(failed(input, Failure::DecodeError, &why)),
     };

@@ -5,6 +5,7 @@ use super::Settings;
 use super::event::{self, Event, Write};
 use crate::telemetry::tally::{Tallied, Tally};
 use crossbeam::queue::ArrayQueue;
+use nacre_runtime::heap;
 use nacre_storage::at_rest::SmallFileCipher;
 use nacre_storage::raft::files::replace;
 use std::collections::VecDeque;
@@ -19,6 +20,9 @@ use std::thread::Thread;
 /// Events that may wait, and the bytes of their bodies.
 const EVENTS_MAX: usize = 65_536;
 const BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// On a small node the queue gets this fraction of the heap limit, so that it cannot exhaust it.
+const HEAP_LIMIT_DIVISOR: u64 = 16;
 
 /// Where the events are kept that were not sent when the node stopped.
 pub const FILE: &str = "webhook.events";
@@ -68,13 +72,14 @@ impl Queue {
 
     fn put(&self, event: Event) {
         self.bytes.fetch_add(event.body.len(), Ordering::Relaxed);
+        let bytes_max = BYTES_MAX.min((heap::limit() / HEAP_LIMIT_DIVISOR) as usize);
         let mut oldest = self.events.force_push(Box::new(event));
         loop {
             if let Some(event) = oldest {
                 self.bytes.fetch_sub(event.body.len(), Ordering::Relaxed);
                 self.dropped.inc();
             }
-            if self.bytes.load(Ordering::Relaxed) <= BYTES_MAX {
+            if self.bytes.load(Ordering::Relaxed) <= bytes_max {
                 break;
             }
             // The sender may hold the only event that is left.

@@ -42,7 +42,7 @@ impl HomeState {
             self.counters.configs.polls_refused += 1;
             return Err(Refused::busy("Too many long polls at once, please try again later."));
         }
-        self.config_tables.budget().admit_watches(0, poll.wants.len())?;
+        self.config_tables.budget().admit_watches(poll.wants.len(), poll.wants.len())?;
         let deadline = turn.lived_ms + u64::from(hold_ms);
         let poll = self.polls.keep(ticket, poll, deadline);
         self.arm_poll(poll, deadline);

@@ -1,0 +1,55 @@
+//! Keeps large responses within the memory budget. Each stays in memory until its client has read
+//! it, and some clients never do.
+
+use super::route::{Endpoint, Route};
+use super::{Refused, Reply, response};
+use http::Method;
+use nacre_runtime::heap::{self, Reservation};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// Unread responses may always take this share of the heap limit, or one response.
+const GUARANTEED_PERCENT: u64 = 6;
+
+/// Beyond that, they may only fill the heap up to this share of its limit. This is below the use at
+/// which state may not grow, so stalled readers do not block registrations.
+const OPPORTUNISTIC_PERCENT: u64 = 60;
+
+/// Bytes of the node's large responses that are not sent yet.
+static UNSENT: AtomicU64 = AtomicU64::new(0);
+
+/// Counts a response as unsent until it is dropped.
+struct Unsent(u64);
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        UNSENT.fetch_sub(self.0, Relaxed);
+    }
+}
+
+pub(super) fn exhausted() -> Refused {
+    Refused::busy("not enough memory for the response; retry later")
+}
+
+/// Reserves memory for building a response.
+pub(super) fn reserve(bytes: usize) -> Result<Reservation, Refused> {
+    heap::reserve(bytes).ok_or_else(exhausted)
+}
+
+/// Replaces the response to a read with 503 if there is no memory to keep it.
+pub(super) fn within_budget(mut reply: Reply, method: &Method, route: &Route) -> Reply {
+    let bytes = reply.body().bytes().len();
+    let is_large = method == Method::GET && bytes > heap::UNCHECKED_BYTES;
+    if !is_large || matches!(route.endpoint, Endpoint::Metrics) {
+        return reply;
+    }
+    let others = UNSENT.fetch_add(bytes as u64, Relaxed);
+    let unsent = Unsent(bytes as u64);
+    let share = |percent| heap::limit() / 100 * percent;
+    let has_share =
+        others <= share(GUARANTEED_PERCENT) || heap::allocated() <= share(OPPORTUNISTIC_PERCENT);
+    if !heap::counted(has_share) || !heap::admit(0) {
+        return response::refused(&exhausted(), route.version());
+    }
+    reply.body_mut().keep_until_sent(unsent);
+    reply
+}

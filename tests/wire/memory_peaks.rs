@@ -1,0 +1,121 @@
+//! Requests that need many times the memory of what is stored, under a limit that the kernel
+//! enforces.
+
+use crate::config_files::import;
+use crate::http_client::Http;
+use crate::jobs::zip;
+use crate::memory::{
+    MB, fill_with_instances, limited_server, limited_server_with, publish, service_in,
+};
+use crate::server::Server;
+use crate::support::*;
+use nacre_client::instance;
+use nacre_client::messages::Messages;
+use nacre_proto::typed::config::{ConfigRequest, GetConfigResponse, Key, WatchConfigResponse};
+use std::net::TcpListener;
+
+fn call<R: nacre_proto::standard::Message + Default>(server: &Server, method: &str) -> Messages<R> {
+    let path = format!("/nacre.config.v1.ConfigService/{method}");
+    let mut call = Messages::open(server.grpc_address(), &path, &[], WAIT).unwrap();
+    let key = Some(Key { namespace: "a".into(), group: "g".into(), data_id: "c".into() });
+    call.send(&ConfigRequest { key, ..Default::default() }).unwrap();
+    call
+}
+
+fn store(server: &Server, megabytes: usize) {
+    let content = "x".repeat(MB);
+    for number in 0..megabytes {
+        assert_eq!(publish(server, "a", &format!("c{number}"), &content).status, 200);
+    }
+}
+
+/// Sends requests concurrently. Each must succeed or be rejected with 503.
+fn concurrently(count: usize, request: impl Fn(usize) -> u16 + Sync) {
+    std::thread::scope(|scope| {
+        for number in 0..count {
+            let request = &request;
+            scope.spawn(move || assert!(matches!(request(number), 200 | 503)));
+        }
+    });
+}
+
+#[test]
+fn typed_watchers_and_readers_of_a_large_config() {
+    let server = limited_server();
+    let mut watchers: Vec<Messages<WatchConfigResponse>> =
+        (0..300).map(|_| call(&server, "WatchConfig")).collect();
+    assert!(watchers.iter_mut().all(|watcher| watcher.next(WAIT).unwrap().absent));
+    assert_eq!(publish(&server, "a", "c", &"x".repeat(MB)).status, 200);
+    assert!(watchers.iter_mut().any(|it| it.next(WAIT).is_ok_and(|it| it.content.len() == MB)));
+    drop(watchers);
+
+    until("there is room", || publish(&server, "a", "c", &"y".repeat(5 * MB)).status == 200);
+    let mut readers: Vec<Messages<GetConfigResponse>> =
+        (0..60).map(|_| call(&server, "GetConfig")).collect();
+    assert!(readers.iter_mut().any(|it| it.next(WAIT).is_ok_and(|it| it.content.len() == 5 * MB)));
+    drop(readers);
+    until("the node serves writes", || publish(&server, "b", "c", "x").status == 200);
+}
+
+#[test]
+fn concurrent_catalogs_of_a_full_node() {
+    let server = limited_server();
+    let provider = client(&server);
+    fill_with_instances(&provider);
+    let path = "/nacos/v1/ns/catalog/services?namespaceId=large&withInstances=true&pageSize=500";
+    concurrently(8, |_| Http::connect(&server).ask_with("GET", path, "", b"").status);
+    provider.health_check().unwrap();
+}
+
+#[test]
+fn a_change_with_a_different_filter_for_each_subscriber() {
+    let server = limited_server();
+    let (provider, service) = (client(&server), service_in("a", "s"));
+    let register = |fill: &str| {
+        let metadata = [("m", &*fill.repeat(500))];
+        let batch: Vec<_> =
+            (1..=2_000).map(|port| instance("127.0.0.1", port, &metadata)).collect();
+        provider.batch(&service, &batch).unwrap();
+    };
+    register("x");
+    let subscribers: Vec<_> = (0..200).map(|_| client(&server)).collect();
+    for (number, subscriber) in subscribers.iter().enumerate() {
+        let body = serde_json::json!({
+            "namespace": "a", "groupName": "DEFAULT_GROUP", "serviceName": "s", "subscribe": true,
+            "clusters": format!("DEFAULT,c{number}"),
+        });
+        subscriber.call_raw("SubscribeServiceRequest", body.to_string().as_bytes(), &[]).unwrap();
+    }
+    register("y");
+    let is_changed = |host: &nacre_proto::client::Instance| format!("{host:?}").contains("yyyy");
+    let receives = |subscriber: &nacre_client::Client| {
+        subscriber.wait_service(WAIT, |list| list.hosts.first().is_some_and(is_changed)).is_ok()
+    };
+    // The last subscriber is pushed to first.
+    assert!(subscribers.iter().rev().any(receives));
+    provider.health_check().unwrap();
+}
+
+#[test]
+fn imports_format_checks_and_a_hung_webhook() {
+    let receiver = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url =
+        format!("nacos.core.config.plugin.webhook.url=http://{}/", receiver.local_addr().unwrap());
+    let webhook = "nacos.core.config.plugin.webhook.enabled=true";
+    let format_check = "nacos.core.config.plugin.fileformatcheck.enabled=true";
+    let server = limited_server_with(&["-D", &url, "-D", webhook, "-D", format_check]);
+    store(&server, 40);
+    let properties = format!("{}&type=properties", "a\n".repeat(2 * MB));
+    until("the file is checked", || publish(&server, "a", "p", &properties).status == 200);
+    for round in 0..700 {
+        let content = (round % 10).to_string().repeat(100_000);
+        assert_eq!(publish(&server, "public", "updated", &content).status, 200, "{round}");
+    }
+    assert!(metric(&server, r#"nacre_webhook_events_total{outcome="dropped"}"#) > 500.0);
+
+    let names: Vec<_> = (0..60).map(|number| format!("g/c{number}")).collect();
+    let content = vec![b'x'; MB];
+    let archive = zip(&names.iter().map(|name| (&**name, &*content)).collect::<Vec<_>>());
+    concurrently(4, |_| import(&server, "/nacos/v1/cs/configs?import=true", &archive).status);
+    until("the node serves writes", || publish(&server, "b", "c", "x").status == 200);
+}
