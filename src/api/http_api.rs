@@ -549,12 +549,16 @@ impl Api {
         call: Call,
         write: impl FnOnce(&View, &Filter) -> Bytes,
     ) -> Result<Bytes, Refused> {
+        let (view, filter) = self.view(call).await?;
+        // The list, and a copy with another name or in an envelope.
+        let _room = memory::reserve(2 * view.bytes())?;
+        Ok(write(&view, &filter))
+    }
+
+    /// The instances of a service: its state, and which of them the caller sees.
+    async fn view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), Refused> {
         match self.ask(call).await? {
-            Answer::Instances { view, filter } => {
-                // The list, and a copy with another name or in an envelope.
-                let _room = memory::reserve(2 * view.bytes())?;
-                Ok(write(&view, &filter))
-            }
+            Answer::Instances { view, filter } => Ok((view, filter)),
             other => Err(unexpected(&other)),
         }
     }

@@ -166,7 +166,7 @@ pub(super) async fn instance_page(api: &Api, input: &Input<'_>) -> Outcome {
     let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call = Call::List { name, clusters, healthy_only, needs: Needs::Service, poller: None };
-    let (view, filter) = api.instances(call).await?;
+    let (view, filter) = api.view(call).await?;
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);
     Ok(response::page(count, page_no, page_size, &hosts))
@@ -183,7 +183,7 @@ pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     let page_size = input.required_whole("pageSize")?.min(PAGE_SIZE_MAX);
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call = Call::List { name, clusters, healthy_only, needs: Needs::Service, poller: None };
-    let (view, filter) = api.instances(call).await?;
+    let (view, filter) = api.view(call).await?;
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);
     Ok(counted(input.version, count, key, &hosts))

@@ -1,8 +1,8 @@
 //! Keeps large responses within the memory budget. Each stays in memory until its client has read
 //! it, and some clients never do.
 
-use super::route::{Endpoint, Route};
-use super::{Refused, Reply, response};
+use super::route::Route;
+use super::{Endpoint, Refused, Reply, response};
 use http::Method;
 use nacre_runtime::heap::{self, Reservation};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -194,7 +194,7 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
     let Unpacked { mut items, mut unrecognized } = match unpacked {
         Ok(unpacked) => unpacked,
         Err(Bad::Memory) => {
-            return Err(Refused::busy("not enough memory to unpack the archive; retry later"));
+            return Err(Refused::busy("not enough memory to unpack the archive; retry later").into());
         }
         Err(Bad::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
         Err(Bad::DecodeError(why)) => return Ok(failed(input, Failure::DecodeError, &why)),

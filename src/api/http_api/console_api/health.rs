@@ -23,7 +23,7 @@ pub async fn of_page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let key = nacre_shards::validate::call::key_of(&name, false)?;
     let (needs, poller) = (Needs::Service, None);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller };
-    let (view, filter) = api.instances(call).await?;
+    let (view, filter) = api.view(call).await?;
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);
     let hosts: Vec<Value> = serde_json::from_slice(&hosts).map_err(|_| strange())?;
