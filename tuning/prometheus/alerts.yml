@@ -118,6 +118,19 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No node of {{ $labels.job }} has a recent backup."
+  - name: nacre-memory
+    rules:
+      - alert: NacreMemoryFillingUp
+        expr: nacre_memory_used_bytes / nacre_memory_state_limit_bytes > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory for state."
+      - alert: NacreMemoryExhausted
+        expr: sum without (kind) (increase(nacre_memory_rejected_total[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The memory budget of {{ $labels.instance }} rejects requests."
   - name: nacre-node
     rules:
       - alert: NacreLimitNearlyReached

@@ -253,6 +253,36 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre}
             exp_annotations: {summary: "No node of nacre has a recent backup."}
+  - name: "NacreMemoryFillingUp: a short peak does not fire"
+    interval: 1m
+    input_series:
+      - series: 'nacre_memory_used_bytes{job="nacre",instance="a"}'
+        values: 90x4 50x9 90x15
+      - series: 'nacre_memory_state_limit_bytes{job="nacre",instance="a"}'
+        values: 100x30
+    alert_rule_test:
+      - {alertname: NacreMemoryFillingUp, eval_time: 4m, exp_alerts: []}
+      - {alertname: NacreMemoryFillingUp, eval_time: 14m, exp_alerts: []}
+      - alertname: NacreMemoryFillingUp
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations: {summary: "a uses 90% of its memory for state."}
+  - name: "NacreMemoryExhausted: one alert per node, which clears when the rejections end"
+    interval: 1m
+    input_series:
+      - series: 'nacre_memory_rejected_total{job="nacre",instance="a",kind="state"}'
+        values: 0x10 5x20
+      - series: 'nacre_memory_rejected_total{job="nacre",instance="a",kind="buffer"}'
+        values: 0x10 1x20
+    alert_rule_test:
+      - {alertname: NacreMemoryExhausted, eval_time: 10m, exp_alerts: []}
+      - alertname: NacreMemoryExhausted
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a}
+            exp_annotations: {summary: "The memory budget of a rejects requests."}
+      - {alertname: NacreMemoryExhausted, eval_time: 20m, exp_alerts: []}
   - name: "NacreLimitNearlyReached: the disk reserve has its own alert"
     interval: 1m
     input_series:
