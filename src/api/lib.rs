@@ -4,5 +4,6 @@
 
 pub mod console;
 pub mod http_api;
+mod identity_names;
 pub mod local_admin;
 pub mod typed_api;

@@ -13,7 +13,7 @@ use super::oidc::client::Exchange;
 use super::oidc::published::Published;
 use super::password::Password;
 use super::password_cache::PasswordCache;
-use super::policy::{Policy, Scope};
+use super::policy::{Policy, Scope, is_reserved};
 use super::token::{Claims, Signer};
 use super::tokens::{Known, Tokens};
 use super::worker::{Attempt, Counter, Done, PasswordClient, Work};
@@ -27,7 +27,7 @@ use nacre_shards::home::requests;
 use nacre_shards::home::requests::config_batch_listen;
 use nacre_shards::time::Now;
 use revocation::Watchers;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::net::IpAddr;
@@ -48,6 +48,8 @@ struct Inner {
     tables: Arc<Tables>,
     state: RefCell<State>,
     watchers: Watchers,
+    /// See [`Counts::baselines_full`]. Counted while `state` is borrowed.
+    baselines_full: Cell<u64>,
 }
 
 struct State {
@@ -63,7 +65,7 @@ struct State {
     counts: Counts,
 }
 
-/// Results of password checks on this core since its start.
+/// Results of password checks, and rejections at limits, on this core since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Correct, including those found in the cache.
@@ -74,6 +76,10 @@ pub struct Counts {
     pub throttled: u64,
     /// Not compared: the password thread's queue was full.
     pub busy: u64,
+    /// Jobs for which the identity provider's queue had no capacity.
+    pub provider_queue_full: u64,
+    /// Unbound tokens of names for which the baselines had no capacity.
+    pub baselines_full: u64,
 }
 
 /// The key that signs tokens.
@@ -169,7 +175,8 @@ impl Authenticator {
         let ext_authz = policy.ext_authz.clone().map(ExtAuthz::new);
         let judges = policy.clients || ext_authz.is_some();
         let (state, watchers) = (RefCell::new(state), Watchers::default());
-        Self(Rc::new(Inner { policy, judges, ext_authz, tables, state, watchers }))
+        let baselines_full = Cell::new(0);
+        Self(Rc::new(Inner { policy, judges, ext_authz, tables, state, watchers, baselines_full }))
     }
 
     pub fn policy(&self) -> &Policy {
@@ -464,8 +471,7 @@ impl Authenticator {
         let now_ms = self.now().tick_ms;
         let (hash, credential) = {
             let all = self.identities().now();
-            // The directory checks an LDAP user's password, even if a local one was stored once.
-            let local = all.user(name).filter(|_| !self.is_elsewhere(name));
+            let local = all.user(name).filter(|_| !is_reserved(name));
             (local.map(|user| Box::from(&*user.hash)), all.fingerprint(name))
         };
         let attempt = Attempt {
@@ -535,12 +541,19 @@ impl Authenticator {
             {
                 self.prove(&credentials.without_token(), from).await?
             }
+            // Only the password extends an LDAP user's access.
+            Ok(claims)
+                if self.is_of_directory(&claims.user.name)
+                    && credentials.token().is_some()
+                    && credentials.password.is_some() =>
+            {
+                self.prove(&credentials.without_token(), from).await?
+            }
             claims => claims?,
         };
-        let user = claims.user.clone();
-        // Whom a provider vouches for until some time cannot make that longer here.
-        let until_s = if claims.is_of_provider() { claims.expires_s } else { u64::MAX };
-        self.begin_session(&user, until_s)
+        // Nothing reports that an external user was disabled, so a renewal keeps the expiry.
+        let until_s = if is_reserved(&claims.user.name) { claims.expires_s } else { u64::MAX };
+        self.begin_session(&claims.user, until_s)
     }
 
     /// Issues a token for a user who has been authenticated.
@@ -643,7 +656,7 @@ impl Authenticator {
 
     /// Results of password checks, for the metrics.
     pub fn counts(&self) -> Counts {
-        self.0.state.borrow().counts
+        Counts { baselines_full: self.0.baselines_full.get(), ..self.0.state.borrow().counts }
     }
 
     fn issue(&self, user: &Subject, expires_s: u64) -> Result<String, Denial> {
@@ -655,7 +668,11 @@ impl Authenticator {
     async fn on_the_thread(&self, work: Work) -> Option<Done> {
         let ticket = {
             let mut state = self.0.state.borrow_mut();
-            let ticket = state.client.submit(work)?;
+            let is_for_provider = matches!(work, Work::Learn | Work::Exchange { .. });
+            let Some(ticket) = state.client.submit(work) else {
+                state.counts.provider_queue_full += u64::from(is_for_provider);
+                return None;
+            };
             state.waiting.insert(ticket, Waiting::default());
             ticket
         };

@@ -76,6 +76,11 @@ impl Baselines {
         }
     }
 
+    /// Whether the record is full and has no entry for this name.
+    pub fn is_over_limit(&self, name: &str) -> bool {
+        self.is_full() && !self.0.contains_key(&truncated(Fingerprint::new(name)))
+    }
+
     fn is_full(&self) -> bool {
         self.0.len() >= BASELINES_MAX
     }
@@ -165,6 +170,7 @@ mod tests {
         (0..BASELINES_MAX + 9).for_each(|at| baselines.merge(entry(&at.to_string(), "hash")));
         assert!(baselines.encode().len() <= SWITCH_VALUE_BYTES_MAX);
         assert!(baselines.is_first("0", Fingerprint::new("hash")));
+        assert!(!baselines.is_over_limit("0") && baselines.is_over_limit("further"));
         assert!(!baselines.is_first(&BASELINES_MAX.to_string(), Fingerprint::new("hash")));
     }
 

@@ -3,6 +3,7 @@
 //! bcrypt is slow, so the check has its own thread, and each stored hash is checked once.
 
 use super::limits::KNOWN_PASSWORD_USERS_MAX;
+use super::policy::is_reserved;
 use super::{Policy, password};
 use arc_swap::ArcSwap;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
@@ -42,7 +43,7 @@ impl Checker {
         if self.epoch.replace(all.epoch()) == Some(all.epoch()) || !policy.has_local_users() {
             return;
         }
-        let local = || all.users().filter(|(name, _)| !policy.is_external(name));
+        let local = || all.users().filter(|(name, _)| !is_reserved(name));
         let privileged = local()
             .filter(|(name, user)| user.is_administrator() || *name == FIRST_ADMINISTRATOR)
             .take(KNOWN_PASSWORD_USERS_MAX);

@@ -122,7 +122,8 @@ impl Permit {
         // A bind without a password succeeds as anonymous (RFC 4513, 5.1.2): it proves nothing.
         // Servers close the connection on a long request, which would look like an outage.
         let is_too_long = name.len().max(password.len()) > DIRECTORY_TEXT_BYTES_MAX;
-        if name.trim().is_empty() || password.is_empty() || is_too_long {
+        // Directories ignore surrounding spaces, so each variant would become another local user.
+        if name.is_empty() || name.trim() != name || password.is_empty() || is_too_long {
             return Verdict::Wrong;
         }
         let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {

@@ -43,6 +43,12 @@ pub struct Policy {
     pub known_passwords: Arc<KnownPasswords>,
 }
 
+/// Whether a name has the prefix of LDAP or OIDC users. It has no local password, whichever source
+/// of users is configured: Nacos stores the password `nacos` for every LDAP user.
+pub fn is_reserved(user: &str) -> bool {
+    user.starts_with(ldap::PREFIX) || user.starts_with(oidc::PREFIX)
+}
+
 impl Policy {
     /// Whether authentication is on for this scope.
     pub const fn guards(&self, scope: Scope) -> bool {
@@ -63,8 +69,7 @@ impl Policy {
         self.oidc.as_ref().is_none_or(|oidc| oidc.rules.local_users)
     }
 
-    /// Whether a name belongs to the LDAP directory or the identity provider, and so has no local
-    /// password.
+    /// Whether a name belongs to the configured LDAP directory or identity provider.
     pub fn is_external(&self, user: &str) -> bool {
         self.directory.is_some() && user.starts_with(ldap::PREFIX)
             || self.oidc.is_some() && user.starts_with(oidc::PREFIX)

@@ -93,6 +93,8 @@ pub struct Request {
     denial: Cell<Option<Denial>>,
     /// The response reports a failure, whatever its status.
     has_failed: Cell<bool>,
+    /// Only the commands of the request are recorded, even if it is denied.
+    is_login: Cell<bool>,
 }
 
 impl Request {
@@ -107,7 +109,16 @@ impl Request {
             needs_record: Cell::new(is_durable),
             denial: Cell::new(None),
             has_failed: Cell::new(false),
+            is_login: Cell::new(false),
         })
+    }
+
+    /// A login, which may create its user. It has no parameters, because a mistyped user name may
+    /// be a password.
+    pub fn from_login(source: Source) -> Rc<Self> {
+        let request = Self::new(source, false);
+        request.is_login.set(true);
+        request
     }
 
     /// The source of writes that a part of the server makes by itself.
@@ -134,6 +145,9 @@ impl Request {
 
     /// [`Request::finish`] with the reason of a failure.
     pub fn finish_with_reason(&self, status: u16, reason: &str) {
+        if self.is_login.get() {
+            return;
+        }
         let denial = self.denial.take();
         if self.needs_record.replace(false) || denial.is_some() || status == 403 {
             let status = denial.map_or(status, Denial::status);

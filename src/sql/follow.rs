@@ -7,6 +7,7 @@
 //! Neither loading nor polling writes.
 
 use super::change;
+use super::emptied::{EmptiedTables, Occupancy};
 use super::entry::{Entry, Slot};
 use super::limits::{
     CONFIGS_PER_BATCH, CONFIGS_PER_PAGE, HISTORY_BACKLOG_MAX, HISTORY_OVERLAP, MARKS_PER_PAGE,
@@ -48,6 +49,7 @@ pub struct Follower {
     /// Changed configs whose read failed. They are read last, so that they do not block the others.
     retries: HashSet<ConfigKey>,
     small: SmallRows,
+    emptied: EmptiedTables,
     config_problems: BTreeMap<ConfigKey, String>,
     account_problems: Vec<String>,
     /// Until when empty tables are attributed to a restore.
@@ -68,6 +70,7 @@ impl Follower {
             changed: HashSet::new(),
             retries: HashSet::new(),
             small: BTreeMap::new(),
+            emptied: EmptiedTables::default(),
             config_problems: BTreeMap::new(),
             account_problems: Vec::new(),
             restore_until: None,
@@ -97,7 +100,7 @@ impl Follower {
         for key in separate {
             self.refresh(session, &key, sink)?;
         }
-        self.compare_small(session, false, sink)
+        self.compare_small(session, (now, false), sink)
     }
 
     /// Reads `config_info` page by page, except for the configs in `separate`, which it extends.
@@ -177,7 +180,9 @@ impl Follower {
 
     /// Describes invalid and ambiguous rows.
     pub fn problems(&self) -> impl Iterator<Item = &str> {
-        let awaits_restore = self.configs.awaits_restore() || self.grays.awaits_restore();
+        let awaits_restore = self.configs.awaits_restore()
+            || self.grays.awaits_restore()
+            || self.emptied.awaits_restore();
         let others = self.config_problems.values().chain(&self.account_problems);
         let rows = self.configs.problems().chain(self.grays.problems());
         awaits_restore
@@ -218,7 +223,7 @@ impl Follower {
             }
         }
         let may_restore = may_restore || self.configs.awaits_restore();
-        despite_lock(self.compare_small(session, may_restore, sink))?;
+        despite_lock(self.compare_small(session, (now, may_restore), sink))?;
         lock.map_or(Ok(()), Err)
     }
 
@@ -371,20 +376,22 @@ impl Follower {
         Ok(())
     }
 
-    /// `may_restore`: nothing changes while a table is empty that had rows.
+    /// Nothing changes while a table of accounts awaits its restore.
     fn compare_small(
         &mut self,
         session: &mut dyn Session,
-        may_restore: bool,
+        (poll_start, may_restore): (Instant, bool),
         sink: Sink<'_>,
     ) -> Result<(), Failure> {
+        let probed = self.emptied.probe(session, poll_start)?;
         let mut rows = change::namespaces(session)?;
         rows.extend(change::capacities(session, self.tenants)?);
         let accounts = change::read_accounts(session)?;
         rows.extend(accounts.rows());
         self.account_problems = accounts.problems;
         let now: SmallRows = rows.into_iter().filter_map(|row| Some((place(&row)?, row))).collect();
-        if may_restore && !tables_with_rows(&now).is_superset(&tables_with_rows(&self.small)) {
+        let occupancy = (Occupancy::new(self.small.values()), Occupancy::new(now.values()));
+        if self.emptied.keeps_rows(session, occupancy, probed, (poll_start, may_restore))? {
             return Ok(());
         }
         let is_new =
@@ -400,21 +407,6 @@ impl Follower {
 
 fn last_history(session: &mut dyn Session) -> Result<u64, Failure> {
     Ok(session.read(sql::LAST_HISTORY, &[])?.first_mut().map_or(0, Row::number))
-}
-
-/// The tables of accounts that are not empty.
-fn tables_with_rows(rows: &SmallRows) -> BTreeSet<&'static str> {
-    let tables = |row: &StoredRow| -> &'static [&'static str] {
-        match row {
-            StoredRow::User { user: Some(user), .. } if !user.roles.is_empty() => {
-                &["users", "roles"]
-            }
-            StoredRow::User { .. } => &["users"],
-            StoredRow::Role { .. } => &["permissions"],
-            _ => &[],
-        }
-    };
-    rows.values().flat_map(tables).copied().collect()
 }
 
 /// The key of a row of a small table.

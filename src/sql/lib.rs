@@ -7,6 +7,7 @@ mod authorities;
 mod change;
 mod client;
 mod connection;
+mod emptied;
 mod entry;
 mod follow;
 mod history;

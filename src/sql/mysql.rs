@@ -241,6 +241,7 @@ fn translated(statement: &str) -> Translated {
     let text = text.replace("SOON()", "(NOW() + INTERVAL 1 SECOND)");
     let text = text.replace("CLOCK()", "UNIX_TIMESTAMP()");
     let text = text.replace("DIGEST()", "CRC32(content)");
+    let text = text.replace("INCARNATION()", "MS(create_time)");
     let text = text.replace("HERE()", "table_schema = DATABASE()");
     let text = with_tags(&text, "GROUP_CONCAT(tag_name ORDER BY nid SEPARATOR ',')");
     let text =

@@ -207,6 +207,8 @@ fn translated(statement: &str) -> String {
     let text = statement.replace('`', "\"").replace("SOON()", "NOW()");
     let text = text.replace("CLOCK()", "CAST(EXTRACT(EPOCH FROM NOW()) AS bigint)");
     let text = text.replace("DIGEST()", "md5(content)").replace(" == ?", " = ?");
+    let file = "CAST(pg_relation_filenode(to_regclass(CAST(table_name AS text))) AS bigint)";
+    let text = text.replace("INCARNATION()", file);
     let text = text.replace("HERE()", "table_schema = ANY(current_schemas(false))");
     let text = with_tags(&text, "string_agg(tag_name, ',' ORDER BY nid)");
     let text = with_times(&text, |column| {

@@ -102,6 +102,7 @@ impl fmt::Display for Failure {
 /// |---|---|
 /// | `column == ?` | equal byte for byte, whatever the column's collation |
 /// | `HERE()` | a row of `information_schema` describes a table in use |
+/// | `INCARNATION()` | a number that changes when a table of `information_schema` is recreated |
 /// | `MS(column)` | a time in Unix milliseconds |
 /// | `SOON()` | the current time, rounded up where the tables have whole seconds |
 /// | `CLOCK()` | the server's clock in Unix seconds |

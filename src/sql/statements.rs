@@ -30,6 +30,10 @@ pub fn with_tags(statement: &str, joined: &str) -> String {
 pub const COLUMNS: Statement =
     "SELECT table_name, column_name FROM information_schema.columns WHERE HERE()";
 
+/// Changes when a table of accounts is dropped and created again.
+pub const ACCOUNT_TABLES: Statement = "SELECT INCARNATION() FROM information_schema.tables \
+    WHERE HERE() AND table_name IN ('users', 'roles', 'permissions') ORDER BY table_name";
+
 /// The database server's clock.
 pub const CLOCK: Statement = "SELECT CLOCK()";
 

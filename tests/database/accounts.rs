@@ -1,6 +1,6 @@
 //! Namespaces, quotas, users and their rights, both ways.
 
-use crate::engine::Engine;
+use crate::engine::{Engine, Kind};
 use crate::http_client::Answer;
 use crate::server::Server;
 use crate::support::*;
@@ -71,7 +71,59 @@ pub fn users_and_rights_go_both_ways(engine: &mut Engine) {
     };
     assert_eq!(read(), 404, "she may read what is not there");
     engine.sql("DELETE FROM permissions");
-    until("she may not any more", || read() == 403);
+    until("she may not any more", || {
+        assert!(!status(&node).contains("as during a restore"), "a deletion is no restore");
+        read() == 403
+    });
     engine.sql("DELETE FROM users WHERE username = 'eve'");
     until("she is gone", || login(&node, "eve", "bob-secret").status != 200);
+}
+
+pub fn a_restore_revokes_no_user(engine: &mut Engine) {
+    let node = node(engine, &["nacos.core.auth.enabled=true"]);
+    let first = |form| call(&node, "POST", "/nacos/v3/auth/user/admin", form);
+    assert_eq!(first("password=first-secret").status, 200);
+    let token = |name| {
+        let answer = login(&node, name, "first-secret").json();
+        answer["accessToken"].as_str().expect("a token").to_owned()
+    };
+    let admin = token("nacos");
+    let change = |method: &str, target: &str| {
+        let target = format!("/nacos/v3/auth/{target}&accessToken={admin}");
+        assert_eq!(call(&node, method, &target, "").json()["code"], 0, "{target}");
+    };
+    let permission = "permission?role=reader&resource=public:*:*&action=r";
+    change("POST", "user?username=bob&password=first-secret");
+    change("POST", "role?role=reader&username=bob");
+    change("POST", permission);
+    let target = format!("/nacos/v1/cs/configs?dataId=c&group=g&accessToken={}", token("bob"));
+    let read = || call(&node, "GET", &target, "").status;
+    let is_suspected = || status(&node).contains("as during a restore");
+    let (clock, copy) = match engine.kind() {
+        Kind::MariaDb => ("SELECT NOW()", "LIKE saved"),
+        _ => ("SELECT 1 WHERE FALSE", "(LIKE saved INCLUDING ALL)"),
+    };
+    // MariaDB has the creation time of a table in whole seconds.
+    let created = engine.sql(clock);
+    until("the next second", || created.is_empty() || engine.sql(clock) != created);
+    for table in ["permissions", "roles", "users"] {
+        // The table is replaced atomically, so the node never finds it missing.
+        engine.sql(&format!(
+            "CREATE TABLE saved AS SELECT * FROM {table}; CREATE TABLE fresh {copy}"
+        ));
+        engine.sql(&match engine.kind() {
+            Kind::MariaDb => format!("RENAME TABLE {table} TO dropped, fresh TO {table}"),
+            _ => format!(
+                "BEGIN; ALTER TABLE {table} RENAME TO dropped; \
+                 ALTER TABLE fresh RENAME TO {table}; COMMIT"
+            ),
+        });
+        until("a restore is suspected", is_suspected);
+        assert_eq!(read(), 404, "{table}");
+        assert_eq!(first("password=other-secret").json()["code"], 409, "{table}");
+        engine.sql(&format!("INSERT INTO {table} SELECT * FROM saved; DROP TABLE saved, dropped"));
+        until("the restore is over", || !is_suspected());
+    }
+    change("DELETE", permission);
+    assert_eq!(read(), 403, "deleting the last permission has no grace period");
 }

@@ -78,6 +78,7 @@ on_both! {
     history_is_that_of_the_table
     namespaces_and_quotas_go_both_ways
     users_and_rights_go_both_ways
+    a_restore_revokes_no_user
     tokens_and_streams_are_revoked
     sql_changes_revoke_tokens
     a_reader_of_one_group_sees_no_other

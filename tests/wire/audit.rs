@@ -299,3 +299,17 @@ fn a_flood_of_denied_writes_is_bounded_and_hides_no_command() {
     );
     records.expect(&json!({"operation": "config.delete", "user": "nacos"}));
 }
+
+#[test]
+fn logins_and_credential_baselines_are_not_recorded() {
+    let town = Town::guarded_with(&JSON_LOG);
+    let mut records = Records::from_now(&town.server);
+    for path in ["/nacos/v1/auth/login", "/nacos/v3/auth/user/login"] {
+        assert_eq!(town.send("POST", path, "username=hidden&password=x", "").status, 403);
+        assert_eq!(town.send("POST", path, "username=hidden", "a.b.c").status, 403);
+    }
+    assert!(records.take().is_empty());
+    // The baselines of the first administrator were proposed before this write.
+    town.user("reader", "dev:*:*", "r");
+    assert!(!town.server.log().contains("switch/batch"), "{}", town.server.log());
+}

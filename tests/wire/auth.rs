@@ -3,6 +3,7 @@
 use crate::http_client::{Answer, Http, ask};
 use crate::server::{Directory, Server};
 use crate::support::*;
+use crate::tool::{data, tool_with};
 use nacre_client::{Client, Profile};
 use serde_json::{Value, json};
 
@@ -316,4 +317,34 @@ fn polls_and_ids_reach_no_further_than_their_sender() {
     assert_eq!(send(server, "DELETE", &delete, "", &dev).status, 403);
     assert_eq!(send(server, "GET", &crossed, "", admin).text(), "x");
     assert_eq!(send(server, "GET", list, "", &dev).status, 403, "administrators'");
+}
+
+#[test]
+fn names_of_external_users_have_no_local_password() {
+    let town = Town::guarded();
+    for name in ["LDAP_carol", "OIDC_carol"] {
+        let form = format!("username={name}&password=nacos");
+        town.must("POST", "/nacos/v3/auth/user", &form);
+        assert_eq!(post(&town.server, "/nacos/v3/auth/user/login", &form, "").status, 403);
+    }
+}
+
+#[test]
+fn a_control_character_in_a_name_is_reported_as_such() {
+    let town = Town::guarded();
+    let answer = town.send("POST", "/nacos/v3/auth/user", "username=a%0Ab&password=x", &town.admin);
+    assert!(answer.text().contains("contains a control character"), "{}", answer.text());
+}
+
+#[test]
+fn only_the_one_time_token_makes_an_existing_user_the_administrator() {
+    let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
+    tool_with(&data(&server), &["user", "add", "nacos"], "own-secret\n").fine();
+    let first = |form: &str| post(&server, "/nacos/v3/auth/user/admin", form, "").status;
+    assert_eq!(first("password=other-secret"), 403);
+    logged_in(&server, "nacos", "own-secret");
+    let file = data(&server).join("first-administrator.token");
+    let token = std::fs::read_to_string(file).expect("the one-time token");
+    assert_eq!(first(&format!("password=other-secret&token={}", token.trim())), 200);
+    logged_in(&server, "nacos", "other-secret");
 }

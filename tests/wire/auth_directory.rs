@@ -211,6 +211,7 @@ fn users_of_a_directory() {
         ("bob", "nacos"),
         ("bob", "wrong"),
         ("bob", ""),
+        (" bob", "bobs-own"),
         ("*", "bobs-own"),
         ("bob)(uid=*", "bobs-own"),
         ("nobody", "bobs-own"),
@@ -259,6 +260,21 @@ fn deleting_a_directory_user_revokes_its_tokens() {
     assert_eq!(renew(&old), 403);
     let new = logged_in(&town.server, "bob", "bobs-own");
     assert_eq!((renew(&old), renew(&new)), (403, 200));
+}
+
+#[test]
+fn only_the_password_extends_a_directory_user_s_token() {
+    let Some(slapd) = Slapd::start() else { return };
+    let town = town(&slapd);
+    let login = |form: &str, token: &str| {
+        let answer = post(&town.server, LOGIN, form, token).json();
+        answer["accessToken"].as_str().expect("a token").to_owned()
+    };
+    // Tokens of one user are equal if their expiry is.
+    let first = logged_in(&town.server, "bob", "bobs-own");
+    until("a later expiry", || login("username=bob&password=bobs-own", &first) != first);
+    assert_eq!(login("", &first), first);
+    assert_ne!(login("", &town.admin), town.admin, "the console renews local users' tokens");
 }
 
 #[test]

@@ -18,7 +18,9 @@ enum Effect {
     Read,
     /// Never submits a command.
     Heartbeat,
-    /// Usually changes nothing durable: a registration, or a login that may create its user.
+    /// May create its user.
+    Login,
+    /// A registration, which usually changes nothing durable.
     MaybeDurable,
     Durable,
 }
@@ -30,7 +32,7 @@ fn effect(route: &Route, method: &Method) -> Effect {
         Endpoint::InstanceRegister | Endpoint::InstanceDeregister | Endpoint::InstanceClient => {
             Effect::MaybeDurable
         }
-        Endpoint::Login | Endpoint::SignOn(_) => Effect::MaybeDurable,
+        Endpoint::Login | Endpoint::SignOn(_) => Effect::Login,
         // The v2 routes use GET.
         Endpoint::Loader(ReloadClient | ReloadCurrent | SmartReload) => Effect::Durable,
         Endpoint::FirstAdministrator => Effect::Durable,
@@ -56,15 +58,16 @@ pub(super) fn request(
     if effect == Effect::Read || effect == Effect::Heartbeat && denial.is_none() {
         return None;
     }
+    let source = source(api, route, (&input.method, input.headers), peer, input.source);
+    if effect == Effect::Login {
+        return Some(Request::from_login(source));
+    }
     let user = match (&input.who, denial) {
         (Some(claims), _) => claims.user.name.to_string(),
         (None, Some(denial)) => api.authenticator.denied_user(&input.credentials(), denial),
         (None, None) => String::new(),
     };
-    let request = Request::new(
-        source(api, route, (&input.method, input.headers), peer, input.source),
-        effect == Effect::Durable,
-    );
+    let request = Request::new(source, effect == Effect::Durable);
     request.set_named(audit::shown(input.form.iter()));
     request.set_authorization(&user, &rights::resource(route, input), denial);
     Some(request)
@@ -74,7 +77,7 @@ pub(super) fn request(
 pub(super) fn deny_site(api: &Api, head: &Parts, peer: IpAddr, reason: &str) {
     if audit::is_on()
         && let Found::Route(route) = api.routes.find(&head.method, head.uri.path())
-        && effect(route, &head.method) != Effect::Read
+        && !matches!(effect(route, &head.method), Effect::Read | Effect::Login)
     {
         let from = super::source(peer.to_canonical(), head, &api.facts.trusted_proxies);
         let source = source(api, route, (&head.method, &head.headers), peer, from);

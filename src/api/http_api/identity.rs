@@ -4,6 +4,7 @@ use super::input::Input;
 use super::response;
 use super::route::Version;
 use super::{Api, Outcome, Refused};
+use crate::identity_names;
 use nacre_auth::authenticator::Login;
 use nacre_auth::oidc;
 use nacre_auth::password::{self, Password};
@@ -43,8 +44,27 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
         make_known(api, &login.user).await;
         // The token must be bound to the new row. The password is cached by now.
         login = issue().await.map_err(of_denial)?;
+        if !login.is_stored {
+            check_spelling(api, &login.user)?;
+        }
     }
     Ok(login_reply(&login))
+}
+
+/// Rejects an LDAP user whose row could not be created because the database ignores case in user
+/// names. Such a user could never be given a role.
+fn check_spelling(api: &Api, user: &str) -> Result<(), Refused> {
+    let (all, lower) = (api.authenticator.identities().kept(), user.to_lowercase());
+    let Some((other, _)) =
+        all.users().find(|(name, _)| *name != user && name.to_lowercase() == lower)
+    else {
+        return Ok(());
+    };
+    let text = format!(
+        "cannot create user {user}: {other} exists and differs only in case; log in with that \
+         spelling, or ask an administrator to delete it"
+    );
+    Err(Refused::new(Reason::of(403), Code::AccessDenied, text))
 }
 
 /// The token, as clients of Nacos expect it.
@@ -75,7 +95,7 @@ async fn make_known(api: &Api, user: &str) {
 }
 
 /// Creates the first administrator, which works once. Allowed from this machine, or with the token
-/// of the first start.
+/// of the first start. Replacing the password of an existing user always requires the token.
 pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome {
     let has_token = input.get("token").is_some_and(|token| api.facts.first.opens(token));
     if !input.is_local() && !has_token {
@@ -93,6 +113,13 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
         None => password::random(),
     };
     let hash = hash(api, &chosen).await?;
+    // Checked after hashing, which may have waited in a queue.
+    let all = api.authenticator.identities().kept();
+    if !has_token && !all.has_administrator() && all.user(FIRST_ADMINISTRATOR).is_some() {
+        let text = "user nacos already exists; to replace its password and make it the \
+                    administrator, send the one-time token or run `nacre user admin`";
+        return Err(Refused::new(Reason::of(403), Code::AccessDenied, text));
+    }
     match propose(api, Change::FirstAdministrator { hash: Secret(&hash) }).await {
         Ok(()) => {
             let made = json!({ "username": FIRST_ADMINISTRATOR, "password": chosen });
@@ -348,7 +375,7 @@ fn no_method() -> Refused {
 }
 
 fn unfit(change: &Change<'_>) -> Result<(), Refused> {
-    change.check().map_err(Refused::invalid)
+    identity_names::check(change).map_err(Refused::invalid)
 }
 
 async fn hash(api: &Api, password: &str) -> Result<String, Refused> {

@@ -3,6 +3,7 @@
 
 use super::display;
 use super::wire::{Answered, Out, Refusal, UserChange};
+use crate::identity_names;
 use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, Secret};
@@ -80,7 +81,7 @@ pub async fn change(
 }
 
 fn check(change: &Change<'_>) -> Result<(), Refusal> {
-    change.check().map_err(Refusal::no)?;
+    identity_names::check(change).map_err(Refusal::no)?;
     let (Change::FirstAdministrator { hash }
     | Change::CreateUser { hash, .. }
     | Change::SetPassword { hash, .. }) = change

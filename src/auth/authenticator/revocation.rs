@@ -36,7 +36,13 @@ impl Authenticator {
             _ if current == Fingerprint::ABSENT && is_first() => return Err(Denial::Forbidden),
             (Some(_), _) => false,
             (None, UnboundTokens::Accept) => current != Fingerprint::ABSENT,
-            (None, UnboundTokens::UntilReset) => is_first(),
+            (None, UnboundTokens::UntilReset) => {
+                let baselines = Baselines::load(&self.0.tables);
+                if baselines.is_over_limit(name) {
+                    self.0.baselines_full.update(|count| count + 1);
+                }
+                baselines.is_first(name, current)
+            }
         };
         if is_valid { Ok(claims) } else { Err(Denial::Revoked) }
     }

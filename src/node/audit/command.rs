@@ -10,6 +10,7 @@ use nacre_shards::durable::identity::change::Change as IdentityChange;
 use nacre_shards::durable::naming::{Change as NamingChange, Named, Places};
 use nacre_shards::key::ConfigName;
 use nacre_shards::naming::host::Host;
+use nacre_shards::naming::switches::BASELINES_ENTRY;
 
 /// Instances that one record lists.
 const INSTANCES_MAX: usize = 16;
@@ -67,6 +68,8 @@ fn describe(command: Command<'_>) -> Option<Description> {
         }
         Command::Identity(change) => describe_identity(change)?,
         Command::Naming(change) => describe_naming(change)?,
+        // The server's credential baselines, which are derived from password hashes.
+        Command::SetSwitch { entry: BASELINES_ENTRY, .. } => return None,
         Command::SetSwitch { entry, value } => {
             ("switch.set", format!("switch/{entry}"), format!("value={value}"))
         }

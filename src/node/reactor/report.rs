@@ -212,6 +212,8 @@ fn open_counters(metrics: &metrics::Core, core_state: &CoreState, owner: &Servic
     metrics.set(Counter::PasswordsWrong, passwords.wrong);
     metrics.set(Counter::PasswordsThrottled, passwords.throttled);
     metrics.set(Counter::PasswordsBusy, passwords.busy);
+    metrics.set(Counter::AuthProviderQueueFull, passwords.provider_queue_full);
+    metrics.set(Counter::AuthBaselinesFull, passwords.baselines_full);
     if let Some(service) = core_state.authenticator.ext_authz() {
         let policy = service.counts();
         metrics.set(Counter::PolicyAllowed, policy.allowed);

@@ -124,6 +124,10 @@ entries! {
         PasswordsThrottled ["outcome" = "throttled"],
         PasswordsBusy ["outcome" = "busy"],
     }
+    "nacre_auth_rejected", "Logins and tokens rejected at a limit, by reason" {
+        AuthProviderQueueFull ["reason" = "provider_queue_full"],
+        AuthBaselinesFull ["reason" = "baselines_full"],
+    }
     "nacre_policy_questions", "Decisions of the policy service (ext_authz), by outcome" {
         PolicyAllowed ["outcome" = "allowed"],
         PolicyRefused ["outcome" = "refused"],

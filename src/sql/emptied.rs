@@ -1,0 +1,122 @@
+//! Decides whether an empty `users`, `roles` or `permissions` table is part of a restore.
+//!
+//! Taking a restore for a deletion revokes every user and removes their instances. Taking a
+//! deletion for a restore delays a revocation. So a restore needs evidence: a table was missing or
+//! recreated, or the administrator is gone, whom no API deletes.
+
+use super::limits::{CHECK_EVERY, RESTORE_GRACE};
+use super::session::{Failure, Row, Session};
+use super::statements as sql;
+use nacre_shards::durable::stored::StoredRow;
+use std::time::Instant;
+
+/// Which tables of accounts have rows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Occupancy {
+    users: bool,
+    roles: bool,
+    permissions: bool,
+    administrator: bool,
+}
+
+impl Occupancy {
+    pub fn new<'a>(rows: impl Iterator<Item = &'a StoredRow>) -> Self {
+        let mut found = Self::default();
+        for row in rows {
+            match row {
+                StoredRow::User { user: Some(user), .. } => {
+                    found.users = true;
+                    found.roles |= !user.roles.is_empty();
+                    found.administrator |= user.is_administrator();
+                }
+                StoredRow::Role { .. } => found.permissions = true,
+                _ => {}
+            }
+        }
+        found
+    }
+
+    fn has_lost_a_table(self, before: Self) -> bool {
+        (before.users && !self.users)
+            || (before.roles && !self.roles)
+            || (before.permissions && !self.permissions)
+    }
+}
+
+/// The grace period of emptied tables.
+#[derive(Debug, Default)]
+pub struct EmptiedTables {
+    /// Of the tables whose rows are served, and when they were read.
+    incarnations: Option<(Vec<u64>, Instant)>,
+    /// The state of the tables during a suspected restore, and since when they have it.
+    suspect: Option<(Occupancy, Instant)>,
+}
+
+impl EmptiedTables {
+    /// Whether rows that have vanished are still served.
+    pub fn awaits_restore(&self) -> bool {
+        self.suspect.is_some()
+    }
+
+    /// Reads the incarnations if that is due. Call it before reading the rows, and pass the result
+    /// to [`EmptiedTables::keeps_rows`].
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    pub fn probe(
+        &self,
+        session: &mut dyn Session,
+        now: Instant,
+    ) -> Result<Option<Vec<u64>>, Failure> {
+        let is_due = self.incarnations.as_ref().is_none_or(|(_, at)| now - *at >= CHECK_EVERY);
+        is_due.then(|| incarnations(session)).transpose()
+    }
+
+    /// Whether the `served` rows stay although the tables were `found` otherwise. `may_restore`:
+    /// there is other evidence of a restore.
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    pub fn keeps_rows(
+        &mut self,
+        session: &mut dyn Session,
+        (served, found): (Occupancy, Occupancy),
+        probed: Option<Vec<u64>>,
+        (now, may_restore): (Instant, bool),
+    ) -> Result<bool, Failure> {
+        let is_suspect = found.has_lost_a_table(served)
+            && (may_restore
+                || self.awaits_restore()
+                || (served.administrator && !found.roles)
+                || self.were_recreated(session)?);
+        if is_suspect {
+            // A restore empties one table after the other, and each has the whole period.
+            let since = self.suspect.filter(|(state, _)| *state == found).map_or(now, |it| it.1);
+            self.suspect = Some((found, since));
+            if now - since < RESTORE_GRACE {
+                return Ok(true);
+            }
+        }
+        self.suspect = None;
+        if let Some(probed) = probed {
+            self.incarnations = Some((probed, now));
+        }
+        Ok(false)
+    }
+
+    /// True also if the server does not report incarnations.
+    fn were_recreated(&self, session: &mut dyn Session) -> Result<bool, Failure> {
+        let current = incarnations(session)?;
+        let is_unknown = current.is_empty() || current.contains(&0);
+        Ok(is_unknown || self.incarnations.as_ref().is_none_or(|(known, _)| *known != current))
+    }
+}
+
+/// Empty if the server rejects the query.
+fn incarnations(session: &mut dyn Session) -> Result<Vec<u64>, Failure> {
+    match session.read(sql::ACCOUNT_TABLES, &[]) {
+        Ok(mut rows) => Ok(rows.iter_mut().map(Row::number).collect()),
+        Err(Failure::Refused(_) | Failure::Setup(_)) => Ok(Vec::new()),
+        Err(failure) => Err(failure),
+    }
+}
