@@ -1,4 +1,4 @@
-//! The web console's pages. They are packed into the binary when it is built (`console/pack.rs`),
+//! The web console's pages. They are packed into the binary when it is built (`build.rs`),
 //! and use the HTTP API like any other client.
 
 use bytes::Bytes;

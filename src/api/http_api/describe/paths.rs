@@ -21,7 +21,7 @@ clients (`open`), administrators (`admin`) or the console (`console`). `-`: a lo
 right to write it to write; health, state, metrics and the logins themselves need none |
 | switch | `nacos.core.api.compatibility.<switch>.enabled`; when it is off the answer is 410 |
 
-Made from the table of routes (`table.rs`): `NACRE_BLESS=1 cargo test -p nacre --lib paths` writes
+Made from the table of routes (`table.rs`): `NACRE_BLESS=1 cargo test -p nacre-api --lib paths` writes
 this page anew.
 
 | methods | path | right | switch | answered |

@@ -3,7 +3,7 @@
 //! the place of those that have lost their disks. Clients write all the time, and [`history`]
 //! judges what they were told.
 //!
-//! `NACRE_RAFT_SEEDS=1000 cargo test -p nacre --lib raft::tests::cluster` runs more seeds,
+//! `NACRE_RAFT_SEEDS=1000 cargo test -p nacre-storage --lib raft::tests::cluster` runs more seeds,
 //! `NACRE_RAFT_SEED=7 …` one of them.
 
 mod clients;
@@ -73,7 +73,7 @@ fn run(seed: u64, disks: Disks) -> Result<Summary, String> {
     });
     outcome.expect("an executor").map_err(|why: String| {
         format!(
-            "seed {seed}: {why}\nreplay: NACRE_RAFT_SEED={seed} cargo test -p nacre --lib \
+            "seed {seed}: {why}\nreplay: NACRE_RAFT_SEED={seed} cargo test -p nacre-storage --lib \
              raft::tests::cluster -- --nocapture"
         )
     })

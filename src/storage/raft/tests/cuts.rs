@@ -140,7 +140,7 @@ fn acknowledged_writes_survive_power_cuts() {
     if let Err(panic) = lived {
         let seed = current.get();
         eprintln!(
-            "again with: NACRE_POWER_SEED={seed} cargo test -p nacre --lib \
+            "again with: NACRE_POWER_SEED={seed} cargo test -p nacre-storage --lib \
              acknowledged_writes_survive_power_cuts"
         );
         resume_unwind(panic);

@@ -184,7 +184,7 @@ impl Members {
         Ok(())
     }
 
-    /// Joins the group, as `boot::cluster` does.
+    /// Joins the group, as `startup::cluster` does.
     async fn join(self, at: usize, group: Group<Registers>, life: u64) {
         while self.life(at) == Some(life) {
             let others = (0..self.count()).filter(|other| *other != at);
