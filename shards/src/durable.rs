@@ -12,6 +12,8 @@ mod configs;
 mod footprint;
 pub mod history;
 pub mod identity;
+mod kind;
+pub mod kinds;
 pub mod namespace;
 pub mod naming;
 pub mod question;

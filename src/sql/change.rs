@@ -103,13 +103,7 @@ fn change(
         Command::DeleteNamespace { id } => change_namespace(session, scratch, command, id),
         Command::SetCapacity(draft) => set_capacity(session, scratch, command, draft),
         Command::Identity(_) => accounts::change(session, scratch, command),
-        Command::SweepHistory { .. }
-        | Command::Naming(_)
-        | Command::SetSwitch { .. }
-        | Command::RaiseVersion { .. }
-        | Command::CheckState => {
-            Err(Failure::Refused("this is not kept in the database".to_owned()))
-        }
+        _ => Err(Failure::Refused("this is not kept in the database".to_owned())),
     }
 }
 

@@ -99,7 +99,7 @@ impl Database {
         let database = Rc::new(Self {
             ends,
             woken,
-            state: RefCell::new(State::of_part(tables, Part::Stored)),
+            state: RefCell::new(State::of_part(tables, Part::Database)),
             told: Box::new(told),
             waiting: RefCell::default(),
             next: Cell::new(0),

@@ -10,6 +10,7 @@ mod full;
 mod history;
 mod instances;
 mod killed;
+mod kinds;
 mod mount;
 mod random;
 mod read_only;

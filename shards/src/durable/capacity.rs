@@ -6,8 +6,8 @@ pub use crate::config::capacity::{Capacities, Capacity};
 use crate::config::rules::Quotas;
 use crate::durable::answer::Answer;
 use crate::durable::command::{CapacityDraft, Publish, Scope, Sizes};
-use crate::durable::state::State;
-use crate::durable::{Record, Table, record};
+use crate::durable::kind::Context;
+use crate::durable::{Table, record};
 use nacre_proto::code::Code;
 
 /// Numbers of configs before a new one is added.
@@ -62,16 +62,10 @@ impl Capacities {
         self.set(scope, id.into(), Some(capacity));
         Ok(())
     }
-}
 
-impl State {
-    pub(super) fn set_capacity(
-        &mut self,
-        draft: &CapacityDraft<'_>,
-        records: &mut Vec<Record>,
-    ) -> Answer {
-        self.revision += 1;
-        let known = self.capacities.get(draft.scope, draft.id);
+    pub(super) fn apply(&mut self, draft: &CapacityDraft<'_>, cx: &mut Context) -> Answer {
+        cx.revision += 1;
+        let known = self.get(draft.scope, draft.id);
         let created_ms = known.map_or(draft.at_ms, |known| known.created_ms);
         let capacity = Capacity { sizes: draft.sizes, created_ms, modified_ms: draft.at_ms };
         let mut key = Writer::with_capacity(draft.id.len() + 4);
@@ -81,9 +75,8 @@ impl State {
         capacity.sizes.write(&mut writer);
         writer.u64(capacity.created_ms);
         writer.u64(capacity.modified_ms);
-        records.push(record::there(Table::Capacity, key.finish().into(), writer));
-        self.capacities.set(draft.scope, draft.id.into(), Some(capacity));
-        self.capacities_touched = true;
-        self.done()
+        cx.records.push(record::there(Table::Capacity, key.finish().into(), writer));
+        self.set(draft.scope, draft.id.into(), Some(capacity));
+        cx.done()
     }
 }

@@ -1,7 +1,7 @@
 //! Commands: proposed to Raft, stored in its log, and applied once.
 //!
-//! The first two bytes are version and kind. A node halts on a committed command that it does not
-//! know, so a new kind needs a new [cluster version](super::version).
+//! The first two bytes are version and opcode. A node halts on a committed command that it does not
+//! know, so a new opcode needs a new [cluster version](super::version).
 
 use crate::codec::{DecodeError, Reader, Writer};
 pub use crate::config::capacity::{Scope, Sizes};
@@ -17,9 +17,21 @@ use bytes::Bytes;
 /// First byte of every command.
 const VERSION: u8 = 1;
 
-/// The kinds that the log itself must recognize.
-const RAISE_VERSION: u8 = 33;
-const CHECK_STATE: u8 = 34;
+/// The second byte of a command. Released values must never change.
+pub(super) mod opcode {
+    pub const PUBLISH: u8 = 1;
+    pub const REMOVE: u8 = 2;
+    pub const CREATE_NAMESPACE: u8 = 3;
+    pub const UPDATE_NAMESPACE: u8 = 4;
+    pub const DELETE_NAMESPACE: u8 = 5;
+    pub const SWEEP_HISTORY: u8 = 6;
+    pub const SET_CAPACITY: u8 = 7;
+    pub const IDENTITY: u8 = 16;
+    pub const NAMING: u8 = 17;
+    pub const SET_SWITCH: u8 = 32;
+    pub const RAISE_VERSION: u8 = 33;
+    pub const CHECK_STATE: u8 = 34;
+}
 
 pub(super) const INVALID_CONFIG_NAME: DecodeError =
     "a config's name over 65,535 bytes, or with a NUL";
@@ -115,31 +127,31 @@ pub struct CapacityDraft<'a> {
 }
 
 impl<'a> Command<'a> {
-    const fn kind(&self) -> u8 {
+    pub(super) const fn opcode(&self) -> u8 {
         match self {
-            Command::Publish(_) => 1,
-            Command::Remove(_) => 2,
-            Command::CreateNamespace(_) => 3,
-            Command::UpdateNamespace(_) => 4,
-            Command::DeleteNamespace { .. } => 5,
-            Command::SweepHistory { .. } => 6,
-            Command::SetCapacity(_) => 7,
-            Command::Identity(_) => 16,
-            Command::Naming(_) => 17,
-            Command::SetSwitch { .. } => 32,
-            Command::RaiseVersion { .. } => RAISE_VERSION,
-            Command::CheckState => CHECK_STATE,
+            Command::Publish(_) => opcode::PUBLISH,
+            Command::Remove(_) => opcode::REMOVE,
+            Command::CreateNamespace(_) => opcode::CREATE_NAMESPACE,
+            Command::UpdateNamespace(_) => opcode::UPDATE_NAMESPACE,
+            Command::DeleteNamespace { .. } => opcode::DELETE_NAMESPACE,
+            Command::SweepHistory { .. } => opcode::SWEEP_HISTORY,
+            Command::SetCapacity(_) => opcode::SET_CAPACITY,
+            Command::Identity(_) => opcode::IDENTITY,
+            Command::Naming(_) => opcode::NAMING,
+            Command::SetSwitch { .. } => opcode::SET_SWITCH,
+            Command::RaiseVersion { .. } => opcode::RAISE_VERSION,
+            Command::CheckState => opcode::CHECK_STATE,
         }
     }
 
     /// Whether the bytes encode [`Command::RaiseVersion`].
     pub fn is_raise_version(bytes: &[u8]) -> bool {
-        bytes.starts_with(&[VERSION, RAISE_VERSION])
+        bytes.starts_with(&[VERSION, opcode::RAISE_VERSION])
     }
 
     /// Whether the bytes encode [`Command::CheckState`].
     pub fn is_check_state(bytes: &[u8]) -> bool {
-        bytes == [VERSION, CHECK_STATE]
+        bytes == [VERSION, opcode::CHECK_STATE]
     }
 
     /// The bytes for the log. Copies the content once.
@@ -150,7 +162,7 @@ impl<'a> Command<'a> {
         };
         let mut writer = Writer::with_capacity(content + OVERHEAD_BYTES);
         writer.u8(VERSION);
-        writer.u8(self.kind());
+        writer.u8(self.opcode());
         match self {
             Command::Publish(publish) => publish.write(&mut writer),
             Command::Remove(remove) => remove.write(&mut writer),
@@ -178,23 +190,25 @@ impl<'a> Command<'a> {
         if reader.u8()? != VERSION {
             return Err("a command of a version this build does not know");
         }
-        let kind = reader.u8()?;
+        let opcode = reader.u8()?;
         let reader = &mut reader;
-        let command = match kind {
-            1 => Command::Publish(Publish::read(reader)?),
-            2 => Command::Remove(Remove::read(reader)?),
-            3 => Command::CreateNamespace(NamespaceDraft::read(reader)?),
-            4 => Command::UpdateNamespace(NamespaceDraft::read(reader)?),
-            5 => Command::DeleteNamespace { id: reader.text()? },
-            6 => Command::SweepHistory { before_ms: reader.u64()? },
-            7 => Command::SetCapacity(CapacityDraft::read(reader)?),
-            16 => Command::Identity(Change::read(reader)?),
-            17 => Command::Naming(naming::Change::read(reader)?),
-            32 => Command::SetSwitch { entry: reader.text()?, value: reader.text()? },
-            RAISE_VERSION => Command::RaiseVersion {
+        let command = match opcode {
+            opcode::PUBLISH => Command::Publish(Publish::read(reader)?),
+            opcode::REMOVE => Command::Remove(Remove::read(reader)?),
+            opcode::CREATE_NAMESPACE => Command::CreateNamespace(NamespaceDraft::read(reader)?),
+            opcode::UPDATE_NAMESPACE => Command::UpdateNamespace(NamespaceDraft::read(reader)?),
+            opcode::DELETE_NAMESPACE => Command::DeleteNamespace { id: reader.text()? },
+            opcode::SWEEP_HISTORY => Command::SweepHistory { before_ms: reader.u64()? },
+            opcode::SET_CAPACITY => Command::SetCapacity(CapacityDraft::read(reader)?),
+            opcode::IDENTITY => Command::Identity(Change::read(reader)?),
+            opcode::NAMING => Command::Naming(naming::Change::read(reader)?),
+            opcode::SET_SWITCH => {
+                Command::SetSwitch { entry: reader.text()?, value: reader.text()? }
+            }
+            opcode::RAISE_VERSION => Command::RaiseVersion {
                 version: reader.u64()?.try_into().map_err(|_| "a number beyond 16 bits")?,
             },
-            CHECK_STATE => Command::CheckState,
+            opcode::CHECK_STATE => Command::CheckState,
             _ => return Err("a command of a kind this build does not know"),
         };
         reader.finish()?;

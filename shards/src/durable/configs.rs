@@ -1,257 +1,308 @@
-//! Commands that publish and remove configs (`config.md` 3, 8, 11, 12).
+//! The resource kind of configs: their gray variants, history and capacity limits.
 
-use crate::config::details::Details;
-use crate::config::entry;
-use crate::config::entry::{Draft, Entry, Gray, Variant};
-use crate::config::gray::TAG_PREFIX;
-use crate::config::rules::Limits;
+mod apply;
+#[cfg(any(test, feature = "sim"))]
+mod examples;
+
+use crate::budget::usage::Amount;
+use crate::codec::DecodeError;
+use crate::config::entry::{self, Entry};
+use crate::config::table::{Tables, TablesWriter};
 use crate::durable::answer::Answer;
-use crate::durable::capacity::{self, Counts};
-use crate::durable::command::{GrayDraft, Publish, Remove};
-use crate::durable::history::{Operation, Row};
-use crate::durable::state::{Author, Removal, State, Touched};
-use crate::durable::{Record, Table, record};
-use crate::key::{ConfigKey, ConfigName};
-use nacre_proto::code::Code;
+use crate::durable::capacity::Capacities;
+use crate::durable::command::{Command, opcode};
+use crate::durable::history::{History, Weight};
+use crate::durable::kind::{self, Context, Part, ResourceKind};
+use crate::durable::{Table, footprint, record};
+use crate::key::{ConfigKey, SLOTS};
+use crate::naming::fuzzy::NameChange;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// Source data for the history row.
-#[derive(Clone, Copy)]
-struct By<'a> {
-    at_ms: u64,
-    user: &'a str,
-    ip: &'a str,
-    limits: &'a Limits,
+/// A change of one config, sent to all cores. At most one for each config and batch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Change {
+    pub key: ConfigKey,
+    /// Listeners of the config must be notified.
+    pub told: bool,
+    /// Set if the formal config was created or deleted.
+    pub presence: Option<NameChange>,
 }
 
-impl State {
-    pub(super) fn publish(&mut self, publish: &Publish<'_>, records: &mut Vec<Record>) -> Answer {
-        let there = self.configs.get(publish.name).cloned();
-        let there = there.as_deref();
-        if let Err(refused) = self.check_publish(publish, there) {
-            return refused;
-        }
-        self.revision += 1;
-        let Details { source_user: user, source_ip: ip, .. } = publish.details;
-        let by = By { at_ms: publish.at_ms, user, ip, limits: &publish.limits };
-        match &publish.gray {
-            None => self.publish_formal(publish, there, by, records),
-            Some(gray) => self.publish_gray(publish, gray, there, by, records),
-        }
-        self.done()
+/// Who changed a config. Empty if that is not known.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Author {
+    pub user: Box<str>,
+    pub ip: Box<str>,
+}
+
+/// A config or gray variant that was removed. The tables no longer say by whom.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Removal {
+    pub key: ConfigKey,
+    /// Name of the gray variant; empty for the formal config.
+    pub gray: Box<str>,
+    pub at_ms: u64,
+    pub author: Author,
+}
+
+/// A config that commands changed since the last [`Configs::take_changes`].
+#[derive(Debug)]
+pub(super) struct Touched {
+    pub key: ConfigKey,
+    /// The formal config existed before.
+    pub existed: bool,
+    pub told: bool,
+}
+
+/// Numbers of formal configs, in total and by namespace.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct ConfigCounts {
+    pub total: usize,
+    by_namespace: BTreeMap<Box<str>, usize>,
+}
+
+impl ConfigCounts {
+    pub fn of(&self, namespace: &str) -> usize {
+        self.by_namespace.get(namespace).copied().unwrap_or(0)
     }
 
-    /// Checks that depend on the replicated state: CAS, the number of gray variants, capacity.
-    fn check_publish(&self, publish: &Publish<'_>, entry: Option<&Entry>) -> Result<(), Answer> {
-        let formal = entry.and_then(|entry| entry.formal.as_ref());
-        let cas = Some(publish.cas_md5).filter(|md5| !md5.trim().is_empty());
-        // If there is no config, any md5 is accepted (`config.md` 18).
-        let differs = |there: Option<&Variant>| {
-            cas.is_some_and(|cas| there.is_some_and(|there| !there.md5.is(cas)))
-        };
-        let Some(draft) = &publish.gray else {
-            if differs(formal) {
-                let text = "Cas publish fail, server md5 may have changed.";
-                return Err(Answer::refused(Code::ResourceConflict, text));
-            }
-            let (total, of_namespace) = (self.census.total, self.census.of(publish.name.namespace));
-            let counts = formal.is_none().then_some(Counts { total, of_namespace });
-            return capacity::check(&self.capacities, publish, counts);
-        };
-        let grays = entry.map_or(&[][..], |entry| &entry.grays);
-        let there = grays.iter().find(|gray| *gray.name == *draft.name);
-        if differs(there.map(|gray| &gray.variant)) {
-            let text = "Cas publish gray config fail, server md5 may have changed.";
-            return Err(Answer::refused(Code::ResourceConflict, text));
+    /// Sets the numbers for one namespace.
+    pub fn set(&mut self, namespace: &str, total: usize, of_namespace: usize) {
+        self.total = total;
+        self.by_namespace = BTreeMap::from([(namespace.into(), of_namespace)]);
+    }
+
+    pub fn appeared(&mut self, namespace: &str) {
+        self.total += 1;
+        match self.by_namespace.get_mut(namespace) {
+            Some(count) => *count += 1,
+            None => _ = self.by_namespace.insert(namespace.into(), 1),
         }
-        let max = publish.limits.grays_max;
-        if there.is_none() && grays.len() >= max as usize {
-            let text = format!("gray config version is over max count :{max}");
-            return Err(Answer::refused(Code::GrayOverMaxVersion, text));
+    }
+
+    pub fn vanished(&mut self, namespace: &str) {
+        self.total = self.total.saturating_sub(1);
+        if let Some(count) = self.by_namespace.get_mut(namespace) {
+            *count -= 1;
+            if *count == 0 {
+                self.by_namespace.remove(namespace);
+            }
+        }
+    }
+}
+
+/// The working copy. Lives on the Raft core.
+#[derive(Debug, Default)]
+pub(super) struct Configs {
+    pub entries: TablesWriter,
+    pub census: ConfigCounts,
+    pub history: History,
+    pub capacities: Capacities,
+    /// Whether readers see the current `capacities`.
+    pub capacities_published: bool,
+    pub touched: Vec<Touched>,
+    /// The removals of the current batch.
+    pub removals: Vec<Removal>,
+    /// Loaded history rows, not sorted yet: number, time, weight, config.
+    unsorted: Vec<(u64, u64, Weight, ConfigKey)>,
+}
+
+impl ResourceKind for Configs {
+    const TABLES: &[Table] =
+        &[Table::Config, Table::Gray, Table::History, Table::Capacity, Table::HistoryRow];
+    const OPCODES: &[u8] =
+        &[opcode::PUBLISH, opcode::REMOVE, opcode::SWEEP_HISTORY, opcode::SET_CAPACITY];
+    const MIN_VERSION: u16 = 1;
+    const IN_DATABASE: bool = true;
+
+    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+        match command {
+            Command::Publish(publish) => self.publish_config(publish, cx),
+            Command::Remove(remove) => self.remove(remove, cx),
+            Command::SweepHistory { before_ms } => {
+                self.history.sweep(*before_ms, &mut cx.records);
+                cx.done()
+            }
+            Command::SetCapacity(draft) => {
+                self.capacities_published = false;
+                self.capacities.apply(draft, cx)
+            }
+            _ => kind::unhandled(),
+        }
+    }
+
+    fn load(
+        &mut self,
+        table: Table,
+        key: &[u8],
+        value: &[u8],
+        cx: &mut Context,
+    ) -> Result<(), DecodeError> {
+        match table {
+            Table::Config => {
+                let name = record::read_config_key(key)?;
+                let mut formal = record::read_config(value)?;
+                // Readers keep the old tables while a snapshot is loaded. Sharing unchanged content
+                // with them keeps the state from being in memory twice.
+                let visible = cx.tables.get(name).and_then(|entry| entry.formal.clone());
+                formal = visible.filter(|visible| *visible == formal).unwrap_or(formal);
+                self.load_entry(ConfigKey::from_valid(name), cx, |entry| {
+                    entry.formal = Some(formal);
+                });
+                self.census.appeared(name.namespace);
+            }
+            Table::Gray => {
+                let (name, gray) = record::read_gray_key(key)?;
+                let visible = cx.tables.get(name).and_then(|entry| entry.gray(gray).cloned());
+                let gray = record::read_gray(gray, value)?;
+                let gray = visible.filter(|visible| *visible == gray).unwrap_or(gray);
+                self.load_entry(ConfigKey::from_valid(name), cx, |entry| {
+                    let mut grays = std::mem::take(&mut entry.grays).into_vec();
+                    grays.push(gray);
+                    entry::sort(&mut grays);
+                    entry.grays = grays.into();
+                });
+            }
+            Table::History => {
+                let number = record::read_history_key(key)?;
+                let (row, _, weight) = record::read_history(value)?;
+                // Shares the key of the config, if the config still exists.
+                let key = match self.entries.get(row.name) {
+                    Some(entry) => entry.key.clone(),
+                    None => ConfigKey::from_valid(row.name),
+                };
+                self.unsorted.push((number, row.at_ms, weight, key));
+            }
+            Table::Capacity => {
+                self.capacities.load(key, value)?;
+                self.capacities_published = false;
+            }
+            // The contents of history rows are not kept in memory.
+            _ => {}
         }
         Ok(())
     }
 
-    fn publish_formal(
-        &mut self,
-        publish: &Publish<'_>,
-        there: Option<&Entry>,
-        by: By<'_>,
-        records: &mut Vec<Record>,
-    ) {
-        let old = there.and_then(|there| there.formal.as_ref());
-        let key = key_of(there, publish.name);
-        let draft = self.draft(publish, old);
-        let told = old.is_none_or(|old| old.md5 != publish.md5);
-        match old {
-            Some(old) => self.remember(Operation::Update, &key, None, old, by, records),
-            None => {
-                let row = Row {
-                    operation: Operation::Insert,
-                    at_ms: by.at_ms,
-                    name: publish.name,
-                    source_user: by.user,
-                    source_ip: by.ip,
-                    gray: None,
-                    draft: Draft { id: 0, ..draft },
-                };
-                self.write_row(&row, &key, by.limits, records);
-                self.census.appeared(publish.name.namespace);
-            }
+    fn loaded(&mut self, cx: &Context) {
+        let mut rows = std::mem::take(&mut self.unsorted);
+        rows.sort_unstable_by_key(|row| row.0);
+        for (number, at_ms, weight, key) in rows {
+            self.history.add(number, at_ms, weight, &key);
         }
-        records.push(record::config(publish.name, &draft));
-        let formal = Some(Variant::new(&draft, None));
-        let grays = there.map_or_else(Default::default, |there| there.grays.clone());
-        self.put(Entry { key, formal, grays }, old.is_some(), told);
-    }
-
-    fn publish_gray(
-        &mut self,
-        publish: &Publish<'_>,
-        gray: &GrayDraft<'_>,
-        there: Option<&Entry>,
-        by: By<'_>,
-        records: &mut Vec<Record>,
-    ) {
-        let key = key_of(there, publish.name);
-        let mut grays = there.map_or_else(Vec::new, |there| there.grays.to_vec());
-        let at = grays.iter().position(|known| *known.name == *gray.name);
-        let old = at.map(|at| grays.swap_remove(at));
-        let draft = self.draft(publish, old.as_ref().map(|old| &old.variant));
-        let same = |old: &Gray| old.variant.md5 == publish.md5 && old.rule() == gray.rule;
-        let told = !old.as_ref().is_some_and(same);
-        match &old {
-            Some(old) => {
-                self.remember(Operation::Update, &key, Some(old), &old.variant, by, records);
-            }
-            None => {
-                let row = Row {
-                    operation: Operation::Insert,
-                    at_ms: by.at_ms,
-                    name: publish.name,
-                    source_user: by.user,
-                    source_ip: by.ip,
-                    gray: Some((gray.name, gray.rule)),
-                    draft: Draft { id: 0, ..draft },
-                };
-                self.write_row(&row, &key, by.limits, records);
-            }
-        }
-        records.push(record::gray(publish.name, gray.name, gray.rule, &draft));
-        grays.push(Gray::new(gray.name, gray.rule, &draft));
-        entry::sort(&mut grays);
-        let formal = there.and_then(|there| there.formal.clone());
-        let existed = formal.is_some();
-        self.put(Entry { key, formal, grays: grays.into() }, existed, told);
-    }
-
-    /// The new data of the config. Its time never goes back, whatever the proposers' clocks say.
-    fn draft<'a>(&self, publish: &Publish<'a>, old: Option<&Variant>) -> Draft<'a> {
-        Draft {
-            content: publish.content,
-            md5: publish.md5,
-            id: old.map_or(self.revision, |old| old.id),
-            created_ms: old.map_or(publish.at_ms, |old| old.created_ms),
-            modified_ms: old.map_or(0, |old| old.modified_ms).max(publish.at_ms),
-            details: publish.details,
+        if cx.tables.is_ready() && cx.part == Part::Whole {
+            self.touch_differences(&cx.tables);
         }
     }
 
-    /// Removing a config that does not exist succeeds and changes nothing.
-    pub(super) fn remove(&mut self, remove: &Remove<'_>, records: &mut Vec<Record>) -> Answer {
-        let Some(there) = self.configs.get(remove.name).cloned() else { return self.done() };
-        let key = &there.key;
-        let (mut formal, mut grays) = (there.formal.clone(), there.grays.to_vec());
-        let by = By {
-            at_ms: remove.at_ms,
-            user: remove.source_user,
-            ip: remove.source_ip,
-            limits: &remove.limits,
-        };
-        let mut removed = "";
-        if remove.gray.trim().is_empty() {
-            let Some(old) = formal.take() else { return self.done() };
-            self.revision += 1;
-            self.remember(Operation::Delete, key, None, &old, by, records);
-            records.push(record::gone(Table::Config, record::config_key(remove.name)));
-            self.census.vanished(remove.name.namespace);
-        } else {
-            // Nacos uses the tag as the variant's name. Both are accepted (`config.md` 18).
-            let of_tag = |gray: &Gray| gray.name.strip_prefix(TAG_PREFIX) == Some(remove.gray);
-            let exact = grays.iter().position(|gray| *gray.name == *remove.gray);
-            let at = exact.or_else(|| grays.iter().position(of_tag));
-            let Some(at) = at else { return self.done() };
-            removed = &there.grays[at].name;
-            let old = grays.remove(at);
-            self.revision += 1;
-            self.remember(Operation::Delete, key, Some(&old), &old.variant, by, records);
-            let key = record::gray_key(remove.name, &old.name);
-            records.push(record::gone(Table::Gray, key));
+    fn clear(&mut self) {
+        self.entries.clear();
+        self.census = ConfigCounts::default();
+        self.history.clear();
+        (self.capacities, self.capacities_published) = (Capacities::default(), false);
+        self.touched.clear();
+        self.unsorted.clear();
+    }
+
+    fn publish(&mut self, cx: &mut Context) {
+        self.entries.publish(&cx.tables);
+        if !std::mem::replace(&mut self.capacities_published, true) {
+            cx.tables.set_capacities(self.capacities.clone());
         }
-        self.removals.push(Removal {
-            key: key.clone(),
-            gray: removed.into(),
-            at_ms: by.at_ms,
-            author: Author { user: by.user.into(), ip: by.ip.into() },
-        });
-        let entry = Entry { key: key.clone(), formal, grays: grays.into() };
-        self.put(entry, there.formal.is_some(), true);
-        self.done()
+        cx.tables.set_configs(self.census.total);
     }
 
-    /// Writes a history row with the content that an update or removal replaces.
-    fn remember(
-        &mut self,
-        operation: Operation,
-        key: &ConfigKey,
-        gray: Option<&Gray>,
-        old: &Variant,
-        by: By<'_>,
-        records: &mut Vec<Record>,
-    ) {
-        let content = old.content();
-        let row = Row {
-            operation,
-            at_ms: by.at_ms,
-            name: key.name(),
-            source_user: by.user,
-            source_ip: by.ip,
-            gray: gray.map(|gray| (&*gray.name, gray.rule())),
-            draft: Draft {
-                content: &content,
-                md5: old.md5,
-                id: old.id,
-                created_ms: old.created_ms,
-                modified_ms: old.modified_ms,
-                details: old.details(),
-            },
-        };
-        self.write_row(&row, key, by.limits, records);
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<bytes::Bytes> {
+        examples::commands()
     }
 
-    fn write_row(
-        &mut self,
-        row: &Row<'_>,
-        key: &ConfigKey,
-        limits: &Limits,
-        records: &mut Vec<Record>,
-    ) {
-        let number = self.revision;
-        let (record, past, weight) = record::history(number, row);
-        records.push(record);
-        records.extend(past);
-        let config = self.history.add(number, row.at_ms, weight, key);
-        let Limits { history_entries_max, history_bytes_max, .. } = *limits;
-        self.history.bound(config, history_entries_max, history_bytes_max, records);
-    }
-
-    /// `existed`: whether the formal config existed before.
-    pub(super) fn put(&mut self, entry: Entry, existed: bool, told: bool) {
-        self.touched.push(Touched { key: entry.key.clone(), existed, told });
-        self.store(entry);
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, tables: &Tables) -> String {
+        let history =
+            (self.history.numbers_of(&ConfigKey::from_valid(examples::NAME)), self.history.bytes());
+        format!(
+            "{:?}",
+            (tables.get(examples::NAME), tables.configs(), tables.capacities(), history)
+        )
     }
 }
 
-/// The key of the entry, or a new one if there is no entry.
-fn key_of(there: Option<&Entry>, name: ConfigName<'_>) -> ConfigKey {
-    there.map_or_else(|| ConfigKey::from_valid(name), |there| there.key.clone())
+impl Configs {
+    /// Ends a batch. Returns the changes that every core must be notified of.
+    pub fn take_changes(&mut self, part: Part) -> Arc<[Change]> {
+        self.removals.clear();
+        if !part.includes::<Self>() {
+            self.touched.clear();
+        }
+        let mut touched = std::mem::take(&mut self.touched);
+        touched.sort_by(|a, b| a.key.cmp(&b.key));
+        let mut changes: Vec<Change> = Vec::with_capacity(touched.len());
+        for same in touched.chunk_by(|a, b| a.key == b.key) {
+            let exists = self.exists(&same[0].key);
+            let presence = presence(same[0].existed, exists);
+            let told = same.iter().any(|touched| touched.told);
+            if told || presence.is_some() {
+                changes.push(Change { key: same[0].key.clone(), told, presence });
+            }
+        }
+        // Keeps the vector's capacity.
+        touched.clear();
+        self.touched = touched;
+        changes.into()
+    }
+
+    fn load_entry(&mut self, key: ConfigKey, cx: &mut Context, change: impl FnOnce(&mut Entry)) {
+        let mut entry = match self.entries.get(key.name()) {
+            Some(known) => Entry {
+                key: known.key.clone(),
+                formal: known.formal.clone(),
+                grays: known.grays.clone(),
+            },
+            None => Entry { key, formal: None, grays: [].into() },
+        };
+        change(&mut entry);
+        self.store(entry, cx);
+    }
+
+    /// Replaces a config, or removes it if it has no variant.
+    fn store(&mut self, entry: Entry, cx: &mut Context) {
+        let name = entry.key.name();
+        let is_empty = entry.formal.is_none() && entry.grays.is_empty();
+        // With an external database, configs in the log are not served.
+        if cx.part.includes::<Self>() {
+            let old = self.entries.get(name).map(|old| footprint::config(old));
+            let new = if is_empty { Amount::default() } else { footprint::config(&entry) };
+            cx.ledger.add(name.namespace, new - old.unwrap_or_default());
+        }
+        if is_empty { self.entries.remove(name) } else { self.entries.put(Arc::new(entry)) }
+    }
+
+    /// Marks every config as changed that differs from what readers see.
+    fn touch_differences(&mut self, tables: &Tables) {
+        for slot in 0..SLOTS {
+            for old in tables.slot(slot).entries() {
+                let told = self.entries.get(old.key.name()).is_none_or(|new| **new != **old);
+                let existed = old.formal.is_some();
+                self.touched.push(Touched { key: old.key.clone(), existed, told });
+            }
+        }
+        for new in self.entries.iter() {
+            if tables.get(new.key.name()).is_none() {
+                self.touched.push(Touched { key: new.key.clone(), existed: false, told: true });
+            }
+        }
+    }
+
+    fn exists(&self, key: &ConfigKey) -> bool {
+        self.entries.get(key.name()).is_some_and(|entry| entry.formal.is_some())
+    }
+}
+
+fn presence(existed: bool, exists: bool) -> Option<NameChange> {
+    match (existed, exists) {
+        (false, true) => Some(NameChange::Added),
+        (true, false) => Some(NameChange::Deleted),
+        _ => None,
+    }
 }

@@ -12,7 +12,8 @@ use crate::auth::identities::{
 use crate::auth::resource::Pattern;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::durable::answer::Answer;
-use crate::durable::state::State;
+use crate::durable::command::{Command, opcode};
+use crate::durable::kind::{self, Context, ResourceKind};
 use crate::durable::{Record, Table, record};
 use bytes::Bytes;
 use change::Change;
@@ -50,9 +51,56 @@ fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> Answer {
     Answer::refused(Code::InvalidParam, text)
 }
 
-impl Identity {
-    /// Loads one record of a checkpoint or snapshot.
-    pub fn load(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
+impl ResourceKind for Identity {
+    const TABLES: &[Table] = &[Table::Identity];
+    const OPCODES: &[u8] = &[opcode::IDENTITY];
+    const MIN_VERSION: u16 = 1;
+    const IN_DATABASE: bool = true;
+
+    /// Nacos' schema has no table for the signing key of tokens.
+    fn is_stored(command: &Command<'_>) -> bool {
+        !matches!(command, Command::Identity(Change::OfferKey { .. }))
+    }
+
+    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+        let Command::Identity(change) = command else { return kind::unhandled() };
+        let records = &mut cx.records;
+        let decided = match *change {
+            Change::FirstAdministrator { hash } => self.first_administrator(hash.0, records),
+            Change::CreateUser { name, hash } => self.create_user(name, hash.0, records),
+            Change::SetPassword { name, hash } => self.set_password(name, hash.0, records),
+            Change::DeleteUser { name } => self.delete_user(name, records),
+            Change::AddRole { role, user } => self.add_role(role, user, records),
+            Change::RemoveRole { role, user } => self.remove_role(role, user, records),
+            Change::AddPermission { role, resource, rights } => {
+                self.add_permission(role, resource, rights, records)
+            }
+            Change::RemovePermission { role, resource, rights } => {
+                self.remove_permission(role, resource, rights, records);
+                Ok(())
+            }
+            Change::OfferKey { key } => {
+                self.offer_key(key, records);
+                Ok(())
+            }
+        };
+        match decided {
+            Ok(()) if cx.records.is_empty() => cx.done(),
+            Ok(()) => {
+                cx.revision += 1;
+                cx.done()
+            }
+            Err(refused) => refused,
+        }
+    }
+
+    fn load(
+        &mut self,
+        _: Table,
+        key: &[u8],
+        value: &[u8],
+        _: &mut Context,
+    ) -> Result<(), DecodeError> {
         let mut key = Reader::new(key);
         let mut value = record::read_value(value)?;
         let kind = key.u8()?;
@@ -78,6 +126,37 @@ impl Identity {
         value.finish()
     }
 
+    fn clear(&mut self) {
+        *self = Self { touched: true, ..Self::default() };
+    }
+
+    fn publish(&mut self, cx: &mut Context) {
+        if std::mem::take(&mut self.touched) {
+            cx.tables.identities().show(&self.there);
+        }
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<Bytes> {
+        let hash = crate::auth::identities::Secret("hash");
+        let changes = [
+            Change::FirstAdministrator { hash },
+            Change::CreateUser { name: "bob", hash },
+            Change::AddRole { role: "reader", user: "bob" },
+            Change::AddPermission { role: "reader", resource: "dev:*:*", rights: Rights::Read },
+            Change::OfferKey { key: &[7; 32] },
+        ];
+        changes.map(|change| Command::Identity(change).encode()).into()
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, tables: &crate::config::table::Tables) -> String {
+        let all = tables.identities().kept();
+        format!("{:?}", (&all.users, &all.permissions, all.signing_key.as_ref().map(|key| &key.0)))
+    }
+}
+
+impl Identity {
     /// The name in the key of a record, and whether it is a user's; otherwise it is a role's.
     pub(super) fn read_key(key: &[u8]) -> Result<(bool, &str), DecodeError> {
         let mut key = Reader::new(key);
@@ -146,56 +225,16 @@ impl Rights {
     }
 }
 
-impl State {
-    /// Users, roles and permissions including changes not published to readers yet.
-    pub fn identities(&self) -> &Identities {
-        &self.identity.there
-    }
-
-    pub(super) fn change_identity(
-        &mut self,
-        change: &Change<'_>,
-        records: &mut Vec<Record>,
-    ) -> Answer {
-        let before = records.len();
-        let decided = match *change {
-            Change::FirstAdministrator { hash } => self.first_administrator(hash.0, records),
-            Change::CreateUser { name, hash } => self.create_user(name, hash.0, records),
-            Change::SetPassword { name, hash } => self.set_password(name, hash.0, records),
-            Change::DeleteUser { name } => self.delete_user(name, records),
-            Change::AddRole { role, user } => self.add_role(role, user, records),
-            Change::RemoveRole { role, user } => self.remove_role(role, user, records),
-            Change::AddPermission { role, resource, rights } => {
-                self.add_permission(role, resource, rights, records)
-            }
-            Change::RemovePermission { role, resource, rights } => {
-                self.remove_permission(role, resource, rights, records);
-                Ok(())
-            }
-            Change::OfferKey { key } => {
-                self.offer_key(key, records);
-                Ok(())
-            }
-        };
-        match decided {
-            Ok(()) if records.len() == before => self.done(),
-            Ok(()) => {
-                self.revision += 1;
-                self.done()
-            }
-            Err(refused) => refused,
-        }
-    }
-
+impl Identity {
     fn first_administrator(&mut self, hash: &str, records: &mut Vec<Record>) -> Result<(), Answer> {
-        if self.identity.there.has_administrator() {
+        if self.there.has_administrator() {
             return Err(Answer::refused(Code::Conflict, "have admin user cannot use it."));
         }
         // A user with this name may exist. It keeps its roles, and gets the new password and role.
-        let roles = self.identity.user(FIRST_ADMINISTRATOR).map(|user| user.roles);
+        let roles = self.user(FIRST_ADMINISTRATOR).map(|user| user.roles);
         let mut user = User { hash: hash.into(), roles: roles.unwrap_or_default() };
         add_sorted(&mut user.roles, ROLE_ADMIN);
-        self.identity.put_user(FIRST_ADMINISTRATOR, user, records);
+        self.put_user(FIRST_ADMINISTRATOR, user, records);
         Ok(())
     }
 
@@ -205,14 +244,14 @@ impl State {
         hash: &str,
         records: &mut Vec<Record>,
     ) -> Result<(), Answer> {
-        if self.identity.there.users.contains_key(name) {
+        if self.there.users.contains_key(name) {
             return Err(invalid(format!("user '{name}' already exist!")));
         }
-        if self.identity.there.users.len() >= USERS_MAX {
+        if self.there.users.len() >= USERS_MAX {
             return Err(invalid(format!("the limit of {USERS_MAX} users is reached")));
         }
         let user = User { hash: hash.into(), roles: Vec::new() };
-        self.identity.put_user(name, user, records);
+        self.put_user(name, user, records);
         Ok(())
     }
 
@@ -222,21 +261,21 @@ impl State {
         hash: &str,
         records: &mut Vec<Record>,
     ) -> Result<(), Answer> {
-        let Some(user) = self.identity.user(name) else {
+        let Some(user) = self.user(name) else {
             return Err(invalid(format!("user {name} not exist!")));
         };
-        self.identity.put_user(name, User { hash: hash.into(), ..user }, records);
+        self.put_user(name, User { hash: hash.into(), ..user }, records);
         Ok(())
     }
 
     /// Its roles are removed, too. A later user with the same name starts without any.
     fn delete_user(&mut self, name: &str, records: &mut Vec<Record>) -> Result<(), Answer> {
-        let Some(user) = self.identity.there.users.get(name) else { return Ok(()) };
+        let Some(user) = self.there.users.get(name) else { return Ok(()) };
         if user.is_administrator() {
             return Err(invalid(format!("cannot delete admin: {name}")));
         }
-        self.identity.there.users.remove(name);
-        self.identity.touched = true;
+        self.there.users.remove(name);
+        self.touched = true;
         records.push(record::gone(Table::Identity, key(USER, name)));
         Ok(())
     }
@@ -247,7 +286,7 @@ impl State {
         name: &str,
         records: &mut Vec<Record>,
     ) -> Result<(), Answer> {
-        let Some(mut user) = self.identity.user(name) else {
+        let Some(mut user) = self.user(name) else {
             return Err(invalid(format!("user '{name}' not found!")));
         };
         if role == ROLE_ADMIN {
@@ -260,7 +299,7 @@ impl State {
             return Err(invalid(format!("user '{name}' has {ROLES_PER_USER_MAX} roles already")));
         }
         add_sorted(&mut user.roles, role);
-        self.identity.put_user(name, user, records);
+        self.put_user(name, user, records);
         Ok(())
     }
 
@@ -274,7 +313,7 @@ impl State {
         if role == ROLE_ADMIN {
             return Err(invalid("role 'ROLE_ADMIN' is not permitted to delete!"));
         }
-        let users = &self.identity.there.users;
+        let users = &self.there.users;
         let bound = |(_, user): &(&Arc<str>, &Arc<User>)| user.has_role(role);
         let names: Vec<Arc<str>> = match name {
             "" => users.iter().filter(bound).map(|(name, _)| name.clone()).collect(),
@@ -283,9 +322,9 @@ impl State {
             }
         };
         for name in names {
-            let Some(mut user) = self.identity.user(&name) else { continue };
+            let Some(mut user) = self.user(&name) else { continue };
             user.roles.retain(|known| **known != *role);
-            self.identity.put_user(&name, user, records);
+            self.put_user(&name, user, records);
         }
         Ok(())
     }
@@ -297,7 +336,7 @@ impl State {
         rights: Rights,
         records: &mut Vec<Record>,
     ) -> Result<(), Answer> {
-        let there = &self.identity.there;
+        let there = &self.there;
         if !there.has_role(role) {
             return Err(invalid(format!("role {role} not found!")));
         }
@@ -315,7 +354,7 @@ impl State {
             )));
         }
         rows.push(Permission { pattern: Pattern::new(resource), action: rights });
-        self.identity.put_permissions(role, rows, records);
+        self.put_permissions(role, rows, records);
         Ok(())
     }
 
@@ -326,26 +365,26 @@ impl State {
         rights: Rights,
         records: &mut Vec<Record>,
     ) {
-        let Some(rows) = self.identity.there.permissions.get(role) else { return };
+        let Some(rows) = self.there.permissions.get(role) else { return };
         let mut rows = (**rows).clone();
         let before = rows.len();
         rows.retain(|row| row.action != rights || row.pattern.stored() != resource);
         if rows.len() != before {
-            self.identity.put_permissions(role, rows, records);
+            self.put_permissions(role, rows, records);
         }
     }
 
     /// Stores the signing key if there is none yet. Later proposals come from nodes that had not
     /// seen the first one, and are ignored.
     fn offer_key(&mut self, offered: &[u8], records: &mut Vec<Record>) {
-        if self.identity.there.signing_key.is_some() {
+        if self.there.signing_key.is_some() {
             return;
         }
         let mut value = record::value(offered.len() + 4);
         value.bytes(offered);
         records.push(record::there(Table::Identity, Bytes::from_static(&[SIGNING_KEY]), value));
-        self.identity.there.signing_key = Some(SigningKey(offered.into()));
-        self.identity.touched = true;
+        self.there.signing_key = Some(SigningKey(offered.into()));
+        self.touched = true;
     }
 }
 

@@ -2,9 +2,9 @@
 
 use crate::codec::DecodeError;
 use crate::durable::answer::Answer;
-use crate::durable::command::NamespaceDraft;
-use crate::durable::state::State;
-use crate::durable::{Record, Table, record};
+use crate::durable::command::{Command, NamespaceDraft, opcode};
+use crate::durable::kind::{self, Context, ResourceKind};
+use crate::durable::{Table, record};
 use crate::key::PUBLIC;
 use bytes::Bytes;
 use nacre_proto::code::Code;
@@ -48,7 +48,76 @@ impl Namespaces {
         }
     }
 
-    pub(super) fn load(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
+    fn create(&mut self, draft: &NamespaceDraft<'_>, cx: &mut Context) -> Answer {
+        if draft.id == PUBLIC || self.get(draft.id).is_some() {
+            let text = format!("namespaceId [{}] already exist.", draft.id);
+            return Answer::refused(Code::NamespaceAlreadyExist, text);
+        }
+        self.put(draft, draft.at_ms, cx)
+    }
+
+    fn update(&mut self, draft: &NamespaceDraft<'_>, cx: &mut Context) -> Answer {
+        let Some(known) = self.get(draft.id) else {
+            let text = format!("namespaceId [{}] not exist.", draft.id);
+            return Answer::refused(Code::NamespaceNotExist, text);
+        };
+        let created_ms = known.created_ms;
+        self.put(draft, created_ms, cx)
+    }
+
+    fn put(&mut self, draft: &NamespaceDraft<'_>, created_ms: u64, cx: &mut Context) -> Answer {
+        cx.revision += 1;
+        let mut writer = record::value(draft.name.len() + draft.description.len() + 24);
+        writer.text(draft.name);
+        writer.text(draft.description);
+        writer.u64(created_ms);
+        writer.u64(draft.at_ms);
+        let key = Bytes::copy_from_slice(draft.id.as_bytes());
+        cx.records.push(record::there(Table::Namespace, key, writer));
+        let namespace = Namespace {
+            name: draft.name.into(),
+            description: draft.description.into(),
+            created_ms,
+            modified_ms: draft.at_ms,
+        };
+        self.0.insert(draft.id.into(), namespace);
+        cx.done()
+    }
+
+    /// The data in the namespace stays, as in Nacos. Deleting one that does not exist succeeds.
+    fn delete(&mut self, id: &str, cx: &mut Context) -> Answer {
+        if self.0.remove(id).is_some() {
+            cx.revision += 1;
+            let key = Bytes::copy_from_slice(id.as_bytes());
+            cx.records.push(record::gone(Table::Namespace, key));
+        }
+        cx.done()
+    }
+}
+
+impl ResourceKind for Namespaces {
+    const TABLES: &[Table] = &[Table::Namespace];
+    const OPCODES: &[u8] =
+        &[opcode::CREATE_NAMESPACE, opcode::UPDATE_NAMESPACE, opcode::DELETE_NAMESPACE];
+    const MIN_VERSION: u16 = 1;
+    const IN_DATABASE: bool = true;
+
+    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+        match command {
+            Command::CreateNamespace(draft) => self.create(draft, cx),
+            Command::UpdateNamespace(draft) => self.update(draft, cx),
+            Command::DeleteNamespace { id } => self.delete(id, cx),
+            _ => kind::unhandled(),
+        }
+    }
+
+    fn load(
+        &mut self,
+        _: Table,
+        key: &[u8],
+        value: &[u8],
+        _: &mut Context,
+    ) -> Result<(), DecodeError> {
         let id = std::str::from_utf8(key).map_err(|_| "an id that is not UTF-8")?;
         let mut reader = record::read_value(value)?;
         let namespace = Namespace {
@@ -61,65 +130,27 @@ impl Namespaces {
         self.0.insert(id.into(), namespace);
         Ok(())
     }
-}
 
-impl State {
-    pub(super) fn create_namespace(
-        &mut self,
-        draft: &NamespaceDraft<'_>,
-        records: &mut Vec<Record>,
-    ) -> Answer {
-        if draft.id == PUBLIC || self.namespaces.get(draft.id).is_some() {
-            let text = format!("namespaceId [{}] already exist.", draft.id);
-            return Answer::refused(Code::NamespaceAlreadyExist, text);
-        }
-        self.put_namespace(draft, draft.at_ms, records)
+    fn clear(&mut self) {
+        self.0.clear();
     }
 
-    pub(super) fn update_namespace(
-        &mut self,
-        draft: &NamespaceDraft<'_>,
-        records: &mut Vec<Record>,
-    ) -> Answer {
-        let Some(known) = self.namespaces.get(draft.id) else {
-            let text = format!("namespaceId [{}] not exist.", draft.id);
-            return Answer::refused(Code::NamespaceNotExist, text);
-        };
-        let created_ms = known.created_ms;
-        self.put_namespace(draft, created_ms, records)
+    /// Other cores read namespaces by querying the Raft core.
+    fn publish(&mut self, _: &mut Context) {}
+
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<Bytes> {
+        let draft = |at_ms, id, name| NamespaceDraft { at_ms, id, name, description: "example" };
+        vec![
+            Command::CreateNamespace(draft(1, "dev", "first")).encode(),
+            Command::UpdateNamespace(draft(2, "dev", "second")).encode(),
+            Command::CreateNamespace(draft(3, "deleted", "deleted")).encode(),
+            Command::DeleteNamespace { id: "deleted" }.encode(),
+        ]
     }
 
-    fn put_namespace(
-        &mut self,
-        draft: &NamespaceDraft<'_>,
-        created_ms: u64,
-        records: &mut Vec<Record>,
-    ) -> Answer {
-        self.revision += 1;
-        let mut writer = record::value(draft.name.len() + draft.description.len() + 24);
-        writer.text(draft.name);
-        writer.text(draft.description);
-        writer.u64(created_ms);
-        writer.u64(draft.at_ms);
-        let key = Bytes::copy_from_slice(draft.id.as_bytes());
-        records.push(record::there(Table::Namespace, key, writer));
-        let namespace = Namespace {
-            name: draft.name.into(),
-            description: draft.description.into(),
-            created_ms,
-            modified_ms: draft.at_ms,
-        };
-        self.namespaces.0.insert(draft.id.into(), namespace);
-        self.done()
-    }
-
-    /// The data in the namespace stays, as in Nacos. Deleting one that does not exist succeeds.
-    pub(super) fn delete_namespace(&mut self, id: &str, records: &mut Vec<Record>) -> Answer {
-        if self.namespaces.0.remove(id).is_some() {
-            self.revision += 1;
-            let key = Bytes::copy_from_slice(id.as_bytes());
-            records.push(record::gone(Table::Namespace, key));
-        }
-        self.done()
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, _: &crate::config::table::Tables) -> String {
+        format!("{self:?}")
     }
 }

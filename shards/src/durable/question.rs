@@ -205,7 +205,7 @@ impl State {
             }
             StateQuery::Recent { namespace, deleted, size } => {
                 let is_gone = |key: &ConfigKey| {
-                    self.configs.get(key.name()).is_none_or(|e| e.formal.is_none())
+                    self.kinds.configs.entries.get(key.name()).is_none_or(|e| e.formal.is_none())
                 };
                 let numbers = match deleted {
                     true => self.history().last_of_each(namespace, *size, is_gone),
@@ -232,7 +232,7 @@ impl State {
     }
 
     fn rows(&self, key: &ConfigKey, numbers: Vec<u64>) -> Lookup {
-        let entry = self.configs.get(key.name()).cloned();
+        let entry = self.kinds.configs.entries.get(key.name()).cloned();
         Lookup::Rows(Rows { total: numbers.len(), numbers, entry })
     }
 
@@ -358,7 +358,7 @@ mod tests {
         assert_eq!((&*rule.name, rule.kind, &*rule.expression), ("beta", RuleKind::Beta, "::1"));
         assert_eq!((gray.content.as_deref(), plain.gray.is_none()), (None, true));
         assert_eq!((plain.lies, plain.is_of_variant(gray)), (ContentLocation::After, false));
-        let entry = state.configs.get(key().name()).unwrap();
+        let entry = state.kinds.configs.entries.get(key().name()).unwrap();
         assert_eq!(plain.content_in(entry).as_deref(), Some("one"));
         assert_eq!(gray.content_in(entry).as_deref(), Some("two"));
         assert!(

@@ -19,7 +19,7 @@ const VERSION: u8 = 1;
 const HISTORY_VERSION: u8 = 2;
 
 /// The key of the revision in [`Table::Global`], which also contains the switches.
-const REVISION_KEY: &[u8] = b"revision";
+pub const REVISION_KEY: &[u8] = b"revision";
 
 /// Begins a value: a writer that contains the version byte.
 pub fn value(bytes: usize) -> Writer {
@@ -253,10 +253,7 @@ pub fn revision(revision: u64) -> Record {
 }
 
 /// Decodes the record of the revision.
-pub fn read_revision(key: &[u8], value: &[u8]) -> Result<u64, DecodeError> {
-    if key != REVISION_KEY {
-        return Err("a global record this build does not know");
-    }
+pub fn read_revision(value: &[u8]) -> Result<u64, DecodeError> {
     let mut reader = read_value(value)?;
     let revision = reader.u64()?;
     reader.finish()?;

@@ -5,23 +5,25 @@
 //! service's table is copied once per batch that changes it, not once per command. So a batch that
 //! registers a thousand instances of one service costs one copy.
 
+#[cfg(any(test, feature = "sim"))]
+mod examples;
 mod record;
 
 pub(super) use record::cluster_of;
 
-use crate::budget::usage::Ledger;
 use crate::codec::{DecodeError, Reader};
 use crate::durable::answer::Answer;
+use crate::durable::command::{Command, opcode};
+use crate::durable::kind::{self, Context, ResourceKind};
 use crate::durable::naming::{
     Change, ClusterDraft, EditDraft, Flips, Form, Mode, Named, PlaceDraft, Places, Texts,
 };
-use crate::durable::state::State;
-use crate::durable::{Record, footprint};
+use crate::durable::{Table, footprint};
 use crate::key::{SLOTS, ServiceKey};
 use crate::naming::host::Host;
 use crate::naming::replicated::{Cluster, Entry, Explicit, Override, PersistentInstance};
 use crate::naming::services::{NO_SELECTOR, ServiceSettings};
-use crate::naming::shared::{Shared, Slot};
+use crate::naming::shared::Slot;
 use crate::naming::{replicated, shared};
 use nacre_proto::code::Code;
 use nacre_proto::open_api::json_object;
@@ -58,7 +60,7 @@ pub const OVERRIDE_KEYS_MAX: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct Services {
     slots: Box<[Vec<Arc<Entry>>]>,
-    /// Services changed since the last [`Services::settle`].
+    /// Services changed since the last [`Services::publish`].
     drafts: BTreeMap<ServiceKey, Draft>,
     /// Slots with changes that are not published to readers yet.
     stale: BTreeSet<u32>,
@@ -142,53 +144,12 @@ impl Services {
         self.drafts.get_mut(key).expect("inserted above")
     }
 
-    /// Publishes the changes to readers.
-    pub fn settle(&mut self, shared: &Shared, ledger: &mut Ledger) {
-        for (key, draft) in std::mem::take(&mut self.drafts) {
-            let slot = key.slot();
-            let entries = &mut self.slots[slot as usize];
-            let entry = draft.finish(key);
-            let found = shared::find(entries, &entry.key);
-            let old = found.map(|at| footprint::service(&entries[at])).unwrap_or_default();
-            ledger.add(entry.key.namespace(), footprint::service(&entry) - old);
-            match (found, entry.is_empty()) {
-                (Ok(at), true) => _ = entries.remove(at),
-                (Ok(at), false) if *entries[at] == entry => continue,
-                (Ok(at), false) => entries[at] = Arc::new(entry),
-                (Err(_), true) => continue,
-                (Err(at), false) => entries.insert(at, Arc::new(entry)),
-            }
-            self.stale.insert(slot);
-        }
-        if self.stale.is_empty() {
-            return;
-        }
-        let table = |slot: &u32| {
-            let entries = self.slots[*slot as usize].clone().into_boxed_slice();
-            (*slot, Slot { entries })
-        };
-        shared.show(self.stale.iter().map(table));
-        self.touched.append(&mut self.stale);
-    }
-
     pub fn take_touched(&mut self) -> Arc<[u32]> {
         std::mem::take(&mut self.touched).into_iter().collect()
     }
 
-    /// Removes everything. Readers see that after the next [`Services::settle`].
-    pub fn clear(&mut self) {
-        for (slot, entries) in self.slots.iter_mut().enumerate() {
-            if !entries.is_empty() {
-                *entries = Vec::new();
-                self.stale.insert(slot as u32);
-            }
-        }
-        self.drafts.clear();
-        (self.instances, self.explicit, self.overrides) = (0, 0, 0);
-    }
-
     /// Loads one record of a checkpoint or snapshot.
-    pub fn load_instance(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
+    fn load_instance(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
         let (service, kept) = record::read_instance(key, value)?;
         let draft = self.draft(&service);
         match replicated::find_instance(&draft.instances, kept.host.ip(), kept.host.port()) {
@@ -200,7 +161,7 @@ impl Services {
     }
 
     /// Loads one record of a checkpoint or snapshot.
-    pub fn load_metadata(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
+    fn load_metadata(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
         match record::read_metadata(key, value)? {
             record::Metadata::Service(service, explicit) => {
                 let draft = self.draft(&service);
@@ -227,51 +188,112 @@ fn full(text: String) -> Answer {
     Answer::refused(Code::OverThreshold, text)
 }
 
-impl State {
-    pub(super) fn change_services(
-        &mut self,
-        change: &Change<'_>,
-        records: &mut Vec<Record>,
-    ) -> Answer {
+impl ResourceKind for Services {
+    const TABLES: &[Table] = &[Table::Instance, Table::Metadata];
+    const OPCODES: &[u8] = &[opcode::NAMING];
+    const MIN_VERSION: u16 = 1;
+    const IN_DATABASE: bool = false;
+
+    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+        let Command::Naming(change) = command else { return kind::unhandled() };
         match *change {
-            Change::Register { service, instance } => self.register(service, instance, records),
+            Change::Register { service, instance } => self.register(service, instance, cx),
             Change::Deregister { service, ip, port } => {
-                self.deregister(service, ip, port, records);
-                self.done()
+                self.deregister(service, ip, port, cx);
+                cx.done()
             }
             Change::SetHealth { flips } => {
-                self.set_health(flips, records);
-                self.done()
+                self.set_health(flips, cx);
+                cx.done()
             }
             Change::Create { service, seen, ephemeral, texts } => {
-                self.create_service(service, seen, ephemeral, &texts, records)
+                self.create_service(service, seen, ephemeral, &texts, cx)
             }
-            Change::Update { service, texts } => self.update_service(service, &texts, records),
-            Change::Remove { service, seen } => self.remove_service(service, seen, records),
-            Change::SetCluster { service, cluster } => self.set_cluster(service, &cluster, records),
+            Change::Update { service, texts } => self.update_service(service, &texts, cx),
+            Change::Remove { service, seen } => self.remove_service(service, seen, cx),
+            Change::SetCluster { service, cluster } => self.set_cluster(service, &cluster, cx),
             Change::Edit { service, edit, places } => {
-                self.edit_instances(service, &edit, places, records)
+                self.edit_instances(service, &edit, places, cx)
             }
             Change::Forget { service, places } => {
-                self.forget(service, places, records);
-                self.done()
+                self.forget(service, places, cx);
+                cx.done()
             }
         }
     }
 
-    fn register(
+    fn load(
         &mut self,
-        service: Named<'_>,
-        instance: Form<'_>,
-        records: &mut Vec<Record>,
-    ) -> Answer {
+        table: Table,
+        key: &[u8],
+        value: &[u8],
+        _: &mut Context,
+    ) -> Result<(), DecodeError> {
+        match table {
+            Table::Instance => self.load_instance(key, value),
+            _ => self.load_metadata(key, value),
+        }
+    }
+
+    fn clear(&mut self) {
+        for (slot, entries) in self.slots.iter_mut().enumerate() {
+            if !entries.is_empty() {
+                *entries = Vec::new();
+                self.stale.insert(slot as u32);
+            }
+        }
+        self.drafts.clear();
+        (self.instances, self.explicit, self.overrides) = (0, 0, 0);
+    }
+
+    fn publish(&mut self, cx: &mut Context) {
+        for (key, draft) in std::mem::take(&mut self.drafts) {
+            let slot = key.slot();
+            let entries = &mut self.slots[slot as usize];
+            let entry = draft.finish(key);
+            let found = shared::find(entries, &entry.key);
+            let old = found.map(|at| footprint::service(&entries[at])).unwrap_or_default();
+            cx.ledger.add(entry.key.namespace(), footprint::service(&entry) - old);
+            match (found, entry.is_empty()) {
+                (Ok(at), true) => _ = entries.remove(at),
+                (Ok(at), false) if *entries[at] == entry => continue,
+                (Ok(at), false) => entries[at] = Arc::new(entry),
+                (Err(_), true) => continue,
+                (Err(at), false) => entries.insert(at, Arc::new(entry)),
+            }
+            self.stale.insert(slot);
+        }
+        if self.stale.is_empty() {
+            return;
+        }
+        let table = |slot: &u32| {
+            let entries = self.slots[*slot as usize].clone().into_boxed_slice();
+            (*slot, Slot { entries })
+        };
+        cx.tables.services().show(self.stale.iter().map(table));
+        self.touched.append(&mut self.stale);
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<bytes::Bytes> {
+        examples::commands()
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, tables: &crate::config::table::Tables) -> String {
+        format!("{:?}", (tables.services().get(&examples::SERVICE.key()), self.counts()))
+    }
+}
+
+impl Services {
+    fn register(&mut self, service: Named<'_>, instance: Form<'_>, cx: &mut Context) -> Answer {
         let host = match Host::read_form(&mut Reader::new(instance.0)) {
             Ok(host) => host,
             Err(why) => return Answer::refused(Code::InvalidParam, why),
         };
         let key = service.key();
-        let instances = self.services.instances;
-        let draft = self.services.draft(&key);
+        let instances = self.instances;
+        let draft = self.draft(&key);
         if draft.explicit.as_ref().is_some_and(|explicit| explicit.ephemeral) {
             let text = format!(
                 "Current service {} is ephemeral service, can't register persistent instance.",
@@ -281,7 +303,7 @@ impl State {
         }
         let at = replicated::find_instance(&draft.instances, host.ip(), host.port());
         match at {
-            Ok(at) if draft.instances[at].host == host => return self.done(),
+            Ok(at) if draft.instances[at].host == host => return cx.done(),
             Ok(_) => {}
             Err(_) if draft.instances.len() >= INSTANCES_PER_SERVICE_MAX => {
                 let max = INSTANCES_PER_SERVICE_MAX;
@@ -292,36 +314,36 @@ impl State {
             }
             Err(_) => {}
         }
-        self.revision += 1;
-        let kept = Arc::new(PersistentInstance { revision: self.revision, host });
-        records.push(record::instance(&key, &kept));
+        cx.revision += 1;
+        let kept = Arc::new(PersistentInstance { revision: cx.revision, host });
+        cx.records.push(record::instance(&key, &kept));
         match at {
             Ok(at) => draft.instances[at] = kept,
             Err(at) => {
                 draft.instances.insert(at, kept);
-                self.services.instances += 1;
+                self.instances += 1;
             }
         }
-        self.done()
+        cx.done()
     }
 
     /// The cluster does not matter. Removing an instance that does not exist succeeds.
-    fn deregister(&mut self, service: Named<'_>, ip: &str, port: i32, records: &mut Vec<Record>) {
+    fn deregister(&mut self, service: Named<'_>, ip: &str, port: i32, cx: &mut Context) {
         let key = service.key();
-        let draft = self.services.draft(&key);
+        let draft = self.draft(&key);
         let Some(at) = draft.find(ip, port) else { return };
         draft.instances.remove(at);
-        self.services.instances -= 1;
-        self.revision += 1;
-        records.push(record::no_instance(&key, ip, port));
+        self.instances -= 1;
+        cx.revision += 1;
+        cx.records.push(record::no_instance(&key, ip, port));
     }
 
     /// Ignores changes for registrations that were replaced since the check.
-    fn set_health(&mut self, flips: Flips<'_>, records: &mut Vec<Record>) {
+    fn set_health(&mut self, flips: Flips<'_>, cx: &mut Context) {
         let mut flipped = false;
         for flip in flips.iter() {
             let key = flip.service.key();
-            let draft = self.services.draft(&key);
+            let draft = self.draft(&key);
             let Some(at) = draft.find(flip.ip, flip.port) else { continue };
             let kept = &draft.instances[at];
             if kept.revision != flip.seen || kept.host.healthy() == flip.healthy {
@@ -329,11 +351,11 @@ impl State {
             }
             let mut kept = (**kept).clone();
             kept.host.set_healthy(flip.healthy);
-            records.push(record::instance(&key, &kept));
+            cx.records.push(record::instance(&key, &kept));
             draft.instances[at] = Arc::new(kept);
             flipped = true;
         }
-        self.revision += u64::from(flipped);
+        cx.revision += u64::from(flipped);
     }
 
     fn create_service(
@@ -342,38 +364,38 @@ impl State {
         seen: u64,
         ephemeral: bool,
         texts: &Texts<'_>,
-        records: &mut Vec<Record>,
+        cx: &mut Context,
     ) -> Answer {
         let key = service.key();
-        let draft = self.services.draft(&key);
+        let draft = self.draft(&key);
         let there = draft.explicit.as_ref().map_or(0, |explicit| explicit.revision);
         if there != seen || !draft.instances.is_empty() {
             let text = format!("specified service already exists, serviceName: {}", key.grouped());
             return Answer::refused(Code::ServiceAlreadyExist, text);
         }
         let explicit = Explicit { ephemeral, clusters: [].into(), ..draft.explicit() };
-        self.put_explicit(&key, Explicit { settings: settings(texts), ..explicit }, records)
+        self.put_explicit(&key, Explicit { settings: settings(texts), ..explicit }, cx)
     }
 
     fn update_service(
         &mut self,
         service: Named<'_>,
         texts: &Texts<'_>,
-        records: &mut Vec<Record>,
+        cx: &mut Context,
     ) -> Answer {
         let key = service.key();
-        let explicit = self.services.draft(&key).explicit();
-        self.put_explicit(&key, Explicit { settings: settings(texts), ..explicit }, records)
+        let explicit = self.draft(&key).explicit();
+        self.put_explicit(&key, Explicit { settings: settings(texts), ..explicit }, cx)
     }
 
     fn set_cluster(
         &mut self,
         service: Named<'_>,
         cluster: &ClusterDraft<'_>,
-        records: &mut Vec<Record>,
+        cx: &mut Context,
     ) -> Answer {
         let key = service.key();
-        let explicit = self.services.draft(&key).explicit();
+        let explicit = self.draft(&key).explicit();
         let mut clusters = explicit.clusters.to_vec();
         let new = Arc::new(cluster_of(cluster));
         let find = |known: &Arc<Cluster>| (*known.name).cmp(cluster.name);
@@ -385,38 +407,28 @@ impl State {
             }
             Err(at) => clusters.insert(at, new),
         }
-        self.put_explicit(&key, Explicit { clusters: clusters.into(), ..explicit }, records)
+        self.put_explicit(&key, Explicit { clusters: clusters.into(), ..explicit }, cx)
     }
 
-    fn put_explicit(
-        &mut self,
-        key: &ServiceKey,
-        explicit: Explicit,
-        records: &mut Vec<Record>,
-    ) -> Answer {
-        let total = self.services.explicit;
-        let draft = self.services.draft(key);
+    fn put_explicit(&mut self, key: &ServiceKey, explicit: Explicit, cx: &mut Context) -> Answer {
+        let total = self.explicit;
+        let draft = self.draft(key);
         let is_new = draft.explicit.is_none();
         if is_new && total >= EXPLICIT_MAX {
             return full(format!("there are {EXPLICIT_MAX} services with settings already"));
         }
-        self.revision += 1;
-        let explicit = Explicit { revision: self.revision, ..explicit };
-        records.push(record::service(key, &explicit));
+        cx.revision += 1;
+        let explicit = Explicit { revision: cx.revision, ..explicit };
+        cx.records.push(record::service(key, &explicit));
         draft.explicit = Some(Arc::new(explicit));
-        self.services.explicit += usize::from(is_new);
-        self.done()
+        self.explicit += usize::from(is_new);
+        cx.done()
     }
 
     /// Removing a service that does not exist succeeds.
-    fn remove_service(
-        &mut self,
-        service: Named<'_>,
-        seen: u64,
-        records: &mut Vec<Record>,
-    ) -> Answer {
+    fn remove_service(&mut self, service: Named<'_>, seen: u64, cx: &mut Context) -> Answer {
         let key = service.key();
-        let draft = self.services.draft(&key);
+        let draft = self.draft(&key);
         if !draft.instances.is_empty() {
             let text = format!(
                 "Service {} is not empty, can't be delete. Please unregister instance first",
@@ -424,16 +436,16 @@ impl State {
             );
             return Answer::refused(Code::ServiceDeleteFailure, text);
         }
-        let Some(there) = &draft.explicit else { return self.done() };
+        let Some(there) = &draft.explicit else { return cx.done() };
         if there.revision != seen {
             let text = format!("Service {} was changed meanwhile", key.grouped());
             return Answer::refused(Code::ServiceDeleteFailure, text);
         }
         draft.explicit = None;
-        self.services.explicit -= 1;
-        self.revision += 1;
-        records.push(record::no_service(&key));
-        self.done()
+        self.explicit -= 1;
+        cx.revision += 1;
+        cx.records.push(record::no_service(&key));
+        cx.done()
     }
 
     fn edit_instances(
@@ -441,7 +453,7 @@ impl State {
         service: Named<'_>,
         edit: &EditDraft<'_>,
         places: Places<'_>,
-        records: &mut Vec<Record>,
+        cx: &mut Context,
     ) -> Answer {
         let metadata = match edit.metadata.map(json_object) {
             Some(None) => {
@@ -451,8 +463,8 @@ impl State {
             given => given.flatten(),
         };
         let key = service.key();
-        let (revision, total) = (self.revision + 1, self.services.overrides);
-        let draft = self.services.draft(&key);
+        let (revision, total) = (cx.revision + 1, self.overrides);
+        let draft = self.draft(&key);
         let find = |draft: &Draft, place: &PlaceDraft<'_>| {
             replicated::find_override(&draft.overrides, place.ip, place.port, place.cluster)
         };
@@ -475,23 +487,23 @@ impl State {
             ));
         }
         for (place, wanted) in all {
-            records.push(record::instance_metadata(&key, &wanted));
+            cx.records.push(record::instance_metadata(&key, &wanted));
             match find(draft, &place) {
                 Ok(at) => draft.overrides[at] = Arc::new(wanted),
                 Err(at) => draft.overrides.insert(at, Arc::new(wanted)),
             }
-            self.revision = revision;
+            cx.revision = revision;
         }
         let now_there = draft.overrides.len();
-        self.services.overrides = total + now_there - there;
-        self.done()
+        self.overrides = total + now_there - there;
+        cx.done()
     }
 
-    fn forget(&mut self, service: Named<'_>, places: Places<'_>, records: &mut Vec<Record>) {
+    fn forget(&mut self, service: Named<'_>, places: Places<'_>, cx: &mut Context) {
         let key = service.key();
         let mut forgotten = false;
         for PlaceDraft { ip, port, cluster, seen } in places.iter() {
-            let draft = self.services.draft(&key);
+            let draft = self.draft(&key);
             let Ok(at) = replicated::find_override(&draft.overrides, ip, port, cluster) else {
                 continue;
             };
@@ -499,16 +511,17 @@ impl State {
                 continue;
             }
             let gone = draft.overrides.remove(at);
-            self.services.overrides -= 1;
-            records.push(record::no_instance_metadata(&key, &gone));
+            self.overrides -= 1;
+            cx.records.push(record::no_instance_metadata(&key, &gone));
             forgotten = true;
         }
-        self.revision += u64::from(forgotten);
+        cx.revision += u64::from(forgotten);
     }
 
     /// Numbers of persistent instances, services with settings, and instances with overrides.
-    pub fn services_kept(&self) -> (usize, usize, usize) {
-        (self.services.instances, self.services.explicit, self.services.overrides)
+    #[cfg(any(test, feature = "sim"))]
+    pub fn counts(&self) -> (usize, usize, usize) {
+        (self.instances, self.explicit, self.overrides)
     }
 }
 

@@ -11,7 +11,9 @@ use crate::config::table::Tables;
 use crate::durable::answer::Answer;
 use crate::durable::capacity::Capacity;
 use crate::durable::command::{Command, Scope};
-use crate::durable::identity::{Identity, change::Change};
+use crate::durable::configs::Configs;
+use crate::durable::identity::Identity;
+use crate::durable::kind::Context;
 use crate::durable::namespace::Namespace;
 use crate::durable::question::HistoryRow;
 use crate::durable::record;
@@ -78,50 +80,34 @@ pub fn permission(resource: &str, action: &str) -> Option<Permission> {
     Some(Permission { pattern: Pattern::new(resource), action })
 }
 
-impl<'a> Command<'a> {
-    /// Whether a database, if there is one, holds what this command changes. The signing key of
-    /// tokens is in none of Nacos' tables.
-    pub fn is_stored(&self) -> bool {
-        match self {
-            Command::Publish(_)
-            | Command::Remove(_)
-            | Command::CreateNamespace(_)
-            | Command::UpdateNamespace(_)
-            | Command::DeleteNamespace { .. }
-            | Command::SweepHistory { .. }
-            | Command::SetCapacity(_) => true,
-            Command::Identity(change) => !matches!(change, Change::OfferKey { .. }),
-            Command::Naming(_)
-            | Command::SetSwitch { .. }
-            | Command::RaiseVersion { .. }
-            | Command::CheckState => false,
-        }
-    }
-}
-
 impl State {
     /// Takes in a row of the database. Readers see it after the next [`State::settle`].
     pub fn take_row(&mut self, row: StoredRow) {
         match row {
-            StoredRow::Config { key, formal, grays } => self.take_config(&key, formal, grays),
+            StoredRow::Config { key, formal, grays } => {
+                self.kinds.configs.take_row(&key, formal, grays, &mut self.cx);
+            }
             StoredRow::Namespace { id, .. } if *id == *PUBLIC => {}
-            StoredRow::Namespace { id, namespace } => self.namespaces.set(id, namespace),
+            StoredRow::Namespace { id, namespace } => self.kinds.namespaces.set(id, namespace),
             StoredRow::Capacity { scope, id, capacity } => {
-                self.capacities_touched |= self.capacities.get(scope, &id) != capacity.as_ref();
-                self.capacities.set(scope, id, capacity);
+                let configs = &mut self.kinds.configs;
+                configs.capacities_published &=
+                    configs.capacities.get(scope, &id) == capacity.as_ref();
+                configs.capacities.set(scope, id, capacity);
             }
             StoredRow::User { name, user } => {
-                let users = &mut self.identity.there.users;
-                self.identity.touched |= users.get(&*name).map(|there| &**there) != user.as_ref();
+                let users = &mut self.kinds.identity.there.users;
+                self.kinds.identity.touched |=
+                    users.get(&*name).map(|there| &**there) != user.as_ref();
                 match user {
                     Some(user) => _ = users.insert((&*name).into(), Arc::new(user)),
                     None => _ = users.remove(&*name),
                 }
             }
             StoredRow::Role { name, permissions } => {
-                let roles = &mut self.identity.there.permissions;
+                let roles = &mut self.kinds.identity.there.permissions;
                 let there = roles.get(&*name).map_or(&[][..], |there| there);
-                self.identity.touched |= *there != *permissions;
+                self.kinds.identity.touched |= *there != *permissions;
                 match permissions.is_empty() {
                     true => _ = roles.remove(&*name),
                     false => _ = roles.insert((&*name).into(), Arc::new(permissions)),
@@ -130,8 +116,24 @@ impl State {
         }
     }
 
-    fn take_config(&mut self, key: &ConfigKey, formal: Option<Variant>, grays: Box<[Gray]>) {
-        let there = self.configs.get(key.name()).cloned();
+    /// Takes over the signing key of tokens from the state that the log holds.
+    pub fn take_signing_key(&mut self, of_log: &Identities) {
+        if self.kinds.identity.there.signing_key != of_log.signing_key {
+            self.kinds.identity.there.signing_key.clone_from(&of_log.signing_key);
+            self.kinds.identity.touched = true;
+        }
+    }
+}
+
+impl Configs {
+    fn take_row(
+        &mut self,
+        key: &ConfigKey,
+        formal: Option<Variant>,
+        grays: Box<[Gray]>,
+        cx: &mut Context,
+    ) {
+        let there = self.entries.get(key.name()).cloned();
         let old = there.as_deref();
         let (old_formal, old_grays) =
             old.map_or((None, &[][..]), |old| (old.formal.as_ref(), &*old.grays));
@@ -152,16 +154,8 @@ impl State {
             _ => {}
         }
         let key = old.map_or_else(|| key.clone(), |old| old.key.clone());
-        self.revision += 1;
-        self.put(Entry { key, formal, grays }, existed, told);
-    }
-
-    /// Takes over the signing key of tokens from the state that the log holds.
-    pub fn take_signing_key(&mut self, of_log: &Identities) {
-        if self.identity.there.signing_key != of_log.signing_key {
-            self.identity.there.signing_key.clone_from(&of_log.signing_key);
-            self.identity.touched = true;
-        }
+        cx.revision += 1;
+        self.put(Entry { key, formal, grays }, existed, told, cx);
     }
 }
 
@@ -181,7 +175,7 @@ pub struct Scratch(State);
 
 impl Default for Scratch {
     fn default() -> Self {
-        Self(State::of_part(Arc::<Tables>::default(), Part::Stored))
+        Self(State::of_part(Arc::<Tables>::default(), Part::Database))
     }
 }
 
@@ -208,7 +202,11 @@ impl Scratch {
             self.0.take_row(row);
         }
         if let Command::Publish(publish) = command {
-            self.0.census.set(publish.name.namespace, counted.total, counted.of_namespace);
+            self.0.kinds.configs.census.set(
+                publish.name.namespace,
+                counted.total,
+                counted.of_namespace,
+            );
         }
         let mut records = Vec::new();
         let answer = self.0.apply(0, &command.encode(), &mut records);
@@ -240,11 +238,11 @@ impl Scratch {
                 }
                 Table::Namespace => {
                     let id = std::str::from_utf8(&record.key).map_err(|_| "an id")?;
-                    let namespace = self.0.namespaces.get(id).cloned();
+                    let namespace = self.0.kinds.namespaces.get(id).cloned();
                     rows.push(StoredRow::Namespace { id: id.into(), namespace });
                 }
                 Table::Capacity => {
-                    let capacities = self.0.capacities.iter();
+                    let capacities = self.0.kinds.configs.capacities.iter();
                     rows.extend(capacities.map(|(scope, id, capacity)| StoredRow::Capacity {
                         scope,
                         id: id.into(),
@@ -252,7 +250,8 @@ impl Scratch {
                     }));
                 }
                 Table::Identity => rows.push(self.identity_row(&record.key)?),
-                Table::Instance | Table::Metadata | Table::Global | Table::Cluster => {}
+                // The revision, and kinds that the database does not store.
+                _ => {}
             }
         }
         for row in &mut history {
@@ -262,7 +261,7 @@ impl Scratch {
     }
 
     fn config_row(&self, name: ConfigName<'_>) -> StoredRow {
-        let entry = self.0.configs.get(name);
+        let entry = self.0.kinds.configs.entries.get(name);
         StoredRow::Config {
             key: ConfigKey::from_valid(name),
             formal: entry.and_then(|entry| entry.formal.clone()),
@@ -273,13 +272,13 @@ impl Scratch {
     /// The row of an insert has the new content, which its record leaves to the config's.
     fn complete(&self, row: &mut HistoryRow) {
         if row.content.is_none() {
-            let entry = self.0.configs.get(row.key.name());
+            let entry = self.0.kinds.configs.entries.get(row.key.name());
             row.content = entry.and_then(|entry| row.content_in(entry));
         }
     }
 
     fn identity_row(&self, key: &[u8]) -> Result<StoredRow, &'static str> {
-        let identities = &self.0.identity.there;
+        let identities = &self.0.kinds.identity.there;
         Ok(match Identity::read_key(key)? {
             (true, name) => {
                 let user = identities.users.get(name).map(|user| (**user).clone());
@@ -295,16 +294,18 @@ impl Scratch {
 
     /// Drops all rows; the allocated tables stay.
     fn forget(&mut self) {
-        let state = &mut self.0;
-        for touched in std::mem::take(&mut state.touched) {
-            state.configs.remove(touched.key.name());
+        let State { kinds, cx } = &mut self.0;
+        let configs = &mut kinds.configs;
+        for touched in std::mem::take(&mut configs.touched) {
+            configs.entries.remove(touched.key.name());
         }
-        state.census = Default::default();
-        state.history.clear();
-        state.ledger.clear();
-        state.namespaces = Default::default();
-        state.capacities = Default::default();
-        state.identity = Identity::default();
+        configs.removals.clear();
+        configs.census = Default::default();
+        configs.history.clear();
+        configs.capacities = Default::default();
+        kinds.namespaces = Default::default();
+        kinds.identity = Identity::default();
+        cx.ledger.clear();
     }
 }
 

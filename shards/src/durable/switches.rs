@@ -2,27 +2,28 @@
 
 use crate::codec::DecodeError;
 use crate::durable::answer::Answer;
+use crate::durable::command::{Command, opcode};
+use crate::durable::kind::{self, Context, ResourceKind};
 use crate::durable::record::{read_value, there, value};
-use crate::durable::state::State;
 use crate::durable::{Record, Table};
 use crate::naming::switches::Sets;
 use bytes::Bytes;
 use nacre_proto::code::Code;
 
 /// The key of their record in [`Table::Global`].
-pub(super) const KEY: &[u8] = b"switches";
+const KEY: &[u8] = b"switches";
 
 /// The switches that commands have set.
 #[derive(Debug, Default)]
 pub(super) struct SwitchState {
-    pub sets: Sets,
+    sets: Sets,
     /// There are changes that are not published to readers yet.
-    pub touched: bool,
+    touched: bool,
 }
 
 impl SwitchState {
     /// Decodes the record.
-    pub fn load(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
+    fn read_record(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
         let mut reader = read_value(bytes)?;
         let mut sets = Sets::default();
         for _ in 0..reader.u64()? {
@@ -45,20 +46,54 @@ impl SwitchState {
     }
 }
 
-impl State {
-    pub(super) fn set_switch(
-        &mut self,
-        entry: &str,
-        value: &str,
-        records: &mut Vec<Record>,
-    ) -> Answer {
-        if let Err(text) = self.switches.sets.put(entry, value) {
-            return Answer::refused(Code::ParameterValidateError, text);
+impl ResourceKind for SwitchState {
+    const TABLES: &[Table] = &[Table::Global];
+    const OPCODES: &[u8] = &[opcode::SET_SWITCH];
+    const MIN_VERSION: u16 = 1;
+    const IN_DATABASE: bool = false;
+
+    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+        let Command::SetSwitch { entry, value } = command else { return kind::unhandled() };
+        if let Err(error) = self.sets.put(entry, value) {
+            return Answer::refused(Code::ParameterValidateError, error.to_string());
         }
-        self.switches.touched = true;
-        self.revision += 1;
-        records.push(self.switches.record());
-        self.done()
+        self.touched = true;
+        cx.revision += 1;
+        cx.records.push(self.record());
+        cx.done()
+    }
+
+    fn load(
+        &mut self,
+        _: Table,
+        key: &[u8],
+        value: &[u8],
+        _: &mut Context,
+    ) -> Result<(), DecodeError> {
+        if key != KEY {
+            return Err("a global record this build does not know");
+        }
+        self.read_record(value)
+    }
+
+    fn clear(&mut self) {
+        *self = Self { touched: true, ..Self::default() };
+    }
+
+    fn publish(&mut self, cx: &mut Context) {
+        if std::mem::take(&mut self.touched) {
+            cx.tables.switches().show(&self.sets);
+        }
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<Bytes> {
+        vec![Command::SetSwitch { entry: "healthCheckTimes", value: "9" }.encode()]
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, tables: &crate::config::table::Tables) -> String {
+        format!("{:?}", **tables.switches().now())
     }
 }
 
@@ -66,7 +101,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::config::table::Tables;
-    use crate::durable::command::Command;
+    use crate::durable::state::State;
     use std::sync::Arc;
 
     fn state() -> (State, Arc<Tables>) {
@@ -128,7 +163,9 @@ mod tests {
             assert!(Command::decode(&command[..cut]).is_err());
         }
         for cut in 0..13 {
-            assert!(SwitchState::default().load(&b"\x01\x01\x05check\x05false"[..cut]).is_err());
+            assert!(
+                SwitchState::default().read_record(&b"\x01\x01\x05check\x05false"[..cut]).is_err()
+            );
         }
     }
 }

@@ -1,14 +1,16 @@
 //! The cluster version: the replicated number that gates new commands.
 //!
 //! To add a command, a variant of one, a table or a record format: increment [`SUPPORTED`] (once
-//! per release) and return it from [`Command::required_version`] for the commands that use the
-//! addition.
+//! per release) and make it the `MIN_VERSION` of a new resource kind, or return it from the
+//! `required_version` of an existing kind for the commands that use the addition.
 
 use crate::codec::DecodeError;
-use crate::durable::command::{Command, INVALID_CONFIG_NAME};
+use crate::durable::Table;
+use crate::durable::answer::Answer;
+use crate::durable::command::{Command, INVALID_CONFIG_NAME, opcode};
+use crate::durable::kind::{self, Context, ResourceKind};
 use crate::durable::naming::INVALID_SERVICE_NAME;
 use crate::durable::record::{read_value, there, value};
-use crate::durable::{Record, Table};
 use bytes::Bytes;
 use std::fmt;
 
@@ -20,26 +22,6 @@ pub const SUPPORTED: u16 = 2;
 
 /// The key of the record in [`Table::Cluster`].
 const KEY: &[u8] = b"version";
-
-impl Command<'_> {
-    /// The lowest cluster version at which this command may be proposed.
-    pub const fn required_version(&self) -> u16 {
-        match self {
-            Command::Publish(_)
-            | Command::Remove(_)
-            | Command::CreateNamespace(_)
-            | Command::UpdateNamespace(_)
-            | Command::DeleteNamespace { .. }
-            | Command::SweepHistory { .. }
-            | Command::SetCapacity(_)
-            | Command::Identity(_)
-            | Command::Naming(_)
-            | Command::SetSwitch { .. }
-            | Command::RaiseVersion { .. } => INITIAL,
-            Command::CheckState => 2,
-        }
-    }
-}
 
 /// Why this binary cannot apply a committed command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,18 +61,71 @@ pub fn check_supported(command: &[u8]) -> Result<(), UnsupportedError> {
     }
 }
 
-/// Raises the cluster version `current` to `version`. It never decreases.
-pub(super) fn raise(current: &mut u16, version: u16, records: &mut Vec<Record>) {
-    if version > *current {
-        *current = version;
-        let mut writer = value(3);
-        writer.u64(version.into());
-        records.push(there(Table::Cluster, Bytes::from_static(KEY), writer));
+/// The replicated cluster version. It never decreases.
+#[derive(Debug)]
+pub(super) struct ClusterVersion(pub u16);
+
+impl Default for ClusterVersion {
+    fn default() -> Self {
+        Self(INITIAL)
+    }
+}
+
+impl ResourceKind for ClusterVersion {
+    const TABLES: &[Table] = &[Table::Cluster];
+    const OPCODES: &[u8] = &[opcode::RAISE_VERSION, opcode::CHECK_STATE];
+    const MIN_VERSION: u16 = 1;
+    const IN_DATABASE: bool = false;
+
+    fn required_version(command: &Command<'_>) -> u16 {
+        if matches!(command, Command::CheckState) { 2 } else { Self::MIN_VERSION }
+    }
+
+    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+        match *command {
+            Command::RaiseVersion { version } if version > self.0 => {
+                self.0 = version;
+                let mut writer = value(3);
+                writer.u64(version.into());
+                cx.records.push(there(Table::Cluster, Bytes::from_static(KEY), writer));
+                cx.done()
+            }
+            Command::RaiseVersion { .. } | Command::CheckState => cx.done(),
+            _ => kind::unhandled(),
+        }
+    }
+
+    fn load(
+        &mut self,
+        _: Table,
+        key: &[u8],
+        value: &[u8],
+        _: &mut Context,
+    ) -> Result<(), DecodeError> {
+        self.0 = read_record(key, value)?;
+        Ok(())
+    }
+
+    fn clear(&mut self) {
+        *self = Self::default();
+    }
+
+    /// Only the Raft core reads the version.
+    fn publish(&mut self, _: &mut Context) {}
+
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<Bytes> {
+        vec![Command::CheckState.encode(), Command::RaiseVersion { version: SUPPORTED }.encode()]
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, _: &crate::config::table::Tables) -> String {
+        self.0.to_string()
     }
 }
 
 /// Decodes the record of the cluster version.
-pub(super) fn read_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
+fn read_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
     if key != KEY {
         return Err("unknown key");
     }
@@ -103,6 +138,7 @@ pub(super) fn read_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::durable::Record;
     use crate::durable::state::State;
     use std::sync::Arc;
 

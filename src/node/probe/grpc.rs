@@ -39,9 +39,7 @@ impl Conversation for Call {
         let received = self.client.receive(bytes, out, &mut done);
         match done.first() {
             Some((_, answer)) => Some(judge(answer)),
-            None if received.is_err() || self.read > GRPC_ANSWER_BYTES_MAX => {
-                Some(Outcome::Broken)
-            }
+            None if received.is_err() || self.read > GRPC_ANSWER_BYTES_MAX => Some(Outcome::Broken),
             None => None,
         }
     }

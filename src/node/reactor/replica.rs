@@ -215,7 +215,7 @@ impl Durable {
     /// The state machine for [`Group::open`].
     pub fn replica(&self) -> Replica {
         let database = self.database();
-        let part = if database.is_some() { Part::Naming } else { Part::Whole };
+        let part = if database.is_some() { Part::Log } else { Part::Whole };
         let state = State::of_part(self.tables.clone(), part);
         Replica { state, outbox: self.outbox.clone(), version: self.version.clone(), database }
     }

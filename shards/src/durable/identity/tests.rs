@@ -2,6 +2,7 @@ use super::*;
 use crate::auth::identities::Secret;
 use crate::durable::answer::Refused;
 use crate::durable::command::Command;
+use crate::durable::state::State;
 use std::collections::BTreeMap;
 
 /// A state with the records it has written.

@@ -1,7 +1,9 @@
 use super::*;
+use crate::durable::Record;
 use crate::durable::Table;
 use crate::durable::command::Command;
 use crate::durable::naming::Flip;
+use crate::durable::state::State;
 use crate::key::Core;
 use crate::naming::host::Ids;
 use crate::time::Now;
@@ -220,16 +222,16 @@ fn edits_lie_over_each_other() {
 fn bounds_are_answered() {
     let mut bench = Fixture::new();
     bench.register("10.0.0.1", true);
-    bench.state.services.instances = INSTANCES_MAX;
+    bench.state.kinds.services.instances = INSTANCES_MAX;
     assert_eq!(refused(bench.register("10.0.0.2", true)), Code::OverThreshold);
     assert!(
         matches!(bench.register("10.0.0.1", false), Answer::Done { .. }),
         "an existing one can be replaced"
     );
-    bench.state.services.explicit = EXPLICIT_MAX;
+    bench.state.kinds.services.explicit = EXPLICIT_MAX;
     let update = Change::Update { service: NAMED, texts: TEXTS };
     assert_eq!(refused(bench.change(update)), Code::OverThreshold);
-    bench.state.services.overrides = OVERRIDES_MAX;
+    bench.state.kinds.services.overrides = OVERRIDES_MAX;
     assert_eq!(refused(bench.edit("10.0.0.1", patch(None, None))), Code::OverThreshold);
 }
 

@@ -8,9 +8,11 @@ use crate::durable::command::*;
 use crate::durable::history::{ContentLocation, Operation};
 use crate::durable::question::HistoryRow;
 use crate::key::ConfigName;
+use crate::naming::fuzzy::NameChange;
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
+use std::collections::BTreeMap;
 
 const LIMITS: Limits =
     Limits { grays_max: 2, history_entries_max: 1_000, history_bytes_max: 1 << 30, quotas: None };
@@ -128,7 +130,7 @@ impl Fixture {
                         self.content_of(&next)
                     }
                     None => {
-                        let entry = self.state.configs.get(past.key.name()).unwrap();
+                        let entry = self.state.kinds.configs.entries.get(past.key.name()).unwrap();
                         past.content_in(entry).unwrap()
                     }
                 }
@@ -511,13 +513,13 @@ fn run(bench: &mut Fixture, act: &Act) -> Option<Answer> {
 }
 
 fn same(a: &State, b: &State) {
-    assert!(a.configs.iter().eq(b.configs.iter()));
-    assert_eq!((a.revision, &a.census), (b.revision, &b.census));
-    assert_eq!((&a.namespaces, &a.capacities), (&b.namespaces, &b.capacities));
-    assert_eq!((a.history.len(), a.history.bytes()), (b.history.len(), b.history.bytes()));
-    for entry in a.configs.iter() {
-        assert_eq!(a.history.numbers_of(&entry.key), b.history.numbers_of(&entry.key));
-        assert_eq!(a.tables.get(entry.key.name()), b.tables.get(entry.key.name()));
+    assert!(a.kinds.configs.entries.iter().eq(b.kinds.configs.entries.iter()));
+    assert_eq!((a.revision(), &a.kinds.configs.census), (b.revision(), &b.kinds.configs.census));
+    assert_eq!((a.namespaces(), a.capacities()), (b.namespaces(), b.capacities()));
+    assert_eq!((a.history().len(), a.history().bytes()), (b.history().len(), b.history().bytes()));
+    for entry in a.kinds.configs.entries.iter() {
+        assert_eq!(a.history().numbers_of(&entry.key), b.history().numbers_of(&entry.key));
+        assert_eq!(a.tables().get(entry.key.name()), b.tables().get(entry.key.name()));
     }
 }
 

@@ -6,6 +6,7 @@ use crate::config::md5::Md5;
 use crate::config::rules::{Limits, Quotas};
 use crate::durable::command::{GrayDraft, NamespaceDraft, Publish, Remove};
 use crate::durable::history::Operation;
+use crate::durable::identity::change::Change;
 use crate::key::ConfigName;
 use crate::naming::fuzzy::NameChange;
 use nacre_proto::code::Code;
@@ -144,8 +145,8 @@ fn namespaces_and_users_are_decided_on_alone() {
 #[test]
 fn readers_see_rows_and_listeners_are_told_of_new_contents_only() {
     let tables = Arc::<Tables>::default();
-    let mut stored = State::of_part(tables.clone(), Part::Stored);
-    let mut log = State::of_part(tables.clone(), Part::Naming);
+    let mut stored = State::of_part(tables.clone(), Part::Database);
+    let mut log = State::of_part(tables.clone(), Part::Log);
     stored.take_row(there("one"));
     let told = stored.settle();
     assert!(told[0].told && told[0].presence == Some(NameChange::Added), "{told:?}");
@@ -168,13 +169,13 @@ fn readers_see_rows_and_listeners_are_told_of_new_contents_only() {
 #[test]
 fn the_signing_key_comes_from_the_log() {
     let tables = Arc::<Tables>::default();
-    let mut log = State::of_part(tables.clone(), Part::Naming);
+    let mut log = State::of_part(tables.clone(), Part::Log);
     let offer = Command::Identity(Change::OfferKey { key: b"k" });
     assert!(!offer.is_stored());
     log.apply(1, &offer.encode(), &mut Vec::new());
     log.settle();
     assert!(tables.identities().now().signing_key().is_none());
-    let mut stored = State::of_part(tables.clone(), Part::Stored);
+    let mut stored = State::of_part(tables.clone(), Part::Database);
     stored.take_signing_key(log.identities());
     stored.settle();
     assert!(tables.identities().now().signing_key().is_some());

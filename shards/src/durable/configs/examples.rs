@@ -1,0 +1,40 @@
+//! Example commands for the tests that cover all resource kinds.
+
+use crate::config::details::Details;
+use crate::config::gray::{Rule, RuleKind};
+use crate::config::md5::Md5;
+use crate::config::rules::Limits;
+use crate::durable::command::{CapacityDraft, Command, GrayDraft, Publish, Remove, Scope, Sizes};
+use crate::key::ConfigName;
+use bytes::Bytes;
+
+pub const NAME: ConfigName<'static> = ConfigName { data_id: "a", group: "g", namespace: "public" };
+
+pub fn commands() -> Vec<Bytes> {
+    let limits =
+        Limits { grays_max: 2, history_entries_max: 10, history_bytes_max: 1 << 20, quotas: None };
+    let publish = |at_ms, name, gray, content| {
+        let (md5, details) = (Md5::of(content), Details::default());
+        Command::Publish(Publish { at_ms, limits, name, gray, cas_md5: "", md5, details, content })
+    };
+    let rule = Rule { kind: RuleKind::Tag, expression: "canary", priority: 1 };
+    let name = ConfigName { data_id: "removed", ..NAME };
+    let sizes = Sizes { quota: 5, ..Sizes::default() };
+    let commands = [
+        publish(1, name, None, "removed"),
+        publish(2, NAME, None, "first"),
+        publish(3, NAME, None, "second"),
+        publish(4, NAME, Some(GrayDraft { name: "tag_canary", rule }), "gray"),
+        Command::Remove(Remove {
+            at_ms: 5,
+            limits,
+            name,
+            gray: "",
+            source_user: "",
+            source_ip: "",
+        }),
+        Command::SweepHistory { before_ms: 2 },
+        Command::SetCapacity(CapacityDraft { at_ms: 6, scope: Scope::Group, id: "g", sizes }),
+    ];
+    commands.iter().map(Command::encode).collect()
+}

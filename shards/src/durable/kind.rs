@@ -1,0 +1,109 @@
+//! The interface between the replicated state and one kind of resource.
+
+use crate::budget::usage::Ledger;
+use crate::codec::DecodeError;
+use crate::config::table::Tables;
+use crate::durable::answer::Answer;
+use crate::durable::command::Command;
+use crate::durable::{Record, Table};
+use nacre_proto::code::Code;
+use std::sync::Arc;
+
+/// A kind of replicated resource. The implementing type is its working copy on the Raft core.
+pub(super) trait ResourceKind: Default {
+    /// The tables of its records. Each table belongs to one kind.
+    const TABLES: &[Table];
+    /// The opcodes of its commands. Each opcode belongs to one kind.
+    const OPCODES: &[u8];
+    /// The cluster version that introduced it.
+    const MIN_VERSION: u16;
+    /// Whether an external database, if one is configured, stores it instead of the Raft log.
+    const IN_DATABASE: bool;
+
+    /// Override it for commands that were added after the kind itself.
+    fn required_version(_: &Command<'_>) -> u16 {
+        Self::MIN_VERSION
+    }
+
+    /// Override it for commands that go to the Raft log although the kind is in the database.
+    fn is_stored(_: &Command<'_>) -> bool {
+        Self::IN_DATABASE
+    }
+
+    /// Applies a command with one of [`Self::OPCODES`]. Must be deterministic, and must not change
+    /// what readers see.
+    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer;
+
+    /// Loads a record of one of [`Self::TABLES`]. Records arrive in any order.
+    fn load(
+        &mut self,
+        table: Table,
+        key: &[u8],
+        value: &[u8],
+        cx: &mut Context,
+    ) -> Result<(), DecodeError>;
+
+    /// Called after the last record, before [`Self::publish`].
+    fn loaded(&mut self, _: &Context) {}
+
+    /// Removes everything. Readers keep the old data until [`Self::publish`].
+    fn clear(&mut self);
+
+    /// Makes all changes since the last call visible to readers.
+    fn publish(&mut self, cx: &mut Context);
+
+    /// Encoded commands that succeed in this order on an empty state. They must use every opcode
+    /// and leave a record in every table.
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<bytes::Bytes>;
+
+    /// What readers see of the resources in [`Self::examples`].
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, tables: &Tables) -> String;
+}
+
+/// The kinds that a state publishes to readers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    Whole,
+    /// The kinds that stay in the Raft log when there is an external database.
+    Log,
+    /// The kinds that the external database stores.
+    Database,
+}
+
+impl Part {
+    pub(super) fn includes<K: ResourceKind>(self) -> bool {
+        match self {
+            Part::Whole => true,
+            Part::Log => !K::IN_DATABASE,
+            Part::Database => K::IN_DATABASE,
+        }
+    }
+}
+
+/// The state that all kinds share.
+#[derive(Debug)]
+pub(super) struct Context {
+    /// The tables that readers see.
+    pub tables: Arc<Tables>,
+    pub part: Part,
+    /// Memory use by namespace.
+    pub ledger: Ledger,
+    /// Counts all changes. Ids of configs and numbers of history rows are taken from it.
+    pub revision: u64,
+    /// The records that the current command has changed.
+    pub records: Vec<Record>,
+}
+
+impl Context {
+    /// The answer to a successful command.
+    pub fn done(&self) -> Answer {
+        Answer::Done { revision: self.revision }
+    }
+}
+
+/// The answer to a command that its kind does not handle, which is a defect.
+pub(super) fn unhandled() -> Answer {
+    Answer::refused(Code::ServerError, "no resource kind handles this command")
+}

@@ -1,0 +1,110 @@
+//! The list of all replicated resource kinds, and dispatch to them.
+
+use crate::codec::DecodeError;
+use crate::durable::Table;
+use crate::durable::answer::Answer;
+use crate::durable::command::Command;
+use crate::durable::kind::{self, Context, ResourceKind};
+use crate::durable::{configs, identity, namespace, services, switches, version};
+
+/// Describes one kind to the tests that cover all of them.
+#[cfg(any(test, feature = "sim"))]
+#[derive(Debug, Clone, Copy)]
+pub struct Descriptor {
+    pub name: &'static str,
+    pub tables: &'static [Table],
+    pub opcodes: &'static [u8],
+    pub min_version: u16,
+    pub in_database: bool,
+    /// Encoded commands that succeed in this order on an empty state.
+    pub examples: fn() -> Vec<bytes::Bytes>,
+}
+
+macro_rules! kinds {
+    ($($name:ident: $kind:ty,)+) => {
+        /// The working copies of all kinds.
+        #[derive(Debug, Default)]
+        pub(super) struct Kinds {
+            $(pub $name: $kind,)+
+        }
+
+        #[cfg(any(test, feature = "sim"))]
+        pub const ALL: &[Descriptor] = &[$(Descriptor {
+            name: stringify!($name),
+            tables: <$kind>::TABLES,
+            opcodes: <$kind>::OPCODES,
+            min_version: <$kind>::MIN_VERSION,
+            in_database: <$kind>::IN_DATABASE,
+            examples: <$kind>::examples,
+        },)+];
+
+        impl Kinds {
+            pub fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+                $(if <$kind>::OPCODES.contains(&command.opcode()) {
+                    return self.$name.apply(command, cx);
+                })+
+                kind::unhandled()
+            }
+
+            pub fn load(
+                &mut self,
+                table: Table,
+                key: &[u8],
+                value: &[u8],
+                cx: &mut Context,
+            ) -> Result<(), DecodeError> {
+                $(if <$kind>::TABLES.contains(&table) {
+                    return self.$name.load(table, key, value, cx);
+                })+
+                Err("no resource kind owns this table")
+            }
+
+            pub fn loaded(&mut self, cx: &Context) {
+                $(self.$name.loaded(cx);)+
+            }
+
+            pub fn clear(&mut self) {
+                $(self.$name.clear();)+
+            }
+
+            pub fn publish(&mut self, cx: &mut Context) {
+                $(if cx.part.includes::<$kind>() {
+                    self.$name.publish(cx);
+                })+
+            }
+
+            #[cfg(any(test, feature = "sim"))]
+            pub fn dump(&self, cx: &Context) -> Vec<(&'static str, String)> {
+                vec![$((stringify!($name), self.$name.dump(&cx.tables)),)+]
+            }
+        }
+
+        impl Command<'_> {
+            /// The lowest cluster version at which this command may be proposed.
+            pub fn required_version(&self) -> u16 {
+                $(if <$kind>::OPCODES.contains(&self.opcode()) {
+                    return <$kind>::required_version(self);
+                })+
+                u16::MAX
+            }
+
+            /// Whether the external database, if there is one, stores what this command changes.
+            pub fn is_stored(&self) -> bool {
+                $((<$kind>::OPCODES.contains(&self.opcode()) && <$kind>::is_stored(self)))||+
+            }
+        }
+    };
+}
+
+// Kinds are published in this order.
+kinds! {
+    services: services::Services,
+    switches: switches::SwitchState,
+    configs: configs::Configs,
+    namespaces: namespace::Namespaces,
+    identity: identity::Identity,
+    version: version::ClusterVersion,
+}
+
+#[cfg(test)]
+mod tests;

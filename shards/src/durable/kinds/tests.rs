@@ -1,0 +1,102 @@
+//! Checks what each kind declares against its examples. `tests/crash/kinds.rs` takes the same
+//! examples through the Raft group.
+
+use super::*;
+use crate::durable::Record;
+use crate::durable::state::{Part, State};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+fn dump(state: &State, kind: &Descriptor) -> String {
+    state.dump().into_iter().find(|(name, _)| *name == kind.name).unwrap().1
+}
+
+/// Applies the examples and returns the records that remain.
+fn apply_examples(state: &mut State, kind: &Descriptor) -> Vec<Record> {
+    let mut records = Vec::new();
+    for command in (kind.examples)() {
+        let answer = state.apply(1, &command, &mut records);
+        assert!(matches!(answer, Answer::Done { .. }), "{}: {answer:?}", kind.name);
+    }
+    let latest: BTreeMap<_, _> =
+        records.into_iter().map(|record| ((record.table, record.key.clone()), record)).collect();
+    latest.into_values().filter(|record| record.value.is_some()).collect()
+}
+
+#[test]
+fn each_table_and_each_opcode_belongs_to_one_kind() {
+    let mut tables: Vec<_> = ALL.iter().flat_map(|kind| kind.tables).copied().collect();
+    tables.sort_unstable();
+    assert_eq!(tables, Table::ALL);
+    let unknown = Command::decode(&[1, 0]).unwrap_err();
+    for opcode in 0..=u8::MAX {
+        let is_known = Command::decode(&[1, opcode]).err() != Some(unknown);
+        let owners = ALL.iter().filter(|kind| kind.opcodes.contains(&opcode)).count();
+        assert_eq!(owners, usize::from(is_known), "opcode {opcode}");
+    }
+}
+
+#[test]
+fn the_examples_cover_what_a_kind_declares() {
+    for kind in ALL {
+        let (name, examples) = (kind.name, (kind.examples)());
+        let commands: Vec<_> = examples.iter().map(|it| Command::decode(it).unwrap()).collect();
+        let opcodes: BTreeSet<_> = commands.iter().map(Command::opcode).collect();
+        assert_eq!(opcodes, kind.opcodes.iter().copied().collect(), "{name}");
+        let versions = kind.min_version..=version::SUPPORTED;
+        assert!(commands.iter().all(|it| versions.contains(&it.required_version())), "{name}");
+        assert_eq!(commands.iter().any(Command::is_stored), kind.in_database, "{name}");
+        let records = apply_examples(&mut State::new(Arc::default()), kind);
+        let records = records.iter().filter(|record| record.key != "revision");
+        let tables: BTreeSet<_> = records.map(|record| record.table).collect();
+        assert_eq!(tables, kind.tables.iter().copied().collect(), "{name}");
+    }
+}
+
+/// A member of version 1 would halt on anything else.
+#[test]
+fn only_the_released_opcodes_are_proposed_at_the_initial_version() {
+    let examples = ALL.iter().flat_map(|kind| (kind.examples)());
+    let initial = examples.filter_map(|bytes| {
+        let command = Command::decode(&bytes).unwrap();
+        (command.required_version() == version::INITIAL).then(|| command.opcode())
+    });
+    assert_eq!(initial.collect::<BTreeSet<_>>(), [1, 2, 3, 4, 5, 6, 7, 16, 17, 32, 33].into());
+}
+
+#[test]
+fn every_kind_is_cleared_and_loads_its_records_in_any_order() {
+    for kind in ALL {
+        let mut state = State::new(Arc::default());
+        let empty = dump(&state, kind);
+        let mut records = apply_examples(&mut state, kind);
+        state.settle();
+        let expected = dump(&state, kind);
+        assert_ne!(expected, empty, "{}", kind.name);
+        for _ in 0..2 {
+            state.clear();
+            state.loaded();
+            assert_eq!(dump(&state, kind), empty, "{}", kind.name);
+            records.reverse();
+            records.iter().for_each(|record| state.load(record.clone()).unwrap());
+            state.loaded();
+            assert_eq!(dump(&state, kind), expected, "{}", kind.name);
+        }
+    }
+}
+
+#[test]
+fn with_a_database_each_kind_is_published_by_one_state_only() {
+    for kind in ALL {
+        let mut state = State::of_part(
+            Arc::default(),
+            if kind.in_database { Part::Log } else { Part::Database },
+        );
+        // It has no working copies of its own, so its dump shows only the shared tables.
+        let reader = State::new(state.tables().clone());
+        let empty = dump(&reader, kind);
+        apply_examples(&mut state, kind);
+        assert_eq!(*state.settle(), []);
+        assert_eq!(dump(&reader, kind), empty, "{}", kind.name);
+    }
+}

@@ -1,0 +1,161 @@
+//! Takes every replicated resource kind through restart, snapshot, backup and mixed versions, with
+//! the real Raft group and state machine. The commands are the examples that each kind supplies.
+
+use bytes::Bytes;
+use nacre_node::reactor::replica::{Durable, Replica};
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::engine::event_fd;
+use nacre_runtime::executor;
+use nacre_shards::durable::answer::{Answer, Uncommitted};
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::kinds::{ALL, Descriptor};
+use nacre_shards::durable::version;
+use nacre_storage::raft::from_backup::{self, Seed};
+use nacre_storage::raft::messages::{Request, Response};
+use nacre_storage::raft::types::{SnapshotMeta, StoredMembership, Vote, log_id};
+use nacre_storage::raft::{Disk, Folder, Group, Settings};
+use std::fs;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// A group of one member.
+struct Node {
+    durable: Rc<Durable>,
+    group: Group<Replica>,
+}
+
+/// What readers see of each kind, and the revision.
+type Dump = (Vec<(&'static str, String)>, u64);
+
+fn folder(path: &Path) -> Arc<Folder> {
+    fs::create_dir_all(path).unwrap();
+    Arc::new(Folder::new(path).unwrap())
+}
+
+impl Node {
+    async fn open(path: &Path) -> Self {
+        let durable = Durable::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
+        let disk = Disk::start(folder(path)).unwrap();
+        let settings = Settings { reserve_bytes: 0, ..Settings::default() };
+        let group = Group::open(disk, settings, durable.replica()).await.unwrap();
+        group.set_max_version(version::SUPPORTED);
+        durable.serve(group.clone());
+        Self { durable, group }
+    }
+
+    fn dump(&self) -> Dump {
+        self.group.with(|replica| (replica.state().dump(), replica.state().revision()))
+    }
+
+    async fn put_examples(&self, kind: &Descriptor) -> Vec<Answer> {
+        let mut answers = Vec::new();
+        for command in (kind.examples)() {
+            answers.push(self.durable.put(command).await.unwrap());
+        }
+        answers
+    }
+
+    async fn backup(&self) -> (Seed, Vec<Bytes>) {
+        let mut copy = self.group.copy().await.unwrap();
+        let mut chunks = Vec::new();
+        while let Some(chunk) = copy.pieces.next().await.unwrap() {
+            chunks.push(chunk);
+        }
+        let (totals, address) = (copy.totals.clone(), "127.0.0.1:1".to_owned());
+        (Seed { term: copy.term, index: copy.index, totals, address }, chunks)
+    }
+
+    /// Installs a snapshot from the leader of a later term.
+    async fn install(&self, seed: &Seed, chunks: &[Bytes]) {
+        let (leader, term) = (7, 9);
+        let last_log_id = Some(log_id(term, 1_000));
+        let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::default() };
+        let (vote, totals) = (Vote::new_committed(term, leader), Some(seed.totals.clone()));
+        let mut requests = vec![Request::SnapshotBegin { vote, meta, totals }];
+        requests.extend(chunks.iter().cloned().map(Request::SnapshotPiece));
+        requests.push(Request::SnapshotEnd);
+        for request in requests {
+            let response = self.group.handle(leader, "leader:1", request.encode()).await;
+            let response = Response::decode(response).unwrap();
+            assert!(matches!(response, Response::Done | Response::Snapshot(_)), "{response:?}");
+        }
+    }
+}
+
+async fn check_recovery(kind: &Descriptor, root: &Path) {
+    let name = kind.name;
+    let node = Node::open(&root.join("original")).await;
+    let empty = node.dump();
+    let answers = node.put_examples(kind).await;
+    assert!(answers.iter().all(|it| matches!(it, Answer::Done { .. })), "{name}: {answers:?}");
+    let expected = node.dump();
+    assert_ne!(expected.0, empty.0, "{name}");
+    let (seed, chunks) = node.backup().await;
+    // Recovered nodes must also apply further commands as a node that has never stopped.
+    let next = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
+    node.group.stop().await;
+
+    let node = Node::open(&root.join("original")).await;
+    assert_eq!(node.dump(), next.1, "{name} after a restart");
+    node.group.stop().await;
+
+    let restored = root.join("restored");
+    from_backup::create(folder(&restored), seed.clone(), chunks.iter().cloned().map(Ok)).unwrap();
+    let node = Node::open(&restored).await;
+    assert_eq!(node.dump(), expected, "{name} after a restore");
+    let again = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
+    assert_eq!(again, next, "{name}: commands after a restore");
+    node.group.stop().await;
+
+    // The snapshot must replace what the follower has of every kind.
+    let node = Node::open(&root.join("follower")).await;
+    for other in ALL {
+        node.put_examples(other).await;
+    }
+    node.install(&seed, &chunks).await;
+    assert_eq!(node.dump(), expected, "{name} after a snapshot");
+    node.group.stop().await;
+}
+
+/// While the cluster is held at an older version, nothing is committed or stored that a member of
+/// that version does not know. Afterwards the rejected commands are accepted.
+async fn check_mixed_versions(kind: &Descriptor, root: &Path, oldest: u16) {
+    let name = kind.name;
+    let node = Node::open(&root.join(format!("version-{oldest}"))).await;
+    node.group.set_max_version(oldest);
+    let mut rejected = Vec::new();
+    for command in (kind.examples)().into_iter().filter(|it| !Command::is_raise_version(it)) {
+        let is_newer = Command::decode(&command).unwrap().required_version() > oldest;
+        let error = node.durable.put(command.clone()).await.err().map(|error| error.to_string());
+        let expected = is_newer.then(|| Uncommitted::ClusterVersion.sentence());
+        assert_eq!(error.as_deref(), expected, "{name} at version {oldest}");
+        rejected.extend(is_newer.then_some(command));
+    }
+    assert!(node.durable.cluster_version() <= oldest, "{name}");
+    let older = ALL.iter().filter(|kind| kind.min_version <= oldest);
+    let tables: Vec<u8> = older.flat_map(|kind| kind.tables).map(|table| *table as u8).collect();
+    let (seed, _) = node.backup().await;
+    assert!(seed.totals.0.keys().all(|table| tables.contains(table)), "{name}");
+    node.group.set_max_version(version::SUPPORTED);
+    for command in rejected {
+        node.durable.put(command).await.unwrap();
+    }
+    node.group.stop().await;
+}
+
+#[test]
+fn every_kind_survives_restart_snapshot_backup_and_mixed_versions() {
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("kinds-{}", std::process::id()));
+    executor::run(async {
+        for kind in ALL {
+            let root = root.join(kind.name);
+            check_recovery(kind, &root).await;
+            for oldest in version::INITIAL..version::SUPPORTED {
+                check_mixed_versions(kind, &root, oldest).await;
+            }
+        }
+    })
+    .unwrap();
+    fs::remove_dir_all(root).unwrap();
+}
