@@ -39,7 +39,7 @@ use crate::home::push::subscription::Subscriptions;
 use crate::home::push::trace::Trace;
 use crate::home::turn::{Phase, Turn};
 use crate::home::users::ConnectionUsers;
-use crate::key::{ConfigKey, ConnKey, Core, Home, Map, ServiceKey};
+use crate::key::{ConfigKey, Core, Home, Map, ServiceKey};
 use crate::limits::{LATE_PER_TURN_MAX, LOOKS_PER_TURN_MAX, LaneLimits};
 use crate::message::answer::Answer;
 use crate::message::body::Body;
@@ -139,7 +139,7 @@ impl HomeState {
             }
             Message::Stopping => {
                 self.stop();
-                self.end_polls(turn);
+                self.polls.answer_all(turn);
             }
             Message::Connected { conn, peer, id_ms } => self.connected(conn, peer, id_ms, turn),
             Message::Disconnected { conn } => self.disconnected(conn, turn),
@@ -152,8 +152,16 @@ impl HomeState {
             Message::Denied { conn, stream, kind, denial } => {
                 self.denied(Waiter { conn, stream }, kind, denial, turn);
             }
-            Message::Known { conn, user } => self.known(conn, user),
-            Message::Publisher { conn, user } => self.set_publisher(conn, user),
+            Message::Known { conn, user } => {
+                if let Some(connection) = self.table.get_mut(conn) {
+                    self.connection_users.set(connection, user);
+                }
+            }
+            Message::Publisher { conn, user } => {
+                if let Some(connection) = self.table.get_mut(conn) {
+                    self.connection_users.set_if_absent(connection, user);
+                }
+            }
             Message::WithoutSetup { conn } => self.without_setup(conn),
             Message::ServerCheck { conn, stream } => {
                 self.server_check(Waiter { conn, stream }, turn);
@@ -201,13 +209,13 @@ impl HomeState {
             CoreReply::Subscribed { waiter, service, view, .. }
                 if waiter.conn.ticket().is_some() =>
             {
-                self.tell_followers(&service, &view, turn);
+                self.followers.notify(&service, &view, &mut self.wheel, turn);
             }
             CoreReply::Subscribed { waiter, service, filter, view } => {
                 self.subscribed(waiter, &service, *filter, view, turn);
             }
             CoreReply::Changed { service, view } => {
-                self.tell_followers(&service, &view, turn);
+                self.followers.notify(&service, &view, &mut self.wheel, turn);
                 self.changed(&service, view, turn);
             }
             CoreReply::Watched { waiter, watch, body, differences } => {
@@ -240,7 +248,7 @@ impl HomeState {
             let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
             let notified = self.push_some::<Configs>(share, turn);
             self.push_some::<Services>(pushes - notified, turn);
-            self.answer_polls(turn);
+            self.polls.answer_changed(&self.config_tables, turn);
         }
     }
 
@@ -269,7 +277,7 @@ impl HomeState {
             Timer::Service(index) => self.service_due(index, tick),
             Timer::Fuzzy(slot) => self.fuzzy_due::<Services>(slot, tick),
             Timer::Listener(index) => self.subscription_due::<Configs>(index, tick, turn),
-            Timer::Poll(index) => self.poll_due(index, tick, turn),
+            Timer::Poll(index) => self.polls.due(index, tick, &mut self.wheel, turn),
             Timer::Followed(index) => self.follower_due(index, tick, turn),
             Timer::ConfigFuzzy(slot) => self.fuzzy_due::<Configs>(slot, tick),
             Timer::ClientQueries => self.client_queries_due(turn),
@@ -310,21 +318,11 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) {
         if let Some(ticket) = conn.ticket() {
-            return self.answer_open(ticket, Answer::Body(body), turn);
+            return turn.answer(ticket, Answer::Body(body));
         }
         if self.table.get(conn).is_some() {
             turn.effects.push(Effect::Reply { conn, stream, body, delay_ms });
         }
-    }
-
-    /// Sends the response to a call of the HTTP API.
-    pub(crate) fn answer_open(&mut self, ticket: u32, answer: Answer, turn: &mut Turn<'_>) {
-        turn.effects.push(Effect::Answer { ticket, answer });
-    }
-
-    /// The key of the connection in this slot.
-    pub(crate) fn key_at(&self, slot: u32) -> Option<ConnKey> {
-        self.table.at(slot).map(|connection| self.table.key_of(slot, connection))
     }
 }
 

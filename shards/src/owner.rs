@@ -25,6 +25,7 @@ pub mod handover;
 mod health;
 pub mod journal;
 mod list_readers;
+mod listing;
 pub mod poller;
 mod registrations;
 mod replicated;
@@ -33,9 +34,8 @@ mod settings;
 
 use crate::budget::usage::Ledger;
 use crate::counts::ServiceCounts;
-use crate::distro::NodeSet;
-use crate::key::{ClientKey, Core, Home, Map, Owner, Peer, ServiceKey};
-use crate::limits::{CHANGES_PER_TURN_MAX, CLEANED_PER_TICK_MAX};
+use crate::key::{ClientKey, Core, Home, Map, ServiceKey};
+use crate::limits::CHANGES_PER_TURN_MAX;
 use crate::message::effect::Effect;
 use crate::message::event::Cause;
 use crate::message::waiter::{QueryPurpose, Waiter};
@@ -48,9 +48,10 @@ use crate::naming::view::{Filter, Frame, View};
 use crate::owner::beat::{BeatRow, HeartbeatTable};
 use crate::owner::checker::Checks;
 use crate::owner::directory::Directory;
+use crate::owner::events::EventRecorder;
 use crate::owner::exchange::Exchange;
-use crate::owner::journal::Journal;
 use crate::owner::list_readers::ListReaders;
+use crate::owner::listing::Listing;
 use crate::owner::poller::Pollers;
 use crate::owner::replicated::Log;
 use crate::owner::retention::Retention;
@@ -89,13 +90,7 @@ pub struct OwnerState {
     services: Services,
     directory: Directory,
     changes: Changes,
-    /// Per directory core: services whose name it must be notified of. Each at most once.
-    names: Vec<VecDeque<ServiceId>>,
-    /// Services without publishers, for the cleaner. Each at most once.
-    empty_services: VecDeque<ServiceId>,
-    next_scan_ms: u64,
-    /// How many of `empty_services` the current scan still has to visit.
-    scan_left: usize,
+    listing: Listing,
     publications: usize,
     instances: usize,
     /// What each namespace uses for ephemeral instances on this core.
@@ -106,17 +101,9 @@ pub struct OwnerState {
     checks: Checks,
     /// What other nodes must be told. `None` on a node that runs alone.
     distro: Option<Exchange>,
-    /// Nodes that are gone and whose clients' instances are still shown.
-    departed: Vec<Peer>,
     retention: Retention,
-    /// The members that were last unreachable, and until when in running time of the process, ms.
-    last_partition: (NodeSet, u64),
-    /// Single changes, while somebody reads them.
-    journal: Option<Box<Journal>>,
-    list_readers: ListReaders,
-    /// Readers of it that were refused, and positions that it did not hold any more.
-    readers_refused: u64,
-    readers_behind: u64,
+    pub(crate) events: EventRecorder,
+    pub(crate) list_readers: ListReaders,
     /// Health changes found by checks are proposed together, not before this time; in running time
     /// of the process, ms.
     flips_at_ms: u64,
@@ -177,13 +164,9 @@ impl OwnerState {
             checks: Checks::new(hasher.clone(), seed),
             flips_at_ms: 0,
             distro: None,
-            departed: Vec::new(),
             retention: Retention::default(),
-            last_partition: (NodeSet::EMPTY, 0),
-            journal: None,
+            events: EventRecorder::new(core, hasher.clone()),
             list_readers: ListReaders::default(),
-            readers_refused: 0,
-            readers_behind: 0,
             pollers: Pollers::new(hasher.clone()),
             set_cache_ms: rules.cache_ms,
             hasher,
@@ -193,10 +176,7 @@ impl OwnerState {
                 revision: 0,
                 floor: 0,
             },
-            names: vec![VecDeque::new(); cores],
-            empty_services: VecDeque::new(),
-            next_scan_ms: FIRST_SCAN_MS.min(rules.empty_scan_ms),
-            scan_left: 0,
+            listing: Listing::new(map, &rules),
             publications: 0,
             instances: 0,
             ledger: Ledger::default(),
@@ -353,7 +333,7 @@ impl OwnerState {
         let instances = publication.hosts().len();
         let asks = asking::asks(publisher, &publication);
         let asked = self.checks.has_clients().then(|| asking::asking(service, publisher));
-        let earlier = events::earlier(self.journal.as_deref(), service, publisher);
+        let earlier = self.events.earlier(service, publisher);
         let old = service.publishers.get(publisher).map(|old| old.footprint(key));
         self.ledger.add(key.namespace(), publication.footprint(key) - old.unwrap_or_default());
         let put = service.publishers.put(publisher, publication, &self.hasher);
@@ -375,13 +355,13 @@ impl OwnerState {
         self.instances += instances;
         if first {
             service.listed = true;
-            Self::queue_name(&mut self.names, self.map, id, service);
+            self.listing.queue_name(id, service);
         }
         self.changes.change(now, id, service);
         if let Some(earlier) = earlier {
             let is_remote = matches!(publisher, ClientKey::Remote { .. });
             let cause = if is_remote { Cause::Node } else { Cause::Request };
-            self.tell_publication(now, (id, publisher), &earlier, cause);
+            self.events.record_publication(now, (service, publisher), &earlier, cause);
         }
         let asked = asked.unwrap_or_default();
         if asks || !asked.is_empty() {
@@ -393,7 +373,8 @@ impl OwnerState {
     fn withdraw(&mut self, now: Now, waiter: Waiter, key: &ServiceKey) -> CoreReply {
         if let Some(id) = self.services.find(key) {
             let cause = if waiter.stream == 0 { Cause::Disconnect } else { Cause::Request };
-            if cause == Cause::Disconnect && self.is_still_moving(id, waiter.conn.into()) {
+            if cause == Cause::Disconnect && self.retention.is_still_moving(id, waiter.conn.into())
+            {
                 self.retain(now, key, waiter.conn.into(), Retain::Disconnected);
             } else {
                 self.take(now, id, waiter.conn.into(), cause);
@@ -407,7 +388,7 @@ impl OwnerState {
         let Some(service) = self.services.get(id) else { return };
         let Some((version, publication)) = service.publishers.versioned(publisher) else { return };
         self.ledger.add(service.key.namespace(), -publication.footprint(&service.key));
-        let earlier = events::earlier(self.journal.as_deref(), service, publisher);
+        let earlier = self.events.earlier(service, publisher);
         let asked = self.checks.has_clients().then(|| asking::asking(service, publisher));
         let Some(instances) = service.publishers.withdraw(publisher, &self.hasher) else { return };
         if let Some(distro) = &mut self.distro {
@@ -422,25 +403,14 @@ impl OwnerState {
         self.instances -= instances;
         self.changes.change(now, id, service);
         if !service.is_published() {
-            Self::queue_name(&mut self.names, self.map, id, service);
-            Self::queue_cleaning(&mut self.empty_services, id, service);
+            self.listing.queue_name(id, service);
+            self.listing.queue_cleaning(id, service);
         }
         if let Some(earlier) = earlier {
-            self.tell_publication(now, (id, publisher), &earlier, cause);
+            self.events.record_publication(now, (service, publisher), &earlier, cause);
         }
         if let Some(asked) = asked.filter(|asked| !asked.is_empty()) {
             self.follow_asking(now, (id, publisher), &asked);
-        }
-    }
-
-    /// Queues a service without publishers for the cleaner.
-    fn queue_cleaning(
-        empty_services: &mut VecDeque<ServiceId>,
-        id: ServiceId,
-        service: &mut Service,
-    ) {
-        if !std::mem::replace(&mut service.clean_queued, true) {
-            empty_services.push_back(id);
         }
     }
 
@@ -480,20 +450,6 @@ impl OwnerState {
         }
     }
 
-    /// Queues a report to the directory core: whether the name is listed, and whether it has
-    /// instances.
-    fn queue_name(
-        names: &mut [VecDeque<ServiceId>],
-        map: Map,
-        id: ServiceId,
-        service: &mut Service,
-    ) {
-        if !std::mem::replace(&mut service.name_queued, true) {
-            let Owner(core) = map.directory(service.key.namespace());
-            names[usize::from(core.0)].push_back(id);
-        }
-    }
-
     /// Emits the `CoreReply::Changed`, `CoreReply::NameChanged` and `CoreRequest::Named` messages
     /// that are due and have room, at most [`CHANGES_PER_TURN_MAX`] of each per core. Messages to
     /// this core itself are included; the shard handles them. True if something has to wait, for
@@ -503,14 +459,16 @@ impl OwnerState {
         let mut blocked = false;
         for core in 0..self.changes.dirty.len() {
             blocked |= self.drain_changes(now, core, &mut room.replies[core], out);
-            self.drain_names(core, &mut room.requests[core], out);
-            let dirty = !self.changes.dirty[core].is_empty() && self.pushes();
+            if self.listing.drain(core, &mut self.services, &mut room.requests[core], out) {
+                self.list_readers.changed();
+            }
+            let dirty = !self.changes.dirty[core].is_empty() && self.log.is_push_enabled();
             blocked |= room.replies[core] == 0 && dirty;
-            blocked |= room.requests[core] == 0 && !self.names[core].is_empty();
+            blocked |= room.requests[core] == 0 && self.listing.is_pending_for(core);
         }
         self.drain_distro(now, out);
-        self.drain_journal(now, out);
-        self.drain_list_readers(now, out);
+        self.events.drain(now, out);
+        self.list_readers.drain(now, out);
         blocked |= self.drain_proposals(room, out);
         blocked |= self.drain_pollers(now, out);
         blocked | self.directory.drain(&mut room.replies, out)
@@ -526,7 +484,7 @@ impl OwnerState {
     ) -> bool {
         let home = Core(core as u16);
         let mut paced = false;
-        if self.changes.dirty[core].is_empty() || !self.pushes() {
+        if self.changes.dirty[core].is_empty() || !self.log.is_push_enabled() {
             return false;
         }
         for _ in 0..CHANGES_PER_TURN_MAX.min(*room).min(self.changes.dirty[core].len()) {
@@ -550,41 +508,20 @@ impl OwnerState {
         paced
     }
 
-    fn drain_names(&mut self, core: usize, room: &mut usize, out: &mut Vec<Effect>) {
-        for _ in 0..CHANGES_PER_TURN_MAX.min(*room) {
-            let Some(id) = self.names[core].pop_front() else { return };
-            let Some(service) = self.services.get(id) else { continue };
-            service.name_queued = false;
-            self.list_readers.changed();
-            *room -= 1;
-            let core_request = CoreRequest::Named {
-                service: service.key.clone(),
-                listed: service.listed,
-                published: service.is_published(),
-            };
-            out.push(Effect::CoreRequest { to: Owner(Core(core as u16)), core_request });
-            self.services.remove_idle(id);
-        }
-    }
-
     /// Whether [`Self::drain`] has work.
     pub fn pending(&self) -> bool {
-        let waits = |queues: &[VecDeque<ServiceId>]| queues.iter().any(|queue| !queue.is_empty());
-        (waits(&self.changes.dirty) && self.pushes())
-            || waits(&self.names)
+        (self.changes.dirty.iter().any(|queue| !queue.is_empty()) && self.log.is_push_enabled())
+            || self.listing.pending()
             || self.directory.pending()
             || self.log.proposals_wait()
             || self.pollers_pending()
             || self.distro.as_ref().is_some_and(Exchange::pending)
-            || self.journal.as_ref().is_some_and(|journal| journal.is_due())
+            || self.events.is_due()
             || self.list_readers.is_due()
     }
 
     /// Runs the cleaners, in bounded steps. To be called every 100 ms to 1 s; [`Self::drain`] sends
     /// the resulting messages.
-    ///
-    /// A service without publishers is removed from lists 60 s after its last change (`naming.md`
-    /// 12). Subscribers do not keep it listed, but they keep its record.
     pub fn tick(&mut self, now: Now) {
         self.catch_up(now);
         self.directory.tick(now);
@@ -594,32 +531,11 @@ impl OwnerState {
         }
         self.end_moves(now);
         self.expire_retained(now);
-        if self.journal.as_mut().is_some_and(|journal| !journal.tick(now.tick_ms)) {
-            self.journal = None;
-        }
+        self.events.tick(now.tick_ms);
         self.list_readers.tick(now.tick_ms);
         self.follow_switches();
         self.care(now);
-        if self.scan_left == 0 && now.tick_ms >= self.next_scan_ms {
-            self.next_scan_ms = now.tick_ms + self.rules.empty_scan_ms;
-            self.scan_left = self.empty_services.len();
-        }
-        for _ in 0..self.scan_left.min(CLEANED_PER_TICK_MAX) {
-            self.scan_left -= 1;
-            let Some(id) = self.empty_services.pop_front() else { break };
-            let Some(service) = self.services.get(id) else { continue };
-            if service.is_published() || !service.listed {
-                service.clean_queued = false;
-            } else if now.tick_ms < service.changed_ms + self.rules.empty_expired_ms {
-                self.empty_services.push_back(id);
-            } else {
-                service.clean_queued = false;
-                service.listed = false;
-                service.persistent = false;
-                self.log.expire(now, id, service);
-                Self::queue_name(&mut self.names, self.map, id, service);
-            }
-        }
+        self.listing.clean(now, &mut self.services, &mut self.log, &self.rules);
     }
 
     /// The number of (service, home core) pairs with interest, for audits.
@@ -692,16 +608,12 @@ impl OwnerState {
             datagrams: self.pollers.sent,
             datagrams_acknowledged: self.pollers.acknowledged,
             pollers_given_up: self.pollers.given_up,
-            events: self.journal.as_ref().map_or(0, |journal| journal.event_count()),
-            readers_refused: self.readers_refused,
-            readers_behind: self.readers_behind,
+            events: self.events.event_count(),
+            readers_refused: self.events.readers_refused,
+            readers_behind: self.events.readers_behind,
         }
     }
 }
-
-/// Time of the cleaner's first scan after the start, as in Nacos; earlier if the interval between
-/// scans is shorter.
-const FIRST_SCAN_MS: u64 = 30_000;
 
 fn showing<'a>(rules: &Rules, hasher: &'a RandomState) -> Showing<'a> {
     Showing { cache_ms: rules.cache_ms, hasher }

@@ -120,7 +120,12 @@ impl Shard {
                 self.publisher.settled(&changes, epoch);
                 self.publisher.services_settled(self.home.map, self.core, &slots);
                 self.owner.catch_up(now);
-                self.owner.tell_configs(now, &changes, &removals);
+                self.owner.events.record_configs(
+                    now,
+                    &self.home.config_tables,
+                    &changes,
+                    &removals,
+                );
                 self.blocked_at = None;
             }
             Message::Proposed { to, waiter, purpose, outcome } => {
@@ -403,10 +408,10 @@ fn inspected(
 ) -> Option<CoreReply> {
     match look {
         Inspection::Events(_) | Inspection::EventsUnread => {
-            owner.read_journal(clock.0, (from, waiter), look)
+            owner.events.read(clock.0, (from, waiter), look)
         }
         Inspection::ListChange { .. } | Inspection::ListUnread => {
-            owner.read_list(clock.0, (from, waiter), &look)
+            owner.list_readers.handle(clock.0, (from, waiter), &look)
         }
         look => Some(look_at(home, owner, clock, waiter, &look)),
     }

@@ -21,7 +21,7 @@ impl HomeState {
                 Reason::Busy => self.counters.refusals.lane_full += 1,
                 _ => self.counters.refusals.invalid += 1,
             }
-            self.answer_open(ticket, Answer::Refused(refused), turn);
+            turn.answer(ticket, Answer::Refused(refused));
         }
     }
 
@@ -59,7 +59,7 @@ impl HomeState {
                 return self.follow_next(ticket, key, after, turn);
             }
             Call::Unfollow => {
-                self.unfollow_next(ticket, turn);
+                self.followers.unfollow(ticket, &mut self.wheel, turn);
                 return Ok(());
             }
             call => call,
@@ -101,7 +101,7 @@ impl HomeState {
             answer => answer,
         };
         if let Some(ticket) = waiter.conn.ticket() {
-            return self.answer_open(ticket, answer, turn);
+            return turn.answer(ticket, answer);
         }
         match answer {
             Answer::Refused(refused) if refused.reason == Reason::Busy => {

@@ -6,6 +6,7 @@
 
 use crate::home::HomeState;
 use crate::home::conns::connection::{Connection, Stage, Waiting};
+use crate::home::conns::table::Table;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
@@ -14,7 +15,7 @@ use crate::message::effect::{CloseReason, Effect};
 use crate::message::reset::{Place, Reset, Which};
 use crate::message::{CoreRequest, Retain};
 use crate::response;
-use crate::settings::PlantedBug;
+use crate::settings::{PlantedBug, Settings};
 use crate::time::expand_deadline;
 use crate::wheel::{NO_TICK, Tick, Timer};
 
@@ -22,33 +23,60 @@ use crate::wheel::{NO_TICK, Tick, Timer};
 /// most four times a second.
 const ROUND_MS: u64 = 256;
 
-impl HomeState {
+impl Connection {
     /// The next deadline of a connection, computed from its record.
-    fn connection_deadline(&self, connection: &Connection, now_ms: u64) -> Option<u64> {
-        let waiting_until = expand_deadline(connection.waiting_until, now_ms);
-        let alive = match (connection.stage, connection.waiting) {
+    fn deadline(&self, settings: &Settings, now_ms: u64) -> Option<u64> {
+        let waiting_until = expand_deadline(self.waiting_until, now_ms);
+        let alive = match (self.stage, self.waiting) {
             (Stage::Closing, _) => return None,
             // HTTP/2's own keep-alive finds dead ones.
             (Stage::WithoutSetup, _) => None,
-            (Stage::Accepted, _) => {
-                Some(connection.last_active_ms + u64::from(self.settings.setup_ms))
-            }
+            (Stage::Accepted, _) => Some(self.last_active_ms + u64::from(settings.setup_ms)),
             (Stage::Registered, Waiting::Nothing) => {
-                Some(connection.last_active_ms + u64::from(self.settings.idle_ms))
+                Some(self.last_active_ms + u64::from(settings.idle_ms))
             }
             (Stage::Registered, _) => Some(waiting_until),
         };
-        let congested = u64::from(self.settings.congested_ms);
-        let reading = connection
-            .congested
-            .then(|| expand_deadline(connection.congested_since, now_ms) + congested);
+        let congested = u64::from(settings.congested_ms);
+        let reading =
+            self.congested.then(|| expand_deadline(self.congested_since, now_ms) + congested);
         [alive, reading].into_iter().flatten().min()
     }
+}
 
+impl Phase {
+    /// The close reason for connections that were told to connect elsewhere.
+    fn reset_reason(self) -> CloseReason {
+        match self {
+            Phase::Stopping => CloseReason::Stopping,
+            Phase::Starting | Phase::Serving => CloseReason::Redirected,
+        }
+    }
+}
+
+impl Table {
+    /// The next registered connections from `cursor` on, which is advanced.
+    fn next_clients(&self, cursor: &mut u32, count: usize) -> Vec<ConnKey> {
+        let mut found = Vec::new();
+        for _ in 0..self.slots() {
+            if found.len() >= count.min(INSPECTION_ROWS_MAX) {
+                break;
+            }
+            let slot = *cursor % self.slots();
+            *cursor = slot + 1;
+            let conn = self.key_at(slot);
+            let is_client = |connection: &Connection| connection.stage == Stage::Registered;
+            found.extend(conn.filter(|conn| self.get(*conn).is_some_and(is_client)));
+        }
+        found
+    }
+}
+
+impl HomeState {
     /// Makes sure that a timer entry expires at the connection's deadline.
     pub(crate) fn arm_connection(&mut self, slot: u32, now_ms: u64) {
         let Some(connection) = self.table.at(slot) else { return };
-        let Some(deadline) = self.connection_deadline(connection, now_ms) else { return };
+        let Some(deadline) = connection.deadline(&self.settings, now_ms) else { return };
         let deadline = deadline.next_multiple_of(ROUND_MS);
         if !self.wheel.covers(connection.timer, deadline) {
             let tick = self.wheel.insert(deadline, Timer::Connection(slot));
@@ -66,7 +94,7 @@ impl HomeState {
         connection.timer = NO_TICK;
         let connection = self.table.at(slot).expect("looked at above");
         let conn = self.table.key_of(slot, connection);
-        match self.connection_deadline(connection, now_ms) {
+        match connection.deadline(&self.settings, now_ms) {
             None => {}
             Some(deadline) if deadline > now_ms => self.arm_connection(slot, now_ms),
             Some(_) => self.connection_late(conn, turn),
@@ -79,7 +107,7 @@ impl HomeState {
         let congested_ms = u64::from(self.settings.congested_ms);
         let reason = match (connection.stage, connection.waiting) {
             (Stage::Accepted, _) => CloseReason::NeverSetUp,
-            (_, Waiting::Reset) => self.reset_reason(),
+            (_, Waiting::Reset) => self.phase.reset_reason(),
             (_, Waiting::Detection)
                 if expand_deadline(connection.waiting_until, now_ms) <= now_ms =>
             {
@@ -137,7 +165,7 @@ impl HomeState {
                 connection.waiting_number = connection.next_request() as u32;
                 connection.waiting_until = (turn.lived_ms as u32).wrapping_add(REDIRECT_TIMEOUT_MS);
             }
-            Waiting::Reset => self.close(conn, self.reset_reason(), turn),
+            Waiting::Reset => self.close(conn, self.phase.reset_reason(), turn),
             Waiting::Detection if accepted => connection.active(turn.lived_ms),
             Waiting::Detection => self.close(conn, CloseReason::Ejected, turn),
         }
@@ -177,18 +205,10 @@ impl HomeState {
         while left > 0 && self.reset_from < self.table.slots() {
             let slot = self.reset_from;
             self.reset_from += 1;
-            if let Some(conn) = self.key_at(slot) {
+            if let Some(conn) = self.table.key_at(slot) {
                 self.send_reset(conn, turn);
                 left -= 1;
             }
-        }
-    }
-
-    /// The close reason for connections that were told to connect elsewhere.
-    fn reset_reason(&self) -> CloseReason {
-        match self.phase {
-            Phase::Stopping => CloseReason::Stopping,
-            Phase::Starting | Phase::Serving => CloseReason::Redirected,
         }
     }
 
@@ -197,29 +217,13 @@ impl HomeState {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
         let conns = match &reset.which {
             Which::These(conns) => conns.clone(),
-            Which::Any(count) => self.next_clients(*count),
+            Which::Any(count) => self.table.next_clients(&mut self.reset_from, *count),
         };
         for conn in conns.iter().take(INSPECTION_ROWS_MAX) {
             if self.table.get(*conn).is_some_and(registered) {
                 self.send_reset_to(*conn, reset.to.as_ref(), turn);
             }
         }
-    }
-
-    /// The next registered connections after those that this returned last.
-    fn next_clients(&mut self, count: usize) -> Vec<ConnKey> {
-        let mut found = Vec::new();
-        for _ in 0..self.table.slots() {
-            if found.len() >= count.min(INSPECTION_ROWS_MAX) {
-                break;
-            }
-            let slot = self.reset_from % self.table.slots();
-            self.reset_from = slot + 1;
-            let conn = self.key_at(slot);
-            let is_client = |connection: &Connection| connection.stage == Stage::Registered;
-            found.extend(conn.filter(|conn| self.table.get(*conn).is_some_and(is_client)));
-        }
-        found
     }
 
     /// Tells a registered client to connect elsewhere; closes a connection without a completed

@@ -1,7 +1,8 @@
 //! The arguments of one call of the home side.
 
 use crate::message::CoreRequest;
-use crate::message::effect::Effects;
+use crate::message::answer::Answer;
+use crate::message::effect::{Effect, Effects};
 use crate::time::Now;
 use std::collections::VecDeque;
 
@@ -23,4 +24,11 @@ pub struct Turn<'a> {
     pub effects: &'a mut Effects,
     /// Requests to the owner side of this core, carried out before the call returns.
     pub local: &'a mut VecDeque<CoreRequest>,
+}
+
+impl Turn<'_> {
+    /// Sends the response to a call of the HTTP API.
+    pub(crate) fn answer(&mut self, ticket: u32, answer: Answer) {
+        self.effects.push(Effect::Answer { ticket, answer });
+    }
 }

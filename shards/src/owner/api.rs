@@ -181,7 +181,7 @@ impl OwnerState {
                 let publisher = self.heartbeats.publisher(at);
                 self.set_healthy(now, id, publisher, true);
             }
-            let interval_ms = self.beat_interval(self.heartbeats.interval_ms(at));
+            let interval_ms = self.log.beat_interval(self.heartbeats.interval_ms(at));
             return Ok(Answer::Beaten { interval_ms });
         }
         // Old clients repeat what they had registered first, whatever came later. So any other
@@ -198,7 +198,7 @@ impl OwnerState {
         let Some((host, beats, registration)) = taken_over.or(repeated) else {
             return Ok(Answer::UnknownInstance);
         };
-        let interval_ms = self.beat_interval(self.times(beats).interval);
+        let interval_ms = self.log.beat_interval(self.times(beats).interval);
         self.register(now, key, (host, beats), registration, via)?;
         Ok(Answer::Beaten { interval_ms })
     }

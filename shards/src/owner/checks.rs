@@ -4,7 +4,7 @@
 //! The checker starts with [`OwnerState::watch_checks`], then takes changes service by service
 //! ([`OwnerState::take_checks`]). An instance is reported as a whole each time its address, its
 //! cluster's checker or its replicated health changed, and once more when it is removed. Health
-//! changes are proposed in batches ([`OwnerState::propose_health`]). When the Raft log has accepted
+//! changes are proposed in batches ([`Log::propose_health`]). When the Raft log has accepted
 //! one, it comes back as a change. One that does not come back was lost (a full disk, a lost
 //! leader) and must be proposed again. Proposing the current state changes nothing.
 
@@ -14,6 +14,7 @@ use crate::limits::{FLIPS_PER_COMMAND_MAX, PROPOSALS_WAITING_MAX};
 use crate::naming::replicated::{Checked, Entry, PersistentInstance};
 use crate::owner::OwnerState;
 use crate::owner::checker::HealthFlip;
+use crate::owner::replicated::Log;
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -59,12 +60,14 @@ impl OwnerState {
             }
         }
     }
+}
 
+impl Log {
     /// Proposes health changes. False: none was proposed, since too many commands wait; retry
     /// later.
     pub fn propose_health(&mut self, flips: &[HealthFlip]) -> bool {
         let commands = flips.len().div_ceil(FLIPS_PER_COMMAND_MAX);
-        if self.log.waiting() + commands > PROPOSALS_WAITING_MAX {
+        if self.waiting() + commands > PROPOSALS_WAITING_MAX {
             return false;
         }
         for some in flips.chunks(FLIPS_PER_COMMAND_MAX) {
@@ -75,7 +78,7 @@ impl OwnerState {
                 healthy: flip.healthy,
                 seen: flip.revision,
             }));
-            self.log.propose(Change::SetHealth { flips: Flips::of(&list) });
+            self.propose(Change::SetHealth { flips: Flips::of(&list) });
         }
         true
     }

@@ -4,11 +4,8 @@
 use crate::auth::resource::of_service;
 use crate::auth::{Action, Subject};
 use crate::config::table::Tables;
-use crate::distro::{NodeSet, Reachability};
 use crate::key::ClientKey;
-use crate::limits::{
-    DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX, DISTRO_FORGET_MS, LOOKS_PER_TURN_MAX,
-};
+use crate::limits::{DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX, LOOKS_PER_TURN_MAX};
 use crate::message::effect::Effect;
 use crate::message::event::Cause;
 use crate::naming::host::Publication;
@@ -16,7 +13,7 @@ use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
 use crate::owner::beat::{Silent, Verdict};
 use crate::owner::poller::Ready;
-use crate::owner::{OwnerState, events, showing};
+use crate::owner::{OwnerState, showing};
 use crate::time::Now;
 use crate::wheel::Timer;
 use bytes::Bytes;
@@ -54,7 +51,7 @@ impl OwnerState {
             return false;
         }
         let lived_ms = self.run_time_ms(now);
-        let (mut changed, judges) = (false, self.judges());
+        let (mut changed, judges) = (false, self.log.is_health_check_enabled());
         for _ in 0..LOOKS_PER_TURN_MAX {
             let Some((timer, tick)) = self.wheel.next_due(lived_ms) else { break };
             match timer {
@@ -62,7 +59,12 @@ impl OwnerState {
                     self.with_checks(now, |checks, means| checks.look(at, tick, means));
                 }
                 Timer::Heartbeat(at)
-                    if !judges || self.heartbeats.is_excused(at, self.last_partition, lived_ms) =>
+                    if !judges
+                        || self.heartbeats.is_excused(
+                            at,
+                            self.retention.last_partition,
+                            lived_ms,
+                        ) =>
                 {
                     self.heartbeats.look_later(at, tick, lived_ms, &mut self.wheel);
                 }
@@ -83,22 +85,6 @@ impl OwnerState {
             }
         }
         changed
-    }
-
-    /// Notes which members are unreachable. Beats that clients send to them do not arrive here.
-    pub(super) fn set_reachability(&mut self, now: Now, reachability: Reachability) {
-        let before = std::mem::replace(&mut self.retention.reachability, reachability);
-        let lived_ms = self.run_time_ms(now);
-        let (nodes, until_ms) = &mut self.last_partition;
-        if reachability.is_partitioned() && reachability.has_started {
-            if lived_ms > until_ms.saturating_add(DISTRO_FORGET_MS) {
-                *nodes = NodeSet::EMPTY;
-            }
-            nodes.extend(reachability.unreachable);
-            *until_ms = u64::MAX;
-        } else if before.is_partitioned() && before.has_started {
-            *until_ms = lived_ms;
-        }
     }
 
     fn missed_beats(&mut self, now: Now, silent: Silent) {
@@ -138,7 +124,7 @@ impl OwnerState {
         change: impl FnOnce(&mut Publication) -> bool,
     ) {
         let Some(service) = self.services.get(id) else { return };
-        let earlier = events::earlier(self.journal.as_deref(), service, publisher);
+        let earlier = self.events.earlier(service, publisher);
         let publication = service.publishers.get_mut(publisher);
         if publication.is_some_and(change) {
             if let Some(distro) = &mut self.distro {
@@ -149,7 +135,7 @@ impl OwnerState {
             }
             self.changes.change(now, id, service);
             if let Some(earlier) = earlier {
-                self.tell_publication(now, (id, publisher), &earlier, cause);
+                self.events.record_publication(now, (service, publisher), &earlier, cause);
             }
         }
     }
@@ -174,13 +160,13 @@ impl OwnerState {
     /// Whether polling clients must be notified.
     pub(super) fn pollers_pending(&self) -> bool {
         let waits = self.pollers.pending() || !self.changes.polled.is_empty();
-        waits && !self.stopping && self.pushes()
+        waits && !self.stopping && self.log.is_push_enabled()
     }
 
     /// Sends datagrams to polling clients, a bounded number at a time. True if a large list has to
     /// wait before it is built again.
     pub(super) fn drain_pollers(&mut self, now: Now, out: &mut Vec<Effect>) -> bool {
-        if self.stopping || !self.pushes() {
+        if self.stopping || !self.log.is_push_enabled() {
             return false;
         }
         let lived_ms = self.run_time_ms(now);

@@ -48,7 +48,7 @@ impl OwnerState {
                 Reply::Done
             }
             Request::Reachability(reachability) => {
-                self.set_reachability(now, reachability);
+                self.retention.set_reachability(self.run_time_ms(now), reachability);
                 Reply::Done
             }
             Request::IsPartitioned => {
@@ -82,10 +82,7 @@ impl OwnerState {
                 Reply::Taken { differ: differ.unwrap_or_default() }
             }
             Request::Departed { peer, is_gone } => {
-                self.departed.retain(|other| *other != peer);
-                if is_gone {
-                    self.departed.push(peer);
-                }
+                self.retention.set_departed(peer, is_gone);
                 Reply::Done
             }
             Request::Forget { peer, from, part } => self.forget_some(now, peer, from, part),

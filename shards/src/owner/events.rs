@@ -1,5 +1,6 @@
 //! What the owner core writes into its journal: the differences that a change has made.
 
+use crate::config::table::Tables;
 use crate::durable::state::{Author, Change, Removal};
 use crate::key::{ClientKey, Core, Home};
 use crate::limits::REPLACED_SEARCHED_MAX;
@@ -11,29 +12,12 @@ use crate::message::inspection::{Inspection, InspectionReply};
 use crate::message::waiter::Waiter;
 use crate::naming::host::{Host, Publication};
 use crate::naming::replicated::Checker;
-use crate::naming::services::{Service, ServiceId};
-use crate::owner::OwnerState;
+use crate::naming::services::Service;
 use crate::owner::journal::Journal;
 use crate::time::Now;
 use ahash::RandomState;
 use std::borrow::Cow;
 use std::collections::HashMap;
-
-/// What a client publishes before a change of it. `None` while nobody reads the journal.
-pub fn earlier(
-    journal: Option<&Journal>,
-    service: &Service,
-    publisher: ClientKey,
-) -> Option<Vec<Host>> {
-    journal?;
-    Some(published(service, publisher))
-}
-
-/// All instances of a service before a change of its replicated state.
-pub fn all_earlier(journal: Option<&Journal>, service: &Service) -> Option<Vec<Host>> {
-    journal?;
-    Some(all(service))
-}
 
 fn published(service: &Service, publisher: ClientKey) -> Vec<Host> {
     let hosts = service.publishers.get(publisher).into_iter().flat_map(Publication::shown);
@@ -72,16 +56,55 @@ fn changed(before: &Host, now: &Host) -> Kind {
     if healed == *now { Kind::HealthChanged } else { Kind::Updated }
 }
 
-impl OwnerState {
-    /// Tells what has changed in what one client publishes.
-    pub(super) fn tell_publication(
+/// The journal of one core, and the counters that outlive it.
+#[derive(Debug)]
+pub struct EventRecorder {
+    core: Core,
+    hasher: RandomState,
+    /// `None` while there is no reader.
+    journal: Option<Box<Journal>>,
+    pub readers_refused: u64,
+    /// Reads of positions that the journal no longer held.
+    pub readers_behind: u64,
+}
+
+impl EventRecorder {
+    pub fn new(core: Core, hasher: RandomState) -> Self {
+        Self { core, hasher, journal: None, readers_refused: 0, readers_behind: 0 }
+    }
+
+    /// What a client publishes before a change. `None` while there is no reader.
+    pub fn earlier(&self, service: &Service, publisher: ClientKey) -> Option<Vec<Host>> {
+        self.journal.as_ref().map(|_| published(service, publisher))
+    }
+
+    /// All instances of a service before a change of its replicated state.
+    pub fn all_earlier(&self, service: &Service) -> Option<Vec<Host>> {
+        self.journal.as_ref().map(|_| all(service))
+    }
+
+    /// Whether [`Self::drain`] has work.
+    pub fn is_due(&self) -> bool {
+        self.journal.as_ref().is_some_and(|journal| journal.is_due())
+    }
+
+    pub fn event_count(&self) -> usize {
+        self.journal.as_ref().map_or(0, |journal| journal.event_count())
+    }
+
+    /// Drops the journal when it has had no reader for long enough.
+    pub fn tick(&mut self, now_ms: u64) {
+        self.journal.take_if(|journal| !journal.tick(now_ms));
+    }
+
+    /// Records what has changed in what one client publishes.
+    pub(super) fn record_publication(
         &mut self,
         now: Now,
-        (id, publisher): (ServiceId, ClientKey),
+        (service, publisher): (&Service, ClientKey),
         earlier: &[Host],
         cause: Cause,
     ) {
-        let Some(service) = self.services.look(id) else { return };
         for (kind, host) in differences(earlier, &published(service, publisher), &self.hasher) {
             // Another client may publish the same instance, such as its new connection.
             let kind = match (kind, elsewhere(service, publisher, &host)) {
@@ -97,9 +120,8 @@ impl OwnerState {
         }
     }
 
-    /// Tells what has changed in persistent instances, and through administrators' overrides.
-    pub(super) fn tell_replicated(&mut self, now: Now, id: ServiceId, earlier: &[Host]) {
-        let Some(service) = self.services.look(id) else { return };
+    /// Records what has changed in persistent instances, and through administrators' overrides.
+    pub(super) fn record_replicated(&mut self, now: Now, service: &Service, earlier: &[Host]) {
         let is_checked = |host: &Host| {
             let entry = service.entry();
             entry.is_none_or(|entry| entry.checker(host.cluster()).0 != Checker::None)
@@ -116,8 +138,14 @@ impl OwnerState {
         }
     }
 
-    /// On the Raft core: tells which configs have changed. The tables already show the new state.
-    pub fn tell_configs(&mut self, now: Now, changes: &[Change], removals: &[Removal]) {
+    /// On the Raft core: records which configs have changed. The tables already show the new state.
+    pub(crate) fn record_configs(
+        &mut self,
+        now: Now,
+        tables: &Tables,
+        changes: &[Change],
+        removals: &[Removal],
+    ) {
         let Some(journal) = &mut self.journal else { return };
         let mut write = |kind, subject| {
             journal.write(Event { unix_ms: now.unix_ms, kind, subject });
@@ -129,7 +157,7 @@ impl OwnerState {
             let key = &change.key;
             let last = removals.iter().filter(|removal| removal.key == *key);
             let removed_ms = last.map(|removal| removal.at_ms).max();
-            let entry = self.log.tables.get(key.name());
+            let entry = tables.get(key.name());
             let Some(entry) = entry else {
                 if removed_ms.is_none() {
                     // Another server has removed it from a shared database.
@@ -157,7 +185,7 @@ impl OwnerState {
 
     /// Answers a reader of the journal; `None` if it is answered later, by [`Self::drain`]. The
     /// first reader begins the journal.
-    pub fn read_journal(
+    pub(crate) fn read(
         &mut self,
         now: Now,
         (from, waiter): (Core, Waiter),
@@ -188,7 +216,7 @@ impl OwnerState {
     }
 
     /// Answers readers that waited for an event.
-    pub(super) fn drain_journal(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Effect>) {
         let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_due()) else {
             return;
         };

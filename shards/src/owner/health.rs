@@ -10,27 +10,21 @@ use crate::naming::replicated::{Checked, Checker};
 use crate::owner::OwnerState;
 use crate::owner::checker::{CheckContext, CheckedInstance, Checks};
 use crate::owner::checks::CheckChange;
+use crate::owner::replicated::Log;
 use crate::time::Now;
 
 /// Health changes found within this time are proposed in one command.
 const FLIPS_PACE_MS: u64 = 50;
 
-impl OwnerState {
-    /// At each tick: copies the switches that replace settings.
-    pub(super) fn follow_switches(&mut self) {
-        let switches = self.log.tables.switches().now();
-        let said = switches.push_cache_ms.and_then(|cache_ms| u64::try_from(cache_ms).ok());
-        self.rules.cache_ms = said.unwrap_or(self.set_cache_ms);
-    }
-
+impl Log {
     /// Whether changes are pushed. While they are not, the latest state of each changed service
     /// waits.
-    pub(super) fn pushes(&self) -> bool {
-        self.log.tables.switches().now().push_enabled
+    pub(super) fn is_push_enabled(&self) -> bool {
+        self.tables.switches().now().push_enabled
     }
 
-    pub(super) fn judges(&self) -> bool {
-        self.log.tables.switches().now().health_check_enabled
+    pub(super) fn is_health_check_enabled(&self) -> bool {
+        self.tables.switches().now().health_check_enabled
     }
 
     /// The heartbeat interval that a client is told. Its metadata takes precedence over the switch,
@@ -39,8 +33,17 @@ impl OwnerState {
         if i64::from(interval_ms) != Beats::DEFAULT.interval_ms {
             return interval_ms;
         }
-        let switched = self.log.tables.switches().now().client_beat_interval_ms;
+        let switched = self.tables.switches().now().client_beat_interval_ms;
         u32::try_from(switched).unwrap_or(u32::MAX)
+    }
+}
+
+impl OwnerState {
+    /// At each tick: copies the switches that replace settings.
+    pub(super) fn follow_switches(&mut self) {
+        let switches = self.log.tables.switches().now();
+        let said = switches.push_cache_ms.and_then(|cache_ms| u64::try_from(cache_ms).ok());
+        self.rules.cache_ms = said.unwrap_or(self.set_cache_ms);
     }
 
     pub(super) fn with_checks<T>(
@@ -103,7 +106,7 @@ impl OwnerState {
         self.flips_at_ms = lived_ms + FLIPS_PACE_MS;
         let flips = self.checks.take_flips(FLIPS_PER_COMMAND_MAX);
         // Without room they are dropped; the next probe results produce them again.
-        !flips.is_empty() && self.propose_health(&flips)
+        !flips.is_empty() && self.log.propose_health(&flips)
     }
 
     /// When [`Self::check`] has something to do, in `tick_ms`.

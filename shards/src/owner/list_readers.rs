@@ -8,7 +8,6 @@ use crate::message::answer::Answer;
 use crate::message::effect::Effect;
 use crate::message::inspection::{Inspection, InspectionReply};
 use crate::message::waiter::Waiter;
-use crate::owner::OwnerState;
 use crate::time::Now;
 
 /// One reader for each core at most.
@@ -37,7 +36,7 @@ impl ListReaders {
     }
 
     /// The number of the latest change, if that is not `after`; otherwise the request is held.
-    pub fn read(
+    fn read(
         &mut self,
         now_ms: u64,
         (from, waiter): (Core, Waiter),
@@ -52,7 +51,7 @@ impl ListReaders {
     }
 
     /// A reader has gone: its request is answered at once, since each needs an answer.
-    pub fn leave(&mut self, waiter: Waiter) {
+    fn leave(&mut self, waiter: Waiter) {
         self.end(|held| held.waiter == waiter);
     }
 
@@ -62,13 +61,13 @@ impl ListReaders {
         }
     }
 
-    /// Whether [`ListReaders::answers`] has something to do.
+    /// Whether [`Self::drain`] has something to do.
     pub fn is_due(&self) -> bool {
         self.is_due
     }
 
     /// The number of the latest change, for those who need not wait any longer.
-    pub fn answers(&mut self, now_ms: u64) -> impl Iterator<Item = (Core, Waiter, u64)> {
+    fn answers(&mut self, now_ms: u64) -> impl Iterator<Item = (Core, Waiter, u64)> {
         self.is_due = false;
         let latest = self.latest;
         let due = self.held.extract_if(.., move |held| held.until_ms <= now_ms);
@@ -79,28 +78,26 @@ impl ListReaders {
     pub fn tick(&mut self, now_ms: u64) {
         self.is_due |= self.held.iter().any(|held| held.until_ms <= now_ms);
     }
-}
 
-impl OwnerState {
     /// Answers a core that follows the names listed here; `None` if it is answered later, by
     /// [`Self::drain`].
-    pub fn read_list(
+    pub fn handle(
         &mut self,
         now: Now,
         (from, waiter): (Core, Waiter),
         look: &Inspection,
     ) -> Option<CoreReply> {
         let Inspection::ListChange { after } = look else {
-            self.list_readers.leave(waiter);
+            self.leave(waiter);
             return Some(CoreReply::Confirmed);
         };
-        let latest = self.list_readers.read(now.tick_ms, (from, waiter), *after)?;
+        let latest = self.read(now.tick_ms, (from, waiter), *after)?;
         Some(told(waiter, latest))
     }
 
     /// Answers readers that waited for a change.
-    pub(super) fn drain_list_readers(&mut self, now: Now, out: &mut Vec<Effect>) {
-        for (from, waiter, latest) in self.list_readers.answers(now.tick_ms) {
+    pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Effect>) {
+        for (from, waiter, latest) in self.answers(now.tick_ms) {
             out.push(Effect::CoreReply { to: Home(from), core_reply: told(waiter, latest) });
         }
     }

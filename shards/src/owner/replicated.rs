@@ -19,7 +19,7 @@ use crate::message::waiter::{Purpose, Waiter};
 use crate::naming::replicated::{Entry, Override};
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::shared::Slot;
-use crate::owner::{OwnerState, Room, events};
+use crate::owner::{OwnerState, Room};
 use crate::time::Now;
 use bytes::Bytes;
 use std::cmp::Ordering;
@@ -171,7 +171,7 @@ impl OwnerState {
     fn take_over(&mut self, now: Now, key: &ServiceKey, entry: Option<Arc<Entry>>) {
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
         let before = (service.listed, service.is_published());
-        let earlier = events::all_earlier(self.journal.as_deref(), service);
+        let earlier = self.events.all_earlier(service);
         let logged = service.logged.get_or_insert_default();
         let old = std::mem::replace(&mut logged.entry, entry.clone());
         let count =
@@ -199,10 +199,10 @@ impl OwnerState {
             service.persistent = false;
         }
         if before != (service.listed, published) {
-            Self::queue_name(&mut self.names, self.map, id, service);
+            self.listing.queue_name(id, service);
         }
         if service.listed && !published {
-            Self::queue_cleaning(&mut self.empty_services, id, service);
+            self.listing.queue_cleaning(id, service);
         }
         self.log.queue_check(id, service);
         let logged = service.logged.as_mut().expect("made above");
@@ -213,7 +213,7 @@ impl OwnerState {
         }
         self.changes.change(now, id, service);
         if let Some(earlier) = earlier {
-            self.tell_replicated(now, id, &earlier);
+            self.events.record_replicated(now, service, &earlier);
         }
         self.update_all_beat_times(id, old.as_deref(), entry.as_deref());
         if entry.is_none() {

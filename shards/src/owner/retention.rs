@@ -6,10 +6,11 @@
 //! serves: its client may have registered elsewhere and deregistered since.
 
 use crate::distro::item::{self, Origin};
-use crate::distro::{Part, Reachability, Reply};
+use crate::distro::{NodeSet, Part, Reachability, Reply};
 use crate::key::{ClientKey, Peer, ServiceKey};
 use crate::limits::{
-    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACED_SEARCHED_MAX, SLOW_RECONNECT_MS, SLOW_REDO_MS,
+    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, DISTRO_FORGET_MS, REPLACED_SEARCHED_MAX,
+    SLOW_RECONNECT_MS, SLOW_REDO_MS,
 };
 use crate::message::Retain;
 use crate::message::event::Cause;
@@ -24,6 +25,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 #[derive(Debug, Default)]
 pub struct Retention {
     pub reachability: Reachability,
+    /// The members that were last unreachable, and until when in running time of the process, ms.
+    pub last_partition: (NodeSet, u64),
+    /// Nodes that are gone and whose clients' instances are still listed.
+    departed: Vec<Peer>,
     /// By running time of the process in ms, and a sequence number.
     deadlines: BTreeMap<(u64, u32), (ServiceId, ClientKey)>,
     sequence: u32,
@@ -41,6 +46,75 @@ impl Retention {
     fn expire_at(&mut self, lived_ms: u64, id: ServiceId, client: ClientKey) {
         let sequence = self.next_sequence();
         self.deadlines.insert((lived_ms, sequence), (id, client));
+    }
+
+    /// Notes which members are unreachable. Beats that clients send to them do not arrive here.
+    pub(super) fn set_reachability(&mut self, lived_ms: u64, reachability: Reachability) {
+        let before = std::mem::replace(&mut self.reachability, reachability);
+        let (nodes, until_ms) = &mut self.last_partition;
+        if reachability.is_partitioned() && reachability.has_started {
+            if lived_ms > until_ms.saturating_add(DISTRO_FORGET_MS) {
+                *nodes = NodeSet::EMPTY;
+            }
+            nodes.extend(reachability.unreachable);
+            *until_ms = u64::MAX;
+        } else if before.is_partitioned() && before.has_started {
+            *until_ms = lived_ms;
+        }
+    }
+
+    pub(super) fn set_departed(&mut self, peer: Peer, is_gone: bool) {
+        self.departed.retain(|other| *other != peer);
+        self.departed.extend(is_gone.then_some(peer));
+    }
+
+    /// Whether a client that disconnects has only just moved here, and may be reconnecting again.
+    pub(super) fn is_still_moving(&mut self, id: ServiceId, client: ClientKey) -> bool {
+        self.resumed.remove(&(id, client)).is_some()
+    }
+
+    fn may_have_retained(&self, service: &Service) -> bool {
+        !self.departed.is_empty() || service.publishers.retained() > 0
+    }
+
+    /// The clients and flags of the retained publications all of whose instances match.
+    fn retained_at(
+        &self,
+        service: &Service,
+        matches: impl Fn(&Host) -> bool,
+    ) -> Vec<(ClientKey, Flags)> {
+        let publishers = &service.publishers;
+        let is_small = publishers.len() <= REPLACED_SEARCHED_MAX;
+        if !is_small && !(1..=REPLACED_SEARCHED_MAX).contains(&publishers.retained()) {
+            return Vec::new();
+        }
+        let retained = publishers.versions().filter(|(client, version, _)| {
+            Flags::RETAINED.are_in(*version) || is_small && self.is_departed(*client)
+        });
+        let matching = retained.filter(|(.., of)| of.hosts().iter().all(&matches));
+        matching.map(|(client, version, _)| (client, Flags::from_version(version))).collect()
+    }
+
+    /// Whether connected clients publish all addresses of a remote client's publication. That its
+    /// node is gone may not be noted here yet.
+    fn has_moved(&self, service: &Service, client: ClientKey, publication: &Publication) -> bool {
+        let ClientKey::Remote { peer, .. } = client else { return false };
+        let is_there = |host: &Host| {
+            service.publishers.versions().any(|(other, version, of)| {
+                !other.is_from(peer) && !self.is_retained(other, version) && has_address(of, host)
+            })
+        };
+        service.publishers.len() <= REPLACED_SEARCHED_MAX
+            && publication.hosts().iter().all(is_there)
+    }
+
+    fn is_retained(&self, client: ClientKey, version: u32) -> bool {
+        Flags::RETAINED.are_in(version) || self.is_departed(client)
+    }
+
+    fn is_departed(&self, client: ClientKey) -> bool {
+        let is_gone = |peer| peer == Peer::MOVING || self.departed.contains(&peer);
+        matches!(client, ClientKey::Remote { peer, .. } if is_gone(peer))
     }
 }
 
@@ -64,11 +138,6 @@ impl OwnerState {
             let until_ms = self.run_time_ms(now) + self.rules.redirect_grace_ms.max(least_ms);
             self.retention.expire_at(until_ms, id, client);
         }
-    }
-
-    /// Whether a client that disconnects has only just moved here, and may be reconnecting again.
-    pub(super) fn is_still_moving(&mut self, id: ServiceId, client: ClientKey) -> bool {
-        self.retention.resumed.remove(&(id, client)).is_some()
     }
 
     /// Removes publications whose grace period has ended, unless a member is unreachable.
@@ -122,12 +191,12 @@ impl OwnerState {
         id: ServiceId,
         client: ClientKey,
     ) -> Option<Flags> {
-        let service = self.services.look(id).filter(|of| self.may_have_retained(of))?;
+        let service = self.services.look(id).filter(|of| self.retention.may_have_retained(of))?;
         let (version, new) = service.publishers.versioned(client)?;
-        if self.is_retained(client, version) {
+        if self.retention.is_retained(client, version) {
             return None;
         }
-        let superseded = self.retained_at(service, |host| has_address(new, host));
+        let superseded = self.retention.retained_at(service, |host| has_address(new, host));
         superseded.iter().for_each(|(client, _)| self.take(now, id, *client, Cause::Node));
         superseded.into_iter().map(|(_, flags)| flags).reduce(|all, flags| all | flags)
     }
@@ -145,31 +214,9 @@ impl OwnerState {
     pub(super) fn release(&mut self, now: Now, key: &ServiceKey, ip: &str, port: i32) -> bool {
         let Some(id) = self.services.find(key) else { return false };
         let Some(service) = self.services.look(id) else { return false };
-        let released = self.retained_at(service, |host| host.is_at(ip, port));
+        let released = self.retention.retained_at(service, |host| host.is_at(ip, port));
         released.iter().for_each(|(client, _)| self.take(now, id, *client, Cause::Node));
         !released.is_empty()
-    }
-
-    fn may_have_retained(&self, service: &Service) -> bool {
-        !self.departed.is_empty() || service.publishers.retained() > 0
-    }
-
-    /// The clients and flags of the retained publications all of whose instances match.
-    fn retained_at(
-        &self,
-        service: &Service,
-        matches: impl Fn(&Host) -> bool,
-    ) -> Vec<(ClientKey, Flags)> {
-        let publishers = &service.publishers;
-        let is_small = publishers.len() <= REPLACED_SEARCHED_MAX;
-        if !is_small && !(1..=REPLACED_SEARCHED_MAX).contains(&publishers.retained()) {
-            return Vec::new();
-        }
-        let retained = publishers.versions().filter(|(client, version, _)| {
-            Flags::RETAINED.are_in(*version) || is_small && self.is_departed(*client)
-        });
-        let matching = retained.filter(|(.., of)| of.hosts().iter().all(&matches));
-        matching.map(|(client, version, _)| (client, Flags::from_version(version))).collect()
     }
 
     /// Whether a publication that another node has sent is retained and must not be listed. If an
@@ -181,14 +228,15 @@ impl OwnerState {
         (client, version): (ClientKey, u32),
         publication: &Publication,
     ) -> bool {
-        if !self.is_retained(client, version) {
+        if !self.retention.is_retained(client, version) {
             return false;
         }
         let has_started = self.retention.reachability.has_started;
         let Some(id) = self.services.find(key) else { return has_started };
         let Some(service) = self.services.look(id) else { return has_started };
         let is_listed = || service.publishers.hosts().any(|host| has_address(publication, host));
-        let rejects = self.has_moved(service, client, publication) || has_started && !is_listed();
+        let rejects =
+            self.retention.has_moved(service, client, publication) || has_started && !is_listed();
         if rejects {
             self.take(now, id, client, Cause::Node);
         }
@@ -202,7 +250,7 @@ impl OwnerState {
         let Some((version, publication)) = service.publishers.versioned(client) else { return };
         let may_move =
             Flags::RETAINED.are_in(version) || self.retention.reachability.is_partitioned();
-        if client.beats() || !may_move || self.has_moved(service, client, publication) {
+        if client.beats() || !may_move || self.retention.has_moved(service, client, publication) {
             return self.lose(now, id, client);
         }
         let until_ms = self.run_time_ms(now) + DISTRO_COMPARE_MS;
@@ -229,7 +277,7 @@ impl OwnerState {
             let all = service.publishers.versions();
             for (client, version, publication) in all.filter(|(of, ..)| of.is_from(peer)) {
                 let is_in_part = match part {
-                    Part::Moved => self.has_moved(service, client, publication),
+                    Part::Moved => self.retention.has_moved(service, client, publication),
                     Part::Bearable | Part::PromptRedo => !Flags::SLOW_REDO.are_in(version),
                     Part::All => true,
                 };
@@ -248,34 +296,12 @@ impl OwnerState {
         }
         let next = (end < self.services.slots()).then_some(end);
         if next.is_none() && part == Part::All {
-            self.departed.retain(|other| *other != peer);
+            self.retention.set_departed(peer, false);
             if let Some(distro) = &mut self.distro {
                 distro.forgotten(peer);
             }
         }
         Reply::Forgotten { next, halved, kept }
-    }
-
-    /// Whether connected clients publish all addresses of a remote client's publication. That its
-    /// node is gone may not be noted here yet.
-    fn has_moved(&self, service: &Service, client: ClientKey, publication: &Publication) -> bool {
-        let ClientKey::Remote { peer, .. } = client else { return false };
-        let is_there = |host: &Host| {
-            service.publishers.versions().any(|(other, version, of)| {
-                !other.is_from(peer) && !self.is_retained(other, version) && has_address(of, host)
-            })
-        };
-        service.publishers.len() <= REPLACED_SEARCHED_MAX
-            && publication.hosts().iter().all(is_there)
-    }
-
-    fn is_retained(&self, client: ClientKey, version: u32) -> bool {
-        Flags::RETAINED.are_in(version) || self.is_departed(client)
-    }
-
-    fn is_departed(&self, client: ClientKey) -> bool {
-        let is_gone = |peer| peer == Peer::MOVING || self.departed.contains(&peer);
-        matches!(client, ClientKey::Remote { peer, .. } if is_gone(peer))
     }
 }
 

@@ -89,7 +89,7 @@ impl OwnerState {
         service.listed = false;
         service.persistent = false;
         self.changes.change(now, id, service);
-        Self::queue_name(&mut self.names, self.map, id, service);
+        self.listing.queue_name(id, service);
         Ok(Answer::Done)
     }
 

@@ -55,7 +55,7 @@ impl HomeState {
         }
         if let Some(ticket) = waiter.conn.ticket() {
             let answer = answer::Answer::Proposed(outcome.clone());
-            return self.answer_open(ticket, answer, turn);
+            return turn.answer(ticket, answer);
         }
         let body = if matches!(purpose, Purpose::Register | Purpose::Deregister) {
             crate::response::naming::proposed(purpose, outcome)

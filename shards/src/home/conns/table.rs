@@ -98,6 +98,11 @@ impl Table {
     pub fn key_of(&self, slot: u32, connection: &Connection) -> ConnKey {
         ConnKey { home: self.home, slot, generation: connection.generation }
     }
+
+    /// The key of the connection in this slot.
+    pub fn key_at(&self, slot: u32) -> Option<ConnKey> {
+        self.at(slot).map(|connection| self.key_of(slot, connection))
+    }
 }
 
 fn split(slot: u32) -> (usize, usize) {

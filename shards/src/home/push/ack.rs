@@ -97,7 +97,7 @@ impl HomeState {
             return self.delay::<M>(index, retry_ms, turn.lived_ms);
         }
         let slot = M::subscriptions(self).records[index].conn;
-        if let Some(conn) = self.key_at(slot) {
+        if let Some(conn) = self.table.key_at(slot) {
             self.close(conn, CloseReason::TooSlow, turn);
         }
     }

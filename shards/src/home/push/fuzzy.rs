@@ -223,7 +223,7 @@ impl HomeState {
     /// Sends the due messages of one connection, unless it is congested.
     fn deliver<M: FuzzyModule>(&mut self, slot: u32, left: &mut usize, turn: &mut Turn<'_>) {
         let now_ms = turn.lived_ms;
-        let Some(conn) = self.key_at(slot) else { return };
+        let Some(conn) = self.table.key_at(slot) else { return };
         self.end_forbidden::<M>(conn, turn);
         let connection = self.table.at_mut(slot).expect("looked at above");
         if connection.congested {
@@ -318,7 +318,7 @@ impl HomeState {
     fn within_bound_or_close<M: FuzzyModule>(&mut self, slot: u32, turn: &mut Turn<'_>) {
         let Some(fuzzy) = self.fuzzy_of::<M>(slot) else { return };
         if fuzzy.deliveries.len() > FUZZY_DELIVERIES_PER_CONNECTION_MAX
-            && let Some(conn) = self.key_at(slot)
+            && let Some(conn) = self.table.key_at(slot)
         {
             self.close(conn, CloseReason::TooSlow, turn);
         }

@@ -5,7 +5,7 @@
 //! never learn that it must log in again.
 
 use super::ConnectionUsers;
-use crate::auth::subject::Subject;
+use crate::config::table::Tables;
 use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::turn::Turn;
@@ -19,16 +19,17 @@ impl ConnectionUsers {
     pub(crate) fn is_sweeping(&self) -> bool {
         self.unchecked_slots > 0
     }
+
+    /// Schedules a check of all connections if any of their users is revoked.
+    pub(super) fn start_sweep(&mut self, tables: &Tables, slots: u32) {
+        let all = tables.identities().now();
+        if self.users.values().any(|user| all.is_revoked(user)) {
+            self.unchecked_slots = slots;
+        }
+    }
 }
 
 impl HomeState {
-    /// Records the user of a registration, unless the connection has one.
-    pub(crate) fn set_publisher(&mut self, conn: ConnKey, user: &Subject) {
-        if self.table.get(conn).is_some_and(|connection| connection.user == END) {
-            self.known(conn, user);
-        }
-    }
-
     /// Schedules a reconnect. The Go and Rust SDKs repeat their registrations and subscriptions
     /// only once per connection, so they would not recover after their next login.
     pub(crate) fn token_rejected(&mut self, conn: ConnKey, kind: Kind, turn: &Turn<'_>) {
@@ -47,14 +48,6 @@ impl HomeState {
         let connection = self.table.at(slot).filter(|it| it.is_rejected && it.user == END);
         if let Some(conn) = connection.map(|connection| self.table.key_of(slot, connection)) {
             self.close(conn, CloseReason::Revoked, turn);
-        }
-    }
-
-    /// Schedules a check of all connections if any of their users is revoked.
-    pub(super) fn start_revocation_sweep(&mut self) {
-        let all = self.config_tables.identities().now();
-        if self.connection_users.users.values().any(|user| all.is_revoked(user)) {
-            self.connection_users.unchecked_slots = self.table.slots();
         }
     }
 

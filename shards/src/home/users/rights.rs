@@ -1,11 +1,8 @@
 //! Withholds pushes from users who lost the permission, and resumes them.
 
 use crate::auth::request::watched;
-use crate::auth::resource::Resource;
-use crate::auth::subject::Subject;
 use crate::containers::slab::END;
 use crate::home::HomeState;
-use crate::home::conns::connection::Stage as ConnectionStage;
 use crate::home::push::fuzzy::{Configs, FuzzyModule, Services};
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::Stage;
@@ -13,37 +10,13 @@ use crate::home::turn::Turn;
 use crate::key::ConnKey;
 
 impl HomeState {
-    /// This user was allowed to create a subscription on this connection.
-    pub(crate) fn known(&mut self, conn: ConnKey, user: &Subject) {
-        let Some(connection) = self.table.get_mut(conn) else { return };
-        if connection.stage != ConnectionStage::Registered {
-            return;
-        }
-        if connection.user != END && self.connection_users.users.get(connection.user) == user {
-            return;
-        }
-        let number = self.connection_users.users.take(user.clone());
-        let before = std::mem::replace(&mut connection.user, number);
-        self.connection_users.forget(before);
-    }
-
-    /// Whether changes of this resource may be pushed to a connection. Costs nothing if
-    /// authentication is off, otherwise one look-up, some 0.2 µs.
-    fn may_read(&self, slot: u32, resource: &Resource<'_>) -> bool {
-        let user = self.table.at(slot).map_or(END, |connection| connection.user);
-        if user == END {
-            return true;
-        }
-        let all = self.config_tables.identities().now();
-        self.connection_users.is_allowed(user, &all, resource)
-    }
-
     /// Whether a topic's state may be pushed to this subscription. If not, the subscription is
     /// marked as withheld.
     pub(crate) fn may_be_pushed<M: PushModule>(&mut self, index: u32) -> bool {
         let subscriptions = M::subscriptions(self);
         let key = &subscriptions.topic_of(index).key;
-        if self.may_read(subscriptions.records[index].conn, &M::resource(key)) {
+        let connection = self.table.at(subscriptions.records[index].conn);
+        if self.connection_users.may_read(connection, &self.config_tables, &M::resource(key)) {
             return true;
         }
         let subscription = &mut M::subscriptions_mut(self).records[index];
@@ -65,7 +38,7 @@ impl HomeState {
         if std::mem::replace(&mut self.connection_users.epoch, epoch) == epoch {
             return;
         }
-        self.start_revocation_sweep();
+        self.connection_users.start_sweep(&self.config_tables, self.table.slots());
         self.look_at_withheld::<Services>();
         self.look_at_withheld::<Configs>();
     }
@@ -93,7 +66,8 @@ impl HomeState {
         };
         let patterns: Vec<Box<str>> = fuzzy.patterns().map(Into::into).collect();
         for pattern in patterns {
-            if !self.may_read(conn.slot, &watched(&pattern, M::KIND)) {
+            let (connection, resource) = (self.table.at(conn.slot), watched(&pattern, M::KIND));
+            if !self.connection_users.may_read(connection, &self.config_tables, &resource) {
                 self.counters.withheld += 1;
                 self.unwatch::<M>(conn, &pattern);
                 M::ended(self, conn, pattern, turn);

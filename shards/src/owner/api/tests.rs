@@ -618,7 +618,7 @@ fn a_checker_hears_of_what_there_is_and_its_flips_are_logged() {
         healthy,
         revision,
     };
-    assert!(bench.state.propose_health(&[flip(A, false, 1), flip("10.0.0.2", false, 1)]));
+    assert!(bench.state.log.propose_health(&[flip(A, false, 1), flip("10.0.0.2", false, 1)]));
     bench.drain();
     assert_eq!(heard(&mut bench), [put(A, false, 80)], "the other was of another registration");
     assert_eq!(bench.hosts(), ["!10.0.0.1", "10.0.0.2"]);
@@ -628,6 +628,6 @@ fn a_checker_hears_of_what_there_is_and_its_flips_are_logged() {
     assert_eq!(heard(&mut bench), [("10.0.0.2".to_owned(), None, 80)]);
     assert_eq!(heard(&mut bench), []);
     let many = vec![flip(A, true, 1); crate::limits::FLIPS_PER_COMMAND_MAX + 1];
-    let fits = (0..).take_while(|_| bench.state.propose_health(&many)).count();
+    let fits = (0..).take_while(|_| bench.state.log.propose_health(&many)).count();
     assert_eq!(fits, crate::limits::PROPOSALS_WAITING_MAX / 2);
 }

@@ -197,10 +197,13 @@ fn switched_off_nobody_is_asked() {
 #[test]
 fn switches_change_what_rules_say() {
     let mut bench = Fixture::new();
-    assert_eq!(bench.owner.beat_interval(5_000), 5_000);
+    assert_eq!(bench.owner.log.beat_interval(5_000), 5_000);
     bench.switch("clientBeatInterval", "8000");
     bench.switch("pushCacheMillis", "20000");
-    assert_eq!((bench.owner.beat_interval(5_000), bench.owner.beat_interval(900)), (8_000, 900));
+    assert_eq!(
+        (bench.owner.log.beat_interval(5_000), bench.owner.log.beat_interval(900)),
+        (8_000, 900)
+    );
     bench.owner.tick(bench.now);
     assert_eq!(bench.owner.rules.cache_ms, 20_000);
 }

@@ -1,7 +1,9 @@
 //! Compares long polls with the tables, and answers them.
 
 use crate::config::gray::Labels;
+use crate::config::table::Tables;
 use crate::home::HomeState;
+use crate::home::config::poll::Polls;
 use crate::home::turn::{Phase, Turn};
 use crate::limits::{POLLS_PER_TURN_MAX, VISITS_PER_TURN_MAX};
 use crate::message::answer::{Answer, Refused};
@@ -9,7 +11,7 @@ use crate::message::config::{Changed, Poll, PollItem};
 use crate::time::expand_deadline;
 use crate::validate;
 use crate::validate::read::serving;
-use crate::wheel::{Tick, Timer};
+use crate::wheel::{Tick, Timer, Wheel};
 
 impl HomeState {
     /// Answers a poll at once if a config differs, else holds it.
@@ -35,7 +37,7 @@ impl HomeState {
         let changed: Vec<Changed> = poll.wants.iter().filter(differs).map(changed).collect();
         let hold_ms = poll.hold_ms.filter(|_| changed.is_empty() && self.phase == Phase::Serving);
         let Some(hold_ms) = hold_ms else {
-            self.answer_open(ticket, Answer::Changed(changed), turn);
+            turn.answer(ticket, Answer::Changed(changed));
             return Ok(());
         };
         if !self.polls.has_room(poll.wants.len()) {
@@ -45,65 +47,67 @@ impl HomeState {
         self.config_tables.budget().admit_watches(0, poll.wants.len())?;
         let deadline = turn.lived_ms + u64::from(hold_ms);
         let poll = self.polls.keep(ticket, poll, deadline);
-        self.arm_poll(poll, deadline);
+        self.polls.arm(poll, deadline, &mut self.wheel);
         Ok(())
     }
+}
 
-    fn arm_poll(&mut self, poll: u32, deadline: u64) {
-        self.polls.held[poll].timer = self.wheel.insert(deadline, Timer::Poll(poll));
+impl Polls {
+    fn arm(&mut self, poll: u32, deadline: u64, wheel: &mut Wheel) {
+        self.held[poll].timer = wheel.insert(deadline, Timer::Poll(poll));
     }
 
     /// A timer entry of a held poll expired.
-    pub(crate) fn poll_due(&mut self, poll: u32, tick: Tick, turn: &mut Turn<'_>) {
-        let Some(held) = self.polls.held.get(poll).filter(|held| held.timer == tick) else {
+    pub(crate) fn due(&mut self, poll: u32, tick: Tick, wheel: &mut Wheel, turn: &mut Turn<'_>) {
+        let Some(held) = self.held.get(poll).filter(|held| held.timer == tick) else {
             return;
         };
         let deadline = expand_deadline(held.deadline, turn.lived_ms);
         if deadline > turn.lived_ms {
-            return self.arm_poll(poll, deadline);
+            return self.arm(poll, deadline, wheel);
         }
-        self.end_poll(poll, Vec::new(), turn);
+        self.answer(poll, Vec::new(), turn);
     }
 
     /// Answers polls whose configs changed, at most [`POLLS_PER_TURN_MAX`].
-    pub(crate) fn answer_polls(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn answer_changed(&mut self, tables: &Tables, turn: &mut Turn<'_>) {
         let (mut left, mut visits) = (POLLS_PER_TURN_MAX, VISITS_PER_TURN_MAX);
         while left > 0
             && visits > 0
-            && let Some(config) = self.polls.fanning.pop_front()
+            && let Some(config) = self.fanning.pop_front()
         {
-            let Some(awaited) = self.polls.configs.get(config) else { continue };
-            let entry = self.config_tables.get(awaited.key.name());
+            let Some(awaited) = self.configs.get(config) else { continue };
+            let entry = tables.get(awaited.key.name());
             let mut over = false;
             while left > 0 && visits > 0 && !over {
-                let Some(wait) = self.polls.next_of(config) else {
+                let Some(wait) = self.next_of(config) else {
                     over = true;
                     continue;
                 };
                 visits -= 1;
-                if let Some(changed) = self.polls.change_for(wait, entry.as_ref()) {
+                if let Some(changed) = self.change_for(wait, entry.as_ref()) {
                     left -= 1;
-                    let poll = self.polls.waits[wait].poll;
-                    self.end_poll(poll, vec![changed], turn);
+                    let poll = self.waits[wait].poll;
+                    self.answer(poll, vec![changed], turn);
                 }
             }
             if !over {
-                self.polls.fanning.push_back(config);
+                self.fanning.push_back(config);
             }
         }
     }
 
     /// The node stops: answers all polls without changes, so that clients poll another server.
-    pub(crate) fn end_polls(&mut self, turn: &mut Turn<'_>) {
-        let all: Vec<u32> = self.polls.held.iter().map(|(poll, _)| poll).collect();
+    pub(crate) fn answer_all(&mut self, turn: &mut Turn<'_>) {
+        let all: Vec<u32> = self.held.iter().map(|(poll, _)| poll).collect();
         for poll in all {
-            self.end_poll(poll, Vec::new(), turn);
+            self.answer(poll, Vec::new(), turn);
         }
     }
 
-    fn end_poll(&mut self, poll: u32, changed: Vec<Changed>, turn: &mut Turn<'_>) {
-        if let Some(ticket) = self.polls.end(poll) {
-            self.answer_open(ticket, Answer::Changed(changed), turn);
+    fn answer(&mut self, poll: u32, changed: Vec<Changed>, turn: &mut Turn<'_>) {
+        if let Some(ticket) = self.end(poll) {
+            turn.answer(ticket, Answer::Changed(changed));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Answers calls that wait for a state, and tells the owner core of the interest.
 
 use crate::home::HomeState;
-use crate::home::push::follower::{Followed, IDLE_MS};
+use crate::home::push::follower::{Followed, Followers, IDLE_MS};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
 use crate::limits::FOLLOWED_PER_CORE_MAX;
@@ -9,7 +9,7 @@ use crate::message::CoreRequest;
 use crate::message::answer::{Answer, Refused};
 use crate::message::waiter::Waiter;
 use crate::naming::view::{Filter, View};
-use crate::wheel::{NO_TICK, Tick, Timer};
+use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use std::sync::Arc;
 
 impl HomeState {
@@ -28,8 +28,8 @@ impl HomeState {
         let service = &mut self.followers.services[index];
         if let Some(view) = service.view.as_ref().filter(|view| view.revision > after) {
             let answer = Answer::View(view.clone());
-            self.answer_open(ticket, answer, turn);
-            self.rest_follower(index, turn);
+            turn.answer(ticket, answer);
+            self.followers.arm_idle(index, &mut self.wheel, turn);
             return Ok(());
         }
         service.waiting.push((ticket, after));
@@ -55,43 +55,6 @@ impl HomeState {
         Ok(index)
     }
 
-    /// A waiting caller has gone.
-    pub(crate) fn unfollow_next(&mut self, ticket: u32, turn: &mut Turn<'_>) {
-        if let Some(index) = self.followers.leave(ticket) {
-            self.rest_follower(index, turn);
-        }
-    }
-
-    /// The owner core sent a state: answers who waits for it.
-    pub(crate) fn tell_followers(
-        &mut self,
-        key: &ServiceKey,
-        view: &Arc<View>,
-        turn: &mut Turn<'_>,
-    ) {
-        let Some(index) = self.followers.find(key) else { return };
-        let service = &mut self.followers.services[index];
-        if service.view.as_ref().is_some_and(|known| known.revision >= view.revision) {
-            return;
-        }
-        service.view = Some(view.clone());
-        let is_due = |(_, after): &mut (u32, u64)| *after < view.revision;
-        let due: Vec<(u32, u64)> = service.waiting.extract_if(.., is_due).collect();
-        for (ticket, _) in due {
-            self.followers.by_ticket.remove(&ticket);
-            self.answer_open(ticket, Answer::View(view.clone()), turn);
-        }
-        self.rest_follower(index, turn);
-    }
-
-    /// Lets a service go after a while, if nobody waits for it.
-    fn rest_follower(&mut self, index: u32, turn: &Turn<'_>) {
-        let service = &mut self.followers.services[index];
-        if service.waiting.is_empty() && service.timer == NO_TICK {
-            service.timer = self.wheel.insert(turn.lived_ms + IDLE_MS, Timer::Followed(index));
-        }
-    }
-
     /// The time of a service without callers is over, unless one has come.
     pub(crate) fn follower_due(&mut self, index: u32, tick: Tick, turn: &mut Turn<'_>) {
         let Some(service) = self.followers.services.get_mut(index) else { return };
@@ -107,6 +70,46 @@ impl HomeState {
         if self.subscriptions.topic(&service).is_none() && self.phase != Phase::Stopping {
             let owner = self.map.owner(&service);
             self.lanes.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
+        }
+    }
+}
+
+impl Followers {
+    /// A waiting caller has gone.
+    pub(crate) fn unfollow(&mut self, ticket: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
+        if let Some(index) = self.leave(ticket) {
+            self.arm_idle(index, wheel, turn);
+        }
+    }
+
+    /// The owner core sent a state: answers the calls that wait for it.
+    pub(crate) fn notify(
+        &mut self,
+        key: &ServiceKey,
+        view: &Arc<View>,
+        wheel: &mut Wheel,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(index) = self.find(key) else { return };
+        let service = &mut self.services[index];
+        if service.view.as_ref().is_some_and(|known| known.revision >= view.revision) {
+            return;
+        }
+        service.view = Some(view.clone());
+        let is_due = |(_, after): &mut (u32, u64)| *after < view.revision;
+        let due: Vec<(u32, u64)> = service.waiting.extract_if(.., is_due).collect();
+        for (ticket, _) in due {
+            self.by_ticket.remove(&ticket);
+            turn.answer(ticket, Answer::View(view.clone()));
+        }
+        self.arm_idle(index, wheel, turn);
+    }
+
+    /// Starts the idle timeout of a service that no call waits for.
+    fn arm_idle(&mut self, index: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
+        let service = &mut self.services[index];
+        if service.waiting.is_empty() && service.timer == NO_TICK {
+            service.timer = wheel.insert(turn.lived_ms + IDLE_MS, Timer::Followed(index));
         }
     }
 }

@@ -1,0 +1,114 @@
+//! Which services are listed: reports to their directory cores, and the cleaner of empty services.
+
+use crate::key::{Core, Map, Owner};
+use crate::limits::{CHANGES_PER_TURN_MAX, CLEANED_PER_TICK_MAX};
+use crate::message::CoreRequest;
+use crate::message::effect::Effect;
+use crate::naming::rules::Rules;
+use crate::naming::services::{Service, ServiceId, Services};
+use crate::owner::replicated::Log;
+use crate::time::Now;
+use std::collections::VecDeque;
+
+/// Time of the cleaner's first scan after the start, as in Nacos; earlier if the interval between
+/// scans is shorter.
+const FIRST_SCAN_MS: u64 = 30_000;
+
+#[derive(Debug)]
+pub struct Listing {
+    map: Map,
+    /// Per directory core: services whose name it must be notified of. Each at most once.
+    names: Vec<VecDeque<ServiceId>>,
+    /// Services without publishers, for the cleaner. Each at most once.
+    empty_services: VecDeque<ServiceId>,
+    next_scan_ms: u64,
+    /// How many of `empty_services` the current scan still has to visit.
+    scan_left: usize,
+}
+
+impl Listing {
+    pub fn new(map: Map, rules: &Rules) -> Self {
+        Self {
+            map,
+            names: vec![VecDeque::new(); usize::from(map.cores)],
+            empty_services: VecDeque::new(),
+            next_scan_ms: FIRST_SCAN_MS.min(rules.empty_scan_ms),
+            scan_left: 0,
+        }
+    }
+
+    /// Queues a report to the directory core: whether the name is listed, and whether it has
+    /// instances.
+    pub fn queue_name(&mut self, id: ServiceId, service: &mut Service) {
+        if !std::mem::replace(&mut service.name_queued, true) {
+            let Owner(core) = self.map.directory(service.key.namespace());
+            self.names[usize::from(core.0)].push_back(id);
+        }
+    }
+
+    /// Queues a service without publishers for the cleaner.
+    pub fn queue_cleaning(&mut self, id: ServiceId, service: &mut Service) {
+        if !std::mem::replace(&mut service.clean_queued, true) {
+            self.empty_services.push_back(id);
+        }
+    }
+
+    pub fn pending(&self) -> bool {
+        self.names.iter().any(|queue| !queue.is_empty())
+    }
+
+    pub fn is_pending_for(&self, core: usize) -> bool {
+        !self.names[core].is_empty()
+    }
+
+    /// Sends queued reports to one directory core. Returns whether there were any.
+    pub fn drain(
+        &mut self,
+        core: usize,
+        services: &mut Services,
+        room: &mut usize,
+        out: &mut Vec<Effect>,
+    ) -> bool {
+        let mut is_changed = false;
+        for _ in 0..CHANGES_PER_TURN_MAX.min(*room) {
+            let Some(id) = self.names[core].pop_front() else { break };
+            let Some(service) = services.get(id) else { continue };
+            service.name_queued = false;
+            is_changed = true;
+            *room -= 1;
+            let core_request = CoreRequest::Named {
+                service: service.key.clone(),
+                listed: service.listed,
+                published: service.is_published(),
+            };
+            out.push(Effect::CoreRequest { to: Owner(Core(core as u16)), core_request });
+            services.remove_idle(id);
+        }
+        is_changed
+    }
+
+    /// A service without publishers is removed from lists 60 s after its last change (`naming.md`
+    /// 12). Subscribers do not keep it listed, but they keep its record.
+    pub fn clean(&mut self, now: Now, services: &mut Services, log: &mut Log, rules: &Rules) {
+        if self.scan_left == 0 && now.tick_ms >= self.next_scan_ms {
+            self.next_scan_ms = now.tick_ms + rules.empty_scan_ms;
+            self.scan_left = self.empty_services.len();
+        }
+        for _ in 0..self.scan_left.min(CLEANED_PER_TICK_MAX) {
+            self.scan_left -= 1;
+            let Some(id) = self.empty_services.pop_front() else { break };
+            let Some(service) = services.get(id) else { continue };
+            if service.is_published() || !service.listed {
+                service.clean_queued = false;
+            } else if now.tick_ms < service.changed_ms + rules.empty_expired_ms {
+                self.empty_services.push_back(id);
+            } else {
+                service.clean_queued = false;
+                service.listed = false;
+                service.persistent = false;
+                log.expire(now, id, service);
+                self.queue_name(id, service);
+            }
+        }
+    }
+}
