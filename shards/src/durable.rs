@@ -24,6 +24,7 @@ pub mod stored;
 mod switches;
 pub mod version;
 
+use crate::codec::DecodeError;
 use bytes::Bytes;
 
 /// The tables of records. The number is the first byte of a record's key on disk and must never
@@ -81,4 +82,12 @@ pub struct Record {
     pub key: Bytes,
     /// `None`: the record was deleted.
     pub value: Option<Bytes>,
+}
+
+/// A record cannot be decoded.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("a record of {table:?}: {reason}")]
+pub struct RecordError {
+    pub table: Table,
+    pub reason: DecodeError,
 }

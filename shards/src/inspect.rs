@@ -14,7 +14,7 @@ use crate::home::conns::connection::Connection;
 use crate::home::push::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription;
-use crate::home::push::trace::{Event, Happened};
+use crate::home::push::trace::{Event, TraceEvent};
 use crate::key::{ConfigKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, PUSHES_SHOWN_MAX};
 use crate::message::inspection::{
@@ -212,16 +212,16 @@ impl PushTraces {
         for event in events {
             let Event { revision, unix_ms, conn_id_ms, slot, .. } = *event;
             let outcome = match event.happened() {
-                Happened::Answered | Happened::Sent => {
-                    let is_answer = event.happened() == Happened::Answered;
+                TraceEvent::Answered | TraceEvent::Sent => {
+                    let is_answer = event.happened() == TraceEvent::Answered;
                     let outcome = if is_answer { Outcome::Answer } else { Outcome::None };
                     let push = PushTrace { unix_ms, revision, outcome, after_ms: 0 };
                     all.push((slot, conn_id_ms, event.number(), push));
                     continue;
                 }
-                Happened::Acknowledged => Outcome::Acknowledged,
-                Happened::Refused => Outcome::Refused,
-                Happened::Unanswered => Outcome::Unanswered,
+                TraceEvent::Acknowledged => Outcome::Acknowledged,
+                TraceEvent::Refused => Outcome::Refused,
+                TraceEvent::Unanswered => Outcome::Unanswered,
             };
             let is_it = |(of, id_ms, number, push): &&mut (u32, u64, u32, PushTrace)| {
                 (*of, *id_ms, *number) == (slot, conn_id_ms, event.number())

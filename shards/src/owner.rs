@@ -43,7 +43,7 @@ use crate::message::{CoreReply, CoreRequest, ResponseWriter, Retain};
 use crate::naming::host::{Host, Publication};
 use crate::naming::publishers::Put;
 use crate::naming::rules::Rules;
-use crate::naming::services::{Service, ServiceId, Services, Showing};
+use crate::naming::services::{Service, ServiceId, Services, ViewContext};
 use crate::naming::view::{Filter, Frame, View};
 use crate::owner::beat::{BeatRow, HeartbeatTable};
 use crate::owner::checker::Checks;
@@ -615,13 +615,13 @@ impl OwnerState {
     }
 }
 
-fn showing<'a>(rules: &Rules, hasher: &'a RandomState) -> Showing<'a> {
-    Showing { cache_ms: rules.cache_ms, hasher }
+fn showing<'a>(rules: &Rules, hasher: &'a RandomState) -> ViewContext<'a> {
+    ViewContext { cache_ms: rules.cache_ms, hasher }
 }
 
 /// The view of a service that is not in the table. It is not stored, so queries for random names
 /// use no memory permanently.
-fn nobody(key: &ServiceKey, revision: u64, showing: Showing<'_>) -> Arc<View> {
+fn nobody(key: &ServiceKey, revision: u64, showing: ViewContext<'_>) -> Arc<View> {
     let frame = Frame {
         service: key,
         revision,

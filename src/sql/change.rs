@@ -114,7 +114,7 @@ fn decide(
     rows: Vec<StoredRow>,
     counted: Counted,
 ) -> Result<Verdict, Failure> {
-    scratch.decide(command, rows, counted).map_err(Failure::Refused)
+    scratch.decide(command, rows, counted).map_err(|error| Failure::Refused(error.to_string()))
 }
 
 /// All namespaces.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use nacre_bench::gauge::Gauge;
-use nacre_shards::home::push::trace::{Happened, Note, Trace};
+use nacre_shards::home::push::trace::{Note, Trace, TraceEvent};
 use nacre_shards::response;
 use std::hint::black_box;
 
@@ -27,7 +27,7 @@ pub fn measure(gauge: &mut Gauge) {
     let mut trace = Trace::default();
     gauge.measure("push: note one event for the trace", NOTE_NS, TOPICS, |at| {
         let note = Note {
-            happened: Happened::Sent,
+            happened: TraceEvent::Sent,
             revision: at as u64,
             unix_ms: 1_700_000_000_000,
             conn_id_ms: at as u64,

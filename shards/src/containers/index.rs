@@ -19,21 +19,21 @@ const REMOVED_MIN: usize = 1_024;
 /// Record numbers by key. Never iterated, so its behaviour does not depend on the hasher.
 #[derive(Debug, Default)]
 pub struct Index {
-    places: HashTable<Place>,
+    places: HashTable<IndexEntry>,
     /// Removals since the last rebuild.
     removed: usize,
     hasher: RandomState,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Place {
+struct IndexEntry {
     hash: u32,
     number: u32,
 }
 
-const _: () = assert!(size_of::<Place>() == 8, "a million subscriptions have one each");
+const _: () = assert!(size_of::<IndexEntry>() == 8, "a million subscriptions have one each");
 
-impl Place {
+impl IndexEntry {
     /// Spreads the 32 bits over 64: `hashbrown` takes the position from the low bits and compares
     /// the high ones, so both must depend on the hash.
     fn spread(hash: u32) -> u64 {
@@ -71,8 +71,8 @@ impl Index {
         K: Hash + ?Sized,
     {
         let hash = self.hash(key);
-        let is_it = |place: &Place| place.hash == hash && has_it(place.number);
-        self.places.find(Place::spread(hash), is_it).map(|place| place.number)
+        let is_it = |place: &IndexEntry| place.hash == hash && has_it(place.number);
+        self.places.find(IndexEntry::spread(hash), is_it).map(|place| place.number)
     }
 
     /// Adds the number of a key that is not in the table. If the table is full and a quarter of it
@@ -82,14 +82,14 @@ impl Index {
         if is_full && self.removed > self.places.len() / 4 {
             self.rebuild();
         }
-        let place = Place { hash: self.hash(key), number };
-        self.places.insert_unique(place.spread_own(), place, Place::spread_own);
+        let place = IndexEntry { hash: self.hash(key), number };
+        self.places.insert_unique(place.spread_own(), place, IndexEntry::spread_own);
     }
 
     /// Removes the number of a key, if present. Rebuilds the table when more than half as many
     /// entries were removed as are left.
     pub fn remove<K: Hash + ?Sized>(&mut self, key: &K, number: u32) {
-        let spread = Place::spread(self.hash(key));
+        let spread = IndexEntry::spread(self.hash(key));
         let Ok(place) = self.places.find_entry(spread, |place| place.number == number) else {
             return;
         };
@@ -111,7 +111,7 @@ impl Index {
         let room = self.places.len() + self.places.len() / 16 + 1;
         let old = mem::replace(&mut self.places, HashTable::with_capacity(room));
         for place in old {
-            self.places.insert_unique(place.spread_own(), place, Place::spread_own);
+            self.places.insert_unique(place.spread_own(), place, IndexEntry::spread_own);
         }
     }
 }

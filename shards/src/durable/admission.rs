@@ -10,7 +10,7 @@ use crate::durable::capacity::{self, Counts};
 use crate::durable::command::{Command, Publish, Remove};
 use crate::durable::footprint::{self, OBJECT_BYTES};
 use crate::durable::identity::change::Change as IdentityChange;
-use crate::durable::naming::{Change, EditDraft, Named, Places};
+use crate::durable::naming::{Change, EditDraft, InstanceRefs, Named};
 use crate::durable::services;
 use crate::key::ServiceKey;
 use crate::naming::host::Host;
@@ -240,7 +240,7 @@ fn override_growth(
     key: &ServiceKey,
     entry: Option<&replicated::Entry>,
     edit: &EditDraft<'_>,
-    places: Places<'_>,
+    places: InstanceRefs<'_>,
 ) -> Amount {
     let metadata = edit.metadata.and_then(json_object);
     let overrides = entry.map_or(&[][..], |entry| &entry.overrides);

@@ -17,18 +17,18 @@ pub enum Change<'a> {
     SetHealth { flips: Flips<'a> },
     /// Creates a service explicitly, if its settings still have the revision `seen` (0: there are
     /// none).
-    Create { service: Named<'a>, seen: u64, ephemeral: bool, texts: Texts<'a> },
+    Create { service: Named<'a>, seen: u64, ephemeral: bool, texts: SettingsDraft<'a> },
     /// Replaces the settings of a service.
-    Update { service: Named<'a>, texts: Texts<'a> },
+    Update { service: Named<'a>, texts: SettingsDraft<'a> },
     /// Removes the settings of a service, if they still have the revision `seen` and the service
     /// has no instance.
     Remove { service: Named<'a>, seen: u64 },
     /// Sets the health checks and metadata of one cluster.
     SetCluster { service: Named<'a>, cluster: ClusterDraft<'a> },
     /// Sets overrides for instances: weight, enabled and metadata, as administrators want them.
-    Edit { service: Named<'a>, edit: EditDraft<'a>, places: Places<'a> },
+    Edit { service: Named<'a>, edit: EditDraft<'a>, places: InstanceRefs<'a> },
     /// Removes overrides that still have the revision `seen`.
-    Forget { service: Named<'a>, places: Places<'a> },
+    Forget { service: Named<'a>, places: InstanceRefs<'a> },
 }
 
 /// The name of a service, borrowed.
@@ -45,7 +45,7 @@ pub struct Form<'a>(pub &'a [u8]);
 
 /// The settings of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Texts<'a> {
+pub struct SettingsDraft<'a> {
     /// The bits of an `f32`.
     pub protect_threshold_bits: u32,
     /// A JSON object with texts as values.
@@ -98,7 +98,7 @@ pub struct Flips<'a>(&'a [u8]);
 /// An encoded list of instances, each with the revision at which it was seen (0 if that is not
 /// checked).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Places<'a>(&'a [u8]);
+pub struct InstanceRefs<'a>(&'a [u8]);
 
 /// A change of one instance's health.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,7 +113,7 @@ pub struct Flip<'a> {
 
 /// One instance: its address and cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PlaceDraft<'a> {
+pub struct InstanceRef<'a> {
     pub ip: &'a str,
     pub port: i32,
     pub cluster: &'a str,
@@ -174,20 +174,20 @@ pub(super) const INVALID_SERVICE_NAME: DecodeError = "a service's name longer th
 /// Estimated bytes of one entry.
 const FLIP_BYTES: usize = 64;
 
-impl PlaceDraft<'_> {
+impl InstanceRef<'_> {
     fn write(&self, writer: &mut Writer) {
         write_address(self.ip, self.port, writer);
         writer.text(self.cluster);
         writer.u64(self.seen);
     }
 
-    fn read<'a>(reader: &mut Reader<'a>) -> Result<PlaceDraft<'a>, DecodeError> {
+    fn read<'a>(reader: &mut Reader<'a>) -> Result<InstanceRef<'a>, DecodeError> {
         let (ip, port) = read_address(reader)?;
-        Ok(PlaceDraft { ip, port, cluster: reader.text()?, seen: reader.u64()? })
+        Ok(InstanceRef { ip, port, cluster: reader.text()?, seen: reader.u64()? })
     }
 
-    /// Encodes a list for [`Places::of`].
-    pub fn list<'a>(places: impl ExactSizeIterator<Item = PlaceDraft<'a>>) -> Vec<u8> {
+    /// Encodes a list for [`InstanceRefs::of`].
+    pub fn list<'a>(places: impl ExactSizeIterator<Item = InstanceRef<'a>>) -> Vec<u8> {
         let mut writer = Writer::with_capacity(places.len() * FLIP_BYTES);
         writer.u64(places.len() as u64);
         places.for_each(|place| place.write(&mut writer));
@@ -208,16 +208,16 @@ impl<'a> Flips<'a> {
     }
 }
 
-impl<'a> Places<'a> {
-    /// A list that [`PlaceDraft::list`] encoded.
+impl<'a> InstanceRefs<'a> {
+    /// A list that [`InstanceRef::list`] encoded.
     pub fn of(list: &'a [u8]) -> Self {
         Self(list)
     }
 
     /// All entries. Ends at the first invalid one; [`Change::read`] refuses lists with invalid
     /// entries.
-    pub fn iter(self) -> impl Iterator<Item = PlaceDraft<'a>> {
-        items(self.0, PlaceDraft::read)
+    pub fn iter(self) -> impl Iterator<Item = InstanceRef<'a>> {
+        items(self.0, InstanceRef::read)
     }
 }
 
@@ -264,7 +264,7 @@ pub(crate) fn read_bool(reader: &mut Reader<'_>) -> Result<bool, DecodeError> {
     }
 }
 
-impl<'a> Texts<'a> {
+impl<'a> SettingsDraft<'a> {
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.raw(&self.protect_threshold_bits.to_le_bytes());
         writer.text(self.metadata);
@@ -448,17 +448,20 @@ impl<'a> Change<'a> {
                 service,
                 seen: reader.u64()?,
                 ephemeral: read_bool(reader)?,
-                texts: Texts::read(reader)?,
+                texts: SettingsDraft::read(reader)?,
             },
-            5 => Change::Update { service, texts: Texts::read(reader)? },
+            5 => Change::Update { service, texts: SettingsDraft::read(reader)? },
             6 => Change::Remove { service, seen: reader.u64()? },
             7 => Change::SetCluster { service, cluster: ClusterDraft::read(reader)? },
             8 => {
                 let edit = EditDraft::read(reader)?;
-                let places = Places(read_list(reader, PlaceDraft::read)?);
+                let places = InstanceRefs(read_list(reader, InstanceRef::read)?);
                 Change::Edit { service, edit, places }
             }
-            9 => Change::Forget { service, places: Places(read_list(reader, PlaceDraft::read)?) },
+            9 => Change::Forget {
+                service,
+                places: InstanceRefs(read_list(reader, InstanceRef::read)?),
+            },
             _ => return Err("a change of services this build does not know"),
         })
     }

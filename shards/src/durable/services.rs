@@ -16,7 +16,8 @@ use crate::durable::answer::Answer;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, Context, ResourceKind};
 use crate::durable::naming::{
-    Change, ClusterDraft, EditDraft, Flips, Form, Mode, Named, PlaceDraft, Places, Texts,
+    Change, ClusterDraft, EditDraft, Flips, Form, InstanceRef, InstanceRefs, Mode, Named,
+    SettingsDraft,
 };
 use crate::durable::{Table, footprint};
 use crate::key::{SLOTS, ServiceKey};
@@ -363,7 +364,7 @@ impl Services {
         service: Named<'_>,
         seen: u64,
         ephemeral: bool,
-        texts: &Texts<'_>,
+        texts: &SettingsDraft<'_>,
         cx: &mut Context,
     ) -> Answer {
         let key = service.key();
@@ -380,7 +381,7 @@ impl Services {
     fn update_service(
         &mut self,
         service: Named<'_>,
-        texts: &Texts<'_>,
+        texts: &SettingsDraft<'_>,
         cx: &mut Context,
     ) -> Answer {
         let key = service.key();
@@ -452,7 +453,7 @@ impl Services {
         &mut self,
         service: Named<'_>,
         edit: &EditDraft<'_>,
-        places: Places<'_>,
+        places: InstanceRefs<'_>,
         cx: &mut Context,
     ) -> Answer {
         let metadata = match edit.metadata.map(json_object) {
@@ -465,7 +466,7 @@ impl Services {
         let key = service.key();
         let (revision, total) = (cx.revision + 1, self.overrides);
         let draft = self.draft(&key);
-        let find = |draft: &Draft, place: &PlaceDraft<'_>| {
+        let find = |draft: &Draft, place: &InstanceRef<'_>| {
             replicated::find_override(&draft.overrides, place.ip, place.port, place.cluster)
         };
         let mut all = Vec::new();
@@ -499,10 +500,10 @@ impl Services {
         cx.done()
     }
 
-    fn forget(&mut self, service: Named<'_>, places: Places<'_>, cx: &mut Context) {
+    fn forget(&mut self, service: Named<'_>, places: InstanceRefs<'_>, cx: &mut Context) {
         let key = service.key();
         let mut forgotten = false;
-        for PlaceDraft { ip, port, cluster, seen } in places.iter() {
+        for InstanceRef { ip, port, cluster, seen } in places.iter() {
             let draft = self.draft(&key);
             let Ok(at) = replicated::find_override(&draft.overrides, ip, port, cluster) else {
                 continue;
@@ -525,7 +526,7 @@ impl Services {
     }
 }
 
-fn settings(texts: &Texts<'_>) -> ServiceSettings {
+fn settings(texts: &SettingsDraft<'_>) -> ServiceSettings {
     ServiceSettings {
         protect_threshold: f32::from_bits(texts.protect_threshold_bits),
         metadata: texts.metadata.into(),
@@ -536,7 +537,7 @@ fn settings(texts: &Texts<'_>) -> ServiceSettings {
 /// The override of an instance after an edit.
 pub(super) fn wanted(
     before: Option<&Override>,
-    place: &PlaceDraft<'_>,
+    place: &InstanceRef<'_>,
     edit: &EditDraft<'_>,
     metadata: Option<&Pairs<'_>>,
     revision: u64,

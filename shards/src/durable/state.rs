@@ -19,7 +19,7 @@ use crate::durable::history::History;
 use crate::durable::kind::Context;
 use crate::durable::kinds::Kinds;
 use crate::durable::namespace::Namespaces;
-use crate::durable::{Record, Table, record};
+use crate::durable::{Record, RecordError, Table, record};
 use nacre_proto::code::Code;
 use std::sync::Arc;
 
@@ -88,9 +88,9 @@ impl State {
     ///
     /// # Errors
     /// What is wrong with the record. The state is unchanged then.
-    pub fn load(&mut self, record: Record) -> Result<(), String> {
+    pub fn load(&mut self, record: Record) -> Result<(), RecordError> {
         let table = record.table;
-        self.take_in(&record).map_err(|why| format!("a record of {table:?}: {why}"))
+        self.take_in(&record).map_err(|reason| RecordError { table, reason })
     }
 
     fn take_in(&mut self, record: &Record) -> Result<(), DecodeError> {

@@ -6,6 +6,7 @@
 
 use crate::auth::identities::{Identities, Permission, Rights, User};
 use crate::auth::resource::Pattern;
+use crate::codec::DecodeError;
 use crate::config::entry::{self, Entry, Gray, Variant};
 use crate::config::table::Tables;
 use crate::durable::answer::Answer;
@@ -169,6 +170,11 @@ pub struct Verdict {
     pub history: Vec<HistoryRow>,
 }
 
+/// A record that a command has just written cannot be decoded, which is a defect.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("failed to decode a record of an applied command: {0}")]
+pub struct ScratchError(DecodeError);
+
 /// Applies single commands to rows that were read for them.
 #[derive(Debug)]
 pub struct Scratch(State);
@@ -197,7 +203,7 @@ impl Scratch {
         command: &Command<'_>,
         rows: Vec<StoredRow>,
         counted: Counted,
-    ) -> Result<Verdict, String> {
+    ) -> Result<Verdict, ScratchError> {
         for row in rows {
             self.0.take_row(row);
         }
@@ -213,13 +219,13 @@ impl Scratch {
         let verdict =
             self.changes(&records).map(|(rows, history)| Verdict { answer, rows, history });
         self.forget();
-        verdict.map_err(|why| format!("a record of a command just applied: {why}"))
+        verdict.map_err(ScratchError)
     }
 
     fn changes(
         &self,
         records: &[Record],
-    ) -> Result<(Vec<StoredRow>, Vec<HistoryRow>), &'static str> {
+    ) -> Result<(Vec<StoredRow>, Vec<HistoryRow>), DecodeError> {
         let (mut rows, mut history) = (Vec::new(), Vec::new());
         for record in records {
             match record.table {
@@ -277,7 +283,7 @@ impl Scratch {
         }
     }
 
-    fn identity_row(&self, key: &[u8]) -> Result<StoredRow, &'static str> {
+    fn identity_row(&self, key: &[u8]) -> Result<StoredRow, DecodeError> {
         let identities = &self.0.kinds.identity.there;
         Ok(match Identity::read_key(key)? {
             (true, name) => {

@@ -55,7 +55,7 @@ impl ResourceKind for SwitchState {
     fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
         let Command::SetSwitch { entry, value } = command else { return kind::unhandled() };
         if let Err(error) = self.sets.put(entry, value) {
-            return Answer::refused(Code::ParameterValidateError, error.to_string());
+            return Answer::refused(Code::ParameterValidateError, error);
         }
         self.touched = true;
         cx.revision += 1;

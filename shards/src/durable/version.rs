@@ -12,7 +12,6 @@ use crate::durable::kind::{self, Context, ResourceKind};
 use crate::durable::naming::INVALID_SERVICE_NAME;
 use crate::durable::record::{read_value, there, value};
 use bytes::Bytes;
-use std::fmt;
 
 /// The version of a state that has no version record.
 pub const INITIAL: u16 = 1;
@@ -24,26 +23,15 @@ pub const SUPPORTED: u16 = 2;
 const KEY: &[u8] = b"version";
 
 /// Why this binary cannot apply a committed command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedError {
     /// The command, or a part of it, has an unknown encoding.
+    #[error("unknown command ({0})")]
     Encoding(DecodeError),
     /// The command raises the cluster version above [`SUPPORTED`].
+    #[error("cluster version {0} (this binary supports up to {SUPPORTED})")]
     Version(u16),
 }
-
-impl fmt::Display for UnsupportedError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Encoding(reason) => write!(f, "unknown command ({reason})"),
-            Self::Version(version) => {
-                write!(f, "cluster version {version} (this binary supports up to {SUPPORTED})")
-            }
-        }
-    }
-}
-
-impl std::error::Error for UnsupportedError {}
 
 /// Checks that this binary applies a committed command as its proposer does.
 ///

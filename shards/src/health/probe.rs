@@ -53,20 +53,39 @@ impl fmt::Debug for Query {
     }
 }
 
+/// Why the settings of a health checker are invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ProbeError {
+    #[error("healthChecker of type MYSQL has no cmd, such as \"select 1\"")]
+    MissingCommand,
+    #[error("user, pwd and cmd have over {PROBE_TEXT_BYTES_MAX} bytes")]
+    QueryTooLong,
+    #[error("user or pwd has a character with the code 0")]
+    NulInCredentials,
+    #[error("path and headers have over {PROBE_TEXT_BYTES_MAX} bytes")]
+    RequestTooLong,
+    #[error("headers must be name:value|…")]
+    HeaderSyntax,
+    #[error("'{}' is no header", .0.escape_debug())]
+    InvalidHeader(Box<str>),
+    #[error("path '{}' is no path of a URL", .0.escape_debug())]
+    InvalidPath(Box<str>),
+}
+
 impl Probe {
     /// A command for MySQL.
     ///
     /// # Errors
     /// There is none, or a text cannot be sent.
-    pub fn query(user: &str, password: &str, command: &str) -> Result<Self, String> {
+    pub fn query(user: &str, password: &str, command: &str) -> Result<Self, ProbeError> {
         if command.trim().is_empty() {
-            return Err("healthChecker of type MYSQL has no cmd, such as \"select 1\"".to_owned());
+            return Err(ProbeError::MissingCommand);
         }
         if user.len() + password.len() + command.len() > PROBE_TEXT_BYTES_MAX {
-            return Err(format!("user, pwd and cmd have over {PROBE_TEXT_BYTES_MAX} bytes"));
+            return Err(ProbeError::QueryTooLong);
         }
         if user.contains('\0') || password.contains('\0') {
-            return Err("user or pwd has a character with the code 0".to_owned());
+            return Err(ProbeError::NulInCredentials);
         }
         let [user, password, command] = [user, password, command].map(Box::from);
         Ok(Probe::Query(Arc::new(Query { user, password, command })))
@@ -76,23 +95,23 @@ impl Probe {
     ///
     /// # Errors
     /// If the path or a header could not be part of a single request.
-    pub fn get(path: &str, headers: &str) -> Result<Self, String> {
+    pub fn get(path: &str, headers: &str) -> Result<Self, ProbeError> {
         Get::new(path, headers).map(|get| Probe::Get(Arc::new(get)))
     }
 }
 
 impl Get {
-    fn new(path: &str, headers: &str) -> Result<Self, String> {
+    fn new(path: &str, headers: &str) -> Result<Self, ProbeError> {
         if path.len() + headers.len() > PROBE_TEXT_BYTES_MAX {
-            return Err(format!("path and headers have over {PROBE_TEXT_BYTES_MAX} bytes"));
+            return Err(ProbeError::RequestTooLong);
         }
         let mut get = Self { path: target(path)?, host: None, headers: Box::default() };
         let mut lines = String::new();
         for header in headers.split('|').filter(|header| !header.trim().is_empty()) {
-            let (name, value) = header.split_once(':').ok_or("headers must be name:value|…")?;
+            let (name, value) = header.split_once(':').ok_or(ProbeError::HeaderSyntax)?;
             let (name, value) = (name.trim(), value.trim());
             if !is_token(name) || value.chars().any(|c| c.is_control() && c != '\t') {
-                return Err(format!("'{}' is no header", header.escape_debug()));
+                return Err(ProbeError::InvalidHeader(header.into()));
             }
             if name.eq_ignore_ascii_case("host") {
                 get.host = Some(value.into());
@@ -106,7 +125,7 @@ impl Get {
 }
 
 /// The path as written in a request line.
-fn target(path: &str) -> Result<Box<str>, String> {
+fn target(path: &str) -> Result<Box<str>, ProbeError> {
     let mut out = String::with_capacity(path.len() + 1);
     if !path.starts_with('/') {
         out.push('/');
@@ -115,7 +134,7 @@ fn target(path: &str) -> Result<Box<str>, String> {
         match byte {
             b'!'..=b'~' => out.push(char::from(byte)),
             0x80.. => out.push_str(&format!("%{byte:02X}")),
-            _ => return Err(format!("path '{}' is no path of a URL", path.escape_debug())),
+            _ => return Err(ProbeError::InvalidPath(path.into())),
         }
     }
     Ok(out.into())
@@ -140,7 +159,7 @@ mod tests {
             ("u", "p", &*long, "over 4096 bytes"),
         ] {
             let error = Probe::query(user, password, command).unwrap_err();
-            assert!(error.contains(why), "{error}");
+            assert!(error.to_string().contains(why), "{error}");
         }
         let shown = format!("{:?}", Probe::query("u", "top-secret", "select 1").unwrap());
         assert!(shown.contains("select 1") && !shown.contains("top-secret"), "{shown}");

@@ -45,7 +45,7 @@ pub enum Answer {
     /// A heartbeat of an unknown instance, without a description of it: the client must register.
     UnknownInstance,
     /// The instances found, each with whether it is ephemeral.
-    Places(Vec<(Place, bool)>),
+    InstanceRefs(Vec<(Place, bool)>),
     /// From an owner core to a home core only: the command is to be proposed to the Raft log.
     Approved(Approved),
     /// A gRPC response, for calls that are the same over gRPC and HTTP.

@@ -89,7 +89,7 @@ pub enum Call {
         edit: Edit,
         mode: Mode,
     },
-    /// The same for many instances, found by [`Answer::Places`].
+    /// The same for many instances, found by [`Answer::InstanceRefs`].
     EditMany {
         name: Name,
         places: Vec<Place>,
@@ -97,7 +97,7 @@ pub enum Call {
         mode: Mode,
     },
     /// Find instances, all or only those of one kind and at these addresses.
-    Places {
+    InstanceRefs {
         name: Name,
         wanted: Vec<Place>,
         ephemeral: Option<bool>,

@@ -39,7 +39,7 @@ pub enum CheckedCall {
         edit: Edit,
         mode: Mode,
     },
-    Places {
+    InstanceRefs {
         service: ServiceKey,
         wanted: Vec<Place>,
         ephemeral: Option<bool>,
@@ -112,7 +112,7 @@ impl CheckedCall {
             CheckedCall::Register { service, .. }
             | CheckedCall::Approve { service, .. }
             | CheckedCall::EditMany { service, .. }
-            | CheckedCall::Places { service, .. }
+            | CheckedCall::InstanceRefs { service, .. }
             | CheckedCall::SetHealth { service, .. }
             | CheckedCall::Deregister { service, .. }
             | CheckedCall::Edit { service, .. }

@@ -5,7 +5,6 @@
 
 use crate::naming::host::Beats;
 use nacre_proto::text::{Pairs, Text};
-use std::borrow::Cow;
 
 /// Maximum lengths, UTF-16 units.
 const NAMESPACE_UNITS_MAX: usize = 64;
@@ -32,8 +31,26 @@ pub struct Params<'a> {
     pub metadata: Option<&'a Pairs<'a>>,
 }
 
+/// Why a parameter is invalid. The messages are Nacos'.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ParamError {
+    #[error("{}", too_long(.name, *.max))]
+    TooLong { name: &'static str, max: usize },
+    #[error("Param '{name}' is illegal, illegal characters should not appear in the param.")]
+    IllegalCharacters { name: &'static str },
+    #[error("{BAD_PORT}")]
+    Port,
+    #[error(
+        "Instance 'heart beat interval' must less than 'heart beat timeout' and 'ip delete \
+         timeout'."
+    )]
+    HeartbeatInterval,
+    #[error("Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: {0})")]
+    ClusterName(Box<str>),
+}
+
 /// Checks one set. `Err` is the reason, without the `Param check invalid:` before it.
-pub fn params(params: &Params<'_>, metadata_units_max: usize) -> Result<(), String> {
+pub fn params(params: &Params<'_>, metadata_units_max: usize) -> Result<(), ParamError> {
     checked(params.namespace, "namespaceId/tenant", NAMESPACE_UNITS_MAX, is_namespace)?;
     checked(params.data_id, "dataId", DATA_ID_UNITS_MAX, is_group)?;
     checked(params.service, "serviceName", SERVICE_UNITS_MAX, is_service)?;
@@ -44,10 +61,10 @@ pub fn params(params: &Params<'_>, metadata_units_max: usize) -> Result<(), Stri
     checked(params.cluster, "cluster", CLUSTER_UNITS_MAX, is_cluster)?;
     checked(params.ip, "ip", IP_UNITS_MAX, is_ip)?;
     if params.port.is_some_and(|port| !(0..=PORT_MAX).contains(&port)) {
-        return Err(BAD_PORT.to_owned());
+        return Err(ParamError::Port);
     }
     if params.metadata.is_some_and(|metadata| is_heavy(metadata, metadata_units_max)) {
-        return Err(too_long("Metadata", metadata_units_max));
+        return Err(ParamError::TooLong { name: "Metadata", max: metadata_units_max });
     }
     Ok(())
 }
@@ -62,35 +79,28 @@ pub fn too_long(name: &str, max: usize) -> String {
 
 /// The checks of an ephemeral registration (`grpc-protocol.md` 9.5), over gRPC and HTTP. `Err` is
 /// Nacos' text.
-pub fn registration(beats: Beats, cluster: &str) -> Result<(), Cow<'static, str>> {
+pub fn registration(beats: Beats, cluster: &str) -> Result<(), ParamError> {
     if beats.timeout_ms < beats.interval_ms || beats.delete_ms < beats.interval_ms {
-        let text = "Instance 'heart beat interval' must less than 'heart beat timeout' \
-                    and 'ip delete timeout'.";
-        return Err(text.into());
+        return Err(ParamError::HeartbeatInterval);
     }
     if !cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
-        let text = format!(
-            "Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: {cluster})"
-        );
-        return Err(text.into());
+        return Err(ParamError::ClusterName(cluster.into()));
     }
     Ok(())
 }
 
 fn checked(
     value: Option<&str>,
-    name: &str,
+    name: &'static str,
     units_max: usize,
     is_legal: fn(&str) -> bool,
-) -> Result<(), String> {
+) -> Result<(), ParamError> {
     let Some(value) = value.filter(|value| !is_blank(value)) else { return Ok(()) };
     if is_longer(value, units_max) {
-        return Err(too_long(name, units_max));
+        return Err(ParamError::TooLong { name, max: units_max });
     }
     if !is_legal(value) {
-        return Err(format!(
-            "Param '{name}' is illegal, illegal characters should not appear in the param."
-        ));
+        return Err(ParamError::IllegalCharacters { name });
     }
     Ok(())
 }
@@ -174,7 +184,7 @@ mod tests {
     const ILLEGAL: &str = "illegal characters should not appear in the param.";
 
     fn reason(given: Params<'_>) -> Option<String> {
-        params(&given, 1_024).err()
+        params(&given, 1_024).err().map(|error| error.to_string())
     }
 
     fn illegal(name: &str) -> Option<String> {

@@ -13,8 +13,8 @@ use crate::key::{Core, ServiceKey};
 use crate::naming::check::is_blank;
 use crate::naming::digits::Digits;
 use crate::time::Now;
-use checked::Asks;
-pub use checked::Standing;
+use checked::CheckOptIn;
+pub use checked::CheckStatus;
 pub use edit::{Edit, cluster_or_default};
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
@@ -90,7 +90,7 @@ pub struct Host {
     /// False: a persistent instance, stored in the Raft log.
     ephemeral: bool,
     /// Whether it asks for health checks over gRPC.
-    asks: Asks,
+    asks: CheckOptIn,
     id: IdForm,
 }
 
@@ -244,7 +244,7 @@ impl Host {
                 && cluster.is_empty()
                 && ip.is_some(),
             ephemeral: true,
-            asks: Asks::of(&instance.metadata),
+            asks: CheckOptIn::of(&instance.metadata),
             id,
         }
     }

@@ -113,7 +113,7 @@ pub struct Counts {
 
 /// What is needed to build a view, besides the service.
 #[derive(Debug, Clone, Copy)]
-pub struct Showing<'a> {
+pub struct ViewContext<'a> {
     pub cache_ms: u64,
     pub hasher: &'a RandomState,
 }
@@ -199,7 +199,7 @@ impl Service {
     }
 
     /// The current view; built on first use after a change.
-    pub fn view(&mut self, showing: Showing<'_>) -> Arc<View> {
+    pub fn view(&mut self, showing: ViewContext<'_>) -> Arc<View> {
         if let Some(view) = &self.view {
             return view.clone();
         }
@@ -233,7 +233,7 @@ impl Service {
     /// The current view for home cores. `None` if it must wait because the last one was built
     /// shortly before: a list of 10,000 instances takes a millisecond, and they often all change at
     /// once.
-    pub fn view_to_push(&mut self, now_ms: u64, showing: Showing<'_>) -> Option<Arc<View>> {
+    pub fn view_to_push(&mut self, now_ms: u64, showing: ViewContext<'_>) -> Option<Arc<View>> {
         if self.view.is_none() {
             if now_ms < self.paced_until_ms {
                 return None;

@@ -105,14 +105,31 @@ impl Default for Switches {
     }
 }
 
+/// Why a switch cannot be set. The messages are Nacos' where it has one.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SwitchError {
+    #[error("unknown switch entry: {0}")]
+    UnknownEntry(String),
+    #[error("For input string: \"{0}\"")]
+    NotANumber(String),
+    #[error("{0}")]
+    InvalidValue(String),
+}
+
+impl From<SwitchError> for std::borrow::Cow<'static, str> {
+    fn from(error: SwitchError) -> Self {
+        error.to_string().into()
+    }
+}
+
 impl Switches {
     /// Sets one entry.
     ///
     /// # Errors
     /// Nacos' text, or ours where it has none: an unknown entry, or an invalid value.
-    pub fn set(&mut self, entry: &str, value: &str) -> Result<(), String> {
+    pub fn set(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         if value.len() > SWITCH_VALUE_BYTES_MAX {
-            return Err(format!("value is longer than {SWITCH_VALUE_BYTES_MAX} bytes"));
+            return Err(invalid(format!("value is longer than {SWITCH_VALUE_BYTES_MAX} bytes")));
         }
         match entry {
             "pushVersion" => self.set_push_version(value),
@@ -131,7 +148,9 @@ impl Switches {
             "distroThreshold" => {
                 let threshold: f32 = value.trim().parse().map_err(|_| no_number(value))?;
                 if threshold.is_nan() || threshold <= 0.0 {
-                    return Err(format!("distroThreshold can not be zero or negative: {value}"));
+                    return Err(invalid(format!(
+                        "distroThreshold can not be zero or negative: {value}"
+                    )));
                 }
                 self.distro_threshold = threshold;
                 Ok(())
@@ -170,7 +189,7 @@ impl Switches {
         })
     }
 
-    fn set_time(&mut self, entry: &str, value: &str) -> Result<(), String> {
+    fn set_time(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         match entry {
             "clientBeatInterval" => {
                 self.client_beat_interval_ms = whole(value, 1, "clientBeatInterval is too small")?;
@@ -195,35 +214,36 @@ impl Switches {
             "distroServerExpiredMillis" => {
                 self.distro_server_expired_ms = whole(value, i64::MIN, "")?;
             }
-            _ => return Err(format!("unknown switch entry: {}", shown(entry))),
+            _ => return Err(SwitchError::UnknownEntry(shown(entry))),
         }
         Ok(())
     }
 
-    fn set_push_version(&mut self, value: &str) -> Result<(), String> {
-        let wrong = || "illegal push version, must be <java|python|c|go|csharp>:<x.y.z>".to_owned();
+    fn set_push_version(&mut self, value: &str) -> Result<(), SwitchError> {
+        let wrong = || invalid("illegal push version, must be <java|python|c|go|csharp>:<x.y.z>");
         let (client, version) = value.split_once(':').ok_or_else(wrong)?;
         let at = PUSH_CLIENTS.iter().position(|known| *known == client).ok_or_else(wrong)?;
         let mut parts = version.split('.');
         let is_number = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
         if parts.clone().count() != 3 || !parts.all(is_number) {
-            return Err("illegal version, must match: ^\\d+\\.\\d+\\.\\d+$".to_owned());
+            return Err(invalid("illegal version, must match: ^\\d+\\.\\d+\\.\\d+$"));
         }
         self.push_versions[at] = version.into();
         Ok(())
     }
 
-    fn set_pace(&mut self, entry: &str, value: &str) -> Result<(), String> {
-        let params = HealthParams::parse(value).map_err(|error| error.to_string())?;
-        let HealthParams { max, min, factor } = params.ok_or("null is no health params")?;
+    fn set_pace(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
+        let params = HealthParams::parse(value).map_err(|error| invalid(error.to_string()))?;
+        let HealthParams { max, min, factor } =
+            params.ok_or_else(|| invalid("null is no health params"))?;
         if max < 3_000 {
-            return Err("max check time for http or tcp is too small(<3000)".to_owned());
+            return Err(invalid("max check time for http or tcp is too small(<3000)"));
         }
         if min < 500 {
-            return Err("min check time for http or tcp is too small(<500)".to_owned());
+            return Err(invalid("min check time for http or tcp is too small(<500)"));
         }
         if !(0.0..=1.0).contains(&factor) {
-            return Err("malformed factor".to_owned());
+            return Err(invalid("malformed factor"));
         }
         // Both fit: the parser accepts only values of Java's int.
         let pace = Pace { max_ms: max.max(min) as u32, min_ms: min as u32, factor };
@@ -240,41 +260,46 @@ fn shown(text: &str) -> String {
     text.chars().take(64).collect()
 }
 
-fn no_number(value: &str) -> String {
-    format!("For input string: \"{}\"", shown(value))
+fn invalid(reason: impl Into<String>) -> SwitchError {
+    SwitchError::InvalidValue(reason.into())
 }
 
-fn whole(value: &str, least: i64, too_small: &str) -> Result<i64, String> {
+fn no_number(value: &str) -> SwitchError {
+    SwitchError::NotANumber(shown(value))
+}
+
+fn whole(value: &str, least: i64, too_small: &str) -> Result<i64, SwitchError> {
     let number: i64 = value.trim().parse().map_err(|_| no_number(value))?;
-    if number < least { Err(too_small.to_owned()) } else { Ok(number) }
+    if number < least { Err(invalid(too_small)) } else { Ok(number) }
 }
 
-fn limited_urls(value: &str) -> Result<Limited, String> {
+fn limited_urls(value: &str) -> Result<Limited, SwitchError> {
     let mut urls = Vec::new();
     for item in value.split(',').map(str::trim).filter(|item| !item.is_empty()) {
-        let (url, code) = item.split_once(':').ok_or("malformed limitedUrlMap: url:status,…")?;
+        let (url, code) =
+            item.split_once(':').ok_or_else(|| invalid("malformed limitedUrlMap: url:status,…"))?;
         if url.is_empty() {
-            return Err("url can not be empty".to_owned());
+            return Err(invalid("url can not be empty"));
         }
         match code.trim().parse::<u16>() {
-            Ok(200) => return Err("illegal normal status code: 200".to_owned()),
+            Ok(200) => return Err(invalid("illegal normal status code: 200")),
             Ok(code @ 100..1_000) => urls.push((url.into(), code)),
-            _ => return Err(format!("illegal status code: {}", shown(code))),
+            _ => return Err(invalid(format!("illegal status code: {}", shown(code)))),
         }
     }
     Ok(urls.into())
 }
 
 /// Blank and `null` clear the status.
-fn status(value: &str) -> Result<Option<&'static str>, String> {
+fn status(value: &str) -> Result<Option<&'static str>, SwitchError> {
     let value = value.trim();
     if value.is_empty() || value == "null" {
         return Ok(None);
     }
     let known = STATUSES.iter().find(|known| **known == value);
-    known
-        .map(|known| Some(*known))
-        .ok_or_else(|| format!("illegal server status, must be one of {}", STATUSES.join(", ")))
+    known.map(|known| Some(*known)).ok_or_else(|| {
+        invalid(format!("illegal server status, must be one of {}", STATUSES.join(", ")))
+    })
 }
 
 /// The entries that were set, the latest last. Each is there once, `pushVersion` once per client.
@@ -286,7 +311,7 @@ impl Sets {
     ///
     /// # Errors
     /// As [`Switches::set`].
-    pub fn put(&mut self, entry: &str, value: &str) -> Result<(), String> {
+    pub fn put(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         self.effective().set(entry, value)?;
         self.0.retain(|(known, kept)| !same(known, kept, entry, value));
         self.0.push((entry.into(), value.into()));
@@ -326,14 +351,14 @@ fn same(known: &str, kept: &str, entry: &str, value: &str) -> bool {
 
 /// The current switches, as all cores read them.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Shown {
+pub struct SwitchSnapshot {
     replicated: Sets,
     /// Set on this node only.
     local: Sets,
     effective: Switches,
 }
 
-impl Shown {
+impl SwitchSnapshot {
     /// The replicated value of [`BASELINES_ENTRY`]; empty if it was never set.
     pub fn baselines(&self) -> &str {
         let found = self.replicated.iter().find(|(entry, _)| *entry == BASELINES_ENTRY);
@@ -341,7 +366,7 @@ impl Shown {
     }
 }
 
-impl Deref for Shown {
+impl Deref for SwitchSnapshot {
     type Target = Switches;
 
     fn deref(&self) -> &Switches {
@@ -349,7 +374,7 @@ impl Deref for Shown {
     }
 }
 
-impl Shown {
+impl SwitchSnapshot {
     fn new(replicated: Sets, local: Sets) -> Self {
         let mut effective = replicated.effective();
         for (entry, value) in local.iter() {
@@ -361,11 +386,11 @@ impl Shown {
 
 /// The switches of a node, shared by its cores.
 #[derive(Debug, Default)]
-pub struct Shared(ArcSwap<Shown>);
+pub struct Shared(ArcSwap<SwitchSnapshot>);
 
 impl Shared {
     /// The current switches. The guard must be dropped within the turn.
-    pub fn now(&self) -> Guard<Arc<Shown>> {
+    pub fn now(&self) -> Guard<Arc<SwitchSnapshot>> {
         self.0.load()
     }
 
@@ -373,12 +398,12 @@ impl Shared {
     ///
     /// # Errors
     /// As [`Switches::set`].
-    pub fn set_here(&self, entry: &str, value: &str) -> Result<(), String> {
+    pub fn set_here(&self, entry: &str, value: &str) -> Result<(), SwitchError> {
         Switches::default().set(entry, value)?;
         self.0.rcu(|shown| {
             let mut local = shown.local.clone();
             let _ = local.put(entry, value);
-            Shown::new(shown.replicated.clone(), local)
+            SwitchSnapshot::new(shown.replicated.clone(), local)
         });
         Ok(())
     }
@@ -392,7 +417,7 @@ impl Shared {
                     local.0.retain(|(known, kept)| !same(known, kept, entry, value));
                 }
             }
-            Shown::new(replicated.clone(), local)
+            SwitchSnapshot::new(replicated.clone(), local)
         });
     }
 }

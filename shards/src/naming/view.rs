@@ -60,13 +60,13 @@ pub struct View {
     text: Bytes,
     /// The body for [`Filter::all`].
     body: Bytes,
-    hosts: Box<[Shown]>,
+    hosts: Box<[HostSpan]>,
     clusters: Box<[Box<str>]>,
 }
 
 /// The position of one instance in the text.
 #[derive(Debug, Clone, Copy, PartialEq)]
-struct Shown {
+struct HostSpan {
     start: u32,
     bytes: u32,
     /// Position of the value of `healthy`, relative to `start`.
@@ -79,11 +79,11 @@ const HEALTHY: u32 = 1 << 31;
 const ENABLED: u32 = 1 << 30;
 
 // Sixteen bytes an instance, besides its text.
-const _: () = assert!(size_of::<Shown>() == 16);
+const _: () = assert!(size_of::<HostSpan>() == 16);
 // Positions fit 32 bits: the last instance starts below the limit, and is smaller than a message.
 const _: () = assert!(VIEW_BYTES_MAX < u32::MAX as usize / 2);
 
-impl Shown {
+impl HostSpan {
     fn healthy(self) -> bool {
         self.cluster & HEALTHY != 0
     }
@@ -165,7 +165,7 @@ impl View {
     /// The default body, if this filter gives the same.
     fn shared(&self, filter: &Filter) -> Option<Bytes> {
         let whole = filter.clusters.as_deref() == Some("");
-        let unhealthy = |shown: &Shown| shown.enabled() && !shown.healthy();
+        let unhealthy = |shown: &HostSpan| shown.enabled() && !shown.healthy();
         let same = whole && !(filter.healthy_only && self.hosts.iter().any(unhealthy));
         same.then(|| self.body.clone())
     }
@@ -190,12 +190,12 @@ impl View {
         Bytes::from(out.into_boxed_slice())
     }
 
-    fn select(&self, filter: &Filter, enabled_only: bool) -> Vec<Shown> {
+    fn select(&self, filter: &Filter, enabled_only: bool) -> Vec<HostSpan> {
         let wanted: Option<Vec<bool>> = filter.selected().map(|parts| {
             let parts: HashSet<&str> = parts.collect();
             self.clusters.iter().map(|name| parts.contains(&**name)).collect()
         });
-        let shows = |shown: &&Shown| {
+        let shows = |shown: &&HostSpan| {
             (!enabled_only || shown.enabled())
                 && (!filter.healthy_only || shown.healthy())
                 && wanted.as_ref().is_none_or(|wanted| wanted[shown.cluster()])
@@ -206,7 +206,7 @@ impl View {
     /// Whether so few instances are healthy that all are to be shown healthy. Applies only with
     /// metadata, and never to an empty list. With `healthy_only`, all selected ones are healthy
     /// anyway.
-    fn protects(&self, selected: &[Shown], healthy_only: bool) -> bool {
+    fn protects(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
         let Some(metadata) = self.metadata else { return false };
         let healthy = selected.iter().filter(|shown| shown.healthy()).count();
         debug_assert!(!healthy_only || healthy == selected.len());
@@ -214,7 +214,7 @@ impl View {
         healthy as f32 / selected.len() as f32 <= metadata.protect_threshold.max(0.0)
     }
 
-    fn copy(&self, out: &mut Vec<u8>, shown: Shown, protected: bool) {
+    fn copy(&self, out: &mut Vec<u8>, shown: HostSpan, protected: bool) {
         let text = &self.text[shown.start as usize..][..shown.bytes as usize];
         if shown.healthy() || !protected {
             return out.extend_from_slice(text);
@@ -230,7 +230,7 @@ impl View {
 struct Writer<'a> {
     grouped: Grouped,
     text: Vec<u8>,
-    shown: Vec<Shown>,
+    shown: Vec<HostSpan>,
     clusters: Vec<Box<str>>,
     /// The clusters after the first [`COMPARED_MAX`], by name.
     index: HashMap<&'a str, u32, RandomState>,
@@ -267,7 +267,7 @@ impl<'a> Writer<'a> {
         let cluster = self.cluster(host.cluster());
         let healthy = if host.healthy() { HEALTHY } else { 0 };
         let enabled = if host.enabled() { ENABLED } else { 0 };
-        self.shown.push(Shown {
+        self.shown.push(HostSpan {
             start: start as u32,
             bytes: (self.text.len() - start) as u32,
             healthy_at: healthy_at as u32,

@@ -41,7 +41,7 @@ impl OwnerState {
             CheckedCall::EditMany { service, places, edit, mode } => {
                 self.open_edit_many(&service, &places, &edit, mode)
             }
-            CheckedCall::Places { service, wanted, ephemeral } => {
+            CheckedCall::InstanceRefs { service, wanted, ephemeral } => {
                 Ok(self.open_places(&service, &wanted, ephemeral))
             }
             CheckedCall::SetHealth { service, address, healthy } => {

@@ -62,7 +62,7 @@ pub enum Verdict {
 
 /// An instance with missing beats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Silent {
+pub struct MissedHeartbeats {
     pub service: ServiceId,
     /// Its key in the service's table of publishers.
     pub publisher: ClientKey,
@@ -280,7 +280,13 @@ impl HeartbeatTable {
     }
 
     /// A timer entry expired. `None`: no consequence (yet).
-    pub fn due(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) -> Option<Silent> {
+    pub fn due(
+        &mut self,
+        at: u32,
+        tick: Tick,
+        now_ms: u64,
+        wheel: &mut Wheel,
+    ) -> Option<MissedHeartbeats> {
         let record = self.records.get_mut(at).filter(|record| record.tick == tick)?;
         record.tick = NO_TICK;
         if Self::deadline(record) > now_ms {
@@ -290,11 +296,11 @@ impl HeartbeatTable {
         let (service, publisher) = (record.service, record.name.client());
         if now_ms.saturating_sub(record.last_ms) > u64::from(record.times.delete) {
             self.remove(at);
-            return Some(Silent { service, publisher, verdict: Verdict::Gone });
+            return Some(MissedHeartbeats { service, publisher, verdict: Verdict::Gone });
         }
         record.healthy = false;
         self.arm(at, wheel);
-        Some(Silent { service, publisher, verdict: Verdict::Unhealthy })
+        Some(MissedHeartbeats { service, publisher, verdict: Verdict::Unhealthy })
     }
 }
 

@@ -25,7 +25,7 @@ use crate::limits::{
     CHECKED_PER_CORE_MAX, CHECKS_PER_HOST_MAX, CHECKS_STARTED_MAX, CHECKS_UNDER_WAY_MAX,
     GRPC_CHECKS_UNDER_WAY_MAX,
 };
-use crate::naming::host::Standing;
+use crate::naming::host::CheckStatus;
 use crate::naming::switches::{Pace, Switches};
 use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use ahash::RandomState;
@@ -87,7 +87,7 @@ enum State {
     /// In the queue for a free probe.
     Due,
     /// Has a probe in flight.
-    UnderWay,
+    RunningProbe,
     Unchecked(Unchecked),
 }
 
@@ -133,7 +133,7 @@ pub struct CheckedState {
 
 /// A probe in flight.
 #[derive(Debug)]
-struct UnderWay {
+struct RunningProbe {
     record: u32,
     record_generation: u32,
     generation: u32,
@@ -159,7 +159,7 @@ pub struct Verdict {
     pub service: ServiceKey,
     pub ip: Box<str>,
     pub port: i32,
-    pub standing: Standing,
+    pub standing: CheckStatus,
 }
 
 /// All checked instances of one owner core.
@@ -172,7 +172,7 @@ pub struct Checks {
     probes: Interner<Option<Probe>>,
     /// Due records with their generations, in order. May contain removed ones.
     line: VecDeque<(u32, u32)>,
-    in_flight: Slab<UnderWay>,
+    in_flight: Slab<RunningProbe>,
     /// Number of gRPC calls among them.
     calls: usize,
     /// Number of clients' instances.
@@ -444,10 +444,10 @@ impl Checks {
                 Probe::Grpc(_) => self.tally.calls += 1,
                 Probe::Query(_) => self.tally.queries += 1,
             }
-            self.records[at].state = State::UnderWay;
+            self.records[at].state = State::RunningProbe;
             self.generation = self.generation.wrapping_add(1);
             let ticket = Ticket {
-                slot: self.in_flight.insert(UnderWay {
+                slot: self.in_flight.insert(RunningProbe {
                     record: at,
                     record_generation: generation,
                     generation: self.generation,
@@ -476,7 +476,7 @@ impl Checks {
         outcome: Outcome,
         means: &mut CheckContext<'_>,
     ) -> Option<Verdict> {
-        let mine = |probe: &&UnderWay| probe.generation == ticket.generation;
+        let mine = |probe: &&RunningProbe| probe.generation == ticket.generation;
         self.in_flight.get(ticket.slot).filter(mine)?;
         let probe = self.in_flight.remove(ticket.slot)?;
         self.calls -= usize::from(probe.is_call);
@@ -499,7 +499,7 @@ impl Checks {
         let at = probe.record;
         let same = |record: &&mut Record| record.generation == probe.record_generation;
         let record = self.records.get_mut(at).filter(same)?;
-        if record.state != State::UnderWay {
+        if record.state != State::RunningProbe {
             return None;
         }
         record.state = State::Idle;
@@ -534,11 +534,11 @@ impl Checks {
                 return None;
             }
             self.tally.became_healthy += 1;
-            Standing::Healthy
+            CheckStatus::Healthy
         } else {
             record.streak = record.streak.saturating_add(1);
             self.tally.became_unhealthy += u64::from(record.streak == 1);
-            if record.streak < HIDDEN_AFTER { Standing::Unhealthy } else { Standing::Hidden }
+            if record.streak < HIDDEN_AFTER { CheckStatus::Unhealthy } else { CheckStatus::Hidden }
         };
         let Record { service, ip, port, .. } = record;
         Some(Verdict { service: service.clone(), ip: ip.clone(), port: *port, standing })

@@ -11,7 +11,7 @@ use crate::message::event::Cause;
 use crate::naming::host::Publication;
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
-use crate::owner::beat::{Silent, Verdict};
+use crate::owner::beat::{MissedHeartbeats, Verdict};
 use crate::owner::poller::Ready;
 use crate::owner::{OwnerState, showing};
 use crate::time::Now;
@@ -87,8 +87,8 @@ impl OwnerState {
         changed
     }
 
-    fn missed_beats(&mut self, now: Now, silent: Silent) {
-        let Silent { service: id, publisher, verdict } = silent;
+    fn missed_beats(&mut self, now: Now, silent: MissedHeartbeats) {
+        let MissedHeartbeats { service: id, publisher, verdict } = silent;
         match verdict {
             Verdict::Gone => {
                 self.expired += 1;

@@ -1,7 +1,9 @@
 //! Administrators' changes of instances (`naming.md` 3.4, 11): finds the instances, and makes the
 //! command for the Raft log.
 
-use crate::durable::naming::{Change, EditDraft, Flip, Flips, Mode, Named, PlaceDraft, Places};
+use crate::durable::naming::{
+    Change, EditDraft, Flip, Flips, InstanceRef, InstanceRefs, Mode, Named,
+};
 use crate::key::ServiceKey;
 use crate::message::answer::{Answer, Reason, Refused};
 use crate::message::checked_call::Place;
@@ -70,7 +72,7 @@ impl OwnerState {
     ) -> Answer {
         let known = self.services.find(key);
         let Some(service) = known.and_then(|id| self.services.get(id)) else {
-            return Answer::Places(Vec::new());
+            return Answer::InstanceRefs(Vec::new());
         };
         let place =
             |ip: &str, port, cluster: &str| Place { ip: ip.into(), port, cluster: cluster.into() };
@@ -78,7 +80,7 @@ impl OwnerState {
         let all = service.hosts().filter(|host| is_of(host));
         let all = all.map(|host| (place(host.ip(), host.port(), host.cluster()), host.ephemeral()));
         let meant = all.filter(|(place, _)| wanted.is_empty() || wanted.contains(place));
-        Answer::Places(meant.collect())
+        Answer::InstanceRefs(meant.collect())
     }
 
     /// Sets the health of a persistent instance that has no health check.
@@ -122,12 +124,12 @@ fn edited(key: &ServiceKey, places: &[Place], edit: &Edit, mode: Mode) -> Answer
         enabled: edit.enabled,
         metadata: metadata.as_deref(),
     };
-    let places = PlaceDraft::list(places.iter().map(|place| PlaceDraft {
+    let places = InstanceRef::list(places.iter().map(|place| InstanceRef {
         ip: &place.ip,
         port: place.port,
         cluster: &place.cluster,
         seen: 0,
     }));
-    let places = Places::of(&places);
+    let places = InstanceRefs::of(&places);
     approved(Change::Edit { service: Named::of(key), edit: draft, places })
 }

@@ -23,7 +23,7 @@ pub struct Journal {
     first: u64,
     bytes: usize,
     /// Readers that wait for an event.
-    held: Vec<Held>,
+    held: Vec<HeldRead>,
     /// Whether some of them may be answered.
     is_due: bool,
     /// When it was last read, by the tick clock, ms.
@@ -31,7 +31,7 @@ pub struct Journal {
 }
 
 #[derive(Debug)]
-struct Held {
+struct HeldRead {
     from: Core,
     waiter: Waiter,
     read: EventRead,
@@ -41,7 +41,7 @@ struct Held {
 
 /// [`JOURNAL_READERS_MAX`] is reached.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Full;
+pub struct ReaderLimitError;
 
 impl Journal {
     /// `id` must differ from those of all journals that readers may know.
@@ -81,7 +81,7 @@ impl Journal {
         now_ms: u64,
         (from, waiter): (Core, Waiter),
         mut read: EventRead,
-    ) -> Result<Option<EventPage>, Full> {
+    ) -> Result<Option<EventPage>, ReaderLimitError> {
         self.read_ms = now_ms;
         let page = self.page(&read);
         let is_at_end = read.after.is_some() && page.next == self.end();
@@ -89,10 +89,10 @@ impl Journal {
             return Ok(Some(page));
         }
         if self.held.len() >= JOURNAL_READERS_MAX {
-            return Err(Full);
+            return Err(ReaderLimitError);
         }
         read.after = Some(page.next);
-        self.held.push(Held { from, waiter, read, until_ms: now_ms + JOURNAL_HOLD_MS });
+        self.held.push(HeldRead { from, waiter, read, until_ms: now_ms + JOURNAL_HOLD_MS });
         Ok(None)
     }
 

@@ -15,13 +15,13 @@ use crate::time::Now;
 pub struct ListReaders {
     /// Number of the latest change.
     latest: u64,
-    held: Vec<Held>,
+    held: Vec<HeldRead>,
     /// Whether some of them may be answered.
     is_due: bool,
 }
 
 #[derive(Debug)]
-struct Held {
+struct HeldRead {
     from: Core,
     waiter: Waiter,
     /// When it is answered without a change, by the tick clock, ms.
@@ -46,7 +46,7 @@ impl ListReaders {
             return Some(self.latest);
         }
         self.end(|held| held.from == from);
-        self.held.push(Held { from, waiter, until_ms: now_ms + LIST_HOLD_MS });
+        self.held.push(HeldRead { from, waiter, until_ms: now_ms + LIST_HOLD_MS });
         None
     }
 
@@ -55,7 +55,7 @@ impl ListReaders {
         self.end(|held| held.waiter == waiter);
     }
 
-    fn end(&mut self, which: impl Fn(&Held) -> bool) {
+    fn end(&mut self, which: impl Fn(&HeldRead) -> bool) {
         for held in self.held.iter_mut().filter(|held| which(held)) {
             (held.until_ms, self.is_due) = (0, true);
         }

@@ -8,7 +8,7 @@
 use crate::budget::usage::Ledger;
 use crate::config::table::Tables;
 use crate::durable::command::Command;
-use crate::durable::naming::{Change, Named, PlaceDraft, Places};
+use crate::durable::naming::{Change, InstanceRef, InstanceRefs, Named};
 use crate::key::{Core, Home, Map, SLOTS, ServiceKey};
 use crate::limits::{
     CLEANED_PER_TICK_MAX, FORGOTTEN_PER_COMMAND_MAX, PROPOSALS_PER_DRAIN_MAX, PROPOSALS_WAITING_MAX,
@@ -350,14 +350,14 @@ impl OwnerState {
                 self.log.sweeps.push_back(id);
             }
             if !due.is_empty() {
-                let places = due.iter().map(|over| PlaceDraft {
+                let places = due.iter().map(|over| InstanceRef {
                     ip: &over.ip,
                     port: over.port,
                     cluster: &over.cluster,
                     seen: over.revision,
                 });
-                let places = PlaceDraft::list(places);
-                let places = Places::of(&places);
+                let places = InstanceRef::list(places);
+                let places = InstanceRefs::of(&places);
                 self.log.propose(Change::Forget { service: Named::of(&key), places });
             }
         }

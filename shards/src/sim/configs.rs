@@ -110,7 +110,7 @@ impl Log {
         self.state.clear();
         for ((table, key), value) in &self.records {
             let (table, key, value) = (*table, key.clone(), Some(value.clone()));
-            self.state.load(Record { table, key, value })?;
+            self.state.load(Record { table, key, value }).map_err(|error| error.to_string())?;
         }
         let changes = self.state.loaded();
         self.tables.set_ready();

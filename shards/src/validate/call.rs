@@ -84,9 +84,9 @@ fn of_service(call: Call, rules: &Rules) -> Result<CheckedCall, Refused> {
             check(&Params { metadata: edit.metadata.as_ref(), ..name.params() }, rules)?;
             Ok(CheckedCall::EditMany { service: name.key_of_named()?, places, edit, mode })
         }
-        Call::Places { name, wanted, ephemeral } => {
+        Call::InstanceRefs { name, wanted, ephemeral } => {
             check(&name.params(), rules)?;
-            Ok(CheckedCall::Places { service: name.key_of_named()?, wanted, ephemeral })
+            Ok(CheckedCall::InstanceRefs { service: name.key_of_named()?, wanted, ephemeral })
         }
         Call::SetHealth { name, mut address, healthy } => {
             address.cluster = cluster_or_default(&address.cluster).to_owned();
@@ -195,7 +195,8 @@ pub(super) fn check(params: &Params<'_>, rules: &Rules) -> Result<(), Refused> {
     if !rules.param_check {
         return Ok(());
     }
-    check::params(params, rules.metadata_units_max).map_err(Refused::param)
+    check::params(params, rules.metadata_units_max)
+        .map_err(|error| Refused::param(error.to_string()))
 }
 
 fn check_instance(name: &Name, instance: &Instance<'_>, rules: &Rules) -> Result<(), Refused> {
@@ -245,7 +246,7 @@ fn publishable(
     instance.weight = weight(instance.weight)?;
     let beats = Beats::of(&instance.metadata);
     let cluster = cluster_or_default(instance.cluster_name.as_deref().unwrap_or("")).to_owned();
-    check::registration(beats, &cluster).map_err(Refused::invalid)?;
+    check::registration(beats, &cluster).map_err(|error| Refused::invalid(error.to_string()))?;
     instance.cluster_name = Some(cluster.into());
     Ok((Host::new(&instance, service, means.ids, means.now), beats))
 }

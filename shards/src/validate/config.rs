@@ -62,7 +62,7 @@ pub type Part<'a> = Option<&'a str>;
 
 /// Why a request is invalid. Converted to the error format of gRPC or HTTP.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
+pub struct ValidationError {
     pub class: Class,
     pub text: Cow<'static, str>,
 }
@@ -78,9 +78,9 @@ pub enum Class {
     Thrown,
 }
 
-impl From<Fault> for Refusal {
+impl From<ValidationError> for Refusal {
     /// gRPC: a typed response; only thrown exceptions have code 500.
-    fn from(Fault { class, text }: Fault) -> Self {
+    fn from(ValidationError { class, text }: ValidationError) -> Self {
         let (code, message) = match class {
             Class::Param => (Code::InvalidParam, format!("Param check invalid:{text}").into()),
             Class::Invalid => (Code::InvalidParam, text),
@@ -90,9 +90,9 @@ impl From<Fault> for Refusal {
     }
 }
 
-impl From<Fault> for Refused {
+impl From<ValidationError> for Refused {
     /// HTTP: always status 400. Errors of the parameter check are plain text.
-    fn from(Fault { class, text }: Fault) -> Self {
+    fn from(ValidationError { class, text }: ValidationError) -> Self {
         Self { plain: class == Class::Param, ..Self::invalid(text) }
     }
 }
@@ -117,7 +117,7 @@ pub fn publish(
     request: &ConfigPublishRequest<'_>,
     rules: &Rules,
     asker: Caller<'_>,
-) -> Result<Bytes, Fault> {
+) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = checked_name(parts, rules)?;
     check_handled(parts)?;
@@ -177,7 +177,7 @@ pub fn remove(
     request: &ConfigRemoveRequest<'_>,
     rules: &Rules,
     asker: Caller<'_>,
-) -> Result<Bytes, Fault> {
+) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = checked_name(parts, rules)?;
     check_handled(parts)?;
@@ -195,7 +195,10 @@ pub fn remove(
 }
 
 /// Validates a `ConfigQueryRequest`.
-pub fn query<'a>(request: &'a ConfigQueryRequest<'_>, rules: &Rules) -> Result<QueryOp<'a>, Fault> {
+pub fn query<'a>(
+    request: &'a ConfigQueryRequest<'_>,
+    rules: &Rules,
+) -> Result<QueryOp<'a>, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let tag = request.tag.as_deref().filter(|tag| !is_blank(tag));
     Ok(QueryOp { name: checked_name(parts, rules)?, tag })
@@ -203,24 +206,30 @@ pub fn query<'a>(request: &'a ConfigQueryRequest<'_>, rules: &Rules) -> Result<Q
 
 /// Validates a config name from the HTTP API, whose handlers apply the same checks to reads as to
 /// publishes.
-pub fn named<'a>(parts: [Part<'a>; 3], rules: &Rules) -> Result<ConfigName<'a>, Fault> {
+pub fn named<'a>(parts: [Part<'a>; 3], rules: &Rules) -> Result<ConfigName<'a>, ValidationError> {
     let name = checked_name(parts, rules)?;
     check_handled(parts)?;
     Ok(name)
 }
 
 /// Validates the tag of an HTTP read.
-pub fn tag(tag: Option<&str>) -> Result<(), Fault> {
+pub fn tag(tag: Option<&str>) -> Result<(), ValidationError> {
     check_tag(tag)
 }
 
 /// Validates the name of a config in a long poll: the parameter check only.
-pub fn listened<'a>(parts: [Part<'a>; 3], rules: &Rules) -> Result<ConfigName<'a>, Fault> {
+pub fn listened<'a>(
+    parts: [Part<'a>; 3],
+    rules: &Rules,
+) -> Result<ConfigName<'a>, ValidationError> {
     checked_name(parts, rules)
 }
 
 /// Validates one context of a `ConfigBatchListenRequest`.
-pub fn context<'a>(context: &'a ListenContext<'_>, rules: &Rules) -> Result<ConfigName<'a>, Fault> {
+pub fn context<'a>(
+    context: &'a ListenContext<'_>,
+    rules: &Rules,
+) -> Result<ConfigName<'a>, ValidationError> {
     let parts = [&context.data_id, &context.group, &context.tenant].map(|part| part.as_deref());
     checked_name(parts, rules)
 }
@@ -234,7 +243,10 @@ pub fn listen_tag(tag: Option<&str>) -> Result<Option<&str>, Refusal> {
 }
 
 /// Validates a `ConfigFuzzyWatchRequest`.
-pub fn fuzzy(request: &ConfigFuzzyWatchRequest<'_>, rules: &Rules) -> Result<FuzzyOp, Fault> {
+pub fn fuzzy(
+    request: &ConfigFuzzyWatchRequest<'_>,
+    rules: &Rules,
+) -> Result<FuzzyOp, ValidationError> {
     let text = request.group_key_pattern.as_deref().unwrap_or("");
     let pattern = (text.len() <= FUZZY_PATTERN_BYTES_MAX).then(|| Pattern::parse(text)).flatten();
     let Some(pattern) = pattern else {
@@ -270,7 +282,7 @@ fn shortened(text: &str) -> &str {
 fn checked_name<'a>(
     [data_id, group, tenant]: [Part<'a>; 3],
     rules: &Rules,
-) -> Result<ConfigName<'a>, Fault> {
+) -> Result<ConfigName<'a>, ValidationError> {
     if rules.param_check {
         check_params(&Params { namespace: tenant, data_id, group, ..Params::default() })?;
     }
@@ -281,13 +293,13 @@ fn checked_name<'a>(
     if name.fits() { Ok(name) } else { Err(invalid(text)) }
 }
 
-fn check_params(params: &Params<'_>) -> Result<(), Fault> {
+fn check_params(params: &Params<'_>) -> Result<(), ValidationError> {
     check::params(params, usize::MAX)
-        .map_err(|reason| Fault { class: Class::Param, text: reason.into() })
+        .map_err(|reason| ValidationError { class: Class::Param, text: reason.to_string().into() })
 }
 
 /// The name checks of the publish and remove handlers.
-fn check_handled([data_id, group, _]: [Part<'_>; 3]) -> Result<(), Fault> {
+fn check_handled([data_id, group, _]: [Part<'_>; 3]) -> Result<(), ValidationError> {
     let legal = |text: &Part<'_>| text.is_some_and(|text| !is_blank(text) && is_legal(text.trim()));
     if !legal(&data_id) {
         return Err(invalid(format!("invalid dataId : {}", data_id.unwrap_or("null"))));
@@ -304,7 +316,7 @@ fn is_legal(text: &str) -> bool {
     text.chars().all(|char| letter(char) || matches!(char, '_' | '-' | '.' | ':'))
 }
 
-fn check_tag(tag: Option<&str>) -> Result<(), Fault> {
+fn check_tag(tag: Option<&str>) -> Result<(), ValidationError> {
     let Some(tag) = tag else { return Ok(()) };
     if !is_legal(tag.trim()) {
         return Err(exception(format!("invalid tag : {tag}")));
@@ -315,7 +327,9 @@ fn check_tag(tag: Option<&str>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn check_members<'a>(member: impl Fn(&'static str) -> Option<&'a str>) -> Result<(), Fault> {
+fn check_members<'a>(
+    member: impl Fn(&'static str) -> Option<&'a str>,
+) -> Result<(), ValidationError> {
     if let Some(tags) = member("config_tags") {
         if tags.split(',').count() > TAGS_MAX {
             return Err(exception(format!("too much config_tags, over {TAGS_MAX}")));
@@ -332,12 +346,12 @@ fn check_members<'a>(member: impl Fn(&'static str) -> Option<&'a str>) -> Result
     Ok(())
 }
 
-fn invalid(text: impl Into<Cow<'static, str>>) -> Fault {
-    Fault { class: Class::Invalid, text: text.into() }
+fn invalid(text: impl Into<Cow<'static, str>>) -> ValidationError {
+    ValidationError { class: Class::Invalid, text: text.into() }
 }
 
-fn exception(text: String) -> Fault {
-    Fault { class: Class::Thrown, text: text.into() }
+fn exception(text: String) -> ValidationError {
+    ValidationError { class: Class::Thrown, text: text.into() }
 }
 
 /// Whether the client sent no tenant, so that its notifications omit it.

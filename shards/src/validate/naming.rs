@@ -102,7 +102,8 @@ pub(crate) fn check_params(params: &Params<'_>, rules: &Rules) -> Result<(), Ref
     if !rules.param_check {
         return Ok(());
     }
-    check::params(params, rules.metadata_units_max).map_err(|reason| Refusal::param(&reason))
+    check::params(params, rules.metadata_units_max)
+        .map_err(|error| Refusal::param(&error.to_string()))
 }
 
 /// Limits that apply even with the parameter check off, because the instance is stored.

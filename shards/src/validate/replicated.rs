@@ -3,7 +3,7 @@
 
 use crate::codec::Writer;
 use crate::durable::command::Command;
-use crate::durable::naming::{Change, ClusterDraft, Form, Named, Texts};
+use crate::durable::naming::{Change, ClusterDraft, Form, Named, SettingsDraft};
 use crate::health::probe::Probe;
 use crate::key::ServiceKey;
 use crate::limits::SERVICE_TEXT_BYTES_MAX;
@@ -51,8 +51,8 @@ pub fn deregister_persistent(
 }
 
 /// A service's settings as commands carry them.
-pub fn texts(settings: &ServiceSettings) -> Texts<'_> {
-    Texts {
+pub fn texts(settings: &ServiceSettings) -> SettingsDraft<'_> {
+    SettingsDraft {
         protect_threshold_bits: settings.protect_threshold.to_bits(),
         metadata: &settings.metadata,
         selector: &settings.selector,
@@ -85,7 +85,7 @@ pub(super) fn clustered(
         Checker::Mysql { user, password, command } => Probe::query(user, password, command),
         Checker::Tcp | Checker::None => Ok(Probe::Connect),
     };
-    probe.map_err(Refused::invalid)?;
+    probe.map_err(|error| Refused::invalid(error.to_string()))?;
     let or = |text: &str| if text.trim().is_empty() { "{}".to_owned() } else { text.to_owned() };
     let draft = ClusterDraft {
         name: &cluster.name,

@@ -7,7 +7,7 @@ use nacre_shards::auth::{Kind, Resource};
 use nacre_shards::codec::Reader;
 use nacre_shards::durable::command::{Command, Scope};
 use nacre_shards::durable::identity::change::Change as IdentityChange;
-use nacre_shards::durable::naming::{Change as NamingChange, Named, Places};
+use nacre_shards::durable::naming::{Change as NamingChange, InstanceRefs, Named};
 use nacre_shards::key::ConfigName;
 use nacre_shards::naming::host::Host;
 
@@ -137,7 +137,7 @@ fn describe_naming(change: NamingChange<'_>) -> Option<Description> {
     Some((operation, object(&resource), detail))
 }
 
-fn instances(places: Places<'_>) -> String {
+fn instances(places: InstanceRefs<'_>) -> String {
     let listed = places.iter().take(INSTANCES_MAX);
     let listed: Vec<_> = listed.map(|place| format!("{}:{}", place.ip, place.port)).collect();
     format!("count={} instances={}", places.iter().count(), listed.join(","))

@@ -128,7 +128,7 @@ impl Machine for Replica {
     }
 
     fn load(&mut self, record: Record) -> Result<(), String> {
-        self.state.load(record)
+        self.state.load(record).map_err(|error| error.to_string())
     }
 
     fn loaded(&mut self) {

@@ -2,7 +2,9 @@ use super::*;
 use crate::auth::identities::{Rights, Secret};
 use crate::config::gray::RuleKind;
 use crate::config::rules::Quotas;
-use crate::durable::naming::{ClusterDraft, EditDraft, Flips, Form, Mode, Named, Places, Texts};
+use crate::durable::naming::{
+    ClusterDraft, EditDraft, Flips, Form, InstanceRefs, Mode, Named, SettingsDraft,
+};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -17,8 +19,8 @@ const NAME: ConfigName<'static> = ConfigName { data_id: "a.yaml", group: "G", na
 
 const NAMED: Named<'static> = Named { namespace: "public", group: "G", service: "s" };
 
-const TEXTS: Texts<'static> =
-    Texts { protect_threshold_bits: 0x3f00_0000, metadata: "{}", selector: "{}" };
+const TEXTS: SettingsDraft<'static> =
+    SettingsDraft { protect_threshold_bits: 0x3f00_0000, metadata: "{}", selector: "{}" };
 
 const CLUSTER: ClusterDraft<'static> = ClusterDraft {
     name: "c",
@@ -123,9 +125,12 @@ fn of_naming() -> Vec<Command<'static>> {
         Command::Naming(naming::Change::Edit {
             service: NAMED,
             edit: EDIT,
-            places: Places::of(PLACES),
+            places: InstanceRefs::of(PLACES),
         }),
-        Command::Naming(naming::Change::Forget { service: NAMED, places: Places::of(PLACES) }),
+        Command::Naming(naming::Change::Forget {
+            service: NAMED,
+            places: InstanceRefs::of(PLACES),
+        }),
     ]
 }
 

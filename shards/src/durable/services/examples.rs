@@ -3,7 +3,7 @@
 use crate::codec::Writer;
 use crate::durable::command::Command;
 use crate::durable::naming::{
-    Change, ClusterDraft, EditDraft, Form, Mode, Named, PlaceDraft, Places, Texts,
+    Change, ClusterDraft, EditDraft, Form, InstanceRef, InstanceRefs, Mode, Named, SettingsDraft,
 };
 use crate::key::Core;
 use crate::naming::host::{Host, Ids};
@@ -21,7 +21,7 @@ pub fn commands() -> Vec<Bytes> {
     let mut form = Writer::default();
     Host::new(&instance, &service.key(), &mut Ids::new(Core(0)), now).write_form(&mut form);
     let form = form.finish();
-    let texts = Texts { protect_threshold_bits: 0, metadata: "{}", selector: NO_SELECTOR };
+    let texts = SettingsDraft { protect_threshold_bits: 0, metadata: "{}", selector: NO_SELECTOR };
     let cluster = ClusterDraft {
         name: "DEFAULT",
         check_port: 2,
@@ -32,12 +32,12 @@ pub fn commands() -> Vec<Bytes> {
     let edit =
         EditDraft { mode: Mode::Patch, weight_bits: None, enabled: Some(false), metadata: None };
     let places =
-        PlaceDraft::list([PlaceDraft { ip, port, cluster: "DEFAULT", seen: 0 }].into_iter());
+        InstanceRef::list([InstanceRef { ip, port, cluster: "DEFAULT", seen: 0 }].into_iter());
     let changes = [
         Change::Create { service, seen: 0, ephemeral: false, texts },
         Change::Register { service, instance: Form(&form) },
         Change::SetCluster { service, cluster },
-        Change::Edit { service, edit, places: Places::of(&places) },
+        Change::Edit { service, edit, places: InstanceRefs::of(&places) },
     ];
     changes.map(|change| Command::Naming(change).encode()).into()
 }

@@ -1,7 +1,7 @@
 //! The encoding of services, persistent instances and overrides as records of a checkpoint.
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::durable::naming::{ClusterDraft, Named, Texts, read_bool};
+use crate::durable::naming::{ClusterDraft, Named, SettingsDraft, read_bool};
 use crate::durable::record::{gone, read_value, there, value};
 use crate::durable::{Record, Table, naming};
 use crate::key::ServiceKey;
@@ -67,7 +67,7 @@ pub fn service(service: &ServiceKey, explicit: &Explicit) -> Record {
     let mut writer = value(settings.metadata.len() + settings.selector.len() + 64);
     writer.u64(*revision);
     writer.u8(u8::from(*ephemeral));
-    let texts = Texts {
+    let texts = SettingsDraft {
         protect_threshold_bits: settings.protect_threshold.to_bits(),
         metadata: &settings.metadata,
         selector: &settings.selector,
@@ -163,7 +163,7 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
 
 fn read_explicit(revision: u64, value: &mut Reader<'_>) -> Result<Explicit, DecodeError> {
     let ephemeral = read_bool(value)?;
-    let settings = super::settings(&Texts::read(value)?);
+    let settings = super::settings(&SettingsDraft::read(value)?);
     let mut clusters: Vec<std::sync::Arc<Cluster>> = Vec::new();
     for _ in 0..value.u32()? {
         let cluster = cluster_of(&ClusterDraft::read(value)?);

@@ -20,8 +20,11 @@ struct Fixture {
 
 const NAMED: Named<'static> = Named { namespace: "public", group: "G", service: "s" };
 
-const TEXTS: Texts<'static> =
-    Texts { protect_threshold_bits: 0x3f00_0000, metadata: "{\"a\":\"b\"}", selector: "{}" };
+const TEXTS: SettingsDraft<'static> = SettingsDraft {
+    protect_threshold_bits: 0x3f00_0000,
+    metadata: "{\"a\":\"b\"}",
+    selector: "{}",
+};
 
 fn form(ip: &str, port: i64, healthy: bool) -> Vec<u8> {
     let key = NAMED.key();
@@ -64,9 +67,9 @@ impl Fixture {
     }
 
     fn edit(&mut self, ip: &str, edit: EditDraft<'_>) -> Answer {
-        let place = PlaceDraft { ip, port: 80, cluster: "DEFAULT", seen: 0 };
-        let places = PlaceDraft::list(std::iter::once(place));
-        self.change(Change::Edit { service: NAMED, edit, places: Places::of(&places) })
+        let place = InstanceRef { ip, port: 80, cluster: "DEFAULT", seen: 0 };
+        let places = InstanceRef::list(std::iter::once(place));
+        self.change(Change::Edit { service: NAMED, edit, places: InstanceRefs::of(&places) })
     }
 
     fn flip(&mut self, ip: &str, healthy: bool, seen: u64) -> Answer {
@@ -211,9 +214,9 @@ fn edits_lie_over_each_other() {
     assert_eq!(refused(bench.edit(ip, patch(None, Some(&many)))), Code::OverThreshold);
     let revision = bench.entry().unwrap().overrides[0].revision;
     for (seen, left) in [(revision - 1, 1), (revision, 0), (revision, 0)] {
-        let place = PlaceDraft { ip, port: 80, cluster: "DEFAULT", seen };
-        let places = PlaceDraft::list(std::iter::once(place));
-        bench.change(Change::Forget { service: NAMED, places: Places::of(&places) });
+        let place = InstanceRef { ip, port: 80, cluster: "DEFAULT", seen };
+        let places = InstanceRef::list(std::iter::once(place));
+        bench.change(Change::Forget { service: NAMED, places: InstanceRefs::of(&places) });
         assert_eq!(bench.state.services_kept(), (0, 0, left));
     }
 }
@@ -330,9 +333,9 @@ fn take(bench: &mut Fixture, step: &Step) -> Answer {
         }
         Step::Forget(number, seen) => {
             let ip = ip(number);
-            let place = PlaceDraft { ip: &ip, port: 80, cluster: "DEFAULT", seen };
-            let places = PlaceDraft::list(std::iter::once(place));
-            bench.change(Change::Forget { service: NAMED, places: Places::of(&places) })
+            let place = InstanceRef { ip: &ip, port: 80, cluster: "DEFAULT", seen };
+            let places = InstanceRef::list(std::iter::once(place));
+            bench.change(Change::Forget { service: NAMED, places: InstanceRefs::of(&places) })
         }
         Step::Settle => {
             bench.state.settle();

@@ -399,7 +399,7 @@ fn records_that_cannot_be_understood_are_named() {
     let mut state = State::new(Arc::default());
     let mut load = |table, key: &'static [u8], value: &'static [u8]| {
         let (key, value) = (Bytes::from_static(key), Some(Bytes::from_static(value)));
-        state.load(Record { table, key, value }).unwrap_err()
+        state.load(Record { table, key, value }).unwrap_err().to_string()
     };
     assert_eq!(load(Table::Config, b"", b""), "a record of Config: ends too early");
     assert_eq!(

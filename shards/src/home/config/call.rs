@@ -16,12 +16,12 @@ use bytes::Bytes;
 const TAG_LABEL: &str = "app_Vipserver-Tag";
 
 /// The connection's properties that select a gray variant.
-pub(crate) struct Who {
+pub(crate) struct ClientLabels {
     client_ip: String,
     tag: Option<String>,
 }
 
-impl Who {
+impl ClientLabels {
     pub(crate) fn labels(&self) -> Labels<'_> {
         Labels { client_ip: &self.client_ip, tag: self.tag.as_deref() }
     }
@@ -72,14 +72,17 @@ impl HomeState {
         self.answer_late(waiter, body, delay_ms, turn);
     }
 
-    pub(crate) fn who(&self, waiter: Waiter, tag: Option<&str>) -> Who {
+    pub(crate) fn who(&self, waiter: Waiter, tag: Option<&str>) -> ClientLabels {
         let label = || {
             let connection = self.table.get(waiter.conn)?;
             let labels = &self.profiles.get(connection.profile).labels;
             let found = labels.iter().find(|(key, _)| **key == *TAG_LABEL);
             found.map(|(_, value)| value.to_string()).filter(|tag| !tag.trim().is_empty())
         };
-        Who { client_ip: self.client_ip(waiter), tag: tag.map(str::to_owned).or_else(label) }
+        ClientLabels {
+            client_ip: self.client_ip(waiter),
+            tag: tag.map(str::to_owned).or_else(label),
+        }
     }
 
     pub(crate) fn client_ip(&self, waiter: Waiter) -> String {

@@ -13,10 +13,10 @@ use bytes::Bytes;
 
 /// Running queries.
 #[derive(Debug, Default)]
-pub(crate) struct ClientQueries(Vec<UnderWay>);
+pub(crate) struct ClientQueries(Vec<PendingQuery>);
 
 #[derive(Debug)]
-struct UnderWay {
+struct PendingQuery {
     from: Core,
     waiter: Waiter,
     until_ms: u64,

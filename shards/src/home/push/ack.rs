@@ -8,7 +8,7 @@ use crate::home::push::id;
 use crate::home::push::id::Target;
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{FanOut, Stage};
-use crate::home::push::trace::{Happened, Note};
+use crate::home::push::trace::{Note, TraceEvent};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
 use crate::message::effect::CloseReason;
@@ -69,14 +69,14 @@ impl HomeState {
             return;
         }
         if !accepted {
-            return self.failed::<M>(index, Happened::Refused, turn);
+            return self.failed::<M>(index, TraceEvent::Refused, turn);
         }
         M::deliveries(&mut self.counters).acknowledged += 1;
         M::acknowledged(self, index, turn.lived_ms);
         let subscription = &mut M::subscriptions_mut(self).records[index];
         subscription.stage = Stage::Idle;
         let held = std::mem::replace(&mut subscription.held, false);
-        self.note::<M>(index, Happened::Acknowledged, turn.now.unix_ms);
+        self.note::<M>(index, TraceEvent::Acknowledged, turn.now.unix_ms);
         if held && self.settings.has_bug(PlantedBug::AckForgetsHeld) {
             return;
         }
@@ -89,7 +89,7 @@ impl HomeState {
     }
 
     /// A push got a negative ack, or none in time: schedules a retry with the latest state.
-    fn failed<M: PushModule>(&mut self, index: u32, how: Happened, turn: &mut Turn<'_>) {
+    fn failed<M: PushModule>(&mut self, index: u32, how: TraceEvent, turn: &mut Turn<'_>) {
         M::deliveries(&mut self.counters).failed += 1;
         self.note::<M>(index, how, turn.now.unix_ms);
         M::subscriptions_mut(self).records[index].owed = true;
@@ -144,7 +144,7 @@ impl HomeState {
         }
         match subscription.stage {
             Stage::InFlight if subscription.held => self.patience_over::<M>(index, now_ms),
-            Stage::InFlight => self.failed::<M>(index, Happened::Unanswered, turn),
+            Stage::InFlight => self.failed::<M>(index, TraceEvent::Unanswered, turn),
             _ => {
                 subscription.stage = Stage::Idle;
                 M::subscriptions_mut(self).look_at(index);
@@ -168,7 +168,7 @@ impl HomeState {
     }
 
     /// Records in the trace what happened to a subscription's last push or answer.
-    pub(crate) fn note<M: PushModule>(&mut self, index: u32, happened: Happened, unix_ms: u64) {
+    pub(crate) fn note<M: PushModule>(&mut self, index: u32, happened: TraceEvent, unix_ms: u64) {
         let subscriptions = M::subscriptions(self);
         let subscription = &subscriptions.records[index];
         let Some(connection) = self.table.at(subscription.conn) else { return };

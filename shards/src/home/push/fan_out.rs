@@ -11,7 +11,7 @@ use crate::home::conns::connection::Stage as ConnectionStage;
 use crate::home::push::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{FanOut, Stage};
-use crate::home::push::trace::Happened;
+use crate::home::push::trace::TraceEvent;
 use crate::home::turn::Turn;
 use crate::key::ConnKey;
 use crate::limits::{FAN_SLICE, VISITS_PER_TURN_MAX};
@@ -193,7 +193,7 @@ impl HomeState {
         subscription.held = false;
         subscription.revision = subscriptions.topics[subscription.topic].revision;
         M::deliveries(&mut self.counters).sent += 1;
-        self.note::<M>(index, Happened::Sent, turn.now.unix_ms);
+        self.note::<M>(index, TraceEvent::Sent, turn.now.unix_ms);
         let body = M::message(self, index, number);
         turn.effects.push(Effect::Push { conn, body });
         let timeout = u64::from(M::ack_timeout_ms(&self.settings));

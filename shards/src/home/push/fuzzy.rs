@@ -9,7 +9,7 @@
 use crate::auth::Kind;
 use crate::home::HomeState;
 use crate::home::conns::connection::Links;
-use crate::home::push::fuzzy_delivery::{Fuzzy, Pace, Watching, What};
+use crate::home::push::fuzzy_delivery::{Fuzzy, Pace, Payload, Watching};
 use crate::home::push::id;
 use crate::home::push::patterns::Patterns;
 use crate::home::turn::{Phase, Turn};
@@ -253,8 +253,8 @@ impl HomeState {
             self.counters.fuzzy_pushes += 1;
             let request_id = id::of_connection(requests);
             let body = match &delivery.what {
-                What::Change { name, change } => M::change(request_id, name, *change),
-                What::Sync(sync) => M::sync(request_id, &sync.message()),
+                Payload::Change { name, change } => M::change(request_id, name, *change),
+                Payload::Sync(sync) => M::sync(request_id, &sync.message()),
             };
             turn.effects.push(Effect::Push { conn, body });
         }

@@ -56,7 +56,7 @@ pub(super) struct Watching {
 /// One unacknowledged message.
 #[derive(Debug)]
 pub(super) struct Delivery<N> {
-    pub what: What<N>,
+    pub what: Payload<N>,
     /// When to send it. If it was sent: when it counts as failed.
     pub due_ms: u64,
     /// Number of the request it was sent as; 0 if it is not in flight.
@@ -66,7 +66,7 @@ pub(super) struct Delivery<N> {
 }
 
 #[derive(Debug)]
-pub(super) enum What<N> {
+pub(super) enum Payload<N> {
     Sync(Box<Sync<N>>),
     Change { name: N, change: NameChange },
 }
@@ -82,12 +82,12 @@ pub(super) struct Sync<N> {
 }
 
 impl<N> Delivery<N> {
-    fn new(what: What<N>, due_ms: u64) -> Self {
+    fn new(what: Payload<N>, due_ms: u64) -> Self {
         Self { what, due_ms, number: 0, tries: 0 }
     }
 
     fn is(&self, kind: SyncKind, pattern: &str) -> bool {
-        matches!(&self.what, What::Sync(sync) if sync.kind == kind && *sync.pattern == *pattern)
+        matches!(&self.what, Payload::Sync(sync) if sync.kind == kind && *sync.pattern == *pattern)
     }
 
     /// Records a negative ack or a timeout, and schedules the retry.
@@ -121,8 +121,8 @@ impl<N: Name> Fuzzy<N> {
         let left: Vec<_> =
             self.watches.iter().filter_map(|left| Pattern::parse(&left.pattern)).collect();
         self.deliveries.retain(|delivery| match &delivery.what {
-            What::Sync(sync) => *sync.pattern != *gone.pattern,
-            What::Change { name, .. } => left.iter().any(|pattern| pattern.matches(name)),
+            Payload::Sync(sync) => *sync.pattern != *gone.pattern,
+            Payload::Change { name, .. } => left.iter().any(|pattern| pattern.matches(name)),
         });
         gone.active
     }
@@ -161,7 +161,7 @@ impl<N: Name> Fuzzy<N> {
         due_ms: u64,
     ) {
         let sync = Sync { kind, pattern: pattern.into(), contexts, total, current };
-        self.deliveries.push(Delivery::new(What::Sync(Box::new(sync)), due_ms));
+        self.deliveries.push(Delivery::new(Payload::Sync(Box::new(sync)), due_ms));
     }
 
     /// Queues the final message of an initial synchronisation.
@@ -175,12 +175,12 @@ impl<N: Name> Fuzzy<N> {
         let mut told = false;
         for delivery in &mut self.deliveries {
             match &mut delivery.what {
-                What::Sync(sync) => {
+                Payload::Sync(sync) => {
                     for (_, old) in sync.contexts.iter_mut().filter(|(old, _)| old == name) {
                         *old = change;
                     }
                 }
-                What::Change { name: told_of, change: old } if told_of == name => {
+                Payload::Change { name: told_of, change: old } if told_of == name => {
                     told = true;
                     if *old != change {
                         *old = change;
@@ -189,11 +189,11 @@ impl<N: Name> Fuzzy<N> {
                         delivery.due_ms = now;
                     }
                 }
-                What::Change { .. } => {}
+                Payload::Change { .. } => {}
             }
         }
         if !told {
-            let what = What::Change { name: name.clone(), change };
+            let what = Payload::Change { name: name.clone(), change };
             self.deliveries.push(Delivery::new(what, now));
         }
     }
@@ -202,7 +202,7 @@ impl<N: Name> Fuzzy<N> {
     /// watch request. `truth` returns `None` for names that the watch does not match.
     pub(super) fn refresh(&mut self, truth: impl Fn(&N) -> Option<NameChange>, now: u64) {
         for delivery in &mut self.deliveries {
-            if let What::Change { name, change } = &mut delivery.what
+            if let Payload::Change { name, change } = &mut delivery.what
                 && let Some(truth) = truth(name)
             {
                 *change = truth;
@@ -222,7 +222,7 @@ impl<N: Name> Fuzzy<N> {
             delivery.due_ms = delivery.due_ms.max(now + pace.repeat_ms);
             return;
         }
-        let What::Sync(sync) = self.deliveries.swap_remove(at).what else { return };
+        let Payload::Sync(sync) = self.deliveries.swap_remove(at).what else { return };
         if sync.kind == SyncKind::Init
             && !self.deliveries.iter().any(|other| other.is(SyncKind::Init, &sync.pattern))
         {

@@ -4,7 +4,7 @@ use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::push::fuzzy::Services;
 use crate::home::push::subscription::Stage;
-use crate::home::push::trace::Happened;
+use crate::home::push::trace::TraceEvent;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, ServiceKey};
 use crate::limits::{
@@ -113,7 +113,7 @@ impl HomeState {
         let filter = self.filters.take(filter);
         self.filters.give_back(std::mem::replace(&mut subscription.client, filter));
         subscription.revision = subscription.revision.max(view.revision);
-        self.note::<Services>(index, Happened::Answered, turn.now.unix_ms);
+        self.note::<Services>(index, TraceEvent::Answered, turn.now.unix_ms);
         let subscription = &mut self.subscriptions.records[index];
         if subscription.number == 0 {
             // The first push must be sent, even if a query was answered in between.

@@ -12,7 +12,7 @@ use crate::limits::{TRACE_RING_EVENTS, TRACE_RINGS};
 /// The kind of an event: what happened to a push or an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Happened {
+pub enum TraceEvent {
     /// A subscribe request was answered with this revision.
     Answered,
     /// A push was sent.
@@ -56,13 +56,13 @@ impl Event {
         self.number >> HAPPENED_BITS
     }
 
-    pub fn happened(&self) -> Happened {
+    pub fn happened(&self) -> TraceEvent {
         match self.number & ((1 << HAPPENED_BITS) - 1) {
-            0 => Happened::Answered,
-            1 => Happened::Sent,
-            2 => Happened::Acknowledged,
-            3 => Happened::Refused,
-            _ => Happened::Unanswered,
+            0 => TraceEvent::Answered,
+            1 => TraceEvent::Sent,
+            2 => TraceEvent::Acknowledged,
+            3 => TraceEvent::Refused,
+            _ => TraceEvent::Unanswered,
         }
     }
 }
@@ -70,7 +70,7 @@ impl Event {
 /// An event without its topic.
 #[derive(Debug, Clone, Copy)]
 pub struct Note {
-    pub happened: Happened,
+    pub happened: TraceEvent,
     pub revision: u64,
     pub unix_ms: u64,
     pub conn_id_ms: u64,
@@ -143,7 +143,7 @@ fn ring_of(topic: u64) -> usize {
 mod tests {
     use super::*;
 
-    fn note(happened: Happened, number: u32) -> Note {
+    fn note(happened: TraceEvent, number: u32) -> Note {
         let unix_ms = 1_700_000_000_000 + u64::from(number);
         Note { happened, revision: 7, unix_ms, conn_id_ms: 42, slot: 3, number }
     }
@@ -152,11 +152,11 @@ mod tests {
     fn events_come_back_in_order_and_with_all_they_had() {
         let mut trace = Trace::default();
         let all = [
-            Happened::Answered,
-            Happened::Sent,
-            Happened::Acknowledged,
-            Happened::Refused,
-            Happened::Unanswered,
+            TraceEvent::Answered,
+            TraceEvent::Sent,
+            TraceEvent::Acknowledged,
+            TraceEvent::Refused,
+            TraceEvent::Unanswered,
         ];
         for (number, happened) in (0..).zip(all) {
             trace.note(9, note(happened, number));
@@ -172,10 +172,10 @@ mod tests {
     fn a_loud_topic_drowns_its_ring_only_and_memory_is_bounded() {
         let mut trace = Trace::default();
         assert_eq!(trace.bytes(), 0, "a core nobody subscribes at pays nothing");
-        trace.note(1, note(Happened::Sent, 1));
+        trace.note(1, note(TraceEvent::Sent, 1));
         let loud = TRACE_RING_EVENTS as u32 * 3 + 5;
         for number in 0..loud {
-            trace.note(2, note(Happened::Sent, number));
+            trace.note(2, note(TraceEvent::Sent, number));
         }
         assert_eq!(trace.events(1).count(), 1);
         let left: Vec<u32> = trace.events(2).map(Event::number).collect();
@@ -184,7 +184,7 @@ mod tests {
         assert_eq!((trace.overwritten(1), trace.lost), (0, trace.overwritten(2)));
         for topic in 0..4 * TRACE_RINGS as u64 {
             for number in 0..TRACE_RING_EVENTS as u32 {
-                trace.note(topic, note(Happened::Sent, number));
+                trace.note(topic, note(TraceEvent::Sent, number));
             }
         }
         assert_eq!(trace.bytes(), TRACE_BYTES_MAX);

@@ -221,5 +221,6 @@ pub fn check_batch(
 /// Checks of a single registration. Nacos does not apply them to batches.
 fn check_legal(instance: &Instance<'_>) -> Result<(), Refusal> {
     let cluster = instance.cluster_name.as_deref().unwrap_or("");
-    check::registration(Beats::of(&instance.metadata), cluster).map_err(Refusal::typed)
+    check::registration(Beats::of(&instance.metadata), cluster)
+        .map_err(|error| Refusal::typed(error.to_string()))
 }

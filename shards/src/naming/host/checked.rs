@@ -14,24 +14,24 @@ const TLS: &str = "preserved.health.grpc.tls";
 /// Whether an instance asks for gRPC checks. Kept apart from the metadata, since it is looked at
 /// with each registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Asks {
+pub(super) enum CheckOptIn {
     No,
     Yes,
     /// It does, and has failed so often that it is not shown.
     Hidden,
 }
 
-impl Asks {
+impl CheckOptIn {
     pub fn of(metadata: &Pairs<'_>) -> Self {
         // A check over TLS is not built, and one without it would only fail.
         let is_meant = metadata.get(CHECK) == Some(GRPC) && metadata.get(TLS) != Some("true");
-        if is_meant { Asks::Yes } else { Asks::No }
+        if is_meant { CheckOptIn::Yes } else { CheckOptIn::No }
     }
 }
 
 /// What the checks of an instance have found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum CheckStatus {
     Healthy,
     Unhealthy,
     /// It is not shown, until it answers again.
@@ -41,12 +41,12 @@ pub enum Standing {
 impl Host {
     /// Whether it asks for health checks over gRPC.
     pub fn asks_for_checks(&self) -> bool {
-        self.asks != Asks::No
+        self.asks != CheckOptIn::No
     }
 
     /// Whether it is left out of all lists, because its checks failed.
     pub fn is_hidden(&self) -> bool {
-        self.asks == Asks::Hidden
+        self.asks == CheckOptIn::Hidden
     }
 
     /// The port and the gRPC service to ask for, if it asks for checks.
@@ -61,10 +61,11 @@ impl Host {
     }
 
     /// True if that changed it.
-    fn set_standing(&mut self, standing: Standing) -> bool {
-        let hidden = if standing == Standing::Hidden { Asks::Hidden } else { Asks::Yes };
+    fn set_standing(&mut self, standing: CheckStatus) -> bool {
+        let hidden =
+            if standing == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };
         let before = std::mem::replace(&mut self.asks, hidden);
-        self.set_healthy(standing == Standing::Healthy) | (before != hidden)
+        self.set_healthy(standing == CheckStatus::Healthy) | (before != hidden)
     }
 }
 
@@ -76,7 +77,7 @@ impl Publication {
 
     /// Sets what was found of the instance at this address, if it asks for checks. True if that
     /// changed it.
-    pub fn set_standing(&mut self, ip: &str, port: i32, standing: Standing) -> bool {
+    pub fn set_standing(&mut self, ip: &str, port: i32, standing: CheckStatus) -> bool {
         let hosts = self.hosts_mut().iter_mut();
         let asked = hosts.filter(|host| host.asks_for_checks() && host.is_at(ip, port));
         asked.fold(false, |changed, host| changed | host.set_standing(standing))
@@ -122,13 +123,13 @@ mod tests {
         let asking = host(&[(CHECK, GRPC)]);
         let mut all = Publication::Batch([asking.clone(), host(&[])].into());
         let before = all.clone();
-        assert!(!all.set_standing("10.0.0.2", 80, Standing::Hidden));
-        assert!(all.set_standing("10.0.0.1", 80, Standing::Unhealthy));
+        assert!(!all.set_standing("10.0.0.2", 80, CheckStatus::Hidden));
+        assert!(all.set_standing("10.0.0.1", 80, CheckStatus::Unhealthy));
         assert!(!all.hosts()[0].healthy() && all.hosts()[1].healthy(), "only who asks");
-        assert!(all.set_standing("10.0.0.1", 80, Standing::Hidden));
-        assert!(!all.set_standing("10.0.0.1", 80, Standing::Hidden));
+        assert!(all.set_standing("10.0.0.1", 80, CheckStatus::Hidden));
+        assert!(!all.set_standing("10.0.0.1", 80, CheckStatus::Hidden));
         assert_eq!(all.shown().count(), 1);
-        assert!(all.set_standing("10.0.0.1", 80, Standing::Healthy));
+        assert!(all.set_standing("10.0.0.1", 80, CheckStatus::Healthy));
         assert_eq!(all, before);
     }
 }

@@ -1,7 +1,7 @@
 //! The encoding of an instance in commands and records. Reading never panics, and gives the same
 //! host as registering the instance.
 
-use super::{Asks, FIELD_BYTES_MAX, Host, IdForm, metadata_json, special_tail};
+use super::{CheckOptIn, FIELD_BYTES_MAX, Host, IdForm, metadata_json, special_tail};
 use crate::codec::{DecodeError, Reader, Writer};
 use nacre_proto::open_api::json_object;
 use nacre_proto::text::Pairs;
@@ -103,7 +103,7 @@ impl Host {
             plain,
             usual: false,
             ephemeral: false,
-            asks: Asks::of(&metadata),
+            asks: CheckOptIn::of(&metadata),
             id,
         })
     }

@@ -1,7 +1,7 @@
 //! A view in the formats of the HTTP API: with the grouped name of the service (`naming.md` 4.4),
 //! or the hosts alone.
 
-use super::{Filter, Shown, View};
+use super::{Filter, HostSpan, View};
 use bytes::Bytes;
 use nacre_proto::json;
 
@@ -44,7 +44,7 @@ impl View {
         wanted.peek().is_none() || wanted.any(known)
     }
 
-    fn list(&self, shown: &[Shown], protected: bool) -> Bytes {
+    fn list(&self, shown: &[HostSpan], protected: bool) -> Bytes {
         let bytes = shown.iter().map(|shown| shown.bytes as usize + 1).sum::<usize>();
         let mut out = Vec::with_capacity(bytes + 2);
         out.push(b'[');

@@ -200,11 +200,12 @@ fn patterns_are_limited() {
     let mut directory = directory(2, 500);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>a", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>b", &[]).0, 0);
-    assert_eq!(watch(&mut directory, (1, 1), "m>>g>>c", &[]).0, 50310);
+    assert_eq!(watch(&mut directory, (1, 1), "n>>g>>c", &[]).0, 50310);
     assert_eq!(watch(&mut directory, (2, 1), "n>>g>>b", &[]).0, 0, "one that is there");
+    assert_eq!(watch(&mut directory, (1, 1), "m>>g>>c", &[]).0, 0, "the limit is per namespace");
     // One without watchers makes room.
     directory.unwatch(now(1), conn(1, 1), "n>>g>>a");
-    assert_eq!(watch(&mut directory, (1, 1), "m>>g>>c", &[]).0, 0);
+    assert_eq!(watch(&mut directory, (1, 1), "n>>g>>c", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>a", &[]).0, 50310);
 }
 

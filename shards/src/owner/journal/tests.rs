@@ -107,7 +107,7 @@ fn readers_are_limited_and_one_that_leaves_makes_room() {
     for ticket in 0..JOURNAL_READERS_MAX as u32 {
         assert_eq!(journal.read(0, (Core(0), waiter(ticket)), after(end)), Ok(None));
     }
-    assert_eq!(journal.read(0, (Core(0), waiter(999)), after(end)), Err(Full));
+    assert_eq!(journal.read(0, (Core(0), waiter(999)), after(end)), Err(ReaderLimitError));
     journal.leave(waiter(3));
     let answered: Vec<_> = journal.answers(0).into_iter().map(|(_, waiter, _)| waiter).collect();
     assert_eq!(answered, [waiter(3)]);

@@ -65,7 +65,7 @@ impl Machine for Loader {
     }
 
     fn load(&mut self, record: Record) -> Result<(), String> {
-        self.0.load(record)
+        self.0.load(record).map_err(|error| error.to_string())
     }
 }
 

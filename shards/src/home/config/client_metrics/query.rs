@@ -1,7 +1,7 @@
 //! Sends the queries, and collects the answers.
 
 use crate::home::HomeState;
-use crate::home::config::client_metrics::UnderWay;
+use crate::home::config::client_metrics::PendingQuery;
 use crate::home::conns::connection::{Connection, Stage};
 use crate::home::push::id;
 use crate::home::turn::Turn;
@@ -51,7 +51,7 @@ impl HomeState {
             asked.push((conn, number));
         }
         let until_ms = turn.lived_ms + CLIENT_QUERY_MS;
-        let in_flight = UnderWay { from, waiter, until_ms, asked, answers: Vec::new() };
+        let in_flight = PendingQuery { from, waiter, until_ms, asked, answers: Vec::new() };
         if in_flight.asked.is_empty() {
             return self.end_client_query(in_flight, turn);
         }
@@ -77,7 +77,7 @@ impl HomeState {
     ) {
         let number = id::parse(request_id).0;
         let position =
-            |in_flight: &UnderWay| in_flight.asked.iter().position(|it| *it == (conn, number));
+            |in_flight: &PendingQuery| in_flight.asked.iter().position(|it| *it == (conn, number));
         let found = self.client_queries.0.iter().enumerate();
         let Some((at, who)) = found.filter_map(|(at, one)| Some((at, position(one)?))).next()
         else {
@@ -96,7 +96,7 @@ impl HomeState {
 
     /// The timer entry of the oldest query expired.
     pub(crate) fn client_queries_due(&mut self, turn: &mut Turn<'_>) {
-        let is_over = |in_flight: &mut UnderWay| in_flight.until_ms <= turn.lived_ms;
+        let is_over = |in_flight: &mut PendingQuery| in_flight.until_ms <= turn.lived_ms;
         let over: Vec<_> = self.client_queries.0.extract_if(.., is_over).collect();
         for in_flight in over {
             self.end_client_query(in_flight, turn);
@@ -106,8 +106,8 @@ impl HomeState {
         }
     }
 
-    fn end_client_query(&mut self, in_flight: UnderWay, turn: &mut Turn<'_>) {
-        let UnderWay { from, waiter, answers, .. } = in_flight;
+    fn end_client_query(&mut self, in_flight: PendingQuery, turn: &mut Turn<'_>) {
+        let PendingQuery { from, waiter, answers, .. } = in_flight;
         self.clients_queried(from, waiter, Answer::Metrics(answers), turn);
     }
 
