@@ -230,9 +230,9 @@ pub(super) async fn change_many(api: &Api, input: &Input<'_>, mode: Mode) -> Out
         _ => None,
     };
     let wanted = places(input)?;
-    let call = Call::Places { name: name.clone(), wanted, ephemeral };
+    let call = Call::InstanceRefs { name: name.clone(), wanted, ephemeral };
     let places = match api.ask(call).await? {
-        Answer::Places(places) => places,
+        Answer::InstanceRefs(places) => places,
         other => return Err(super::unexpected(&other)),
     };
     let mut out = b"{\"updated\":[".to_vec();
