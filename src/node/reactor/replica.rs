@@ -128,7 +128,7 @@ impl Machine for Replica {
     }
 
     fn load(&mut self, record: Record) -> Result<(), String> {
-        self.state.load(record)
+        self.state.load(record).map_err(|error| error.to_string())
     }
 
     fn loaded(&mut self) {
@@ -215,7 +215,7 @@ impl Durable {
     /// The state machine for [`Group::open`].
     pub fn replica(&self) -> Replica {
         let database = self.database();
-        let part = if database.is_some() { Part::Naming } else { Part::Whole };
+        let part = if database.is_some() { Part::Log } else { Part::Whole };
         let state = State::of_part(self.tables.clone(), part);
         Replica { state, outbox: self.outbox.clone(), version: self.version.clone(), database }
     }

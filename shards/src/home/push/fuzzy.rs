@@ -9,7 +9,7 @@
 use crate::auth::Kind;
 use crate::home::HomeState;
 use crate::home::conns::connection::Links;
-use crate::home::push::fuzzy_delivery::{Fuzzy, Pace, Watching, What};
+use crate::home::push::fuzzy_delivery::{Fuzzy, Pace, Payload, Watching};
 use crate::home::push::id;
 use crate::home::push::patterns::Patterns;
 use crate::home::turn::{Phase, Turn};
@@ -223,7 +223,7 @@ impl HomeState {
     /// Sends the due messages of one connection, unless it is congested.
     fn deliver<M: FuzzyModule>(&mut self, slot: u32, left: &mut usize, turn: &mut Turn<'_>) {
         let now_ms = turn.lived_ms;
-        let Some(conn) = self.key_at(slot) else { return };
+        let Some(conn) = self.table.key_at(slot) else { return };
         self.end_forbidden::<M>(conn, turn);
         let connection = self.table.at_mut(slot).expect("looked at above");
         if connection.congested {
@@ -253,8 +253,8 @@ impl HomeState {
             self.counters.fuzzy_pushes += 1;
             let request_id = id::of_connection(requests);
             let body = match &delivery.what {
-                What::Change { name, change } => M::change(request_id, name, *change),
-                What::Sync(sync) => M::sync(request_id, &sync.message()),
+                Payload::Change { name, change } => M::change(request_id, name, *change),
+                Payload::Sync(sync) => M::sync(request_id, &sync.message()),
             };
             turn.effects.push(Effect::Push { conn, body });
         }
@@ -318,7 +318,7 @@ impl HomeState {
     fn within_bound_or_close<M: FuzzyModule>(&mut self, slot: u32, turn: &mut Turn<'_>) {
         let Some(fuzzy) = self.fuzzy_of::<M>(slot) else { return };
         if fuzzy.deliveries.len() > FUZZY_DELIVERIES_PER_CONNECTION_MAX
-            && let Some(conn) = self.key_at(slot)
+            && let Some(conn) = self.table.key_at(slot)
         {
             self.close(conn, CloseReason::TooSlow, turn);
         }
