@@ -22,6 +22,7 @@ pub mod config;
 mod fault;
 mod fields;
 mod form;
+mod generated;
 pub mod health;
 pub mod json;
 pub mod link;

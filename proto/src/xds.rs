@@ -1,23 +1,13 @@
-//! The messages of xDS and of Istio's configuration sources, with the fields that we read or write.
-//!
-//! Field numbers are those of Envoy's and Istio's public schemas. Unknown fields of a client are
-//! skipped.
+//! The messages of xDS and of Istio's configuration sources, generated from the schemas in
+//! `external/`. Fields that those omit are skipped on input.
 
-pub mod discovery;
 pub mod envoy;
 pub mod istio;
 
-use bytes::Bytes;
-use prost::Message;
+pub use crate::generated::external::common::{Any, Status};
+pub use crate::generated::external::discovery;
 
-/// A message with the name of its type. Its content is encoded once and shared.
-#[derive(Clone, PartialEq, Message)]
-pub struct Any {
-    #[prost(string, tag = "1")]
-    pub type_url: String,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub value: Bytes,
-}
+use prost::Message;
 
 impl Any {
     /// `name` is the full name of the message's type.
@@ -25,13 +15,4 @@ impl Any {
         let type_url = format!("type.googleapis.com/{name}");
         Self { type_url, value: message.encode_to_vec().into() }
     }
-}
-
-/// `google.rpc.Status`, as far as a client explains why it refused something.
-#[derive(Clone, PartialEq, Message)]
-pub struct Status {
-    #[prost(int32, tag = "1")]
-    pub code: i32,
-    #[prost(string, tag = "2")]
-    pub message: String,
 }

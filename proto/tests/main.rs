@@ -3,7 +3,6 @@
 //!
 //! One binary, so that samples and assertions are compiled once and unused ones are reported.
 
-mod descriptors;
 mod fuzz;
 mod golden;
 mod judge;

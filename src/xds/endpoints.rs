@@ -2,8 +2,8 @@
 
 use nacre_proto::client::Instance;
 use nacre_proto::xds::envoy::{
-    Address, ClusterLoadAssignment, Endpoint, HEALTHY, LbEndpoint, Locality, LocalityLbEndpoints,
-    Number, SocketAddress,
+    Address, ClusterLoadAssignment, Endpoint, HealthStatus, LbEndpoint, Locality, LocalityLbEndpoints,
+    UInt32Value, SocketAddress,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -91,17 +91,18 @@ fn in_localities(instances: &[Instance], locality: impl Fn(&Instance) -> Localit
     for of in usable {
         let address = SocketAddress { address: of.ip.to_string(), port_value: of.port.into() };
         let address = Some(Address { socket_address: Some(address) });
+        let health = if of.instance.healthy { HealthStatus::Healthy } else { HealthStatus::Unknown };
         let endpoint = LbEndpoint {
             endpoint: Some(Endpoint { address }),
-            health_status: if of.instance.healthy { HEALTHY } else { 0 },
-            load_balancing_weight: Some(Number { value: of.weight }),
+            health_status: health.into(),
+            load_balancing_weight: Some(UInt32Value { value: of.weight }),
         };
         localities.entry(locality(of.instance)).or_default().push(endpoint);
     }
     let weight = |of: &LbEndpoint| of.load_balancing_weight.as_ref().map_or(0, |of| of.value);
     let endpoints = localities.into_iter().map(|(locality, lb_endpoints)| LocalityLbEndpoints {
         locality: Some(locality),
-        load_balancing_weight: Some(Number { value: lb_endpoints.iter().map(weight).sum() }),
+        load_balancing_weight: Some(UInt32Value { value: lb_endpoints.iter().map(weight).sum() }),
         lb_endpoints,
     });
     let assignment =

@@ -82,11 +82,11 @@ fn write_length(out: &mut Vec<u8>, mut length: usize) {
 mod tests {
     use super::*;
     use nacre_proto::standard::Message;
-    use nacre_proto::xds::envoy::{Cluster, EDS};
+    use nacre_proto::xds::envoy::{Cluster, DiscoveryType};
 
     #[test]
     fn a_name_is_put_before_shared_content() {
-        let cluster = Cluster { discovery_type: EDS, ..Cluster::default() };
+        let cluster = Cluster { discovery_type: DiscoveryType::Eds.into(), ..Cluster::default() };
         let content = Content::new(cluster.encode_to_vec());
         for name in ["a", &"b".repeat(300), "a"] {
             let resource = content.named(&name.into());

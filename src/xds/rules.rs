@@ -4,7 +4,7 @@
 
 use super::regex;
 use nacre_proto::xds::envoy::{
-    ClusterWeight, Empty, HeaderMatcher, Number, Redirect, Regex, Route, RouteAction,
+    ClusterWeight, Empty, HeaderMatcher, UInt32Value, RedirectAction, RegexMatcher, Route, RouteAction,
     RouteConfiguration, RouteMatch, StringMatcher, VirtualHost, WeightedClusters,
 };
 use serde::Deserialize;
@@ -216,13 +216,13 @@ fn route(rule: &Rule, condition: &Condition, cluster: &impl Fn(&str) -> String) 
     let found = Some(condition.found());
     if let Some(to) = &rule.redirect {
         let path = Some(to.uri.clone()).filter(|uri| !uri.is_empty());
-        let redirect = Redirect { host_redirect: to.authority.clone(), path_redirect: path };
+        let redirect = RedirectAction { host_redirect: to.authority.clone(), path_redirect: path };
         return Route { r#match: found, redirect: Some(redirect), ..Route::default() };
     }
     let shares = rule.route.iter().filter(|share| share.weight > 0 || rule.route.len() == 1);
     let shares = shares.map(|share| ClusterWeight {
         name: cluster(&share.destination.host),
-        weight: Some(Number { value: share.weight }),
+        weight: Some(UInt32Value { value: share.weight }),
     });
     let mut shares: Vec<_> = shares.collect();
     let alone = if shares.len() == 1 { shares.pop().map(|of| of.name) } else { None };
@@ -247,7 +247,7 @@ impl Condition {
                     StringMatcher { prefix: Some(prefix), ..Default::default() }
                 }
                 (.., regex) => {
-                    let safe_regex = regex.map(|regex| Regex { regex });
+                    let safe_regex = regex.map(|regex| RegexMatcher { regex });
                     StringMatcher { safe_regex, ..Default::default() }
                 }
             }),
@@ -257,7 +257,7 @@ impl Condition {
         match self.uri.as_ref().map(Text::clone_parts) {
             None => RouteMatch { prefix: all, headers, ..RouteMatch::default() },
             Some((path, prefix, regex)) => {
-                let safe_regex = regex.map(|regex| Regex { regex });
+                let safe_regex = regex.map(|regex| RegexMatcher { regex });
                 RouteMatch { prefix, path, safe_regex, headers }
             }
         }

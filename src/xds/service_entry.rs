@@ -8,7 +8,7 @@ use nacre_proto::client::Instance;
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
 use nacre_proto::xds::istio::{
-    self, MESH_INTERNAL, Metadata, SERVICE_ENTRY, STATIC, ServiceEntry, ServicePort, Timestamp,
+    self, Location, Metadata, Resolution, SERVICE_ENTRY, ServiceEntry, ServicePort, Timestamp,
     WorkloadEntry,
 };
 use nacre_shards::config::md5::Md5;
@@ -92,8 +92,8 @@ pub fn make(key: &ServiceKey, of: &EntryParams, instances: &[Instance]) -> Entry
     let entry = ServiceEntry {
         hosts: vec![of.host.clone()],
         ports: vec![port],
-        location: MESH_INTERNAL,
-        resolution: STATIC,
+        location: Location::MeshInternal.into(),
+        resolution: Resolution::Static.into(),
         endpoints: endpoints.collect(),
     };
     // The name of the object in Istio's store, within a namespace there.

@@ -8,7 +8,7 @@ use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
 use nacre_proto::xds::envoy::{
-    Cluster, ConfigSource, EDS, EdsClusterConfig, Empty, ExplicitHttpConfig, HttpProtocolOptions,
+    Cluster, ConfigSource, DiscoveryType, EdsClusterConfig, Empty, ExplicitHttpConfig, HttpProtocolOptions,
     PROTOCOL_OPTIONS,
 };
 use nacre_shards::key::ServiceKey;
@@ -161,7 +161,7 @@ fn cluster(protocol: Protocol) -> Cluster {
     let options = (PROTOCOL_OPTIONS.to_owned(), Any::of(PROTOCOL_OPTIONS, &options));
     Cluster {
         name: String::new(),
-        discovery_type: EDS,
+        discovery_type: DiscoveryType::Eds.into(),
         eds_cluster_config: Some(EdsClusterConfig { eds_config: ConfigSource::ads() }),
         typed_extension_protocol_options: Some(options)
             .filter(|_| protocol == Protocol::Grpc)

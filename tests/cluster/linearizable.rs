@@ -5,7 +5,7 @@ use crate::server::{Server, http_get};
 use crate::wait::until;
 use nacre_client::http2::frame::{flag, kind};
 use nacre_client::raw::{RawPeer, header_block};
-use nacre_proto::typed::config::{ConfigRequest, Key};
+use nacre_proto::typed::config::{GetConfigRequest, Key};
 use prost::Message;
 use serde_json::json;
 
@@ -39,7 +39,7 @@ fn read_grpc(nodes: &Nodes, node: usize) -> Read {
 
 fn read_typed(node: &Server) -> Read {
     let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "d".to_owned() };
-    let request = ConfigRequest { key: Some(key), after_md5: String::new() }.encode_to_vec();
+    let request = GetConfigRequest { key: Some(key) }.encode_to_vec();
     let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
     let mut peer = RawPeer::greeted(node.grpc_address(), WAIT).expect("connect");
     let headers = header_block("/nacre.config.v1.ConfigService/GetConfig");

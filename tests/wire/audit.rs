@@ -12,7 +12,7 @@ use nacre_client::Profile;
 use nacre_client::raw::{RawPeer, header_block_with};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::{Key, PublishConfigRequest};
-use nacre_proto::typed::naming::{Instance, InstanceRequest, Service};
+use nacre_proto::typed::naming::{Instance, RegisterInstanceRequest, Service};
 use serde_json::{Value, json};
 
 const CONFIGS: &str = "/nacos/v1/cs/configs?dataId=audited&group=G";
@@ -240,7 +240,7 @@ fn typed_writes_are_recorded() {
     let instance =
         Instance { ip: "127.0.0.1".into(), port: 1, persistent: true, ..Default::default() };
     let register =
-        InstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
+        RegisterInstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
     let (town, open) = (Town::guarded_with(&JSON_LOG), Server::start_with(&JSON_LOG));
     let reader = town.user("reader", "dev:*:*", "r");
     let (mut records, mut anonymous) = (Records::from_now(&town.server), Records::from_now(&open));

@@ -1,88 +1,9 @@
 //! `envoy.service.auth.v3`: whether a request is allowed.
 
-use crate::xds::Status;
-use prost::Message;
-use std::collections::BTreeMap;
+pub use crate::generated::external::authorization::*;
 
 /// The path of the one call.
 pub const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
-
-/// `CheckRequest`.
-#[derive(Clone, PartialEq, Message)]
-pub struct CheckRequest {
-    #[prost(message, optional, tag = "1")]
-    pub attributes: Option<Attributes>,
-}
-
-/// `AttributeContext`.
-#[derive(Clone, PartialEq, Message)]
-pub struct Attributes {
-    #[prost(message, optional, tag = "1")]
-    pub source: Option<Peer>,
-    #[prost(message, optional, tag = "2")]
-    pub destination: Option<Peer>,
-    #[prost(message, optional, tag = "4")]
-    pub request: Option<Request>,
-    #[prost(btree_map = "string, string", tag = "10")]
-    pub context_extensions: BTreeMap<String, String>,
-}
-
-/// `AttributeContext.Peer`.
-#[derive(Clone, PartialEq, Message)]
-pub struct Peer {
-    #[prost(message, optional, tag = "1")]
-    pub address: Option<Address>,
-    #[prost(string, tag = "2")]
-    pub service: String,
-    /// The authenticated user.
-    #[prost(string, tag = "4")]
-    pub principal: String,
-}
-
-/// `envoy.config.core.v3.Address`.
-#[derive(Clone, PartialEq, Message)]
-pub struct Address {
-    #[prost(message, optional, tag = "1")]
-    pub socket_address: Option<SocketAddress>,
-}
-
-/// `envoy.config.core.v3.SocketAddress`.
-#[derive(Clone, PartialEq, Message)]
-pub struct SocketAddress {
-    #[prost(string, tag = "2")]
-    pub address: String,
-}
-
-/// `AttributeContext.Request`.
-#[derive(Clone, PartialEq, Message)]
-pub struct Request {
-    #[prost(message, optional, tag = "2")]
-    pub http: Option<HttpRequest>,
-}
-
-/// `AttributeContext.HttpRequest`.
-#[derive(Clone, PartialEq, Message)]
-pub struct HttpRequest {
-    #[prost(string, tag = "2")]
-    pub method: String,
-    #[prost(string, tag = "4")]
-    pub path: String,
-}
-
-/// `CheckResponse`. The request is allowed if the status is 0, which is also the one that is not
-/// there.
-#[derive(Clone, PartialEq, Message)]
-pub struct CheckResponse {
-    #[prost(message, optional, tag = "1")]
-    pub status: Option<Status>,
-    /// `DeniedHttpResponse`, whose content does not matter here.
-    #[prost(message, optional, tag = "2")]
-    pub denied_response: Option<Denied>,
-}
-
-/// `DeniedHttpResponse`, without its fields.
-#[derive(Clone, Copy, PartialEq, Message)]
-pub struct Denied {}
 
 impl CheckResponse {
     /// Whether the request may go on.
@@ -94,6 +15,7 @@ impl CheckResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use prost::Message;
 
     /// Bytes as grpc-go writes them.
     #[test]

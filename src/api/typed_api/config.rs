@@ -10,7 +10,7 @@ use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::standard::Message;
 use nacre_proto::text::Pairs;
 use nacre_proto::typed::config::{
-    ConfigRequest, GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse,
+    GetConfigRequest, RemoveConfigRequest, WatchConfigRequest, GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse,
     WatchConfigResponse,
 };
 use nacre_shards::auth::Action;
@@ -112,7 +112,7 @@ pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let key = named(read::<ConfigRequest>(message)?.key)?;
+    let key = named(read::<RemoveConfigRequest>(message)?.key)?;
     let by = caller.author(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
     let request = ConfigRemoveRequest {
@@ -127,7 +127,7 @@ pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let key = named(read::<ConfigRequest>(message)?.key)?;
+    let key = named(read::<GetConfigRequest>(message)?.key)?;
     caller.may(Action::Read, &of_config(&key)).await?;
     caller.linearize().await?;
     let found = caller.find(&key)?;
@@ -143,7 +143,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
-    let request: ConfigRequest = read(message)?;
+    let request: WatchConfigRequest = read(message)?;
     let key = named(request.key)?;
     let mut known = request.after_md5;
     // An absent one is told once, and to who has a copy.

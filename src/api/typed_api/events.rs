@@ -9,8 +9,9 @@ use nacre_node::reactor::events::{Batch, EventReader};
 use nacre_node::reactor::task_calls::Client;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::Key;
+use nacre_proto::typed::events::event::Subject;
 use nacre_proto::typed::events::{
-    ConfigEvent, Event, InstanceEvent, Subject, WatchEventsRequest, WatchEventsResponse,
+    ConfigEvent, Event, InstanceEvent, WatchEventsRequest, WatchEventsResponse,
 };
 use nacre_proto::typed::naming::{Instance, Service};
 use nacre_shards::auth::resource::{of_config, of_service};

@@ -6,7 +6,7 @@ use super::refusal::Refusal;
 use ahash::RandomState;
 use nacre_proto::client::{Instance as Listed, ServiceInfo};
 use nacre_proto::standard::Message;
-use nacre_proto::typed::naming::{Instance, Instances};
+use nacre_proto::typed::naming::{Instance, QueryInstancesResponse};
 use nacre_shards::key::ServiceKey;
 use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::grpc::Status;
@@ -83,7 +83,8 @@ impl Kept {
     }
 }
 
-fn instances(list: &[u8]) -> Outcome<Instances> {
+/// `SubscribeResponse` has the same fields, so one encoding serves both calls.
+fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
     let info: ServiceInfo = serde_json::from_slice(list)
         .map_err(|error| Refusal::new(Status::Internal, format!("an unreadable list: {error}")))?;
     let instance = |host: Listed| Instance {
@@ -97,7 +98,7 @@ fn instances(list: &[u8]) -> Outcome<Instances> {
         metadata: host.metadata.unwrap_or_default().into_iter().collect(),
     };
     let revision = u64::try_from(info.last_ref_time).unwrap_or_default();
-    Ok(Instances { instances: info.hosts.into_iter().map(instance).collect(), revision })
+    Ok(QueryInstancesResponse { instances: info.hosts.into_iter().map(instance).collect(), revision })
 }
 
 #[cfg(test)]
@@ -130,7 +131,7 @@ mod tests {
         let east = Filter { clusters: Some("east".into()), healthy_only: false };
         let shown = |view: &View, filter: &Filter| {
             let message = lists.message(view, filter).expect("a list");
-            let read = Instances::decode(&message[..]).expect("a message");
+            let read = QueryInstancesResponse::decode(&message[..]).expect("a message");
             let ips: Vec<String> = read.instances.into_iter().map(|one| one.ip).collect();
             (read.revision, ips.join(","))
         };

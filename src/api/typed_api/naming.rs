@@ -11,7 +11,7 @@ use nacre_proto::naming::Instance as Described;
 use nacre_proto::standard::Message;
 use nacre_proto::text::Pairs;
 use nacre_proto::typed::naming::{
-    Instance, InstanceRequest, InstancesRequest, ListServicesRequest, ListServicesResponse,
+    Instance, QueryInstancesRequest, RegisterInstanceRequest, SubscribeRequest, ListServicesRequest, ListServicesResponse,
     RegisterInstanceResponse, Service,
 };
 use nacre_runtime::executor::sleep;
@@ -58,7 +58,8 @@ impl Asked {
     }
 
     fn parse(message: &[u8]) -> Outcome<Self> {
-        let request: InstanceRequest = read(message)?;
+        // The requests to deregister, renew and hold have the same fields, except `lease_ms`.
+        let request: RegisterInstanceRequest = read(message)?;
         let name = named(request.service)?;
         let instance = given("instance", request.instance)?;
         if instance.ip.trim().is_empty() {
@@ -230,14 +231,14 @@ impl Drop for Held<'_> {
     }
 }
 
-fn filter(request: &InstancesRequest) -> Filter {
+fn filter(request: &SubscribeRequest) -> Filter {
     let clusters = Some(request.clusters.join(",").into());
     Filter { clusters, healthy_only: request.healthy_only }
 }
 
 /// What a query asks the shard.
 pub fn list_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
-    let request: InstancesRequest = read(message)?;
+    let request: QueryInstancesRequest = read(message)?;
     let name = named(request.service)?;
     let clusters = request.clusters.join(",");
     let (needs, healthy_only) = (Needs::Nothing, request.healthy_only);
@@ -274,7 +275,7 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
 
 /// What a request to subscribe is about: the service, the filter, and the revision that is known.
 fn follow(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64)> {
-    let request: InstancesRequest = read(message)?;
+    let request: SubscribeRequest = read(message)?;
     let filter = filter(&request);
     let key = key_of(&named(request.service)?, true)?;
     let feed = caller.api.feeds.follow(key).inspect_err(|_| {

@@ -1,7 +1,7 @@
 //! What the policy service is told about a request.
 
 use nacre_proto::services::authorization::{
-    Address, Attributes, CheckRequest, HttpRequest, Peer, Request, SocketAddress,
+    Address, AttributeContext, CheckRequest, HttpRequest, Peer, Request, SocketAddress,
 };
 use nacre_shards::auth::{Action, Kind, Resource};
 use nacre_shards::key::PUBLIC;
@@ -96,7 +96,7 @@ impl Question {
             principal: who.name.to_string(),
         };
         let http = HttpRequest { method: method.to_owned(), path: format!("/{path}") };
-        let attributes = Attributes {
+        let attributes = AttributeContext {
             source: Some(source),
             destination: Some(Peer { service: "nacre".to_owned(), ..Peer::default() }),
             request: Some(Request { http: Some(http) }),

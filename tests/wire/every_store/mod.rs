@@ -91,10 +91,10 @@ impl Node {
             "RegisterInstance" | "DeregisterInstance" | "RenewLease" | "HoldInstance" => {
                 let ip = "127.0.0.9".to_owned();
                 let instance = Some(naming::Instance { ip, port: 7, ..Default::default() });
-                send(&mut call, &naming::InstanceRequest { service, instance, lease_ms: 0 });
+                send(&mut call, &naming::RegisterInstanceRequest { service, instance, lease_ms: 0 });
             }
             "QueryInstances" | "Subscribe" => {
-                send(&mut call, &naming::InstancesRequest { service, ..Default::default() });
+                send(&mut call, &naming::QueryInstancesRequest { service, ..Default::default() });
             }
             "ListServices" => {
                 send(
@@ -110,7 +110,7 @@ impl Node {
                 );
             }
             "GetConfig" | "RemoveConfig" | "WatchConfig" => {
-                send(&mut call, &config::ConfigRequest { key, ..Default::default() });
+                send(&mut call, &config::GetConfigRequest { key });
             }
             "WatchEvents" => send(&mut call, &events::WatchEventsRequest::default()),
             other => panic!("no request for the method {other}"),

@@ -1,0 +1,71 @@
+//! Generates the protobuf types and the reflection descriptors from the `.proto` files.
+
+use std::error::Error;
+use std::path::Path;
+use std::{env, fs};
+
+/// The schemas that reflection serves.
+const SERVED: [&str; 8] = [
+    "google/rpc/error_details.proto",
+    "nacos_grpc_service.proto",
+    "grpc/health/v1/health.proto",
+    "grpc/reflection/v1/reflection.proto",
+    "grpc/reflection/v1alpha/reflection.proto",
+    "nacre/config/v1/config.proto",
+    "nacre/events/v1/events.proto",
+    "nacre/naming/v1/naming.proto",
+];
+
+/// Served schemas without generated types: the Nacos envelope has a zero-copy codec
+/// (`src/payload.rs`), and reflection v1alpha has the same messages as v1.
+const NOT_GENERATED: [&str; 2] =
+    ["nacos_grpc_service.proto", "grpc/reflection/v1alpha/reflection.proto"];
+
+/// Subsets of the schemas of other projects.
+const EXTERNAL: [&str; 7] = [
+    "external/authorization.proto",
+    "external/common.proto",
+    "external/descriptor.proto",
+    "external/discovery.proto",
+    "external/envoy.proto",
+    "external/istio.proto",
+    "external/key_management.proto",
+];
+
+/// Maps that we encode are sorted, because encodings serve as cache keys and xDS versions.
+const SORTED_MAPS: [&str; 7] = [
+    ".nacre",
+    ".grpc",
+    ".external.authorization",
+    ".external.envoy",
+    ".external.istio.Metadata",
+    ".external.istio.WorkloadEntry",
+    ".external.key_management",
+];
+
+/// Fields that are encoded once and shared between responses.
+const SHARED_BYTES: [&str; 2] = [".external.common.Any", ".external.istio.Resources"];
+
+fn main() -> Result<(), Box<dyn Error>> {
+    for file in SERVED.iter().chain(&EXTERNAL) {
+        println!("cargo::rerun-if-changed={file}");
+    }
+    let descriptors = compile(SERVED)?.encode_file_descriptor_set();
+    fs::write(Path::new(&env::var("OUT_DIR")?).join("descriptors.bin"), descriptors)?;
+
+    let files = SERVED.into_iter().filter(|file| !NOT_GENERATED.contains(file)).chain(EXTERNAL);
+    prost_build::Config::new()
+        .btree_map(SORTED_MAPS)
+        .bytes(SHARED_BYTES)
+        .type_attribute(".external.envoy.Locality", "#[derive(PartialOrd, Ord)]")
+        .compile_fds(compile(files)?.file_descriptor_set())?;
+    Ok(())
+}
+
+fn compile(
+    files: impl IntoIterator<Item = &'static str>,
+) -> Result<protox::Compiler, protox::Error> {
+    let mut compiler = protox::Compiler::new(["."])?;
+    compiler.include_imports(true).include_source_info(false).open_files(files)?;
+    Ok(compiler)
+}
