@@ -19,7 +19,6 @@ pub mod password;
 mod password_cache;
 pub mod policy;
 pub mod throttle;
-pub mod tls;
 pub mod token;
 mod tokens;
 pub mod worker;

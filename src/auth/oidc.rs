@@ -8,7 +8,6 @@
 //! which all cores read.
 
 pub mod attempt;
-pub mod authorities;
 mod claims;
 pub mod client;
 mod crypto;
@@ -19,10 +18,10 @@ use super::limits::PROVIDER_REST_MS;
 use super::password::Password;
 use super::token::Claims;
 use arc_swap::ArcSwapOption;
-use authorities::Authorities;
 pub use jsonwebtoken::Algorithm;
 use nacre_shards::auth::Denial;
 use nacre_shards::time::Now;
+use nacre_transport::outbound::Trust;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use published::Published;
 use std::fmt;
@@ -59,7 +58,8 @@ pub struct Rules {
     pub keys_ttl_s: u64,
     /// Whether users of this server may log in as well.
     pub local_users: bool,
-    pub authorities: Authorities,
+    /// `None` if the issuer uses plain HTTP.
+    pub trust: Option<Trust>,
 }
 
 /// The provider, as all cores know it.

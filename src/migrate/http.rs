@@ -3,16 +3,14 @@
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
 use nacre_runtime::clock::Epoch;
-use rustls::crypto::ring;
+use nacre_transport::outbound::http::{self, Agent, Body, Proxy, Response};
+use nacre_transport::outbound::{Endpoint, Trust};
 use serde_json::Value;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use ureq::http::Response;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::unversioned::transport::DefaultConnector;
-use ureq::{Agent, Body};
 
 /// Bytes of one answer. A larger page of configs is asked for in smaller parts.
 pub const ANSWER_BYTES_MAX: u64 = 96 * 1024 * 1024;
@@ -130,24 +128,16 @@ impl Http {
     pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
         let Limits { connections, within } = limits;
         let base = base(address);
-        let mut config = Agent::config_builder()
-            .http_status_as_error(false)
+        // Without trust roots, each HTTPS request reports the unknown issuer.
+        let trust = base.starts_with("https:").then(Trust::system).and_then(Result::ok);
+        let config = http::config(trust.as_ref())
+            .proxy(Proxy::try_from_env())
             .timeout_connect(Some(CONNECT_WITHIN))
             .timeout_global(Some(within))
             .max_idle_connections(connections)
             .max_idle_connections_per_host(connections)
-            .max_redirects(0)
             // The versions of Nacos tell by this whom they may push datagrams to: not to us.
             .user_agent("nacre-moving");
-        if base.starts_with("https:") {
-            let found = rustls_native_certs::load_native_certs().certs;
-            let roots = found.iter().map(|one| Certificate::from_der(one).to_owned());
-            let roots: Vec<_> = roots.collect();
-            let tls = TlsConfig::builder()
-                .root_certs(RootCerts::new_with_certs(&roots))
-                .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()));
-            config = config.tls_config(tls.build());
-        }
         let token = match &login {
             Login::Token(token) => Some(Arc::new(token.clone())),
             _ => None,
@@ -273,9 +263,9 @@ impl Http {
 
     fn body(&self, response: Response<Body>) -> Result<Vec<u8>, Fault> {
         let status = response.status().as_u16();
-        let body = response.into_body().into_with_config().limit(ANSWER_BYTES_MAX).read_to_vec();
+        let body = http::read_body(response, ANSWER_BYTES_MAX);
         let body = body.map_err(|error| match error {
-            ureq::Error::BodyExceedsLimit(_) => Fault::lost("the answer is too large"),
+            http::Error::BodyExceedsLimit(_) => Fault::lost("the response is too large"),
             error => Fault::lost(format!("{}: {error}", self.base)),
         })?;
         if status == 200 {
@@ -357,10 +347,9 @@ pub fn base(address: &str) -> String {
         true => address.to_owned(),
         false => format!("http://{address}"),
     };
-    let after = whole.find("://").map_or(0, |at| at + 3);
-    match whole[after..].contains('/') {
-        true => whole,
-        false => format!("{whole}/nacos"),
+    match Endpoint::parse(&whole) {
+        Ok(endpoint) if endpoint.target == "/" => format!("{whole}/nacos"),
+        _ => whole,
     }
 }
 

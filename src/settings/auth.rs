@@ -11,8 +11,8 @@ use nacre_auth::ext_authz;
 use nacre_auth::keys::Keys;
 use nacre_auth::ldap::LdapConfig;
 use nacre_auth::oidc::{Oidc, Rules};
-use nacre_auth::tls::Trust;
 use nacre_auth::token::{self, Signer};
+use nacre_transport::outbound::Trust;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -156,23 +156,13 @@ fn kind(reader: &mut Reader<'_>) -> Kind {
 /// The certificate authorities for a server over TLS: those in the file that `key` names, or the
 /// machine's. If there are none, the start fails.
 pub(super) fn trust(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
-    authorities(reader, key, Trust::of_machine, Trust::of_file)
-}
-
-/// Like [`trust`], for whatever holds such authorities.
-pub(super) fn authorities<T>(
-    reader: &mut Reader<'_>,
-    key: &Key,
-    of_machine: impl FnOnce() -> Result<T, String>,
-    of_file: impl FnOnce(&[u8]) -> Result<T, String>,
-) -> Option<T> {
     let (file, origin) = reader.text(key);
     let trust = match file.as_str() {
-        "" => of_machine(),
+        "" => Trust::system().map_err(|error| error.to_string()),
         path => match read_bounded(Path::new(path)) {
             Ok(bytes) => {
                 let text = text::decode(&bytes).map(|text| text.text.into_bytes());
-                of_file(&text.unwrap_or(bytes))
+                Trust::from_file_content(&text.unwrap_or(bytes)).map_err(|error| error.to_string())
             }
             Err(error) => Err(error.to_string()),
         },

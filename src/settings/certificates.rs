@@ -102,7 +102,7 @@ impl Certificates {
             ciphers: &self.ciphers,
             carries: self.carries,
         };
-        rules.config()
+        rules.config().map_err(|error| error.to_string())
     }
 
     fn identity(&self, files: &Files) -> Result<Identity, String> {
@@ -182,7 +182,7 @@ impl Certificates {
     }
 }
 
-fn of(path: &Path) -> impl Fn(String) -> String {
+fn of<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> String {
     move |why| format!("{}: {why}", path.display())
 }
 

@@ -49,7 +49,7 @@ pub struct AddressServer {
 impl AddressServer {
     pub fn url(&self) -> String {
         let Self { host, port, path, .. } = self;
-        format!("http://{host}:{port}{path}")
+        format!("http://{}{path}", nacre_transport::outbound::authority(host, Some(*port)))
     }
 }
 

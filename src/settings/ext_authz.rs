@@ -12,14 +12,11 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
     if address.is_empty() {
         return None;
     }
-    let trust = || {
-        let trust = super::auth::trust(reader, &keys::EXT_AUTHZ_AUTHORITIES);
-        trust.ok_or_else(|| "nobody can vouch for its host".to_owned())
-    };
+    let trust = || super::auth::trust(reader, &keys::EXT_AUTHZ_AUTHORITIES);
     let place = match Place::parse(address.trim(), trust) {
         Ok(place) => place,
         Err(why) => {
-            reader.refuse(&keys::EXT_AUTHZ, &address, origin, why);
+            reader.refuse(&keys::EXT_AUTHZ, &address, origin, why.to_string());
             return None;
         }
     };

@@ -1,12 +1,11 @@
 //! Reads and checks the settings of an OpenID provider (`auth.md` 17).
 
-use super::auth::authorities;
+use super::auth::trust;
 use super::{Reader, Settings};
 use crate::settings::keys::{self, Key};
-use nacre_auth::oidc::authorities::Authorities;
 use nacre_auth::oidc::{Algorithm, Rules};
 use nacre_auth::password::Password;
-use std::net::IpAddr;
+use nacre_transport::outbound::Endpoint;
 
 /// The end of the path that browsers come back to.
 const CALLBACK: &str = "/v1/auth/oidc/callback";
@@ -38,14 +37,9 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
     };
     let audience = reader.text(&keys::OIDC_AUDIENCE).0;
     let audiences = if audience.is_empty() { vec![client_id.clone()] } else { listed(&audience) };
-    let authorities = match issuer.starts_with("https:") {
-        true => authorities(
-            reader,
-            &keys::OIDC_AUTHORITIES,
-            Authorities::of_machine,
-            Authorities::of_file,
-        )?,
-        false => Authorities::default(),
+    let trust = match issuer.starts_with("https:") {
+        true => Some(trust(reader, &keys::OIDC_AUTHORITIES)?),
+        false => None,
     };
     Some(Rules {
         issuer: issuer.trim_end_matches('/').to_owned(),
@@ -61,7 +55,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
         skew_s: reader.whole(&keys::OIDC_SKEW),
         keys_ttl_s: reader.whole(&keys::OIDC_KEYS_TTL),
         local_users: reader.flag(&keys::OIDC_LOCAL),
-        authorities,
+        trust,
     })
 }
 
@@ -77,18 +71,12 @@ fn address(
     is_good: impl FnOnce(&str) -> bool,
 ) -> Option<String> {
     let (text, origin) = reader.text(key);
-    if host(&text).is_some() && !text.contains(['?', '#', '@']) && is_good(&text) {
+    let is_http = Endpoint::parse(&text).is_ok_and(|endpoint| endpoint.is_http());
+    if is_http && !text.contains(['?', '#', '@']) && is_good(&text) {
         return Some(text);
     }
     reader.refuse(key, &text, origin, format!("allowed: {}", key.shape.allowed()));
     None
-}
-
-/// The host of an `http` or `https` address.
-fn host(address: &str) -> Option<String> {
-    let uri: http::Uri = address.parse().ok()?;
-    let is_web = matches!(uri.scheme_str(), Some("http" | "https"));
-    uri.host().filter(|host| is_web && !host.is_empty()).map(str::to_owned)
 }
 
 fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
@@ -112,10 +100,11 @@ fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
 pub(super) fn warnings(settings: &Settings) -> Vec<String> {
     let Some(rules) = &settings.auth.oidc else { return Vec::new() };
     let mut warnings = Vec::new();
-    let host = host(&rules.issuer).unwrap_or_default();
-    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-    let is_here = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
-    if rules.issuer.starts_with("http:") && !is_here {
+    if let Ok(issuer) = Endpoint::parse(&rules.issuer)
+        && issuer.scheme == "http"
+        && !issuer.is_loopback()
+    {
+        let host = issuer.host;
         let key = keys::OIDC_ISSUER.name;
         warnings.push(format!(
             "{key} is no https address: whoever is on the way to {host} can log in as anybody"

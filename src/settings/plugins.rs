@@ -58,14 +58,11 @@ fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     }
     // The address may have a token, so it is not repeated.
     let (url, origin) = reader.text(&keys::WEBHOOK_URL);
-    let trust = || {
-        let trust = super::auth::trust(reader, &keys::WEBHOOK_AUTHORITIES);
-        trust.ok_or_else(|| "nobody can vouch for its host".to_owned())
-    };
+    let trust = || super::auth::trust(reader, &keys::WEBHOOK_AUTHORITIES);
     let address = match Address::parse(url.trim(), trust) {
         Ok(address) => address,
         Err(why) => {
-            reader.refuse(&keys::WEBHOOK_URL, NOT_SHOWN, origin, why);
+            reader.refuse(&keys::WEBHOOK_URL, NOT_SHOWN, origin, why.to_string());
             return None;
         }
     };

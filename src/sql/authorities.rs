@@ -2,7 +2,7 @@
 
 use super::session::Failure;
 use super::target::{Encryption, Target};
-use nacre_transport::tls;
+use nacre_transport::{outbound, tls};
 use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
 use std::path::Path;
@@ -16,7 +16,7 @@ pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
     let wrong = |why: String| Failure::Setup(format!("{}: {why}", path.display()));
     let bytes = std::fs::read(path).map_err(|error| wrong(error.to_string()))?;
     tls::certificates(&bytes).map_err(|why| {
-        wrong(format!("{why}. Java's key stores have others: keytool -exportcert -rfc writes PEM"))
+        wrong(format!("{why}. Export a Java key store as PEM with keytool -exportcert -rfc"))
     })
 }
 
@@ -25,12 +25,13 @@ pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
 /// # Errors
 /// There is no authority that could be believed.
 pub fn client_config(target: &Target) -> Result<Arc<ClientConfig>, Failure> {
+    let setup = |error: tls::ConfigError| Failure::Setup(error.to_string());
     let Encryption::Proven(proof) = target.encryption else {
-        return tls::encrypted_only().map_err(Failure::Setup);
+        return tls::encrypted_only().map_err(setup);
     };
     let authorities = match &target.authorities {
         Some(path) => read(path)?,
-        None => rustls_native_certs::load_native_certs().certs,
+        None => outbound::system_roots(),
     };
-    tls::verified(proof, authorities).map_err(Failure::Setup)
+    tls::verified(proof, authorities).map_err(setup)
 }

@@ -276,21 +276,9 @@ fn set_time(
 }
 
 fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
-    let (host, port) = match text.strip_prefix('[') {
-        Some(rest) => {
-            let (host, port) = rest.split_once(']')?;
-            (host, port.strip_prefix(':'))
-        }
-        None => match text.split_once(':') {
-            Some((host, port)) => (host, Some(port)),
-            None => (text, None),
-        },
-    };
-    let port = port.map(|port| port.parse::<u16>().ok().filter(|port| *port > 0));
-    if host.is_empty() || port == Some(None) {
-        return None;
-    }
-    Some((host.to_owned(), port.flatten()))
+    let endpoint = nacre_transport::outbound::Endpoint::parse(&format!("jdbc://{text}")).ok()?;
+    let is_valid = !endpoint.has_credentials && endpoint.port != Some(0) && !text.ends_with(':');
+    is_valid.then_some((endpoint.host, endpoint.port))
 }
 
 /// Without `%20` and its like.

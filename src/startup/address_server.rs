@@ -1,49 +1,59 @@
 //! The list of members from an address server, as Nacos reads it: `ip:port` lines over HTTP.
 
-use crate::settings::text;
-use crate::settings::{AddressServer, resolve};
-use nacre_runtime::executor::with_socket_deadline;
-use std::fs;
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use crate::settings::{AddressServer, text};
+use nacre_transport::outbound::{Endpoint, UrlError, http};
 use std::path::Path;
-use std::thread;
 use std::time::Duration;
+use std::{fs, io, thread};
 
-/// Time limit for connecting, and for the whole exchange after that.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+/// Timeout of connecting, and of the whole exchange after that.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Between two tries.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Limit for an answer with its head: a thousand members with metadata.
-const ANSWER_BYTES_MAX: u64 = 256 * 1024;
+/// Enough for a thousand members with metadata.
+const RESPONSE_BYTES_MAX: u64 = 256 * 1024;
 
 /// The list of the last start that got one, in the data directory. A node must start again while
 /// the address server is away.
 const KEPT: &str = "address-server.conf";
 
-/// The list, and whether it is that of an earlier start, since the server did not answer.
+/// Why the address server provided no member list.
+#[derive(Debug, thiserror::Error)]
+pub enum FetchError {
+    #[error(transparent)]
+    Url(#[from] UrlError),
+    #[error(transparent)]
+    Request(#[from] http::Error),
+    #[error("unexpected HTTP status {0}")]
+    Status(u16),
+    #[error("incomplete response: {0}")]
+    Body(http::Error),
+    #[error("{0}")]
+    Encoding(String),
+    #[error("the member list is empty")]
+    Empty,
+}
+
+/// The member list, and whether it is the saved one because the server is unavailable.
 ///
 /// # Errors
-/// There is neither; the reason of the last try.
-pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), String> {
-    let mut last = String::new();
-    for number in 0..server.tries.max(1) {
-        if number > 0 {
-            // Runs before the first core.
-            #[allow(clippy::disallowed_methods)]
-            thread::sleep(AGAIN);
+/// The error of the last attempt, if no list is saved.
+pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), FetchError> {
+    let mut result = fetch(server);
+    for _ in 1..server.tries {
+        if result.is_ok() {
+            break;
         }
-        match ask(server) {
-            Ok(list) if !list.trim().is_empty() => return Ok((list, false)),
-            Ok(_) => last = "the member list is empty".to_owned(),
-            Err(why) => last = why,
-        }
+        // Runs before the first core.
+        #[allow(clippy::disallowed_methods)]
+        thread::sleep(AGAIN);
+        result = fetch(server);
     }
-    match fs::read_to_string(data.join(KEPT)) {
-        Ok(list) => Ok((list, true)),
-        Err(_) => Err(last),
+    match result {
+        Ok(list) => Ok((list, false)),
+        Err(error) => fs::read_to_string(data.join(KEPT)).map(|list| (list, true)).or(Err(error)),
     }
 }
 
@@ -57,45 +67,16 @@ pub fn keep(list: &str, data: &Path) -> io::Result<()> {
     fs::rename(part, data.join(KEPT))
 }
 
-fn ask(server: &AddressServer) -> Result<String, String> {
-    let mut last = format!("{} does not resolve to an address", server.host);
-    for ip in resolve(&server.host) {
-        match get(SocketAddr::new(ip, server.port), server) {
-            Ok(answer) => return body(&answer),
-            Err(error) => last = error.to_string(),
-        }
-    }
-    Err(last)
-}
-
-/// HTTP/1.0, so that the body ends with the connection.
-fn get(address: SocketAddr, server: &AddressServer) -> io::Result<Vec<u8>> {
-    let mut stream = TcpStream::connect_timeout(&address, ANSWER_WITHIN)?;
-    let AddressServer { host, port, path, .. } = server;
+fn fetch(server: &AddressServer) -> Result<String, FetchError> {
     let request =
-        format!("GET {path} HTTP/1.0\r\nHost: {host}:{port}\r\nAccept: text/plain\r\n\r\n");
-    let mut answer = Vec::new();
-    with_socket_deadline(stream.try_clone()?.into(), ANSWER_WITHIN, || {
-        stream.write_all(request.as_bytes())?;
-        stream.take(ANSWER_BYTES_MAX + 1).read_to_end(&mut answer)
-    })?;
-    if answer.len() as u64 > ANSWER_BYTES_MAX {
-        return Err(io::Error::other(format!("the response exceeds {ANSWER_BYTES_MAX} bytes")));
+        http::single_use(None, TIMEOUT, TIMEOUT).get(Endpoint::parse(&server.url())?.url());
+    let response = request.header("accept", "text/plain").header("connection", "close").call()?;
+    if response.status() != 200 {
+        return Err(FetchError::Status(response.status().as_u16()));
     }
-    Ok(answer)
-}
-
-fn body(answer: &[u8]) -> Result<String, String> {
-    let end = answer.windows(4).position(|part| part == b"\r\n\r\n");
-    let Some(end) = end.filter(|_| answer.starts_with(b"HTTP/1.")) else {
-        return Err("invalid HTTP response".to_owned());
-    };
-    let head = String::from_utf8_lossy(&answer[..end]);
-    let status = head.split_ascii_whitespace().nth(1).unwrap_or_default();
-    if status != "200" {
-        return Err(format!("unexpected HTTP status {status}"));
-    }
-    text::decode(&answer[end + 4..]).map(|read| read.text).map_err(|why| why.to_string())
+    let body = http::read_body(response, RESPONSE_BYTES_MAX).map_err(FetchError::Body)?;
+    let list = text::decode(&body).map_err(|error| FetchError::Encoding(error.to_string()))?.text;
+    if list.trim().is_empty() { Err(FetchError::Empty) } else { Ok(list) }
 }
 
 #[cfg(test)]
@@ -103,49 +84,75 @@ fn body(answer: &[u8]) -> Result<String, String> {
 #[allow(clippy::disallowed_methods)]
 mod tests {
     use super::*;
+    use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
 
+    /// A server that sends one response and exits.
+    fn respond_once(response: impl Into<String>) -> AddressServer {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (port, response) = (listener.local_addr().unwrap().port(), response.into());
+        thread::spawn(move || {
+            let (mut client, _) = listener.accept().unwrap();
+            let lines = BufReader::new(&client).lines().map(Result::unwrap);
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            drop(listener);
+            assert_eq!(head[0], "GET /nacos/serverlist HTTP/1.1");
+            // The client may close the connection before the end of an invalid response.
+            let _ = client.write_all(response.as_bytes());
+        });
+        let (host, path) = ("127.0.0.1".to_owned(), "/nacos/serverlist".to_owned());
+        AddressServer { host, port, path, tries: 1 }
+    }
+
+    const CHUNKED: &str =
+        "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n9\r\n10.0.0.1\n\r\n";
+
     #[test]
-    fn what_an_answer_says() {
-        for (answer, wanted) in [
-            ("HTTP/1.1 200 OK\r\nA: b\r\n\r\n10.0.0.1:8848\n", Ok("10.0.0.1:8848\n")),
-            ("HTTP/1.0 200\r\n\r\n", Ok("")),
-            ("HTTP/1.1 404 Not Found\r\n\r\nno", Err("404")),
-            ("SSH-2.0\r\n\r\n", Err("HTTP")),
-            ("HTTP/1.1 200 OK\r\n", Err("HTTP")),
-            ("", Err("HTTP")),
+    fn a_complete_list_is_accepted() {
+        for response in [
+            "HTTP/1.0 200 OK\r\n\r\n10.0.0.1\n",
+            "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n10.0.0.1\n",
+            &format!("{CHUNKED}0\r\n\r\n"),
         ] {
-            match (body(answer.as_bytes()), wanted) {
-                (Ok(list), Ok(wanted)) => assert_eq!(list, wanted),
-                (Err(why), Err(part)) => assert!(why.contains(part), "{why}"),
-                other => panic!("{answer:?}: {other:?}"),
-            }
+            assert_eq!(fetch(&respond_once(response)).unwrap(), "10.0.0.1\n", "{response}");
         }
     }
 
-    /// Answers once, like an address server, and then is gone.
+    #[test]
+    fn a_truncated_or_oversized_list_is_rejected() {
+        for response in [
+            "HTTP/1.1 200 OK\r\nContent-Length: 18\r\n\r\n10.0.0.1\n",
+            CHUNKED,
+            &format!("{CHUNKED}9"),
+            &format!("{CHUNKED}9\r\n10.0"),
+            &format!("HTTP/1.1 200 OK\r\n\r\n{}", "10.0.0.1\n".repeat(30_000)),
+        ] {
+            let result = fetch(&respond_once(response));
+            assert!(matches!(result, Err(FetchError::Body(_))), "{response:.80}: {result:?}");
+        }
+    }
+
+    #[test]
+    fn other_responses_are_errors() {
+        let error = |response| fetch(&respond_once(response)).unwrap_err();
+        assert!(matches!(error("HTTP/1.1 404 Not Found\r\n\r\nno"), FetchError::Status(404)));
+        assert!(matches!(error("HTTP/1.1 302 X\r\nLocation: /a\r\n\r\n"), FetchError::Status(302)));
+        assert!(matches!(error("HTTP/1.0 200 OK\r\n\r\n"), FetchError::Empty));
+        for response in ["SSH-2.0\r\n\r\n", "HTTP/1.1 200 OK\r\n", ""] {
+            assert!(matches!(error(response), FetchError::Request(_)), "{response}");
+        }
+    }
+
     #[test]
     fn a_node_starts_again_without_its_address_server() {
         let data = std::env::temp_dir().join(format!("nacre-address-{}", std::process::id()));
         fs::create_dir_all(&data).unwrap();
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let host = "127.0.0.1".to_owned();
-        let server = AddressServer { host, port, path: "/nacos/serverlist".to_owned(), tries: 1 };
-        let once = thread::spawn(move || {
-            let (mut client, _) = listener.accept().unwrap();
-            let mut request = [0; 1024];
-            let read = client.read(&mut request).unwrap();
-            client.write_all(b"HTTP/1.1 200 OK\r\n\r\n10.0.0.1\n10.0.0.2\n").unwrap();
-            String::from_utf8_lossy(&request[..read]).into_owned()
-        });
+        let server = respond_once("HTTP/1.1 200 OK\r\n\r\n10.0.0.1\n10.0.0.2\n");
         let (list, is_old) = members(&server, &data).unwrap();
         assert_eq!((list.as_str(), is_old), ("10.0.0.1\n10.0.0.2\n", false));
-        let request = once.join().unwrap();
-        assert!(request.starts_with("GET /nacos/serverlist HTTP/1.0\r\n"), "{request}");
         assert!(members(&server, &data).is_err(), "nothing is kept yet");
         keep(&list, &data).unwrap();
-        assert_eq!(members(&server, &data), Ok((list, true)));
+        assert_eq!(members(&server, &data).unwrap(), (list, true));
         fs::remove_dir_all(&data).unwrap();
     }
 }

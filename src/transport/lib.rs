@@ -5,4 +5,5 @@
 pub mod grpc;
 pub mod http1;
 pub mod http2;
+pub mod outbound;
 pub mod tls;

@@ -2,6 +2,7 @@
 
 mod client;
 mod create;
+mod error;
 pub mod handshakes;
 mod identity;
 mod port;
@@ -11,6 +12,7 @@ mod socket;
 
 pub use client::{Proof, encrypted_only, verified};
 pub use create::{Created, create};
+pub use error::ConfigError;
 pub use identity::{Identity, certificates, trusted_of_store};
 pub use port::Port;
 pub use rules::{Clients, Rules};

@@ -2,8 +2,8 @@
 
 use nacre_proto::client::Instance;
 use nacre_proto::xds::envoy::{
-    Address, ClusterLoadAssignment, Endpoint, HealthStatus, LbEndpoint, Locality, LocalityLbEndpoints,
-    UInt32Value, SocketAddress,
+    Address, ClusterLoadAssignment, Endpoint, HealthStatus, LbEndpoint, Locality,
+    LocalityLbEndpoints, SocketAddress, UInt32Value,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -91,7 +91,8 @@ fn in_localities(instances: &[Instance], locality: impl Fn(&Instance) -> Localit
     for of in usable {
         let address = SocketAddress { address: of.ip.to_string(), port_value: of.port.into() };
         let address = Some(Address { socket_address: Some(address) });
-        let health = if of.instance.healthy { HealthStatus::Healthy } else { HealthStatus::Unknown };
+        let health =
+            if of.instance.healthy { HealthStatus::Healthy } else { HealthStatus::Unknown };
         let endpoint = LbEndpoint {
             endpoint: Some(Endpoint { address }),
             health_status: health.into(),

@@ -8,8 +8,8 @@ use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
 use nacre_proto::xds::envoy::{
-    Cluster, ConfigSource, DiscoveryType, EdsClusterConfig, Empty, ExplicitHttpConfig, HttpProtocolOptions,
-    PROTOCOL_OPTIONS,
+    Cluster, ConfigSource, DiscoveryType, EdsClusterConfig, Empty, ExplicitHttpConfig,
+    HttpProtocolOptions, PROTOCOL_OPTIONS,
 };
 use nacre_shards::key::ServiceKey;
 use nacre_shards::naming::view::{Filter, View};

@@ -190,6 +190,48 @@ fn an_event_that_is_refused_does_not_hold_up_the_next() {
 }
 
 #[test]
+fn informational_responses_do_not_count_as_the_status() {
+    let (receiver, server) = Receiver::with_node(&[]);
+    let series = |outcome| format!("nacre_webhook_events_total{{outcome=\"{outcome}\"}}");
+    for (count, interim) in [
+        (1.0, "HTTP/1.1 100 Continue\r\n\r\n"),
+        (2.0, "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n"),
+        (3.0, "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\n\r\n"),
+    ] {
+        must(&server, "POST", &target("a", &format!("&content={count}")));
+        let event = receiver.next();
+        (&event.stream).write_all(interim.as_bytes()).expect("the server reads");
+        event.answer(204);
+        until_metric(&server, &series("sent"), count);
+    }
+    assert_eq!(metric(&server, &series("try_failed")), 0.0);
+}
+
+#[test]
+fn the_request_matches_the_url_and_ignores_proxy_variables() {
+    for (host, rest, expected) in [
+        ("127.0.0.1", "?token=t", "/?token=t"),
+        ("localhost", "/a%2Fb?token=t#fragment", "/a%2Fb?token=t"),
+        // An IPv6 literal that reaches the IPv4 listener.
+        ("[::ffff:7f00:1]", "#fragment", "/"),
+    ] {
+        let (receiver, proxy) = (Receiver(Port::open()), Port::open());
+        let port = receiver.0.number();
+        let url = format!("nacos.core.config.plugin.webhook.url=http://{host}:{port}{rest}");
+        let on = ["-D", "nacos.core.config.plugin.webhook.enabled=true", "-D", &url];
+        let proxy = format!("http://127.0.0.1:{}", proxy.number());
+        let environment = [("ALL_PROXY", &*proxy), ("NO_PROXY", ""), ("no_proxy", "")];
+        let server = Server::start_in(crate::server::Directory::new("url"), &on, &environment);
+        must(&server, "POST", &target("a", "&content=x"));
+        let event = receiver.next();
+        assert_eq!(event.head.lines().next(), Some(&*format!("POST {expected} HTTP/1.1")));
+        let host = host.replace("7f00:1", "127.0.0.1");
+        assert_eq!(header(&event.head, "host"), format!("{host}:{port}"));
+        event.answer(200);
+    }
+}
+
+#[test]
 fn an_event_is_sent_again_after_a_panic() {
     let receiver = Receiver(Port::open());
     let url = format!("http://127.0.0.1:{}/", receiver.0.number());
@@ -317,6 +359,7 @@ fn a_webhook_needs_an_address_of_the_web() {
     for (url, secret, expected) in [
         ("ftp://127.0.0.1/token", SECRET, "allowed: an address such as"),
         ("", SECRET, "webhook.url"),
+        ("http://user:c2hvcnQ@127.0.0.1:9/token", SECRET, "credentials in the URL"),
         ("http://127.0.0.1:9/token", "c2hvcnQ=", "at least 24 bytes"),
     ] {
         let url = format!("nacos.core.config.plugin.webhook.url={url}");

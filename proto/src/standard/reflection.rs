@@ -92,7 +92,9 @@ impl Schema {
             Some(MessageRequest::ListServices(_)) => {
                 let service =
                     self.services.iter().map(|name| ServiceResponse { name: name.clone() });
-                MessageResponse::ListServicesResponse(ListServiceResponse { service: service.collect() })
+                MessageResponse::ListServicesResponse(ListServiceResponse {
+                    service: service.collect(),
+                })
             }
             Some(MessageRequest::FileByFilename(name)) => self.files(self.by_name.get(name), name),
             Some(MessageRequest::FileContainingSymbol(name)) => {
@@ -117,7 +119,8 @@ impl Schema {
         };
         let (valid_host, original_request) = (request.host.clone(), Some(request));
         let message_response = Some(response);
-        Ok(ServerReflectionResponse { valid_host, original_request, message_response }.encode_to_vec())
+        Ok(ServerReflectionResponse { valid_host, original_request, message_response }
+            .encode_to_vec())
     }
 
     /// A file and everything that it imports, itself first.
@@ -134,7 +137,9 @@ impl Schema {
             }
         }
         let descriptors = order.iter().map(|at| self.files[*at].descriptor.clone());
-        MessageResponse::FileDescriptorResponse(FileDescriptorResponse { file_descriptor_proto: descriptors.collect() })
+        MessageResponse::FileDescriptorResponse(FileDescriptorResponse {
+            file_descriptor_proto: descriptors.collect(),
+        })
     }
 }
 
@@ -156,7 +161,8 @@ mod tests {
 
     fn ask(question: MessageRequest) -> MessageResponse {
         let schema = Schema::read(DESCRIPTORS).expect("the schema is well-formed");
-        let request = ServerReflectionRequest { host: "h".to_owned(), message_request: Some(question) };
+        let request =
+            ServerReflectionRequest { host: "h".to_owned(), message_request: Some(question) };
         let answer = schema.answer(&request.encode_to_vec()).expect("the request is well-formed");
         let answer = ServerReflectionResponse::decode(&*answer).expect("so is the answer");
         assert_eq!(answer.original_request, Some(request));
@@ -165,14 +171,18 @@ mod tests {
     }
 
     fn names(response: &MessageResponse) -> Vec<String> {
-        let MessageResponse::FileDescriptorResponse(files) = response else { panic!("no files: {response:?}") };
+        let MessageResponse::FileDescriptorResponse(files) = response else {
+            panic!("no files: {response:?}")
+        };
         let files = files.file_descriptor_proto.iter();
         files.map(|file| FileHead::decode(&**file).expect("a descriptor").name).collect()
     }
 
     #[test]
     fn every_service_is_listed() {
-        let MessageResponse::ListServicesResponse(list) = ask(MessageRequest::ListServices("*".to_owned())) else {
+        let MessageResponse::ListServicesResponse(list) =
+            ask(MessageRequest::ListServices("*".to_owned()))
+        else {
             panic!("no list")
         };
         let names: Vec<_> = list.service.iter().map(|service| &*service.name).collect();
@@ -218,12 +228,16 @@ mod tests {
             assert_eq!(error.error_code, NOT_FOUND);
         }
         let numbers = ask(MessageRequest::AllExtensionNumbersOfType("Payload".to_owned()));
-        let MessageResponse::AllExtensionNumbersResponse(found) = numbers else { panic!("{numbers:?}") };
+        let MessageResponse::AllExtensionNumbersResponse(found) = numbers else {
+            panic!("{numbers:?}")
+        };
         assert!(found.extension_number.is_empty());
         let schema = Schema::default();
         let answer = schema.answer(&[]).expect("an empty message is valid protobuf");
         let answer = ServerReflectionResponse::decode(&*answer).expect("a response");
-        assert!(matches!(answer.message_response, Some(MessageResponse::ErrorResponse(error)) if error.error_code == 3));
+        assert!(
+            matches!(answer.message_response, Some(MessageResponse::ErrorResponse(error)) if error.error_code == 3)
+        );
         assert!(schema.answer(&[0xff]).is_err());
     }
 }

@@ -10,8 +10,8 @@ use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::standard::Message;
 use nacre_proto::text::Pairs;
 use nacre_proto::typed::config::{
-    GetConfigRequest, RemoveConfigRequest, WatchConfigRequest, GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse,
-    WatchConfigResponse,
+    GetConfigRequest, GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse,
+    RemoveConfigRequest, WatchConfigRequest, WatchConfigResponse,
 };
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::of_config;

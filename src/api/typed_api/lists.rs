@@ -98,7 +98,10 @@ fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
         metadata: host.metadata.unwrap_or_default().into_iter().collect(),
     };
     let revision = u64::try_from(info.last_ref_time).unwrap_or_default();
-    Ok(QueryInstancesResponse { instances: info.hosts.into_iter().map(instance).collect(), revision })
+    Ok(QueryInstancesResponse {
+        instances: info.hosts.into_iter().map(instance).collect(),
+        revision,
+    })
 }
 
 #[cfg(test)]

@@ -11,8 +11,8 @@ use nacre_proto::naming::Instance as Described;
 use nacre_proto::standard::Message;
 use nacre_proto::text::Pairs;
 use nacre_proto::typed::naming::{
-    Instance, QueryInstancesRequest, RegisterInstanceRequest, SubscribeRequest, ListServicesRequest, ListServicesResponse,
-    RegisterInstanceResponse, Service,
+    Instance, ListServicesRequest, ListServicesResponse, QueryInstancesRequest,
+    RegisterInstanceRequest, RegisterInstanceResponse, Service, SubscribeRequest,
 };
 use nacre_runtime::executor::sleep;
 use nacre_shards::auth::Action;

@@ -1,8 +1,7 @@
-//! Where the policy service is.
+//! The address of the policy service.
 
-use crate::tls::Trust;
-use http::Uri;
 use nacre_runtime::executor::{self, Pollable};
+use nacre_transport::outbound::{Endpoint, Trust, UrlError, authority};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
 use std::io;
 use std::net::{IpAddr, TcpStream};
@@ -21,51 +20,51 @@ pub enum Place {
     },
 }
 
+/// Why an address is rejected.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AddressError {
+    #[error("{0}; {EXPECTED}")]
+    Url(#[from] UrlError),
+    #[error("a socket path must be absolute and shorter than 108 bytes; {EXPECTED}")]
+    SocketPath,
+    #[error("{EXPECTED}")]
+    Unsupported,
+    #[error("plain HTTP to {0} is not allowed: responses could be forged; {EXPECTED}")]
+    Insecure(String),
+    #[error("there is no CA certificate to verify the host")]
+    NoTrustRoots,
+}
+
+const EXPECTED: &str = "allowed: unix:/path, http://127.0.0.1:port or https://host:port";
+
 impl Place {
-    /// Reads an address such as `http://127.0.0.1:9191` or `unix:/run/opa.sock`. `trust` is called
-    /// for the authorities that may vouch for the host, if it is asked over TLS.
-    ///
-    /// # Errors
-    /// What is wrong with it.
-    pub fn parse(
-        text: &str,
-        trust: impl FnOnce() -> Result<Trust, String>,
-    ) -> Result<Self, String> {
-        const EXPECTED: &str = "allowed: unix:/path, http://127.0.0.1:port or https://host:port";
+    /// Parses an address such as `http://127.0.0.1:9191` or `unix:/run/opa.sock`. `trust` loads the
+    /// trust roots, and is called only for HTTPS.
+    pub fn parse(text: &str, trust: impl FnOnce() -> Option<Trust>) -> Result<Self, AddressError> {
         if let Some(path) = text.strip_prefix("unix:") {
             let path = path.strip_prefix("//").unwrap_or(path);
             return match path.starts_with('/') && SocketAddrUnix::new(path).is_ok() {
                 true => Ok(Place::Unix(path.into())),
-                false => Err(format!(
-                    "a socket path must be absolute and shorter than 108 bytes; {EXPECTED}"
-                )),
+                false => Err(AddressError::SocketPath),
             };
         }
-        let uri: Uri = text.parse().map_err(|error| format!("{error}; {EXPECTED}"))?;
-        let host = uri.host().unwrap_or_default();
-        let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        let has_path = !matches!(uri.path(), "" | "/") || uri.query().is_some();
-        let (Some(port), false, false) = (uri.port_u16(), host.is_empty(), has_path) else {
-            return Err(EXPECTED.to_owned());
+        let endpoint = Endpoint::parse(text)?;
+        let port = endpoint.port.filter(|_| endpoint.target == "/");
+        let port = port.ok_or(AddressError::Unsupported)?;
+        let trust = match &*endpoint.scheme {
+            "http" if endpoint.is_loopback() => None,
+            "http" => return Err(AddressError::Insecure(endpoint.host)),
+            "https" => Some(trust().ok_or(AddressError::NoTrustRoots)?),
+            _ => return Err(AddressError::Unsupported),
         };
-        let is_here = host == "localhost"
-            || host.parse::<IpAddr>().is_ok_and(|address| address.to_canonical().is_loopback());
-        match uri.scheme_str() {
-            Some("http") if is_here => Ok(Place::Tcp { host, port, trust: None }),
-            Some("http") => Err(format!(
-                "plain HTTP to {host} is not allowed: responses could be forged; {EXPECTED}"
-            )),
-            Some("https") => Ok(Place::Tcp { host, port, trust: Some(trust()?) }),
-            _ => Err(EXPECTED.to_owned()),
-        }
+        Ok(Place::Tcp { host: endpoint.host, port, trust })
     }
 
-    /// What calls name as the host, and logs as the place.
+    /// The `:authority` of calls, which is also logged.
     pub fn authority(&self) -> String {
         match self {
             Place::Unix(_) => "localhost".to_owned(),
-            Place::Tcp { host, port, .. } if host.contains(':') => format!("[{host}]:{port}"),
-            Place::Tcp { host, port, .. } => format!("{host}:{port}"),
+            Place::Tcp { host, port, .. } => authority(host, Some(*port)),
         }
     }
 }
@@ -105,8 +104,7 @@ mod tests {
 
     #[test]
     fn plain_text_stays_on_this_machine() {
-        let trust = || Trust::of_machine().map_err(|_| "none".to_owned());
-        let read = |text: &str| Place::parse(text, trust);
+        let read = |text: &str| Place::parse(text, || None);
         let tcp = |host: &str, port| Ok(Place::Tcp { host: host.to_owned(), port, trust: None });
         assert_eq!(read("http://127.0.0.1:9191"), tcp("127.0.0.1", 9191));
         assert_eq!(read("http://[::1]:9191/"), tcp("::1", 9191));
@@ -128,6 +126,6 @@ mod tests {
             assert!(read(bad).is_err(), "{bad}");
         }
         let long = format!("unix:/{}", "x".repeat(200));
-        assert!(read(&long).unwrap_err().contains("short"));
+        assert_eq!(read(&long), Err(AddressError::SocketPath));
     }
 }

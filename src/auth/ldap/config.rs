@@ -2,8 +2,9 @@
 
 use super::PREFIX;
 use crate::password::Password;
-use crate::tls::Trust;
+use nacre_transport::outbound::{Endpoint, Trust, authority};
 use std::fmt;
+use std::net::Ipv6Addr;
 use std::time::Duration;
 
 const PORT: u16 = 389;
@@ -54,22 +55,19 @@ pub struct Server {
 }
 
 impl Server {
-    /// Parses `ldap://host:port` or `ldaps://host:port`. An IPv6 address must be in brackets.
+    /// Parses `ldap://host:port` or `ldaps://host:port`.
     pub fn parse(url: &str) -> Option<Self> {
-        let url = url.to_ascii_lowercase();
-        let (rest, is_ldaps) = match url.strip_prefix("ldaps://") {
-            Some(rest) => (rest, true),
-            None => (url.strip_prefix("ldap://")?, false),
+        let url = bracket_ipv6(url).unwrap_or_else(|| url.to_owned());
+        let endpoint = Endpoint::parse(&url.to_ascii_lowercase()).ok()?;
+        let (is_ldaps, default_port) = match &*endpoint.scheme {
+            "ldap" => (false, PORT),
+            "ldaps" => (true, TLS_PORT),
+            _ => return None,
         };
-        let rest = rest.strip_suffix('/').unwrap_or(rest);
-        let (host, port) = match rest.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().ok()?),
-            None => (rest, if is_ldaps { TLS_PORT } else { PORT }),
-        };
-        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:".contains(&byte);
-        let server = Self { host: host.to_owned(), port, is_ldaps };
-        (!host.is_empty() && host.bytes().all(is_valid)).then_some(server)
+        let Endpoint { host, port, target, has_credentials, .. } = endpoint;
+        let is_server = target == "/" && !has_credentials && host.bytes().all(is_valid);
+        is_server.then(|| Self { host, port: port.unwrap_or(default_port), is_ldaps })
     }
 }
 
@@ -77,9 +75,13 @@ impl fmt::Display for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { host, port, is_ldaps } = self;
         let scheme = if *is_ldaps { "ldaps" } else { "ldap" };
-        match host.contains(':') {
-            true => write!(f, "{scheme}://[{host}]:{port}"),
-            false => write!(f, "{scheme}://{host}:{port}"),
-        }
+        write!(f, "{scheme}://{}", authority(host, Some(*port)))
     }
+}
+
+/// Rewrites `ldap://::1:389`, which is not a URL but is accepted in settings.
+fn bracket_ipv6(url: &str) -> Option<String> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (host, port) = rest.rsplit_once(':')?;
+    Some(format!("{scheme}://[{}]:{port}", host.parse::<Ipv6Addr>().ok()?))
 }

@@ -121,6 +121,7 @@ fn server_urls() {
     for (url, parsed) in [
         ("ldap://LocalHost:389", "ldap://localhost:389"),
         ("ldap://10.0.0.7/", "ldap://10.0.0.7:389"),
+        ("ldap://::1:389", "ldap://[::1]:389"),
         ("ldap://[::1]", "ldap://[::1]:389"),
         ("ldaps://ldap.example.org", "ldaps://ldap.example.org:636"),
         ("ldaps://[::1]:1636/", "ldaps://[::1]:1636"),

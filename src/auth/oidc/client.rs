@@ -13,13 +13,12 @@ use base64::engine::general_purpose::STANDARD;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::panic::isolate;
 use nacre_shards::auth::Denial;
+use nacre_transport::outbound::http::{self, Agent, Body, Proxy, Response};
 use serde_json::Value;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use ureq::http::Response;
-use ureq::{Agent, Body};
 
 /// What a browser has brought back from the provider.
 #[derive(Clone, PartialEq, Eq)]
@@ -57,12 +56,9 @@ impl fmt::Debug for Client {
 impl Client {
     pub fn new(oidc: Arc<Oidc>, tokens: Arc<Keys>, epoch: Epoch) -> Self {
         let timeout = Some(Duration::from_millis(PROVIDER_TIMEOUT_MS));
-        let config = Agent::config_builder()
-            .http_status_as_error(false)
-            .timeout_global(timeout)
-            .max_redirects(0)
-            .tls_config(oidc.rules.authorities.tls())
-            .user_agent("nacre");
+        let config = http::config(oidc.rules.trust.as_ref())
+            .proxy(Proxy::try_from_env())
+            .timeout_global(timeout);
         let agent = config.build().new_agent();
         let clock = Clock::new(epoch);
         Self { oidc, tokens, agent, clock, set: Value::Null, next_look_ms: 0, trouble: None }
@@ -247,7 +243,7 @@ impl Client {
 }
 
 fn body(answer: Response<Body>) -> Result<Value, String> {
-    let body = answer.into_body().into_with_config().limit(PROVIDER_ANSWER_BYTES_MAX).read_to_vec();
+    let body = http::read_body(answer, PROVIDER_ANSWER_BYTES_MAX);
     let body = body.map_err(|error| error.to_string())?;
     serde_json::from_slice(&body).map_err(|_| "the response is not JSON".to_owned())
 }

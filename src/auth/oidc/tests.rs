@@ -26,7 +26,7 @@ pub fn rules() -> Rules {
         skew_s: 60,
         keys_ttl_s: 3_600,
         local_users: false,
-        authorities: Authorities::default(),
+        trust: None,
     }
 }
 

@@ -11,7 +11,7 @@ mod queue;
 mod sender;
 mod sign;
 
-pub use post::Address;
+pub use post::{Address, AddressError};
 pub use queue::{FILE, Queue, left_over};
 pub use sender::run;
 pub use sign::Secret;

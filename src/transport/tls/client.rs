@@ -1,5 +1,6 @@
 //! TLS from this node to a database: what the server's certificate must prove.
 
+use super::ConfigError;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::ring;
@@ -22,7 +23,7 @@ pub enum Proof {
 ///
 /// # Errors
 /// The library lacks what it needs.
-pub fn encrypted_only() -> Result<Arc<ClientConfig>, String> {
+pub fn encrypted_only() -> Result<Arc<ClientConfig>, ConfigError> {
     config(None)
 }
 
@@ -34,23 +35,21 @@ pub fn encrypted_only() -> Result<Arc<ClientConfig>, String> {
 pub fn verified(
     proof: Proof,
     authorities: Vec<CertificateDer<'static>>,
-) -> Result<Arc<ClientConfig>, String> {
+) -> Result<Arc<ClientConfig>, ConfigError> {
     let mut roots = RootCertStore::empty();
     // Systems often have a few that cannot be parsed; the others count.
     roots.add_parsable_certificates(authorities.iter().cloned());
     let provider = Arc::new(ring::default_provider());
-    let by_authority = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider)
-        .build()
-        .map_err(|error| format!("no usable CA certificate: {error}"))?;
+    let by_authority =
+        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build()?;
     config(Some(Rules { proof, authorities, by_authority }))
 }
 
-fn config(rules: Option<Rules>) -> Result<Arc<ClientConfig>, String> {
+fn config(rules: Option<Rules>) -> Result<Arc<ClientConfig>, ConfigError> {
     let provider = Arc::new(ring::default_provider());
     let schemes = provider.signature_verification_algorithms.supported_schemes();
     let mut config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| error.to_string())?
+        .with_safe_default_protocol_versions()?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(CertVerifier { rules, schemes }))
         .with_no_client_auth();

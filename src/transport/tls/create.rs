@@ -1,5 +1,6 @@
 //! A test authority, and certificates by it for a server and a client.
 
+use super::ConfigError;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DnType, Error, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SignatureAlgorithm, date_time_ymd,
@@ -30,13 +31,12 @@ pub struct Created {
 ///
 /// # Errors
 /// One of the names is none.
-pub fn create(names: &[String], since_1970: Duration) -> Result<[Created; 3], String> {
-    let wrong = |error: Error| format!("{error}; allowed: host names and IP addresses");
-    let mut authority = params(&[], "nacre test authority", since_1970).map_err(wrong)?;
+pub fn create(names: &[String], since_1970: Duration) -> Result<[Created; 3], ConfigError> {
+    let mut authority = params(&[], "nacre test authority", since_1970)?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let own = KeyPair::generate_for(KEYS).map_err(wrong)?;
-    let certificate = authority.self_signed(&own).map_err(wrong)?;
+    let own = KeyPair::generate_for(KEYS)?;
+    let certificate = authority.self_signed(&own)?;
     let first = created("authority", &certificate, &own);
     let issuer = Issuer::new(authority, own);
     let signed = |name, names, title, purpose| {
@@ -45,11 +45,11 @@ pub fn create(names: &[String], since_1970: Duration) -> Result<[Created; 3], St
         of.extended_key_usages = vec![purpose];
         of.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate_for(KEYS)?;
-        Ok(created(name, &of.signed_by(&key, &issuer)?, &key))
+        Ok::<_, Error>(created(name, &of.signed_by(&key, &issuer)?, &key))
     };
     let server = signed("server", names, "nacre", ExtendedKeyUsagePurpose::ServerAuth);
     let client = signed("client", &[], "nacre client", ExtendedKeyUsagePurpose::ClientAuth);
-    Ok([first, server.map_err(wrong)?, client.map_err(wrong)?])
+    Ok([first, server?, client?])
 }
 
 fn params(names: &[String], title: &str, since_1970: Duration) -> Result<CertificateParams, Error> {

@@ -1,5 +1,6 @@
 //! Certificates and private keys as people have them: PEM, DER, PKCS #12.
 
+use super::ConfigError;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
@@ -29,7 +30,7 @@ impl Identity {
         chain: Vec<CertificateDer<'static>>,
         key: &[u8],
         password: &str,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ConfigError> {
         private_key(key, password).map(|key| Self { chain, key })
     }
 
@@ -37,7 +38,7 @@ impl Identity {
     ///
     /// # Errors
     /// The store is of another kind, the password is wrong, or there is no such key.
-    pub fn of_store(store: &[u8], password: &str, name: &str) -> Result<Self, String> {
+    pub fn of_store(store: &[u8], password: &str, name: &str) -> Result<Self, ConfigError> {
         let store = open(store, password)?;
         let entry = match name {
             "" => store.private_key_chain().map(|(_, chain)| chain),
@@ -50,8 +51,8 @@ impl Identity {
             }),
         };
         let entry = entry.ok_or_else(|| match name {
-            "" => "the key store contains no private key".to_owned(),
-            name => format!("the key store contains no private key named {name}"),
+            "" => ConfigError::NoKeyInStore,
+            name => ConfigError::UnknownAlias(name.to_owned()),
         })?;
         let chain = entry.certs().iter().map(|of| CertificateDer::from(of.as_der().to_vec()));
         let key = PrivatePkcs8KeyDer::from(entry.key().as_der().to_vec());
@@ -63,16 +64,13 @@ impl Identity {
 ///
 /// # Errors
 /// There is none, or one is damaged.
-pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    if bytes.first() == Some(&DER) {
-        return Ok(vec![CertificateDer::from(bytes.to_vec())]);
-    }
+pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(bytes).collect();
-    let found = found.map_err(|error| format!("a certificate is damaged: {error}"))?;
-    if found.is_empty() {
-        return Err("no certificate; expected: -----BEGIN CERTIFICATE-----".to_owned());
+    match found.map_err(ConfigError::DamagedCertificate)? {
+        found if !found.is_empty() => Ok(found),
+        _ if bytes.first() == Some(&DER) => Ok(vec![CertificateDer::from(bytes.to_vec())]),
+        _ => Err(ConfigError::NoCertificate),
     }
-    Ok(found)
 }
 
 /// All certificates of a PKCS #12 store.
@@ -82,7 +80,7 @@ pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, String
 pub fn trusted_of_store(
     store: &[u8],
     password: &str,
-) -> Result<Vec<CertificateDer<'static>>, String> {
+) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let store = open(store, password)?;
     let trusted = store.entries().filter_map(|(_, entry)| match entry {
         KeyStoreEntry::Certificate(of) => Some(CertificateDer::from(of.as_der().to_vec())),
@@ -90,51 +88,45 @@ pub fn trusted_of_store(
     });
     let trusted: Vec<_> = trusted.collect();
     if trusted.is_empty() {
-        return Err("the trust store contains no trusted certificate".to_owned());
+        return Err(ConfigError::EmptyTrustStore);
     }
     Ok(trusted)
 }
 
-fn open(store: &[u8], password: &str) -> Result<KeyStore, String> {
+fn open(store: &[u8], password: &str) -> Result<KeyStore, ConfigError> {
     if store.starts_with(&JAVA_ONLY) {
-        return Err("JKS stores are not supported; convert the file to PKCS #12 with keytool \
-             -importkeystore -srckeystore OLD -destkeystore NEW.p12 -deststoretype pkcs12"
-            .to_owned());
+        return Err(ConfigError::JksStore);
     }
     if store.first() != Some(&DER) {
-        return Err("not a PKCS #12 store".to_owned());
+        return Err(ConfigError::NotPkcs12);
     }
     // Relaxed: who is trusted is for the settings to say, not for attributes that only Java writes.
     KeyStore::from_pkcs12(store, password, Pkcs12ImportPolicy::Relaxed)
-        .map_err(|error| format!("wrong password, or a damaged PKCS #12 store: {error}"))
+        .map_err(ConfigError::StoreDecryption)
 }
 
-fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String> {
+fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, ConfigError> {
     if bytes.first() == Some(&DER) {
-        return PrivateKeyDer::try_from(bytes.to_vec()).map_err(str::to_owned);
+        return PrivateKeyDer::try_from(bytes.to_vec()).map_err(damaged_key);
     }
     let text = String::from_utf8_lossy(bytes);
     if text.contains("Proc-Type: 4,ENCRYPTED") {
-        return Err(
-            "legacy encrypted PEM keys are not supported; convert the key with openssl pkcs8 \
-             -topk8 -in OLD -out NEW"
-                .to_owned(),
-        );
+        return Err(ConfigError::LegacyKey);
     }
     let Some(sealed) = section(&text, "ENCRYPTED PRIVATE KEY") else {
-        return PrivateKeyDer::from_pem_slice(bytes).map_err(|error| {
-            format!("no private key: {error}; expected: -----BEGIN PRIVATE KEY-----")
-        });
+        return PrivateKeyDer::from_pem_slice(bytes).map_err(ConfigError::NoKey);
     };
     if password.is_empty() {
-        return Err("the private key is encrypted, but no password is configured".to_owned());
+        return Err(ConfigError::NoPassword);
     }
-    let sealed = sealed.ok_or("a damaged private key")?;
-    let wrong = |error: pkcs8::Error| format!("wrong password, or a damaged private key: {error}");
-    let sealed = EncryptedPrivateKeyInfoRef::try_from(&sealed[..])
-        .map_err(|error| format!("a damaged private key: {error}"))?;
-    let key = sealed.decrypt(password).map_err(wrong)?;
+    let sealed = sealed.ok_or_else(|| damaged_key("invalid Base64"))?;
+    let sealed = EncryptedPrivateKeyInfoRef::try_from(&sealed[..]).map_err(damaged_key)?;
+    let key = sealed.decrypt(password).map_err(ConfigError::KeyDecryption)?;
     Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
+}
+
+fn damaged_key(reason: impl ToString) -> ConfigError {
+    ConfigError::DamagedKey(reason.to_string())
 }
 
 /// What is between the lines of a PEM section. The inner `None`: it is damaged.

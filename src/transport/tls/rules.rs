@@ -1,6 +1,6 @@
 //! Who may connect to a port, and how.
 
-use super::Identity;
+use super::{ConfigError, Identity};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
@@ -43,14 +43,12 @@ impl Rules<'_> {
     ///
     /// # Errors
     /// What does not fit together, or is not spoken here.
-    pub fn config(self) -> Result<ServerConfig, String> {
+    pub fn config(self) -> Result<ServerConfig, ConfigError> {
         let provider = provider(self.ciphers)?;
         let versions = versions(self.versions)?;
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions)
-            .map_err(|_| {
-                "none of the configured ciphers supports the configured TLS versions".to_owned()
-            })?;
+            .map_err(|_| ConfigError::CipherMismatch)?;
         let verifier: Arc<dyn ClientCertVerifier> = match self.clients {
             Clients::Unasked => WebPkiClientVerifier::no_client_auth(),
             Clients::Anybody => {
@@ -63,14 +61,12 @@ impl Rules<'_> {
             .with_client_cert_verifier(verifier)
             .with_single_cert(self.identity.chain, self.identity.key)
             .map_err(|error| match error {
-                Error::InconsistentKeys(_) => {
-                    "the private key does not match the first certificate".to_owned()
-                }
-                error => format!("invalid certificate: {error}"),
+                Error::InconsistentKeys(_) => ConfigError::KeyMismatch,
+                error => ConfigError::InvalidCertificate(error),
             })?;
         config.alpn_protocols = vec![self.carries.as_bytes().to_vec()];
         // Clients that come back after a restart of theirs save the signature.
-        config.ticketer = ring::Ticketer::new().map_err(|error| error.to_string())?;
+        config.ticketer = ring::Ticketer::new()?;
         Ok(config)
     }
 }
@@ -80,7 +76,7 @@ fn named(list: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Leaves out what is not known: lists written for Java name ciphers that nobody should use.
-fn provider(ciphers: &str) -> Result<Arc<CryptoProvider>, String> {
+fn provider(ciphers: &str) -> Result<Arc<CryptoProvider>, ConfigError> {
     let mut provider = ring::default_provider();
     let name =
         |suite: &SupportedCipherSuite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_");
@@ -88,13 +84,13 @@ fn provider(ciphers: &str) -> Result<Arc<CryptoProvider>, String> {
         let known: Vec<String> = provider.cipher_suites.iter().map(name).collect();
         provider.cipher_suites.retain(|suite| named(ciphers).any(|wanted| wanted == name(suite)));
         if provider.cipher_suites.is_empty() {
-            return Err(format!("no supported cipher; allowed: {}", known.join(", ")));
+            return Err(ConfigError::NoCipher { supported: known });
         }
     }
     Ok(Arc::new(provider))
 }
 
-fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
+fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, ConfigError> {
     let all = [("TLSv1.3", &version::TLS13), ("TLSv1.2", &version::TLS12)];
     if named(list).next().is_none() {
         return Ok(all.map(|(_, version)| version).to_vec());
@@ -102,7 +98,7 @@ fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, String
     let wanted = all.iter().filter(|(name, _)| named(list).any(|of| of.eq_ignore_ascii_case(name)));
     let wanted: Vec<_> = wanted.map(|(_, version)| *version).collect();
     if wanted.is_empty() {
-        return Err("no supported TLS version; allowed: TLSv1.2, TLSv1.3".to_owned());
+        return Err(ConfigError::NoVersion);
     }
     Ok(wanted)
 }
@@ -111,15 +107,14 @@ fn verifier(
     trusted: Vec<CertificateDer<'static>>,
     provider: &Arc<CryptoProvider>,
     or_none: bool,
-) -> Result<Arc<dyn ClientCertVerifier>, String> {
+) -> Result<Arc<dyn ClientCertVerifier>, ConfigError> {
     let mut roots = RootCertStore::empty();
     for certificate in trusted {
-        let wrong = |error| format!("invalid CA certificate: {error}");
-        roots.add(certificate).map_err(wrong)?;
+        roots.add(certificate).map_err(ConfigError::InvalidCa)?;
     }
     let builder = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
     let builder = if or_none { builder.allow_unauthenticated() } else { builder };
-    builder.build().map(|built| built as _).map_err(|error| error.to_string())
+    Ok(builder.build()?)
 }
 
 /// Accepts every certificate of a client who has its private key.

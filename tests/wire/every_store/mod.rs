@@ -91,7 +91,10 @@ impl Node {
             "RegisterInstance" | "DeregisterInstance" | "RenewLease" | "HoldInstance" => {
                 let ip = "127.0.0.9".to_owned();
                 let instance = Some(naming::Instance { ip, port: 7, ..Default::default() });
-                send(&mut call, &naming::RegisterInstanceRequest { service, instance, lease_ms: 0 });
+                send(
+                    &mut call,
+                    &naming::RegisterInstanceRequest { service, instance, lease_ms: 0 },
+                );
             }
             "QueryInstances" | "Subscribe" => {
                 send(&mut call, &naming::QueryInstancesRequest { service, ..Default::default() });

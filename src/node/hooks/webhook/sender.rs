@@ -1,7 +1,7 @@
 //! The webhook's thread: one event after the other, each until it was taken or refused.
 
 use super::event::Event;
-use super::post::{self, Outcome};
+use super::post::{self, Client, Outcome};
 use super::queue::{self, Queue, Waiting};
 use super::{Format, Settings};
 use nacre_runtime::clock::Epoch;
@@ -26,6 +26,7 @@ pub fn run(
     epoch: Epoch,
 ) {
     queue.serve_with(current());
+    let mut client = Client::new(&queue.settings.address);
     let mut has_file = !waiting.is_empty();
     while !queue.is_stopping() {
         if has_file && waiting.is_empty() {
@@ -35,7 +36,7 @@ pub fn run(
         match waiting.pop_front().or_else(|| queue.take()) {
             None => park(),
             Some(event) => {
-                if !deliver(queue, &event, epoch) {
+                if !deliver(queue, &mut client, &event, epoch) {
                     waiting.push_front(event);
                 }
             }
@@ -54,7 +55,7 @@ pub fn run(
 }
 
 /// False if the node stops and the event was not taken.
-fn deliver(queue: &Queue, event: &Event, epoch: Epoch) -> bool {
+fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> bool {
     let Settings { address, format, secret, .. } = &queue.settings;
     let content_type = match format {
         Format::Nacos => "application/json;charset=UTF-8",
@@ -64,8 +65,8 @@ fn deliver(queue: &Queue, event: &Event, epoch: Epoch) -> bool {
     let (mut tries, mut failures) = (0_u64, 0);
     while !queue.is_stopping() {
         let at_s = epoch.unix_ms() / 1_000;
-        let head = post::head(event, content_type, at_s, secret.as_ref());
-        let why = match address.post(event, &head) {
+        let headers = post::headers(event, content_type, at_s, secret.as_ref());
+        let why = match client.post(event, &headers) {
             Outcome::Taken => {
                 if tries > 0 {
                     tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, "webhook delivery has recovered");

@@ -3,7 +3,7 @@ use super::*;
 const KEY: &[u8] = include_bytes!("testdata/key.pem");
 
 fn key(bytes: &[u8], password: &str) -> Result<Vec<u8>, String> {
-    private_key(bytes, password).map(|key| key.secret_der().to_vec())
+    private_key(bytes, password).map(|key| key.secret_der().to_vec()).map_err(|it| it.to_string())
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn stores_as_java_and_openssl_write_them() {
         (KEY, "changeit", "", "not a PKCS #12 store"),
         (include_bytes!("testdata/trust.p12"), "changeit", "", "contains no private key"),
     ] {
-        let refused = Identity::of_store(store, password, name).expect_err(why);
+        let refused = Identity::of_store(store, password, name).expect_err(why).to_string();
         assert!(refused.contains(why), "{refused}");
     }
 }
@@ -53,5 +53,5 @@ fn trusted_certificates() {
     let trusted = trusted_of_store(include_bytes!("testdata/trust.p12"), "changeit");
     assert_eq!(trusted.expect("a certificate"), java.chain);
     assert_eq!(certificates(&java.chain[0]).expect("as DER"), java.chain);
-    assert!(certificates(KEY).expect_err("no certificate").contains("BEGIN CERTIFICATE"));
+    assert!(matches!(certificates(KEY), Err(ConfigError::NoCertificate)));
 }

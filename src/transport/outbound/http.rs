@@ -1,0 +1,139 @@
+//! Blocking HTTP/1.1 requests.
+
+use super::Trust;
+use nacre_runtime::executor::{now, resolve_blocking};
+use rustls::crypto::ring;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use ureq::Timeout;
+use ureq::config::{Config, ConfigBuilder};
+use ureq::http::Uri;
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::typestate::AgentScope;
+use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
+use ureq::unversioned::transport::{
+    Buffers, ConnectionDetails, Connector, NextTimeout, RustlsConnector, TcpConnector, Transport,
+};
+
+pub use ureq::http::Response;
+pub use ureq::{Agent, Body, Error, Proxy};
+
+/// Capacity of [`ResolvedSocketAddrs`].
+const ADDRESSES_MAX: usize = 16;
+
+/// The settings that all clients start from: no redirects, no proxy, and every status is a
+/// response. Without `trust`, HTTPS requests fail.
+pub fn config(trust: Option<&Trust>) -> ConfigBuilder<AgentScope> {
+    let roots = trust.map(Trust::roots).unwrap_or_default();
+    let roots: Vec<_> = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
+    let tls = TlsConfig::builder()
+        .root_certs(RootCerts::new_with_certs(&roots))
+        .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()));
+    Agent::config_builder()
+        .http_status_as_error(false)
+        .max_redirects(0)
+        .proxy(None)
+        .tls_config(tls.build())
+        .user_agent("nacre")
+}
+
+/// A client that resolves the host and opens a new connection for each request. `io_timeout`
+/// limits connecting and each read and write; `exchange_timeout` limits the TLS handshake, the
+/// request and the response together.
+pub fn single_use(
+    trust: Option<&Trust>,
+    io_timeout: Duration,
+    exchange_timeout: Duration,
+) -> Agent {
+    let config = config(trust)
+        .max_idle_connections(0)
+        .timeout_connect(Some(io_timeout))
+        .timeout_per_read(Some(io_timeout))
+        .timeout_per_write(Some(io_timeout));
+    let connector =
+        ().chain(TcpConnector::default())
+            .chain(DeadlineConnector(exchange_timeout))
+            .chain(RustlsConnector::default());
+    Agent::with_parts(config.build(), connector, BoundedResolver)
+}
+
+/// Reads a complete body.
+///
+/// # Errors
+/// The body is truncated or exceeds `bytes_max`, or the connection fails.
+pub fn read_body(response: Response<Body>, bytes_max: u64) -> Result<Vec<u8>, Error> {
+    response.into_body().into_with_config().limit(bytes_max).read_to_vec()
+}
+
+/// Resolves names within the runtime's limits on duration and concurrency.
+#[derive(Debug)]
+struct BoundedResolver;
+
+impl Resolver for BoundedResolver {
+    fn resolve(&self, uri: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        let default_port = if uri.scheme_str() == Some("https") { 443 } else { 80 };
+        let addresses = resolve_blocking(host, uri.port_u16().unwrap_or(default_port))?;
+        let mut resolved = self.empty();
+        addresses.into_iter().take(ADDRESSES_MAX).for_each(|address| resolved.push(address));
+        if resolved.is_empty() { Err(Error::HostNotFound) } else { Ok(resolved) }
+    }
+}
+
+/// Limits the lifetime of each connection.
+#[derive(Debug)]
+struct DeadlineConnector(Duration);
+
+impl<T: Transport> Connector<T> for DeadlineConnector {
+    type Out = DeadlineTransport<T>;
+
+    fn connect(&self, _: &ConnectionDetails, inner: Option<T>) -> Result<Option<Self::Out>, Error> {
+        Ok(inner.map(|inner| DeadlineTransport { inner, deadline: now() + self.0 }))
+    }
+}
+
+#[derive(Debug)]
+struct DeadlineTransport<T> {
+    inner: T,
+    deadline: Instant,
+}
+
+impl<T> DeadlineTransport<T> {
+    fn limit(&self, mut timeout: NextTimeout) -> Result<NextTimeout, Error> {
+        let left = self.deadline.saturating_duration_since(now());
+        if left.is_zero() {
+            return Err(Error::Timeout(Timeout::Global));
+        }
+        if left < *timeout.after {
+            (timeout.after, timeout.reason) = (left.into(), Timeout::Global);
+        }
+        Ok(timeout)
+    }
+}
+
+impl<T: Transport> Transport for DeadlineTransport<T> {
+    fn buffers(&mut self) -> &mut dyn Buffers {
+        self.inner.buffers()
+    }
+
+    fn transmit_output(&mut self, amount: usize, timeout: NextTimeout) -> Result<(), Error> {
+        let timeout = self.limit(timeout)?;
+        self.inner.transmit_output(amount, timeout)
+    }
+
+    fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, Error> {
+        let timeout = self.limit(timeout)?;
+        self.inner.await_input(timeout).map_err(|error| match error {
+            // `ureq` would take a reset for the end of a body that has no declared length.
+            Error::Io(error) if error.kind() == ErrorKind::ConnectionReset => {
+                io::Error::other(error).into()
+            }
+            error => error,
+        })
+    }
+
+    fn is_open(&mut self) -> bool {
+        self.inner.is_open()
+    }
+}

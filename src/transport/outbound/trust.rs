@@ -1,0 +1,142 @@
+//! The CAs that are trusted to certify external services.
+//!
+//! With TLS, no credentials are sent before the server has presented a certificate for the
+//! configured host, signed by a trusted CA (RFC 4513 3.1.3, RFC 6125). [`Trust`] has no way to turn
+//! this off; a private CA is trusted by configuring its file.
+
+use crate::tls::{ConfigError, certificates};
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::ring;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::{fmt, io};
+
+/// The readable certificates of the system trust store.
+pub fn system_roots() -> Vec<CertificateDer<'static>> {
+    rustls_native_certs::load_native_certs().certs
+}
+
+/// A non-empty set of trust roots; cheap to clone.
+#[derive(Clone)]
+pub struct Trust {
+    roots: Arc<[CertificateDer<'static>]>,
+    config: Arc<ClientConfig>,
+    verifier: Arc<WebPkiServerVerifier>,
+}
+
+impl fmt::Debug for Trust {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Trust({})", self.roots.len())
+    }
+}
+
+impl PartialEq for Trust {
+    fn eq(&self, other: &Self) -> bool {
+        self.roots == other.roots
+    }
+}
+
+impl Eq for Trust {}
+
+impl Trust {
+    /// Trusts the CAs in the content of a PEM or DER file.
+    ///
+    /// # Errors
+    /// The file is damaged or has no usable certificate.
+    pub fn from_file_content(content: &[u8]) -> Result<Self, ConfigError> {
+        Self::new(certificates(content)?)
+    }
+
+    /// Trusts the CAs of the system trust store.
+    ///
+    /// # Errors
+    /// It has no usable certificate.
+    pub fn system() -> Result<Self, ConfigError> {
+        Self::new(system_roots())
+    }
+
+    fn new(roots: Vec<CertificateDer<'static>>) -> Result<Self, ConfigError> {
+        let mut store = RootCertStore::empty();
+        // CA bundles often have a few certificates that cannot be parsed; these are not trusted.
+        store.add_parsable_certificates(roots.iter().cloned());
+        let provider = Arc::new(ring::default_provider());
+        let verifier =
+            WebPkiServerVerifier::builder_with_provider(store.into(), provider.clone()).build()?;
+        let config = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .with_webpki_verifier(verifier.clone())
+            .with_no_client_auth();
+        Ok(Self { roots: roots.into(), config: Arc::new(config), verifier })
+    }
+
+    pub(super) fn roots(&self) -> &[CertificateDer<'static>] {
+        &self.roots
+    }
+
+    /// The configuration for a library that makes the connection itself.
+    pub fn config(&self) -> Arc<ClientConfig> {
+        self.config.clone()
+    }
+
+    /// Like [`Trust::config`], but the certificate must be valid for `address`, whatever name the
+    /// library passes.
+    pub fn config_for_address(&self, address: IpAddr) -> Arc<ClientConfig> {
+        let mut config = (*self.config).clone();
+        let verifier = AddressVerifier { address, inner: self.verifier.clone() };
+        config.dangerous().set_certificate_verifier(Arc::new(verifier));
+        Arc::new(config)
+    }
+
+    /// A TLS session with `host` that offers `protocols` through ALPN.
+    pub fn session(&self, host: &str, protocols: &[&[u8]]) -> io::Result<rustls::ClientConnection> {
+        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        let protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
+        rustls::ClientConnection::new_with_alpn(self.config(), name, protocols)
+            .map_err(io::Error::other)
+    }
+}
+
+/// The standard verification, against a fixed address.
+#[derive(Debug)]
+struct AddressVerifier {
+    address: IpAddr,
+    inner: Arc<WebPkiServerVerifier>,
+}
+
+impl ServerCertVerifier for AddressVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        self.inner.verify_server_cert(certificate, intermediates, &self.address.into(), ocsp, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.inner.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.inner.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.inner.supported_verify_schemes()
+    }
+}
