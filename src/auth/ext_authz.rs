@@ -4,7 +4,7 @@
 //! It is asked after the user's own permissions have allowed a request, so it can only take away.
 
 mod answers;
-mod conversation;
+mod client;
 pub mod place;
 pub mod question;
 
@@ -13,7 +13,7 @@ pub use question::{Asker, Question, Via};
 
 use super::limits::{POLICY_QUESTIONS_AT_ONCE, POLICY_QUESTIONS_MAX};
 use answers::Answers;
-use conversation::Conversation;
+use client::Client;
 use nacre_proto::services::Message;
 use nacre_runtime::executor::{now, spawn};
 use nacre_shards::auth::{Action, Denial, Resource};
@@ -77,7 +77,7 @@ pub struct ExtAuthz(Rc<Inner>);
 
 struct Inner {
     rules: Arc<Rules>,
-    conversation: Conversation,
+    client: Client,
     answers: RefCell<Answers>,
     under_way: Cell<usize>,
     counts: Cell<Counts>,
@@ -96,7 +96,7 @@ impl ExtAuthz {
     /// Connects with the first question.
     pub fn new(rules: Arc<Rules>) -> Self {
         Self(Rc::new(Inner {
-            conversation: Conversation::new(rules.place.clone()),
+            client: Client::new(rules.place.clone()),
             rules,
             answers: RefCell::default(),
             under_way: Cell::default(),
@@ -174,7 +174,7 @@ impl ExtAuthz {
     }
 
     async fn answer(&self, question: &Question, from: IpAddr, via: Via) -> Result<(), Denial> {
-        let Inner { rules, conversation, answers, .. } = &*self.0;
+        let Inner { rules, client, answers, .. } = &*self.0;
         let message = question.message(from, via).encode_to_vec();
         let known = answers.borrow().get(&message, now());
         let allows = match known {
@@ -183,7 +183,7 @@ impl ExtAuthz {
                 allows
             }
             None => {
-                let Some(allows) = conversation.check(&message, rules.timeout).await else {
+                let Some(allows) = client.check(message.clone(), rules.timeout).await else {
                     self.count(|counts| counts.silent += 1);
                     let counts_as = rules.allows_without_answer;
                     return if counts_as { Ok(()) } else { Err(Denial::NoPolicy) };

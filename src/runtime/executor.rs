@@ -24,7 +24,7 @@ mod timers;
 pub use async_task::Task;
 pub use blocking::{run_blocking, run_tenant_job};
 pub use connect::{connect, within};
-pub use deadline::{resolve, resolve_blocking, with_socket_deadline};
+pub use deadline::{resolve, resolve_blocking};
 pub use descriptors::{EventFlags, Listener, Pollable, Watched, watch};
 pub use task_local::with_task_local;
 pub use threads::{Thread, spawn_thread};

@@ -4,7 +4,6 @@
 //! See `grpc/README.md`; the protocol is described in gRPC's PROTOCOL-HTTP2 document.
 
 pub mod call;
-pub mod client;
 pub mod codec;
 pub mod compress;
 pub mod connection;

@@ -1,8 +1,11 @@
 //! Clients for external services: URLs, trust roots, HTTP and gRPC. See `outbound/README.md`.
 
 mod endpoint;
+pub mod grpc;
 pub mod http;
+mod socket;
 mod trust;
 
 pub use endpoint::{Endpoint, UrlError, authority};
+pub use socket::Socket;
 pub use trust::{Trust, system_roots};

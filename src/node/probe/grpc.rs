@@ -1,65 +1,66 @@
-//! One `grpc.health.v1.Health/Check` on a connection of its own. No I/O.
+//! One `grpc.health.v1.Health/Check` on a new connection.
 
-use super::limits::GRPC_ANSWER_BYTES_MAX;
-use super::peer::Conversation;
+use super::limits::{GRPC_ANSWER_BYTES_MAX, GRPC_MS};
+use super::peer::{Peer, leave, of_error};
+use bytes::Bytes;
 use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
+use nacre_runtime::executor::{connect, within};
+use nacre_runtime::panic::isolate_future;
 use nacre_shards::health::check::Outcome;
 use nacre_transport::grpc::Status;
-use nacre_transport::grpc::client::{Answer, CallOptions, Client};
+use nacre_transport::outbound::Socket;
+use nacre_transport::outbound::grpc::{CallError, Options, call_once};
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
 
-/// A call under way.
-pub(super) struct Call {
-    client: Client,
-    /// All bytes so far.
-    read: usize,
-}
+const CHECK: &str = "/grpc.health.v1.Health/Check";
 
-impl Call {
-    /// Appends the bytes of the whole request to `out`.
-    pub fn new(to: SocketAddr, service: &str, out: &mut Vec<u8>) -> Self {
-        let options = CallOptions {
-            scheme: "http",
-            authority: to.to_string().into(),
-            agent: "nacre-health-check",
-            answer_bytes_max: GRPC_ANSWER_BYTES_MAX,
-        };
-        let mut client = Client::new(options, out);
-        let message = HealthCheckRequest { service: service.to_owned() }.encode_to_vec();
-        client.call("/grpc.health.v1.Health/Check", &message, out);
-        Self { client, read: 0 }
-    }
-}
-
-impl Conversation for Call {
-    fn take(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<Outcome> {
-        self.read += bytes.len();
-        let mut done = Vec::new();
-        let received = self.client.receive(bytes, out, &mut done);
-        match done.first() {
-            Some((_, answer)) => Some(judge(answer)),
-            None if received.is_err() || self.read > GRPC_ANSWER_BYTES_MAX => {
-                Some(Outcome::ConnectionError)
-            }
-            None => None,
+/// Checks one address. A panic fails only this check.
+pub(super) async fn check(to: SocketAddr, service: &str) -> Outcome {
+    // The timeout is inside the isolation, because it drops the state of `h2`.
+    let call = within(Duration::from_millis(GRPC_MS), call(to, service));
+    match isolate_future("probe", call).await {
+        Ok(Some(Ok((outcome, peer)))) => {
+            leave(&peer).await;
+            outcome
         }
+        Ok(Some(Err(error))) => of_error(error),
+        Ok(None) => Outcome::TimedOut,
+        Err(_) => Outcome::ConnectionError,
     }
 }
 
-fn judge(answer: &Answer) -> Outcome {
+async fn call(to: SocketAddr, service: &str) -> io::Result<(Outcome, Rc<Peer>)> {
+    let peer = Rc::new(connect(to).await?);
+    // `h2` writes the preface and the request separately.
+    peer.get_ref().set_nodelay(true)?;
+    let socket = Socket::new(peer.clone()).with_read_limit(GRPC_ANSWER_BYTES_MAX);
+    let options = Options {
+        is_tls: false,
+        authority: &to.to_string(),
+        user_agent: "nacre-health-check",
+        response_bytes_max: GRPC_ANSWER_BYTES_MAX,
+        concurrent_calls: 1,
+    };
+    let request = HealthCheckRequest { service: service.to_owned() }.encode_to_vec();
+    Ok((outcome(call_once(socket, options, CHECK, &request).await), peer))
+}
+
+fn outcome(response: Result<Bytes, CallError>) -> Outcome {
     const UNIMPLEMENTED: u8 = Status::Unimplemented as u8;
-    const OK: u8 = Status::Ok as u8;
-    match (answer.http_status, answer.status) {
+    match response.map(HealthCheckResponse::decode) {
+        Ok(Ok(response)) if response.status() == ServingStatus::Serving => Outcome::Passed,
         // A server without gRPC has no health service either.
-        (Some(200), Some(UNIMPLEMENTED)) | (Some(404), None) => Outcome::Unimplemented,
-        (Some(200), Some(OK)) => match answer.message().map(HealthCheckResponse::decode) {
-            Some(Ok(message)) if message.status == ServingStatus::Serving as i32 => Outcome::Passed,
-            Some(Ok(_)) => Outcome::Wrong,
-            _ => Outcome::ConnectionError,
-        },
-        (Some(200), _) => Outcome::Wrong,
-        _ => Outcome::ConnectionError,
+        Err(
+            CallError::Status { code: UNIMPLEMENTED, .. }
+            | CallError::HttpStatus { http_status: 404, has_grpc_status: false },
+        ) => Outcome::Unimplemented,
+        Ok(Ok(_)) | Err(CallError::Status { .. } | CallError::NoStatus) => Outcome::Wrong,
+        Err(CallError::Io(error)) if error.kind() != ErrorKind::InvalidData => Outcome::Broken,
+        Ok(Err(_)) | Err(_) => Outcome::ConnectionError,
     }
 }
 

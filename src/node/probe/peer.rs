@@ -1,6 +1,6 @@
 //! One health check of one address.
 
-use super::limits::{ANSWER_MS, CONNECT_MS, GRPC_MS, QUERY_MS, READ_BYTES};
+use super::limits::{ANSWER_MS, CONNECT_MS, QUERY_MS, READ_BYTES};
 use super::{get, grpc, query};
 use nacre_runtime::executor::{Pollable, connect, within};
 use nacre_shards::health::check::Outcome;
@@ -19,15 +19,11 @@ pub(super) trait Conversation {
     fn take(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<Outcome>;
 }
 
-/// Runs a check. Takes at most [`CONNECT_MS`] and [`ANSWER_MS`] or [`QUERY_MS`], or [`GRPC_MS`].
+/// Runs a check. Takes at most [`CONNECT_MS`] and [`ANSWER_MS`] or [`QUERY_MS`], or `GRPC_MS`.
 pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
     if let Probe::Grpc(service) = probe {
-        let call = async {
-            let mut first = Vec::new();
-            let mut call = grpc::Call::new(to, service, &mut first);
-            converse(connect(to).await?, first, &mut call).await
-        };
-        return end(within(Duration::from_millis(GRPC_MS), call).await).await;
+        // Boxed, so that other checks do not pay for the size of this future.
+        return Box::pin(grpc::check(to, service)).await;
     }
     let peer = match within(Duration::from_millis(CONNECT_MS), connect(to)).await {
         Some(Ok(peer)) => peer,
@@ -36,7 +32,7 @@ pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
     };
     if let Probe::Query(asked) = probe {
         let mut session = query::Session::new(to.ip(), asked);
-        let talk = converse(peer, Vec::new(), &mut session);
+        let talk = converse(peer, &mut session);
         return end(within(Duration::from_millis(QUERY_MS), talk).await).await;
     }
     let answer = Duration::from_millis(ANSWER_MS);
@@ -52,13 +48,9 @@ pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
     }
 }
 
-/// Sends the first bytes, and goes on until there is an outcome.
-async fn converse(
-    peer: Peer,
-    mut out: Vec<u8>,
-    with: &mut impl Conversation,
-) -> io::Result<(Outcome, Peer)> {
-    let mut chunk = [0; READ_BYTES];
+/// Exchanges bytes until there is an outcome.
+async fn converse(peer: Peer, with: &mut impl Conversation) -> io::Result<(Outcome, Peer)> {
+    let (mut chunk, mut out) = ([0; READ_BYTES], Vec::new());
     loop {
         get::send(&peer, &out).await?;
         out.clear();
@@ -87,7 +79,7 @@ async fn end(ended: Option<io::Result<(Outcome, Peer)>>) -> Outcome {
 }
 
 /// Ends a connection that the peer would keep: it closes its side first, so that nothing is reset.
-async fn leave(peer: &Peer) {
+pub(super) async fn leave(peer: &Peer) {
     let answer = Duration::from_millis(ANSWER_MS);
     if peer.get_ref().shutdown(Shutdown::Write).is_ok() {
         let _ = within(answer, get::drain(peer, 0)).await;

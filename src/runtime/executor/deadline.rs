@@ -1,13 +1,11 @@
-//! Deadlines for blocking network calls that have none of their own.
+//! Name resolution with a deadline, which the system resolver lacks.
 
 use super::within;
-use rustix::net::{Shutdown, shutdown};
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::mpsc::{RecvTimeoutError, sync_channel};
-use std::thread::{self, Builder};
+use std::sync::mpsc::sync_channel;
+use std::thread::Builder;
 use std::time::Duration;
 
 /// Long enough for the system resolver to fail over from two unreachable name servers.
@@ -17,36 +15,6 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
 const LOOKUPS_MAX: usize = 128;
 
 static LOOKUPS: AtomicUsize = AtomicUsize::new(0);
-
-/// Runs `exchange`, and shuts `socket` down if it takes longer than `timeout`. Socket timeouts
-/// alone apply to each read, so a peer that sends a byte at a time would never reach them.
-///
-/// # Errors
-/// The error of `exchange`, or [`ErrorKind::TimedOut`].
-pub fn with_socket_deadline<T>(
-    socket: OwnedFd,
-    timeout: Duration,
-    exchange: impl FnOnce() -> io::Result<T>,
-) -> io::Result<T> {
-    thread::scope(|scope| {
-        let (running, finished) = sync_channel::<()>(0);
-        let watchdog =
-            Builder::new().name("deadline".to_owned()).spawn_scoped(scope, move || {
-                let has_expired = finished.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout);
-                if has_expired {
-                    // This fails only if the peer has closed the connection already.
-                    let _ = shutdown(&socket, Shutdown::Both);
-                }
-                has_expired
-            })?;
-        let result = exchange();
-        drop(running);
-        match watchdog.join() {
-            Ok(false) => result,
-            _ => Err(io::Error::new(ErrorKind::TimedOut, format!("timed out after {timeout:?}"))),
-        }
-    })
-}
 
 /// Resolves a name on a thread of its own, so that a slow name server delays nothing else.
 ///
@@ -94,17 +62,6 @@ fn spawn_lookup(lookup: impl FnOnce() + Send + 'static) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::Read;
-    use std::os::unix::net::UnixStream;
-
-    #[test]
-    fn a_response_cut_off_by_the_deadline_is_an_error() {
-        let (mut socket, _peer) = UnixStream::pair().unwrap();
-        let watched = socket.try_clone().unwrap().into();
-        let read = || socket.read_to_end(&mut Vec::new());
-        let error = with_socket_deadline(watched, Duration::from_millis(10), read).unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::TimedOut);
-    }
 
     #[test]
     fn names_are_resolved() {

@@ -4,30 +4,32 @@
 
 use super::data_key::DataKey;
 use super::envelope::{Encoded, Envelope};
+use bytes::Bytes;
 use nacre_proto::services::Message;
 use nacre_proto::services::key_management::{
     DECRYPT, DecryptRequest, DecryptResponse, ENCRYPT, EncryptRequest, EncryptResponse, STATUS,
     StatusRequest, StatusResponse,
 };
-use nacre_runtime::executor::with_socket_deadline;
+use nacre_runtime::executor::{self, Pollable, within};
 use nacre_runtime::panic;
-use nacre_transport::grpc::client::{Answer, CallOptions, Client};
-use percent_encoding::percent_decode;
+use nacre_transport::outbound::Socket;
+use nacre_transport::outbound::grpc::{CallError, Options, call_once};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
-use std::io::{self, Read, Write};
+use std::io::{self, ErrorKind};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
 /// Time for connecting, and for the call after that. Plugins call a remote service themselves.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Bytes of an answer. The protocol allows 1 KiB for the encrypted key, and 32 KiB beside it.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 - 1;
+/// Bytes of a response. The protocol allows 1 KiB for the encrypted key, and 32 KiB beside it.
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 - 1;
 
-/// Bytes of an answer's frames that are read before it is given up.
-const READ_BYTES_MAX: usize = 4 * ANSWER_BYTES_MAX;
+/// Bytes read from the socket before a call fails.
+const READ_BYTES_MAX: usize = 4 * RESPONSE_BYTES_MAX;
 
 /// A key service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,57 +88,54 @@ impl Kms {
         io::Error::other(format!("key service {}: {why}", self.socket.display()))
     }
 
-    fn call<T: Message + Default>(&self, path: &str, request: &impl Message) -> io::Result<T> {
-        let answer = panic::isolate("kms", || self.ask(path, &request.encode_to_vec()));
-        let answer = answer.unwrap_or_else(|panicked| Err(io::Error::other(panicked)));
-        let answer = answer.map_err(|error| match error.kind() {
-            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => self.wrong("timed out"),
-            _ => self.wrong(&error.to_string()),
+    fn call<T: Message + Default>(
+        &self,
+        path: &'static str,
+        request: &impl Message,
+    ) -> io::Result<T> {
+        let request = request.encode_to_vec();
+        let exchange = || panic::isolate("kms", || self.exchange(path, &request));
+        // The calling thread may already run an executor, and executors cannot be nested.
+        let response = thread::scope(|scope| {
+            let worker = thread::Builder::new().name("kms".to_owned());
+            let result = worker.spawn_scoped(scope, exchange)?.join().expect("panics are isolated");
+            result.map_err(io::Error::other)?
+        });
+        let response = response.map_err(|error| match error {
+            CallError::Io(error) => match error.kind() {
+                ErrorKind::WouldBlock | ErrorKind::TimedOut => self.wrong("timed out"),
+                _ => self.wrong(&error.to_string()),
+            },
+            error => self.wrong(&format!("{path} failed: {error}")),
         })?;
-        let Some(message) = answer.message() else {
-            let text = percent_decode(&answer.text).decode_utf8_lossy();
-            let status = answer.status.map_or("none".to_owned(), |status| status.to_string());
-            return Err(self.wrong(&format!("{path} failed: gRPC status {status}, {text}")));
-        };
-        T::decode(message).map_err(|error| self.wrong(&error.to_string()))
+        T::decode(response).map_err(|error| self.wrong(&error.to_string()))
     }
 
-    fn ask(&self, path: &str, message: &[u8]) -> io::Result<Answer> {
+    fn exchange(&self, path: &'static str, message: &[u8]) -> Result<Bytes, CallError> {
+        let stream = self.connect()?;
+        let options = Options {
+            is_tls: false,
+            authority: "localhost",
+            user_agent: "nacre",
+            response_bytes_max: RESPONSE_BYTES_MAX,
+            concurrent_calls: 1,
+        };
+        executor::run(async {
+            let socket = Socket::new(Pollable::new(stream)?.into()).with_read_limit(READ_BYTES_MAX);
+            let response = within(TIMEOUT, call_once(socket, options, path, message)).await;
+            response.ok_or(io::Error::from(ErrorKind::TimedOut))?
+        })?
+    }
+
+    fn connect(&self) -> io::Result<UnixStream> {
         let socket =
             socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
-        // Also bounds `connect`, which blocks while the service's backlog is full.
+        // Bounds `connect`, which blocks while the service's backlog is full.
         set_socket_timeout(&socket, Timeout::Send, Some(TIMEOUT))?;
         connect(&socket, &SocketAddrUnix::new(&self.socket)?)?;
-        let watched = socket.try_clone()?;
-        with_socket_deadline(watched, TIMEOUT, || Self::exchange(socket.into(), path, message))
-    }
-
-    fn exchange(mut socket: UnixStream, path: &str, message: &[u8]) -> io::Result<Answer> {
-        let options = CallOptions {
-            scheme: "http",
-            authority: "localhost".into(),
-            agent: "nacre",
-            answer_bytes_max: ANSWER_BYTES_MAX,
-        };
-        let (mut out, mut done, mut total) = (Vec::new(), Vec::new(), 0);
-        let mut client = Client::new(options, &mut out);
-        client.call(path, message, &mut out);
-        let mut chunk = vec![0; 4_096];
-        while total < READ_BYTES_MAX {
-            socket.write_all(&out)?;
-            out.clear();
-            let count = socket.read(&mut chunk)?;
-            if count == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-            total += count;
-            let received = client.receive(&chunk[..count], &mut out, &mut done);
-            if let Some((_, answer)) = done.pop() {
-                return Ok(answer);
-            }
-            received.map_err(|_| io::Error::other("the response is not gRPC"))?;
-        }
-        Err(io::Error::other("the response is too long"))
+        let stream = UnixStream::from(socket);
+        stream.set_nonblocking(true)?;
+        Ok(stream)
     }
 }
 

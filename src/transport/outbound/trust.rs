@@ -13,6 +13,9 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::{fmt, io};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 /// The readable certificates of the system trust store.
 pub fn system_roots() -> Vec<CertificateDer<'static>> {
@@ -90,12 +93,19 @@ impl Trust {
         Arc::new(config)
     }
 
-    /// A TLS session with `host` that offers `protocols` through ALPN.
-    pub fn session(&self, host: &str, protocols: &[&[u8]]) -> io::Result<rustls::ClientConnection> {
+    /// Performs the TLS handshake with `host`, offering HTTP/2 through ALPN.
+    ///
+    /// # Errors
+    /// The host name is invalid, or the handshake fails.
+    pub async fn connect_h2<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        host: &str,
+        stream: S,
+    ) -> io::Result<TlsStream<S>> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
-        rustls::ClientConnection::new_with_alpn(self.config(), name, protocols)
-            .map_err(io::Error::other)
+        let mut config = (*self.config).clone();
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        TlsConnector::from(Arc::new(config)).connect(name, stream).await
     }
 }
 

@@ -2,13 +2,11 @@ use super::*;
 use nacre_transport::grpc::message::Prefix;
 use nacre_transport::http2::frame::{self, Kind};
 use nacre_transport::http2::hpack::{encode, integer};
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener};
 
 /// The stream of the call.
 const STREAM: u32 = 1;
-
-fn call() -> Call {
-    Call::new(SocketAddr::from(([127, 0, 0, 1], 1)), "", &mut Vec::new())
-}
 
 /// A frame.
 fn frame(kind: Kind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -50,12 +48,29 @@ fn failed(http: &str, grpc: &str) -> Vec<u8> {
     headers(&[(":status", http), ("grpc-status", grpc)], frame::END_STREAM)
 }
 
-fn judged(bytes: &[u8]) -> Option<Outcome> {
-    call().take(bytes, &mut Vec::new())
+/// Checks a peer that reads the request, sends `bytes` and closes its side.
+fn judged(bytes: &[u8]) -> Outcome {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let (mut stream, _) = listener.accept().unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"service") {
+                let mut byte = [0];
+                stream.read_exact(&mut byte).unwrap();
+                request.push(byte[0]);
+            }
+            // The check may close the connection before the end of an invalid response.
+            let _ = stream.write_all(bytes).and_then(|()| stream.shutdown(Shutdown::Write));
+            let _ = io::copy(&mut stream, &mut io::sink());
+        });
+        nacre_runtime::executor::run(check(address, "service")).unwrap()
+    })
 }
 
 #[test]
-fn answers_are_judged_whole_and_in_pieces() {
+fn responses_map_to_outcomes() {
     let only = |status| headers(&[(":status", status)], frame::END_STREAM);
     for (bytes, outcome) in [
         (answer(ServingStatus::Serving), Outcome::Passed),
@@ -71,18 +86,15 @@ fn answers_are_judged_whole_and_in_pieces() {
         (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), Outcome::ConnectionError),
         (b"\x15\x03\x01\x00\x02\x02\x50xx".to_vec(), Outcome::ConnectionError),
     ] {
-        assert_eq!(judged(&bytes), Some(outcome), "{bytes:?}");
-        let (mut pieces, mut out) = (call(), Vec::new());
-        let last = bytes.iter().find_map(|byte| pieces.take(&[*byte], &mut out));
-        assert_eq!(last, Some(outcome), "{bytes:?}");
+        assert_eq!(judged(&bytes), outcome, "{bytes:?}");
     }
 }
 
 #[test]
-fn an_answer_that_is_cut_off_says_nothing() {
+fn a_truncated_response_fails() {
     let whole = answer(ServingStatus::Serving);
     for end in 0..whole.len() {
-        assert_eq!(judged(&whole[..end]), None, "{end} bytes");
+        assert_eq!(judged(&whole[..end]), Outcome::Broken, "{end} bytes");
     }
 }
 
@@ -96,7 +108,7 @@ fn header_blocks_may_be_split_padded_and_refer_to_each_other() {
         frame(Kind::Headers, flags, STREAM, &padded),
         frame(Kind::Continuation, frame::END_HEADERS, STREAM, end),
     ];
-    assert_eq!(judged(&bytes.concat()), Some(Outcome::Unimplemented));
+    assert_eq!(judged(&bytes.concat()), Outcome::Unimplemented);
     // The trailers name an entry that the head has put into the table.
     let mut trailers = Vec::new();
     integer::write(&mut trailers, 62, 7, 0x80);
@@ -104,24 +116,13 @@ fn header_blocks_may_be_split_padded_and_refer_to_each_other() {
         headers(&[(":status", "200"), ("grpc-status", "12")], 0),
         frame(Kind::Headers, frame::END_HEADERS | frame::END_STREAM, STREAM, &trailers),
     ];
-    assert_eq!(judged(&bytes.concat()), Some(Outcome::Unimplemented));
-}
-
-#[test]
-fn the_peer_s_frames_are_acknowledged() {
-    let (mut call, mut out) = (call(), Vec::new());
-    let ping = frame(Kind::Ping, 0, 0, b"12345678");
-    let bytes = [frame(Kind::Settings, 0, 0, &[]), frame(Kind::Settings, 1, 0, &[]), ping];
-    assert_eq!(call.take(&bytes.concat(), &mut out), None);
-    let expected =
-        [frame(Kind::Settings, 1, 0, &[]), frame(Kind::Ping, 1, 0, b"12345678")].concat();
-    assert_eq!(out, expected);
+    assert_eq!(judged(&bytes.concat()), Outcome::Unimplemented);
 }
 
 #[test]
 fn what_has_no_end_or_no_sense_is_given_up() {
     let ping = frame(Kind::Ping, 0, 0, b"12345678");
-    let endless = ping.repeat(GRPC_ANSWER_BYTES_MAX / ping.len() + 1);
+    let endless = ping.repeat(2 * GRPC_ANSWER_BYTES_MAX / ping.len() + 1);
     for bytes in [
         endless,
         frame(Kind::Continuation, 0, STREAM, &[]),
@@ -129,6 +130,6 @@ fn what_has_no_end_or_no_sense_is_given_up() {
         frame(Kind::Headers, frame::END_HEADERS, STREAM, &[0x80]),
         frame(Kind::Headers, frame::PRIORITY_FLAG, STREAM, &[0]),
     ] {
-        assert_eq!(judged(&bytes), Some(Outcome::ConnectionError));
+        assert_eq!(judged(&bytes), Outcome::ConnectionError);
     }
 }

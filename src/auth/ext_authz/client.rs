@@ -1,0 +1,232 @@
+//! One core's connection to the policy service, which multiplexes all checks. A driver task owns
+//! it while there are checks, and until it has been idle for a while.
+
+use super::place::{Place, tcp, unix};
+use crate::limits::{
+    POLICY_ANSWER_BYTES_MAX, POLICY_IDLE_MS, POLICY_QUESTIONS_MAX, POLICY_REST_MS,
+};
+use bytes::Bytes;
+use futures_lite::{FutureExt, StreamExt, future};
+use futures_util::stream::FuturesUnordered;
+use nacre_proto::services::Message;
+use nacre_proto::services::authorization::{CHECK, CheckResponse};
+use nacre_runtime::executor::{now, sleep, spawn, within};
+use nacre_runtime::panic::isolate_future;
+use nacre_transport::outbound::Socket;
+use nacre_transport::outbound::grpc::{self, CallError, Connection, Options};
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io::{self, ErrorKind};
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Client(Rc<Shared>);
+
+struct Shared {
+    place: Place,
+    /// Checks that have not been sent yet.
+    queue: RefCell<VecDeque<Check>>,
+    is_running: Cell<bool>,
+    driver: Cell<Option<Waker>>,
+    received_bytes: Rc<Cell<u64>>,
+    /// A check timed out and nothing was received meanwhile, so the connection must be closed.
+    is_stalled: Cell<bool>,
+    /// After a connection failure, checks fail immediately until this time.
+    backoff_until: Cell<Option<Instant>>,
+    /// The current outage has been logged.
+    is_failing: Cell<bool>,
+}
+
+struct Check {
+    message: Vec<u8>,
+    /// Dropped without a value if the check fails.
+    reply: oneshot::Sender<bool>,
+}
+
+impl Client {
+    pub fn new(place: Place) -> Self {
+        Self(Rc::new(Shared {
+            place,
+            queue: RefCell::default(),
+            is_running: Cell::default(),
+            driver: Cell::default(),
+            received_bytes: Rc::default(),
+            is_stalled: Cell::default(),
+            backoff_until: Cell::default(),
+            is_failing: Cell::default(),
+        }))
+    }
+
+    /// Whether the service allows a request. `None` if the check fails or times out.
+    pub async fn check(&self, message: Vec<u8>, timeout: Duration) -> Option<bool> {
+        let shared = &self.0;
+        if shared.backoff_until.get().is_some_and(|until| now() < until) {
+            return None;
+        }
+        let (reply, response) = oneshot::channel();
+        {
+            let mut queue = shared.queue.borrow_mut();
+            if queue.len() >= 2 * POLICY_QUESTIONS_MAX {
+                // Callers limit the live checks; cancelled ones accumulate while connecting.
+                queue.retain(|check| !check.reply.is_closed());
+            }
+            queue.push_back(Check { message, reply });
+        }
+        shared.wake_driver();
+        if !shared.is_running.replace(true) {
+            spawn(drive(shared.clone())).detach();
+        }
+        let received_before = shared.received_bytes.get();
+        let response = within(timeout, response).await;
+        if response.is_none() && shared.received_bytes.get() == received_before {
+            shared.is_stalled.set(shared.is_running.get());
+            shared.wake_driver();
+        }
+        response?.ok()
+    }
+}
+
+/// Runs one connection after the other while there are checks.
+async fn drive(shared: Rc<Shared>) {
+    loop {
+        let session = async { future::or(shared.stalled(), shared.serve()).await };
+        let result = isolate_future("policy", session).await;
+        shared.is_stalled.set(false);
+        match result.unwrap_or_else(|panicked| Err(io::Error::other(panicked).into())) {
+            Ok(()) if !shared.queue.borrow().is_empty() => continue,
+            Ok(()) => {}
+            Err(error) => {
+                shared.log_failure(&error);
+                shared.backoff_until.set(now().checked_add(Duration::from_millis(POLICY_REST_MS)));
+                shared.queue.borrow_mut().clear();
+            }
+        }
+        shared.is_running.set(false);
+        return;
+    }
+}
+
+impl Shared {
+    fn wake_driver(&self) {
+        if let Some(driver) = self.driver.take() {
+            driver.wake();
+        }
+    }
+
+    /// Fails once the connection has stalled. Also registers the driver's waker for new checks.
+    async fn stalled(&self) -> Result<(), CallError> {
+        poll_fn(|cx| {
+            self.driver.set(Some(cx.waker().clone()));
+            if self.is_stalled.get() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+        Err(io::Error::new(ErrorKind::TimedOut, "request timed out").into())
+    }
+
+    async fn connect(&self) -> Result<(grpc::Client, Connection), CallError> {
+        let options = Options {
+            is_tls: matches!(self.place, Place::Tcp { trust: Some(_), .. }),
+            authority: &self.place.authority(),
+            user_agent: "nacre",
+            response_bytes_max: POLICY_ANSWER_BYTES_MAX,
+            concurrent_calls: POLICY_QUESTIONS_MAX,
+        };
+        let counter = self.received_bytes.clone();
+        match &self.place {
+            Place::Unix(path) => {
+                let socket = Socket::new(unix(path)?.into()).with_counter(counter);
+                grpc::Client::handshake(socket, options).await
+            }
+            Place::Tcp { host, port, trust } => {
+                let socket = Socket::new(tcp(host, *port).await?.into()).with_counter(counter);
+                let Some(trust) = trust else {
+                    return grpc::Client::handshake(socket, options).await;
+                };
+                grpc::Client::handshake(trust.connect_h2(host, socket).await?, options).await
+            }
+        }
+    }
+
+    /// Serves checks on one connection until it is idle, or closed by the service.
+    ///
+    /// # Errors
+    /// Connecting fails, or the connection is lost with calls in flight.
+    async fn serve(&self) -> Result<(), CallError> {
+        let (client, connection) = self.connect().await?;
+        let (mut connection, mut calls) = (Some(connection), FuturesUnordered::new());
+        let (mut is_draining, mut idle_timer, mut failure) = (false, None, None);
+        poll_fn(|cx| {
+            while !is_draining && let Some(check) = self.next_check() {
+                idle_timer = None;
+                match client.call(CHECK, &check.message) {
+                    Ok(call) => calls.push(self.complete(call, check.reply)),
+                    // The service has sent GOAWAY; the next connection takes this check.
+                    Err(_) => {
+                        self.queue.borrow_mut().push_front(check);
+                        is_draining = true;
+                    }
+                }
+            }
+            if connection.as_mut().is_some_and(|connection| connection.poll(cx).is_ready()) {
+                (connection, is_draining) = (None, true);
+            }
+            while let Poll::Ready(Some(result)) = calls.poll_next(cx) {
+                match result {
+                    Ok(()) => {}
+                    Err(error) if connection.is_none() => failure = Some(error),
+                    Err(error) => self.log_failure(&error),
+                }
+            }
+            if !calls.is_empty() {
+                return Poll::Pending;
+            }
+            if is_draining {
+                return Poll::Ready(failure.take().map_or(Ok(()), Err));
+            }
+            let idle = || Box::pin(sleep(Duration::from_millis(POLICY_IDLE_MS)));
+            idle_timer.get_or_insert_with(idle).poll(cx).map(Ok)
+        })
+        .await
+    }
+
+    /// The oldest queued check that its caller still waits for.
+    fn next_check(&self) -> Option<Check> {
+        let mut queue = self.queue.borrow_mut();
+        std::iter::from_fn(|| queue.pop_front()).find(|check| !check.reply.is_closed())
+    }
+
+    /// Passes the decision to the caller, or cancels the call if the caller stops waiting.
+    async fn complete(
+        &self,
+        call: impl Future<Output = Result<Bytes, CallError>>,
+        mut reply: oneshot::Sender<bool>,
+    ) -> Result<(), CallError> {
+        let cancelled = async {
+            reply.closed().await;
+            None
+        };
+        let Some(response) = future::or(async { Some(call.await) }, cancelled).await else {
+            return Ok(());
+        };
+        let response = CheckResponse::decode(response?).map_err(io::Error::other)?;
+        if self.is_failing.replace(false) {
+            let address = self.place.authority();
+            tracing::warn!(target: "nacre::auth", address, "policy service is available again");
+        }
+        // Fails only if the caller has timed out.
+        let _ = reply.send(response.allows());
+        Ok(())
+    }
+
+    fn log_failure(&self, error: &CallError) {
+        if !self.is_failing.replace(true) {
+            let address = self.place.authority();
+            tracing::warn!(target: "nacre::auth", address, %error, "policy service is unavailable");
+        }
+    }
+}
