@@ -4,8 +4,8 @@
 
 use super::regex;
 use nacre_proto::xds::envoy::{
-    ClusterWeight, Empty, HeaderMatcher, UInt32Value, RedirectAction, RegexMatcher, Route, RouteAction,
-    RouteConfiguration, RouteMatch, StringMatcher, VirtualHost, WeightedClusters,
+    ClusterWeight, Empty, HeaderMatcher, RedirectAction, RegexMatcher, Route, RouteAction,
+    RouteConfiguration, RouteMatch, StringMatcher, UInt32Value, VirtualHost, WeightedClusters,
 };
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -113,29 +113,45 @@ struct RedirectTo {
 #[derive(Debug, PartialEq)]
 pub struct Rules(Spec);
 
+/// Why a config is not a valid `VirtualService`.
+#[derive(Debug, thiserror::Error)]
+pub enum RulesError {
+    #[error("size is {0} bytes, the limit is {RULES_BYTES_MAX}")]
+    TooLarge(usize),
+    #[error(transparent)]
+    Yaml(Box<serde_saphyr::Error>),
+    #[error("kind is {0}, expected VirtualService")]
+    Kind(String),
+    #[error("apiVersion is {0}, expected networking.istio.io/v1alpha3")]
+    ApiVersion(String),
+    #[error("spec.hosts and spec.http must not be empty")]
+    Empty,
+    #[error("spec.http[{index}]: {reason}")]
+    Rule { index: usize, reason: String },
+}
+
 /// Reads the rules of a config.
 ///
 /// # Errors
 /// What is wrong, and where.
-pub fn read(text: &str) -> Result<Rules, String> {
+pub fn read(text: &str) -> Result<Rules, RulesError> {
     if text.len() > RULES_BYTES_MAX {
-        return Err(format!("size is {} bytes, the limit is {RULES_BYTES_MAX}", text.len()));
+        return Err(RulesError::TooLarge(text.len()));
     }
-    let document: Document =
-        serde_saphyr::from_str_with_options(text, options()).map_err(|error| error.to_string())?;
+    let document: Document = serde_saphyr::from_str_with_options(text, options())
+        .map_err(|error| RulesError::Yaml(error.into()))?;
     if document.kind != "VirtualService" {
-        return Err(format!("kind is {}, expected VirtualService", document.kind));
+        return Err(RulesError::Kind(document.kind));
     }
     if !document.api_version.starts_with("networking.istio.io/") {
-        let version = document.api_version;
-        return Err(format!("apiVersion is {version}, expected networking.istio.io/v1alpha3"));
+        return Err(RulesError::ApiVersion(document.api_version));
     }
     let spec = document.spec;
     if spec.hosts.is_empty() || spec.http.is_empty() {
-        return Err("spec.hosts and spec.http must not be empty".to_owned());
+        return Err(RulesError::Empty);
     }
-    for (at, rule) in spec.http.iter().enumerate() {
-        rule.validate().map_err(|error| format!("spec.http[{at}]: {error}"))?;
+    for (index, rule) in spec.http.iter().enumerate() {
+        rule.validate().map_err(|reason| RulesError::Rule { index, reason })?;
     }
     Ok(Rules(spec))
 }
@@ -335,10 +351,10 @@ mod tests {
             ),
             ("  - route: [{destination: {host: a, subset: v1}}]\n".to_owned(), "subset"),
         ] {
-            let refused = read(&format!("{HEAD}{http}")).expect_err(reason);
+            let refused = read(&format!("{HEAD}{http}")).expect_err(reason).to_string();
             assert!(refused.contains(reason), "{refused}");
         }
         let other = HEAD.replace("VirtualService", "Gateway") + "  - " + route;
-        assert!(read(&other).expect_err("another kind").contains("kind is Gateway"));
+        assert!(read(&other).expect_err("another kind").to_string().contains("kind is Gateway"));
     }
 }
