@@ -11,7 +11,7 @@ use nacre_shards::health::check::Outcome;
 use nacre_transport::grpc::Status;
 use nacre_transport::outbound::Socket;
 use nacre_transport::outbound::grpc::{CallError, Options, call_once};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub(super) async fn check(to: SocketAddr, service: &str) -> Outcome {
         }
         Ok(Some(Err(error))) => of_error(error),
         Ok(None) => Outcome::TimedOut,
-        Err(_) => Outcome::ConnectionError,
+        Err(_) => Outcome::Broken,
     }
 }
 
@@ -59,8 +59,7 @@ fn outcome(response: Result<Bytes, CallError>) -> Outcome {
             | CallError::HttpStatus { http_status: 404, has_grpc_status: false },
         ) => Outcome::Unimplemented,
         Ok(Ok(_)) | Err(CallError::Status { .. } | CallError::NoStatus) => Outcome::Wrong,
-        Err(CallError::Io(error)) if error.kind() != ErrorKind::InvalidData => Outcome::Broken,
-        Ok(Err(_)) | Err(_) => Outcome::ConnectionError,
+        Ok(Err(_)) | Err(_) => Outcome::Broken,
     }
 }
 
