@@ -11,6 +11,7 @@ pub mod attempt;
 mod claims;
 pub mod client;
 mod crypto;
+mod error;
 mod keys;
 pub mod published;
 
@@ -18,6 +19,7 @@ use super::limits::PROVIDER_REST_MS;
 use super::password::Password;
 use super::token::Claims;
 use arc_swap::ArcSwapOption;
+pub use error::ProviderError;
 pub use jsonwebtoken::Algorithm;
 use nacre_shards::auth::Denial;
 use nacre_shards::time::Now;

@@ -81,7 +81,7 @@ fn decided(answer: Answer) -> Outcome<()> {
             Err(validate::read::refused(refused).into())
         }
         Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence()).into()),
-        _ => Err(Refusal::new(Status::Internal, "internal error: wrong type of answer")),
+        _ => Err(Refusal::new(Status::Internal, "internal error: unexpected response type")),
     }
 }
 
@@ -183,7 +183,12 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
         match caller.api.shard_client.ask_held(call, leave).await {
             Answer::Changed(_) => {}
             Answer::Refused(refused) => return Err(refused.into()),
-            _ => return Err(Refusal::new(Status::Internal, "internal error: wrong answer")),
+            _ => {
+                return Err(Refusal::new(
+                    Status::Internal,
+                    "internal error: unexpected response type",
+                ));
+            }
         }
     }
 }

@@ -59,7 +59,7 @@ fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
         let at = usize::try_from(*number).ok().and_then(|number| number.checked_sub(1));
         let unknown = || {
             let most = Kind::ALL.len();
-            Refusal::invalid("kinds", format!("kinds has {number}: they are 1 to {most}"))
+            Refusal::invalid("kinds", format!("invalid kind {number}: expected 1 to {most}"))
         };
         at.and_then(|at| Kind::ALL.get(at)).copied().ok_or_else(unknown)
     };

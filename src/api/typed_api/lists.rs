@@ -85,8 +85,9 @@ impl Kept {
 
 /// `SubscribeResponse` has the same fields, so one encoding serves both calls.
 fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
-    let info: ServiceInfo = serde_json::from_slice(list)
-        .map_err(|error| Refusal::new(Status::Internal, format!("an unreadable list: {error}")))?;
+    let info: ServiceInfo = serde_json::from_slice(list).map_err(|error| {
+        Refusal::new(Status::Internal, format!("failed to decode the instance list: {error}"))
+    })?;
     let instance = |host: Listed| Instance {
         ip: host.ip,
         port: u32::try_from(host.port).unwrap_or_default(),

@@ -133,7 +133,7 @@ fn decided(answer: Answer) -> Outcome<()> {
 
 fn strange(answer: &Answer) -> Refusal {
     debug_assert!(false, "{answer:?} is not an answer to this call");
-    Refusal::new(Status::Internal, "internal error: wrong type of answer")
+    Refusal::new(Status::Internal, "internal error: unexpected response type")
 }
 
 /// How the shard's answer becomes a message.
@@ -198,7 +198,7 @@ async fn beat(caller: &Caller<'_>, asked: &Asked) -> Outcome<bool> {
 pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
     let asked = Asked::read(caller, message).await?;
     if asked.instance.persistent {
-        let text = "a persistent instance needs nobody to hold it: use RegisterInstance";
+        let text = "a persistent instance cannot be held by a stream: use RegisterInstance";
         return Err(Refusal::invalid("instance.persistent", text));
     }
     let (call, lease_ms) = asked.clone().registration()?;

@@ -2,7 +2,7 @@
 //! the provider's thread makes them. A panic fails that request only.
 
 use super::published::{Payload, Published};
-use super::{Oidc, Unverified, claims, encoded};
+use super::{Oidc, ProviderError, Unverified, claims, encoded};
 use crate::keys::Keys;
 use crate::limits::{
     PROVIDER_ANSWER_BYTES_MAX, PROVIDER_REST_MS, PROVIDER_TIMEOUT_MS, PROVIDER_WORD_BYTES_MAX,
@@ -44,7 +44,7 @@ pub struct Client {
     set: Value,
     next_look_ms: u64,
     /// What went wrong last, so that a long outage is logged once.
-    trouble: Option<String>,
+    last_error: Option<ProviderError>,
 }
 
 impl fmt::Debug for Client {
@@ -61,7 +61,7 @@ impl Client {
             .timeout_global(timeout);
         let agent = config.build().new_agent();
         let clock = Clock::new(epoch);
-        Self { oidc, tokens, agent, clock, set: Value::Null, next_look_ms: 0, trouble: None }
+        Self { oidc, tokens, agent, clock, set: Value::Null, next_look_ms: 0, last_error: None }
     }
 
     /// Fetches the keys again when they are old, and a while after a failure.
@@ -85,13 +85,13 @@ impl Client {
 
     /// Fetches the provider's description and keys. Keys that are in use stay if that fails.
     fn learn(&mut self) -> bool {
-        let outcome = isolate("oidc", || self.read()).unwrap_or_else(|it| Err(it.to_string()));
+        let outcome = isolate("oidc", || self.read()).unwrap_or_else(|it| Err(it.into()));
         let now_ms = self.clock.tick().now.tick_ms;
         self.oidc.asked(now_ms);
         match outcome {
             Ok(published) => {
                 self.next_look_ms = now_ms + self.oidc.rules.keys_ttl_s * 1_000;
-                if self.trouble.take().is_some() {
+                if self.last_error.take().is_some() {
                     tracing::warn!(target: "nacre::auth", "identity provider is reachable again");
                 }
                 self.oidc.published.store(Some(Arc::new(published)));
@@ -99,22 +99,22 @@ impl Client {
             }
             Err(why) => {
                 self.next_look_ms = now_ms + PROVIDER_REST_MS;
-                if self.trouble.as_ref() != Some(&why) {
+                if self.last_error.as_ref() != Some(&why) {
                     let issuer = &self.oidc.rules.issuer;
                     tracing::warn!(
                         target: "nacre::auth",
                         issuer,
-                        error = why,
+                        error = %why,
                         "failed to fetch the keys of the identity provider"
                     );
                 }
-                self.trouble = Some(why);
+                self.last_error = Some(why);
                 false
             }
         }
     }
 
-    fn read(&mut self) -> Result<Published, String> {
+    fn read(&mut self) -> Result<Published, ProviderError> {
         let rules = &self.oidc.rules;
         let about = format!("{}/.well-known/openid-configuration", rules.issuer);
         let about = self.json(&about, None)?;
@@ -218,7 +218,7 @@ impl Client {
                 Err(why) => {
                     tracing::warn!(
                         target: "nacre::auth",
-                        error = why,
+                        error = %why,
                         "OIDC UserInfo request failed"
                     );
                 }
@@ -229,15 +229,16 @@ impl Client {
         }
     }
 
-    fn json(&self, address: &str, token: Option<&str>) -> Result<Value, String> {
+    fn json(&self, address: &str, token: Option<&str>) -> Result<Value, ProviderError> {
         let mut request = self.agent.get(address).header("accept", "application/json");
         if let Some(token) = token {
             request = request.header("authorization", format!("Bearer {token}"));
         }
-        let answer = request.call().map_err(|error| format!("{address}: {error}"))?;
+        let failed = |reason| ProviderError::Request { url: address.to_owned(), reason };
+        let answer = request.call().map_err(|error| failed(error.to_string()))?;
         match answer.status().as_u16() {
-            200 => body(answer).map_err(|why| format!("{address}: {why}")),
-            status => Err(format!("{address} returned status {status}")),
+            200 => body(answer).map_err(failed),
+            status => Err(ProviderError::Status { url: address.to_owned(), status }),
         }
     }
 }

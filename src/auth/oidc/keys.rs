@@ -1,5 +1,6 @@
 //! The public keys of a provider (RFC 7517).
 
+use super::ProviderError;
 use crate::limits::PROVIDER_KEYS_MAX;
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey};
@@ -38,11 +39,8 @@ impl Key {
 ///
 /// # Errors
 /// It is not a set of keys.
-pub fn read(set: &Value) -> Result<Vec<Key>, &'static str> {
-    let all = set
-        .get("keys")
-        .and_then(Value::as_array)
-        .ok_or("the response is not a JSON Web Key Set")?;
+pub fn read(set: &Value) -> Result<Vec<Key>, ProviderError> {
+    let all = set.get("keys").and_then(Value::as_array).ok_or(ProviderError::InvalidKeySet)?;
     Ok(all.iter().filter_map(usable).take(PROVIDER_KEYS_MAX).collect())
 }
 

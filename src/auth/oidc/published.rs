@@ -1,7 +1,7 @@
 //! What a provider publishes about itself (OpenID Connect Discovery 1.0), and tokens judged by it.
 
 use super::keys::{self, Key};
-use super::{Rules, Unverified};
+use super::{ProviderError, Rules, Unverified};
 use crate::limits::PROVIDER_TOKEN_BYTES_MAX;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -47,25 +47,27 @@ impl Published {
     pub fn read(
         about: &Value,
         rules: &Rules,
-        fetch: impl FnOnce(&str) -> Result<Value, String>,
-    ) -> Result<Self, String> {
+        fetch: impl FnOnce(&str) -> Result<Value, ProviderError>,
+    ) -> Result<Self, ProviderError> {
         let text = |name: &str| about.get(name).and_then(Value::as_str);
         let issuer = text("issuer").unwrap_or_default();
         // Some write the slash at its end in one place only.
         if issuer.trim_end_matches('/') != rules.issuer {
-            return Err(format!(
-                "the discovery document has issuer {issuer:?}, expected {:?}",
-                rules.issuer
-            ));
+            return Err(ProviderError::Issuer {
+                found: issuer.to_owned(),
+                expected: rules.issuer.clone(),
+            });
         }
-        let address = |name: &str| match text(name) {
+        let address = |name: &'static str| match text(name) {
             Some(address) if is_as_safe(address, &rules.issuer) => Ok(address.to_owned()),
-            Some(address) => Err(format!("{name} is {address:?}, expected an https URL")),
-            None => Err(format!("the discovery document lacks {name}")),
+            Some(address) => {
+                Err(ProviderError::InsecureUrl { field: name, url: address.to_owned() })
+            }
+            None => Err(ProviderError::MissingField(name)),
         };
         let keys = keys::read(&fetch(&address("jwks_uri")?)?)?;
         if keys.is_empty() {
-            return Err("the key set has no usable signing key".to_owned());
+            return Err(ProviderError::NoSigningKey);
         }
         let methods = about.get("token_endpoint_auth_methods_supported").and_then(Value::as_array);
         let takes_basic =

@@ -217,7 +217,9 @@ fn what_a_provider_must_publish() {
         for (name, value) in changes.as_object().expect("an object") {
             about[name] = value.clone();
         }
-        Published::read(&about, &rules(), |_| Ok(keys)).map(|found| found.is_secret_in_body)
+        Published::read(&about, &rules(), |_| Ok(keys))
+            .map(|found| found.is_secret_in_body)
+            .map_err(|error| error.to_string())
     };
     let keys = || json!({ "keys": [town.jwk()] });
     assert_eq!(read(json!({}), keys()), Ok(false));
