@@ -1,11 +1,14 @@
 //! Health checks of persistent instances, as a subscriber sees them (`naming.md` 10).
 
+use crate::grpc_server::{GrpcServer, Reply};
 use crate::http_client::{ask, must};
 use crate::port::{Answering, Port};
 use crate::server::Server;
 use crate::support::*;
 use nacre_client::{Client, ServiceName};
 use nacre_proto::client::ServiceInfo;
+use nacre_proto::standard::Message;
+use nacre_proto::standard::health::{HealthCheckResponse, ServingStatus};
 
 const PASSED: &str = r#"nacre_health_probes_total{outcome="passed"}"#;
 
@@ -111,4 +114,28 @@ fn a_check_that_cannot_be_sent_is_refused() {
         assert_eq!(answer.status, 400, "{checker}: {}", answer.text());
         assert!(answer.text().contains(why), "{checker}: {}", answer.text());
     }
+}
+
+#[test]
+fn a_panic_in_a_grpc_check_fails_only_that_check() {
+    let port = crate::server::free_port();
+    let _peer = GrpcServer::on_port(port, |_, _| {
+        Reply::Message(HealthCheckResponse::new(ServingStatus::Serving).encode_to_vec())
+    });
+    let server = crate::jobs::with_failpoint("probe", &[]);
+    quick(&server);
+    let client = client(&server);
+    let mut instance = nacre_proto::client::Instance {
+        ip: "127.0.0.1".to_owned(),
+        port: port.into(),
+        weight: 1.0,
+        healthy: true,
+        enabled: true,
+        ephemeral: true,
+        ..Default::default()
+    };
+    instance.metadata = Some([("preserved.health.check".to_owned(), "grpc".to_owned())].into());
+    client.register(&service("checked-grpc"), &instance).expect("register");
+    until_metric(&server, PASSED, 1.0);
+    assert!(server.log().contains("NACRE_FAILPOINT_PANIC=probe"));
 }

@@ -187,3 +187,6 @@ impl Drop for LeakOnPanic {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -137,3 +137,35 @@ impl<T: Transport> Transport for DeadlineTransport<T> {
         self.inner.is_open()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_slow_peer_cannot_extend_the_deadline() {
+        // Endless informational responses, and the start of a long TLS record.
+        let interim = b"HTTP/1.1 102 Processing\r\n\r\n";
+        for (scheme, start, repeated) in
+            [("http", &b""[..], &interim[..]), ("https", b"\x16\x03\x03\x40\x00", b"\0")]
+        {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let url = format!("{scheme}://{}/", listener.local_addr().unwrap());
+            std::thread::scope(|scope| {
+                scope.spawn(|| {
+                    let (mut stream, _) = listener.accept().unwrap();
+                    let mut bytes = start;
+                    while stream.write_all(bytes).is_ok() {
+                        bytes = repeated;
+                        std::thread::sleep(Duration::from_millis(10));
+                    }
+                });
+                let agent = single_use(None, Duration::from_secs(60), Duration::from_millis(200));
+                let error = agent.get(&url).call().unwrap_err();
+                assert!(matches!(error, Error::Timeout(Timeout::Global)), "{scheme}: {error}");
+            });
+        }
+    }
+}

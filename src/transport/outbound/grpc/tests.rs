@@ -1,0 +1,93 @@
+use super::*;
+use crate::outbound::{Socket, Trust};
+use crate::tls::{self, Clients, Identity, Rules};
+use nacre_runtime::clock::wall_ms;
+use nacre_runtime::executor::{Pollable, run, spawn};
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_rustls::TlsAcceptor;
+
+const OPTIONS: Options<'static> = Options {
+    is_tls: false,
+    authority: "peer",
+    user_agent: "test",
+    response_bytes_max: 1_000,
+    concurrent_calls: 1_024,
+};
+
+fn pair() -> [Socket<UnixStream>; 2] {
+    <[UnixStream; 2]>::from(UnixStream::pair().unwrap()).map(|stream| {
+        stream.set_nonblocking(true).unwrap();
+        Socket::new(Pollable::new(stream).unwrap().into())
+    })
+}
+
+/// Responds to each call with its request message.
+async fn echo(stream: impl AsyncRead + AsyncWrite + Unpin, streams_max: u32) {
+    let mut builder = h2::server::Builder::new();
+    builder.max_concurrent_streams(streams_max).data_frame_budget(1 << 20);
+    let mut connection = builder.handshake::<_, Bytes>(stream).await.unwrap();
+    while let Some(Ok((request, mut respond))) = connection.accept().await {
+        let call = async move {
+            let mut body = request.into_body();
+            let mut response = respond.send_response(http::Response::new(()), false)?;
+            while let Some(chunk) = body.data().await.transpose()? {
+                body.flow_control().release_capacity(chunk.len())?;
+                response.send_data(chunk, false)?;
+            }
+            let mut trailers = HeaderMap::new();
+            trailers.insert("grpc-status", 0.into());
+            response.send_trailers(trailers)
+        };
+        spawn(call).detach();
+    }
+}
+
+#[test]
+fn concurrent_calls_get_their_own_responses() {
+    for streams_max in [2, 2_048] {
+        let test = async {
+            let [ours, theirs] = pair();
+            let _server = spawn(echo(theirs, streams_max));
+            let (client, connection) = Client::handshake(ours, OPTIONS).await.unwrap();
+            let _connection = spawn(connection);
+            // An oversized response fails only its call. The server's limit is known after it.
+            let oversized = client.call("/s/m", &[0; 1_001]).unwrap().await;
+            assert!(matches!(oversized, Err(CallError::TooLarge(_))), "{oversized:?}");
+            let messages: Vec<_> = (0..1_024).map(|number| format!("{number:100}")).collect();
+            let start = |message: &String| spawn(client.call("/s/m", message.as_bytes()).unwrap());
+            let calls: Vec<_> = messages.iter().map(start).collect();
+            for (call, message) in calls.into_iter().zip(messages) {
+                assert_eq!(call.await.unwrap(), message);
+            }
+        };
+        run(test).unwrap();
+    }
+}
+
+#[test]
+fn tls_verifies_the_host_and_negotiates_h2() {
+    let [ca, server, _] = tls::create(&["peer".into()], Duration::from_millis(wall_ms())).unwrap();
+    let chain = tls::certificates(server.certificate.as_bytes()).unwrap();
+    let identity = Identity::of_files(chain, server.key.as_bytes(), "").unwrap();
+    let rules =
+        Rules { identity, clients: Clients::Unasked, versions: "", ciphers: "", carries: "h2" };
+    let acceptor = TlsAcceptor::from(Arc::new(rules.config().unwrap()));
+    let trust = Trust::from_file_content(ca.certificate.as_bytes()).unwrap();
+    let connect = |host| {
+        let [ours, theirs] = pair();
+        let accept = acceptor.accept(theirs);
+        spawn(async { accept.await.map(|stream| spawn(echo(stream, 1)).detach()) }).detach();
+        trust.connect_h2(host, ours)
+    };
+    let test = async {
+        let stream = connect("peer").await.unwrap();
+        assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
+        let options = Options { is_tls: true, ..OPTIONS };
+        assert_eq!(call_once(stream, options, "/s/m", b"hello").await.unwrap(), "hello");
+        let error = connect("other").await.err().unwrap().to_string();
+        assert!(error.contains("invalid peer certificate"), "{error}");
+    };
+    run(test).unwrap();
+}
