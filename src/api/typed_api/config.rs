@@ -10,8 +10,8 @@ use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::standard::Message;
 use nacre_proto::text::Pairs;
 use nacre_proto::typed::config::{
-    ConfigRequest, GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse,
-    WatchConfigResponse,
+    GetConfigRequest, GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse,
+    RemoveConfigRequest, WatchConfigRequest, WatchConfigResponse,
 };
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::of_config;
@@ -81,7 +81,7 @@ fn decided(answer: Answer) -> Outcome<()> {
             Err(validate::read::refused(refused).into())
         }
         Answer::Proposed(Err(unready)) => Err(Refused::busy(unready.sentence()).into()),
-        _ => Err(Refusal::new(Status::Internal, "internal error: wrong type of answer")),
+        _ => Err(Refusal::new(Status::Internal, "internal error: unexpected response type")),
     }
 }
 
@@ -112,7 +112,7 @@ pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let key = named(read::<ConfigRequest>(message)?.key)?;
+    let key = named(read::<RemoveConfigRequest>(message)?.key)?;
     let by = caller.author(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
     let request = ConfigRemoveRequest {
@@ -127,7 +127,7 @@ pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let key = named(read::<ConfigRequest>(message)?.key)?;
+    let key = named(read::<GetConfigRequest>(message)?.key)?;
     caller.may(Action::Read, &of_config(&key)).await?;
     caller.linearize().await?;
     let found = caller.find(&key)?;
@@ -143,7 +143,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
-    let request: ConfigRequest = read(message)?;
+    let request: WatchConfigRequest = read(message)?;
     let key = named(request.key)?;
     let mut known = request.after_md5;
     // An absent one is told once, and to who has a copy.
@@ -186,7 +186,12 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
         match caller.api.shard_client.ask_held(call, leave).await {
             Answer::Changed(_) => {}
             Answer::Refused(refused) => return Err(refused.into()),
-            _ => return Err(Refusal::new(Status::Internal, "internal error: wrong answer")),
+            _ => {
+                return Err(Refusal::new(
+                    Status::Internal,
+                    "internal error: unexpected response type",
+                ));
+            }
         }
     }
 }
