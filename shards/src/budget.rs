@@ -188,7 +188,8 @@ impl Budget {
         let used = self.used() + pending_bytes + positive(growth.bytes());
         let is_small = || {
             let small = Some(share(capacity, SMALL_NAMESPACE_PERCENT));
-            !exceeds(small, |amount| amount.stored_bytes)
+            let stored: fn(Amount) -> i64 = |amount| amount.stored_bytes + amount.history_bytes;
+            !exceeds(small, stored)
                 && !exceeds(small, |amount| amount.instance_bytes)
         };
         let fits = used <= share(capacity, STATE_PERCENT)

@@ -12,6 +12,7 @@ use crate::support::*;
 use nacre_client::instance;
 use nacre_client::messages::Messages;
 use nacre_proto::typed::config::{ConfigRequest, GetConfigResponse, Key, WatchConfigResponse};
+use serde_json::json;
 use std::net::TcpListener;
 
 fn call<R: nacre_proto::standard::Message + Default>(server: &Server, method: &str) -> Messages<R> {
@@ -80,7 +81,7 @@ fn a_change_with_a_different_filter_for_each_subscriber() {
     register("x");
     let subscribers: Vec<_> = (0..200).map(|_| client(&server)).collect();
     for (number, subscriber) in subscribers.iter().enumerate() {
-        let body = serde_json::json!({
+        let body = json!({
             "namespace": "a", "groupName": "DEFAULT_GROUP", "serviceName": "s", "subscribe": true,
             "clusters": format!("DEFAULT,c{number}"),
         });
@@ -94,6 +95,28 @@ fn a_change_with_a_different_filter_for_each_subscriber() {
     // The last subscriber is pushed to first.
     assert!(subscribers.iter().rev().any(receives));
     provider.health_check().unwrap();
+}
+
+#[test]
+fn the_history_of_deleted_configs_leaves_room_for_other_namespaces() {
+    let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB"]);
+    let (client, long) = (client(&server), "n".repeat(120));
+    let all_succeed = |kind: &str, round: usize| {
+        let call = |number| {
+            let name = format!("{long}{long}{round}-{number}");
+            let body = json!({"tenant": "a", "group": long, "dataId": name, "content": "x"});
+            client.call_later(kind, body.to_string().as_bytes()).unwrap()
+        };
+        let calls: Vec<_> = (0..50).map(call).collect();
+        calls.iter().filter(|it| outcome(&it.recv().unwrap().unwrap()).2 != 0).count() == 0
+    };
+    let is_rejected = |round| {
+        let is_published = all_succeed("ConfigPublishRequest", round);
+        all_succeed("ConfigRemoveRequest", round);
+        !is_published
+    };
+    assert!((0..2_000).any(is_rejected), "100,000 deleted configs fit");
+    until("another namespace can grow", || publish(&server, "b", "c", "x").status == 200);
 }
 
 #[test]

@@ -30,6 +30,8 @@ pub struct Amount {
     pub stored_bytes: i64,
     /// Memory of instances and of the service lists that contain them.
     pub instance_bytes: i64,
+    /// Memory of the index of config history. Only the node frees it, so no quota applies.
+    pub history_bytes: i64,
 }
 
 impl Amount {
@@ -48,12 +50,13 @@ impl Amount {
         Self::from_fields(self.fields().map(|field| field.max(0)))
     }
 
-    fn fields(self) -> [i64; 4] {
-        [self.instances, self.configs, self.stored_bytes, self.instance_bytes]
+    fn fields(self) -> [i64; 5] {
+        [self.instances, self.configs, self.stored_bytes, self.instance_bytes, self.history_bytes]
     }
 
-    fn from_fields([instances, configs, stored_bytes, instance_bytes]: [i64; 4]) -> Self {
-        Self { instances, configs, stored_bytes, instance_bytes }
+    fn from_fields(fields: [i64; 5]) -> Self {
+        let [instances, configs, stored_bytes, instance_bytes, history_bytes] = fields;
+        Self { instances, configs, stored_bytes, instance_bytes, history_bytes }
     }
 }
 
@@ -91,7 +94,7 @@ impl Sum for Amount {
 #[derive(Debug)]
 struct Account {
     namespace: Arc<str>,
-    fields: [AtomicI64; 4],
+    fields: [AtomicI64; 5],
 }
 
 impl Account {
@@ -154,6 +157,11 @@ pub struct Ledger {
 impl Ledger {
     pub fn new(usage: Arc<Usage>) -> Self {
         Self { usage, accounts: HashMap::default(), unreported_bytes: 0, has_empty: false }
+    }
+
+    /// Whether its accounts are part of `usage`.
+    pub fn is_of(&self, usage: &Arc<Usage>) -> bool {
+        Arc::ptr_eq(&self.usage, usage)
     }
 
     pub fn add(&mut self, namespace: &str, change: Amount) {

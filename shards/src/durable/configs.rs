@@ -187,6 +187,7 @@ impl ResourceKind for Configs {
     fn loaded(&mut self, cx: &Context) {
         let mut rows = std::mem::take(&mut self.unsorted);
         rows.sort_unstable_by_key(|row| row.0);
+        self.history.account_to(cx.tables.budget().usage());
         for (number, at_ms, weight, key) in rows {
             self.history.add(number, at_ms, weight, &key);
         }

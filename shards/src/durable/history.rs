@@ -19,7 +19,9 @@ use crate::durable::{Record, Table, record};
 use crate::key::{ConfigKey, ConfigName};
 use ahash::RandomState;
 use std::collections::{HashMap, VecDeque};
+use crate::budget::usage::{Amount, Ledger, Usage};
 use std::num::NonZeroU32;
+use std::sync::Arc;
 
 /// Rows removed by one sweep: a few tenths of a millisecond.
 pub const SWEPT_MAX: usize = 1_000;
@@ -147,9 +149,25 @@ pub struct History {
     /// Numbers of chains.
     by_key: Index,
     bytes: u64,
+    ledger: Ledger,
+}
+
+/// The memory of one row of the index, and of its chain if it is the only row.
+fn footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
+    let ConfigName { data_id, group, namespace } = key.name();
+    let chain = 2 * size_of::<Chain>() + data_id.len() + group.len() + namespace.len();
+    let bytes = size_of::<Item>() + if is_only_row { chain } else { 0 };
+    Amount { history_bytes: bytes as i64, ..Amount::default() }
 }
 
 impl History {
+    /// Attributes the memory of the index to namespaces. Call it before the first row is added.
+    pub fn account_to(&mut self, usage: &Arc<Usage>) {
+        if !self.ledger.is_of(usage) {
+            self.ledger = Ledger::new(usage.clone());
+        }
+    }
+
     /// Number of rows.
     pub fn len(&self) -> usize {
         self.items.len() - self.holes
@@ -238,6 +256,7 @@ impl History {
                 config
             }
         };
+        self.ledger.add(key.name().namespace, footprint(key, self.chains[config].rows == 1));
         self.bytes += u64::from(weight.bytes());
         self.items.push_back(Item { number, at_ms, next: place, weight: Some(weight), config });
         config
@@ -263,6 +282,7 @@ impl History {
 
     /// Removes rows older than `before_ms`, at most [`SWEPT_MAX`].
     pub fn sweep(&mut self, before_ms: u64, records: &mut Vec<Record>) {
+        self.ledger.settle();
         for _ in 0..SWEPT_MAX {
             match self.items.front() {
                 Some(oldest) if oldest.at_ms < before_ms => self.drop_oldest(records),
@@ -301,6 +321,7 @@ impl History {
         self.holes += 1;
         chain.first = item.next;
         chain.rows -= 1;
+        self.ledger.add(chain.key.name().namespace, -footprint(&chain.key, chain.rows == 0));
         if chain.rows == 0 {
             self.by_key.remove(&chain.key, config);
             self.chains.remove(config);

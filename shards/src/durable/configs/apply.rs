@@ -222,6 +222,7 @@ impl Configs {
         let (record, past, weight) = record::history(number, row);
         cx.records.push(record);
         cx.records.extend(past);
+        self.history.account_to(cx.tables.budget().usage());
         let config = self.history.add(number, row.at_ms, weight, key);
         let Limits { history_entries_max, history_bytes_max, .. } = *limits;
         self.history.bound(config, history_entries_max, history_bytes_max, &mut cx.records);
