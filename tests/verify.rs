@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use nacre_shards::durable::{Record, Table};
+use nacre_storage::raft::MachineError;
 use nacre_storage::raft::runtime::CoreRuntime;
 use nacre_storage::raft::{Disk, FOLDER, Folder, Group, Machine, Settings};
 use openraft::AsyncRuntime;
@@ -30,7 +31,7 @@ impl Machine for List {
         self.0.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), String> {
+    fn load(&mut self, record: Record) -> Result<(), MachineError> {
         self.0.push(record.value.ok_or("a removed record")?);
         Ok(())
     }

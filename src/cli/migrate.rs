@@ -253,7 +253,7 @@ fn file(path: &Path, namespaces: &[String]) -> Result<Archive, Refusal> {
         return Err(unseen(format!("the file has {bytes} bytes; the limit is {FILE_BYTES_MAX}")));
     }
     let bytes = fs::read(path).map_err(|error| unseen(error.to_string()))?;
-    Archive::read(&bytes, namespace).map_err(unseen)
+    Archive::read(&bytes, namespace).map_err(|error| unseen(error.to_string()))
 }
 
 impl Servers {

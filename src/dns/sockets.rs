@@ -16,6 +16,14 @@ const BACKLOG: i32 = 128;
 /// Bytes of queries that may wait on one core; the kernel may allow less. A burst of some thousand.
 const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 
+/// A DNS socket could not be opened.
+#[derive(Debug, thiserror::Error)]
+#[error("failed to listen on {address} for DNS: {source}")]
+pub struct ListenError {
+    address: SocketAddr,
+    source: io::Error,
+}
+
 /// The sockets of one core.
 #[derive(Debug, Default)]
 pub struct Sockets {
@@ -28,10 +36,10 @@ impl Sockets {
     ///
     /// # Errors
     /// What cannot be listened on.
-    pub fn open(addresses: &[SocketAddr]) -> Result<Self, String> {
+    pub fn open(addresses: &[SocketAddr]) -> Result<Self, ListenError> {
         let mut sockets = Self::default();
         for address in addresses {
-            let failed = |error| format!("listen on {address} for DNS: {error}");
+            let failed = |source| ListenError { address: *address, source };
             let udp = socket(*address, SocketType::DGRAM, true).map_err(failed)?;
             // More than the default; if it is refused, long bursts lose some queries.
             let _ = sockopt::set_socket_recv_buffer_size(&udp, RECEIVE_BUFFER_BYTES);

@@ -3,7 +3,7 @@
 use super::configs::{Config, Name, PAGE_ROWS, Row};
 use super::http::Fault;
 use super::side::Side;
-use nacre_api::http_api::archive::{self, Bad};
+use nacre_api::http_api::archive::{self, ArchiveError};
 use std::collections::BTreeMap;
 
 /// Configs of a file, in one namespace.
@@ -20,10 +20,8 @@ impl Archive {
     ///
     /// # Errors
     /// It is no zip file, too large, or its metadata cannot be read.
-    pub fn read(bytes: &[u8], namespace: &str) -> Result<Self, String> {
-        let unpacked = archive::unpack(bytes, true).map_err(|bad| match bad {
-            Bad::DecodeError(why) | Bad::Metadata(why) => why,
-        })?;
+    pub fn read(bytes: &[u8], namespace: &str) -> Result<Self, ArchiveError> {
+        let unpacked = archive::unpack(bytes, true)?;
         let named = |item: archive::Item| {
             let name =
                 Name { namespace: namespace.to_owned(), group: item.group, data_id: item.data_id };

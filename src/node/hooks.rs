@@ -31,15 +31,7 @@ impl Default for Plugins {
 
 impl Plugins {
     /// Whether a config of this type may be imported.
-    ///
-    /// # Errors
-    /// Why not.
-    pub fn may_import(&self, config_type: &str) -> Result<(), String> {
-        match &self.imported_types {
-            Some(types) if !types.iter().any(|known| known == config_type) => {
-                Err(format!("configs of type {config_type} may not be imported here"))
-            }
-            _ => Ok(()),
-        }
+    pub fn may_import(&self, config_type: &str) -> bool {
+        self.imported_types.as_ref().is_none_or(|types| types.iter().any(|it| it == config_type))
     }
 }

@@ -267,8 +267,8 @@ fn secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
     };
     match Secret::read(&text) {
         Ok(secret) => Some(Ok(secret)),
-        Err(why) => {
-            reader.refuse(key, &shown, origin, why);
+        Err(error) => {
+            reader.refuse(key, &shown, origin, error.to_string());
             Some(Err(()))
         }
     }

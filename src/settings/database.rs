@@ -106,7 +106,8 @@ fn target(
     };
     let user = or_first(user, &keys::DB_USER);
     let password = Password(or_first(password, &keys::DB_PASSWORD));
-    let targets = Target::parse(platform, &url, &user, &password);
+    let targets =
+        Target::parse(platform, &url, &user, &password).map_err(|error| error.to_string());
     Some(targets.unwrap_or_else(|why| {
         // Some URLs have a password in them.
         let is_secret = url.to_ascii_lowercase().contains("password");

@@ -85,6 +85,20 @@ pub struct Database {
     pub counters: Counters,
 }
 
+/// Why the initial load from the database failed. `reason` is the driver's or the server's message.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadyError {
+    #[error(
+        "the database is unusable: {reason}; it must have Nacos' schema, which nacre's mysql.sql \
+         or postgresql.sql creates in an empty database"
+    )]
+    Unusable { reason: String },
+    #[error("failed to connect to the database within {} s: {reason}", timeout.as_secs())]
+    Unreachable { timeout: Duration, reason: String },
+    #[error("failed to load the database within {} s", timeout.as_secs())]
+    Timeout { timeout: Duration },
+}
+
 impl Database {
     /// Takes over the thread, and begins to take in what it reports.
     ///
@@ -234,7 +248,7 @@ impl Database {
     ///
     /// # Errors
     /// The database cannot be used as it is, or was not reached for this long. Says why.
-    pub async fn ready(&self, patience: Duration) -> Result<bool, String> {
+    pub async fn ready(&self, timeout: Duration) -> Result<bool, ReadyError> {
         let decided = poll_fn(|cx| {
             if self.is_loaded.get() {
                 return Poll::Ready(Ok(true));
@@ -248,21 +262,16 @@ impl Database {
             self.sleepers.borrow_mut().add(cx);
             Poll::Pending
         });
-        let is_there = match executor::within(patience, decided).await {
+        let is_there = match executor::within(timeout, decided).await {
             Some(Ok(is_there)) => is_there,
-            Some(Err(why)) => {
-                return Err(format!(
-                    "the database cannot be used: {why}; its tables must be Nacos' own: an empty \
-                     database gets them by mysql.sql or postgresql.sql of nacre"
-                ));
-            }
+            Some(Err(reason)) => return Err(ReadyError::Unusable { reason }),
             None => {
-                let why = match &*self.health.borrow() {
-                    Health::Away(why) => why.clone(),
-                    _ => "it was reached, but reading it took longer".to_owned(),
-                };
-                let waited = patience.as_secs();
-                return Err(format!("the database was not reached within {waited} s: {why}"));
+                return Err(match &*self.health.borrow() {
+                    Health::Away(reason) => {
+                        ReadyError::Unreachable { timeout, reason: reason.clone() }
+                    }
+                    _ => ReadyError::Timeout { timeout },
+                });
             }
         };
         if is_there {

@@ -1,7 +1,7 @@
 //! What a JDBC URL says about encryption, which it does with up to four parameters that count
 //! together.
 
-use super::target::{Encryption, Platform, unknown_value};
+use super::target::{Encryption, Platform, UrlError, unknown_value};
 use nacre_transport::tls::Proof;
 use std::path::PathBuf;
 
@@ -24,7 +24,7 @@ impl JdbcOptions {
     ///
     /// # Errors
     /// Its value is none that it can have.
-    pub fn take(&mut self, platform: Platform, name: &str, value: &str) -> Result<bool, String> {
+    pub fn take(&mut self, platform: Platform, name: &str, value: &str) -> Result<bool, UrlError> {
         let flag = || match &*value.to_ascii_lowercase() {
             "true" | "yes" => Ok(true),
             "false" | "no" => Ok(false),

@@ -28,6 +28,6 @@ pub mod target;
 mod thread;
 mod zone;
 
-pub use client::Database;
+pub use client::{Database, ReadyError};
 pub use rows::Tenants;
 pub use thread::{Ends, Health, start};

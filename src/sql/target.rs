@@ -146,6 +146,28 @@ impl fmt::Display for Target {
     }
 }
 
+/// Why a JDBC URL is rejected.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    #[error("unsupported scheme: expected a JDBC URL such as {example}")]
+    Scheme { example: &'static str },
+    #[error("missing or invalid database name: expected a JDBC URL such as {example}")]
+    Database { example: &'static str },
+    #[error("invalid host or port {host:?}: expected a JDBC URL such as {example}")]
+    Host { host: String, example: &'static str },
+    #[error("invalid value {value:?} of parameter {name}: expected {expected}")]
+    Value { name: String, value: String, expected: &'static str },
+    #[error(
+        "parameter {name:?} is not supported, and ignoring it could weaken security; supported: \
+         connectTimeout, socketTimeout, {supported}"
+    )]
+    Unsupported { name: String, supported: &'static str },
+    #[error("invalid percent-encoding: % must be followed by two hexadecimal digits")]
+    Escape,
+    #[error("a percent-encoded value is not UTF-8")]
+    Utf8,
+}
+
 impl Target {
     /// Reads a URL. One that names several hosts gives a target for each.
     ///
@@ -156,7 +178,7 @@ impl Target {
         url: &str,
         user: &str,
         password: &Password,
-    ) -> Result<Vec<Self>, String> {
+    ) -> Result<Vec<Self>, UrlError> {
         let (own, example) = match platform {
             Platform::MySql => (
                 &["jdbc:mysql://", "jdbc:mariadb://"][..],
@@ -166,14 +188,13 @@ impl Target {
                 (&["jdbc:postgresql://"][..], "jdbc:postgresql://127.0.0.1:5432/nacos")
             }
         };
-        let wrong = |what: &str| format!("{what}; allowed: a JDBC URL such as {example}");
+
         let rest = own.iter().find_map(|scheme| url.strip_prefix(scheme));
-        let rest = rest.ok_or_else(|| wrong(&format!("it does not begin with {}", own[0])))?;
+        let rest = rest.ok_or(UrlError::Scheme { example })?;
         let (place, parameters) = rest.split_once('?').unwrap_or((rest, ""));
-        let (hosts, database) =
-            place.split_once('/').ok_or_else(|| wrong("it names no database"))?;
+        let (hosts, database) = place.split_once('/').ok_or(UrlError::Database { example })?;
         if database.is_empty() || database.contains('/') {
-            return Err(wrong("it names no database"));
+            return Err(UrlError::Database { example });
         }
         let mut target = Self {
             platform,
@@ -203,13 +224,13 @@ impl Target {
         target.authorities = options.authorities;
         let with_host = |host: &str| {
             let (host, port) = host_and_port(host)
-                .ok_or_else(|| wrong(&format!("{host:?} is no host with a port")))?;
+                .ok_or_else(|| UrlError::Host { host: host.to_owned(), example })?;
             Ok(Self { host, port: port.unwrap_or(platform.port()), ..target.clone() })
         };
         hosts.split(',').map(with_host).collect()
     }
 
-    fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+    fn set(&mut self, name: &str, value: &str) -> Result<(), UrlError> {
         let is = |known: &str| name.eq_ignore_ascii_case(known);
         match self.platform {
             _ if is("connectTimeout") => {
@@ -239,23 +260,19 @@ impl Target {
             _ if WITHOUT_EFFECT.iter().any(|known| is(known)) => {}
             _ if !affects_security(name, value) => self.ignored.push(name.to_owned()),
             _ => {
-                return Err(format!(
-                    "its parameter {name:?} is not supported, and ignoring it could weaken \
-                     security; supported: connectTimeout, socketTimeout{}",
-                    match self.platform {
-                        Platform::MySql =>
-                            ", serverTimezone, sslMode and trustCertificateKeyStoreUrl",
-                        Platform::PostgreSql => ", currentSchema, sslmode and sslrootcert",
-                    }
-                ));
+                let supported = match self.platform {
+                    Platform::MySql => "serverTimezone, sslMode and trustCertificateKeyStoreUrl",
+                    Platform::PostgreSql => "currentSchema, sslmode and sslrootcert",
+                };
+                return Err(UrlError::Unsupported { name: name.to_owned(), supported });
             }
         }
         Ok(())
     }
 }
 
-pub(super) fn unknown_value(name: &str, value: &str, allowed: &str) -> String {
-    format!("its parameter {name} is {value:?}; allowed: {allowed}")
+pub(super) fn unknown_value(name: &str, value: &str, expected: &'static str) -> UrlError {
+    UrlError::Value { name: name.to_owned(), value: value.to_owned(), expected }
 }
 
 /// Milliseconds for MySQL, seconds for PostgreSQL; 0 stands for no limit, which stays the default.
@@ -264,7 +281,7 @@ fn set_time(
     platform: Platform,
     name: &str,
     value: &str,
-) -> Result<(), String> {
+) -> Result<(), UrlError> {
     let number = value.parse::<u32>().map_err(|_| unknown_value(name, value, "a whole number"))?;
     if number > 0 {
         *time = match platform {
@@ -294,7 +311,7 @@ fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
 }
 
 /// Without `%20` and its like.
-fn decoded(text: &str) -> Result<String, String> {
+fn decoded(text: &str) -> Result<String, UrlError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let [first, tail @ ..] = rest {
@@ -305,10 +322,10 @@ fn decoded(text: &str) -> Result<String, String> {
         }
         let digits = tail.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
         let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.ok_or("a % in it is not followed by two hexadecimal digits")?);
+        bytes.push(byte.ok_or(UrlError::Escape)?);
         rest = &tail[2..];
     }
-    String::from_utf8(bytes).map_err(|_| "it is not UTF-8".to_owned())
+    String::from_utf8(bytes).map_err(|_| UrlError::Utf8)
 }
 
 #[cfg(test)]
@@ -317,6 +334,7 @@ mod tests {
 
     fn parse(platform: Platform, url: &str) -> Result<Vec<Target>, String> {
         Target::parse(platform, url, "nacos", &Password("secret".to_owned()))
+            .map_err(|error| error.to_string())
     }
 
     #[test]

@@ -21,7 +21,8 @@ impl DnsSockets {
     }
 
     pub fn open(settings: &Settings) -> Result<Self, String> {
-        Ok(Self(nacre_dns::sockets::Sockets::open(settings.dns_addresses())?))
+        let sockets = nacre_dns::sockets::Sockets::open(settings.dns_addresses());
+        sockets.map(Self).map_err(|error| error.to_string())
     }
 
     pub fn serve(self, turn: &Turn, shared: &Shared) {

@@ -144,7 +144,7 @@ pub async fn open(
     let Some(shows_earlier) = loaded.await.transpose()? else { return Ok(()) };
     offer_key(durable, policy).await;
     if let (Some(database), Some(of)) = (database, &settings.database)
-        && !database.ready(of.patience).await.map_err(Fault::Refused)?
+        && !database.ready(of.patience).await.map_err(|error| Fault::Refused(error.to_string()))?
     {
         return Ok(());
     }

@@ -95,7 +95,7 @@ impl Monitor {
             let group = self.group.clone();
             spawn(async move {
                 let outcome = group.transfer_leadership(&request.address).await;
-                request.outcome.get_or_init(|| outcome.map_err(|error| error.to_string()));
+                request.outcome.get_or_init(|| outcome);
             });
         }
     }

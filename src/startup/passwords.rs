@@ -60,7 +60,8 @@ pub fn maintain_baselines(authenticator: &Authenticator, durable: Option<&Rc<Dur
         while !durable.tables.is_ready() {
             executor::sleep(READY_POLL).await;
         }
-        let propose = async |command| durable.put(command).await.map(drop);
+        let propose =
+            async |command| durable.put(command).await.map(drop).map_err(|error| error.to_string());
         baselines::maintain(&authenticator, &durable.tables, propose).await;
     })
     .detach();

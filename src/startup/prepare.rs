@@ -155,7 +155,7 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
         })?;
     }
     log::init(settings.log.filter.as_deref(), settings.log.json)
-        .map_err(|error| Failure::new(exit::FAILED, error))?;
+        .map_err(|error| Failure::new(exit::FAILED, error.to_string()))?;
     for address in settings.http.iter().chain(&settings.grpc_ports()) {
         listen::check_free(*address, data.was_killed()).map_err(|error| taken(*address, &error))?;
     }

@@ -2,6 +2,7 @@
 
 pub mod check;
 pub mod counters;
+mod decode_error;
 pub mod encoding;
 pub mod fault;
 pub mod files;
@@ -29,10 +30,11 @@ pub fn is_new(folder: &std::path::Path) -> bool {
 }
 
 pub use counters::{Counted, Counters};
+pub use decode_error::DecodeError;
 pub use fault::Fault;
 pub use files::{Files, Folder};
 pub use group::{Group, ProposeError, Role, Settings, State, Status};
-pub use machine::Machine;
+pub use machine::{Machine, MachineError};
 pub use store::Disk;
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use hdrhistogram::Histogram;
 use nacre_runtime::executor;
 use nacre_shards::durable::{Record, Table};
+use nacre_storage::raft::MachineError;
 use nacre_storage::raft::{Disk, Folder, Group, Machine, Settings};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -63,7 +64,7 @@ impl Machine for Configs {
         self.contents.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), String> {
+    fn load(&mut self, record: Record) -> Result<(), MachineError> {
         if record.table == Table::Config {
             let number = record.key.as_ref().try_into().map_err(|_| "a key of other length")?;
             self.contents.insert(u64::from_be_bytes(number), record.value.unwrap_or_default());

@@ -35,26 +35,28 @@ pub fn unmarked_body(body: &Bytes) -> Bytes {
     }
 }
 
+/// Why a file is not text.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TextError {
+    #[error("line {line} is not UTF-8: save it as UTF-8")]
+    Utf8 { line: usize },
+    #[error("line {line} has a NUL character; binary files are not supported")]
+    Nul { line: usize },
+}
+
 /// Decodes a file.
 ///
 /// # Errors
 /// It is not text; the message names the line and the reason.
-pub fn text(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
+pub fn text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     let text = match unmarked(bytes) {
         Cow::Borrowed(bytes) => std::str::from_utf8(bytes).map(Cow::Borrowed),
         Cow::Owned(bytes) => String::from_utf8(bytes).map(Cow::Owned).map_err(|e| e.utf8_error()),
     };
-    let text = text.map_err(|error| {
-        format!(
-            "line {} is not UTF-8: save it as UTF-8",
-            line(&unmarked(bytes)[..error.valid_up_to()])
-        )
-    })?;
+    let text = text
+        .map_err(|error| TextError::Utf8 { line: line(&unmarked(bytes)[..error.valid_up_to()]) })?;
     match text.find('\0') {
-        Some(at) => {
-            let line = line(&text.as_bytes()[..at]);
-            Err(format!("line {line} has a NUL character, as binary files do"))
-        }
+        Some(at) => Err(TextError::Nul { line: line(&text.as_bytes()[..at]) }),
         None => Ok(text),
     }
 }
@@ -89,8 +91,8 @@ mod tests {
 
     #[test]
     fn what_is_no_text_is_named_by_its_line() {
-        let nul = |line| Err(format!("line {line} has a NUL character, as binary files do"));
-        let other = |line| Err(format!("line {line} is not UTF-8: save it as UTF-8"));
+        let nul = |line| Err(TextError::Nul { line });
+        let other = |line| Err(TextError::Utf8 { line });
         // GBK; three kinds of line breaks; UTF-16 without a mark, cut short, and half a surrogate
         // pair.
         for (bytes, expected) in [

@@ -100,7 +100,8 @@ fn set_level(input: &Input<'_>) -> Outcome {
     let (name, level) = (given("logName", body.log_name)?, given("logLevel", body.log_level)?);
     audit::describe("log.set_level", format!("log/{name}"), format!("level={level}"));
     audit::record_in_advance();
-    log::set_level(name.trim(), level.trim()).map_err(Refused::invalid)?;
+    log::set_level(name.trim(), level.trim())
+        .map_err(|error| Refused::invalid(error.to_string()))?;
     let who = input.who.as_ref().map_or("anonymous", |claims| &claims.user.name);
     tracing::info!(target: "nacre::switches", name, level, who, from = %input.source, "log level");
     Ok(match (input.path.contains("/ns/"), input.version) {
@@ -185,7 +186,7 @@ async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(),
     // The Raft core sets the outcome within the timeouts of its requests.
     loop {
         match request.outcome.get() {
-            Some(outcome) => return outcome.clone(),
+            Some(outcome) => return outcome.as_ref().copied().map_err(ToString::to_string),
             None => sleep(POLL).await,
         }
     }

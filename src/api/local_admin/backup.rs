@@ -75,16 +75,29 @@ pub struct Family {
     pub digest: String,
 }
 
+/// Why the manifest of a backup is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum ManifestError {
+    #[error("{MANIFEST} cannot be read: {0}")]
+    Json(#[from] serde_json::Error),
+    #[error("{MANIFEST} has unsupported format {0}; supported: {FORMAT} and {ENCRYPTED_FORMAT}")]
+    Format(Value),
+    #[error("{MANIFEST}: checksum mismatch")]
+    Checksum,
+    #[error("{MANIFEST}: invalid digest of table {0}")]
+    Digest(String),
+}
+
 impl Manifest {
     /// The same numbers in the form that the store uses.
     ///
     /// # Errors
     /// A digest that is not a hexadecimal number.
-    pub fn totals(&self) -> Result<Totals, String> {
+    pub fn totals(&self) -> Result<Totals, ManifestError> {
         let mut totals = Totals::default();
         for (number, family) in &self.families {
             let digest = u64::from_str_radix(&family.digest, 16);
-            let digest = digest.map_err(|_| format!("digest of {}", family.name))?;
+            let digest = digest.map_err(|_| ManifestError::Digest(family.name.clone()))?;
             let total = nacre_storage::raft::encoding::Total { count: family.records, digest };
             totals.0.insert(*number, total);
         }
@@ -105,17 +118,15 @@ impl Manifest {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn unseal(text: &str) -> Result<Self, String> {
-        let broken = |error: serde_json::Error| format!("{MANIFEST} cannot be read: {error}");
-        let mut sealed: Value = serde_json::from_str(text).map_err(broken)?;
+    pub fn unseal(text: &str) -> Result<Self, ManifestError> {
+        let mut sealed: Value = serde_json::from_str(text)?;
         let format = &sealed["manifest"]["format"];
         if ![FORMAT, ENCRYPTED_FORMAT].iter().any(|known| format == known) {
-            let known = format!("{FORMAT} and {ENCRYPTED_FORMAT}");
-            return Err(format!("{MANIFEST} has unsupported format {format}; supported: {known}"));
+            return Err(ManifestError::Format(format.clone()));
         }
-        let manifest: Self = serde_json::from_value(sealed["manifest"].take()).map_err(broken)?;
-        if sealed["sha256"] != sum(&manifest).map_err(broken)? {
-            return Err(format!("{MANIFEST}: checksum mismatch"));
+        let manifest: Self = serde_json::from_value(sealed["manifest"].take())?;
+        if sealed["sha256"] != sum(&manifest)? {
+            return Err(ManifestError::Checksum);
         }
         Ok(manifest)
     }
@@ -370,13 +381,13 @@ mod tests {
         assert_eq!(manifest().totals().unwrap().0[&1].digest, 0xff);
         for (what, by) in [("\"index\": 9", "\"index\": 8"), ("config", "gonfig")] {
             assert!(sealed.contains(what));
-            let why = Manifest::unseal(&sealed.replace(what, by)).unwrap_err();
+            let why = Manifest::unseal(&sealed.replace(what, by)).unwrap_err().to_string();
             assert!(why.contains("checksum mismatch"), "{why}");
         }
         let beside = Manifest { database: Some("db".to_owned()), ..manifest() };
         assert_eq!(Manifest::unseal(&beside.sealed().unwrap()).unwrap(), beside);
         let newer = sealed.replace("\"format\": 1", "\"format\": 3");
-        assert!(Manifest::unseal(&newer).unwrap_err().contains("unsupported format 3"));
+        assert!(Manifest::unseal(&newer).unwrap_err().to_string().contains("unsupported format 3"));
         for text in ["", "{", "[]", "null"] {
             assert!(Manifest::unseal(text).is_err(), "{text}");
         }

@@ -64,7 +64,7 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
             let files = existing(folder).map_err(lacking)?;
             on_the_store(data, files, false, async |group| {
                 let tables = group.with(|replica| replica.state().tables().clone());
-                let put = async |command| group.put(command).await.map_err(|why| why.to_string());
+                let put = async |command| group.put(command).await;
                 users::change(&tables, put, change).await
             })
         }

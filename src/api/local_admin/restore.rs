@@ -43,8 +43,8 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, Key), Refus
     let file = File::open(backup.join(MANIFEST)).map_err(unseen)?;
     file.take(MANIFEST_BYTES_MAX).read_to_string(&mut text).map_err(unseen)?;
     let wrong = |why: String| Refusal::no(format!("WRONG {}: {why}", backup.display()));
-    let manifest = Manifest::unseal(&text).map_err(wrong)?;
-    let said = manifest.totals().map_err(|why| wrong(format!("{MANIFEST}: {why}")))?;
+    let manifest = Manifest::unseal(&text).map_err(|error| wrong(error.to_string()))?;
+    let said = manifest.totals().map_err(|error| wrong(error.to_string()))?;
     let mut found = Totals::default();
     let key = key_of(&manifest, kms).map_err(|error| Refusal::unseen(error.to_string()))?;
     let pieces = Pieces::open(backup, key.clone());
@@ -121,7 +121,7 @@ pub(super) fn create_draft(
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(cannot(error)),
         _ => {}
     }
-    let totals = manifest.totals().map_err(Refusal::no)?;
+    let totals = manifest.totals().map_err(|error| Refusal::no(error.to_string()))?;
     let seed = Seed { term: manifest.term, index: manifest.index, totals, address };
     let folder = files(Folder::new(&draft).map_err(cannot)?, vault);
     if let Some(vault) = vault {

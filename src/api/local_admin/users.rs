@@ -12,6 +12,7 @@ use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::Change;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use serde_json::{Value, json};
+use std::fmt::Display;
 
 /// The length of a password hash as Nacos stores it.
 const HASH_LENGTH: usize = 60;
@@ -42,9 +43,9 @@ pub async fn list(tables: &Tables, out: &mut impl Out) -> Answered {
 ///
 /// # Errors
 /// The change is refused: the reason, and what to do instead.
-pub async fn change(
+pub async fn change<E: Display>(
     tables: &Tables,
-    put: impl AsyncFnOnce(Bytes) -> Result<Answer, String>,
+    put: impl AsyncFnOnce(Bytes) -> Result<Answer, E>,
     change: &UserChange,
 ) -> Answered {
     let (change, done) = match change {
@@ -75,7 +76,7 @@ pub async fn change(
              password with `nacre user password NAME`",
         )),
         Ok(Answer::Refused(refused)) => Err(Refusal::no(refused.text)),
-        Err(why) => Err(Refusal::no(why)),
+        Err(error) => Err(Refusal::no(error.to_string())),
     }
 }
 

@@ -104,22 +104,50 @@ impl LocalNode {
     ///
     /// # Errors
     /// The other belongs to another cluster, or does not support the cluster version.
-    pub fn judge(&self, other: &Hello) -> Result<(), String> {
+    pub fn judge(&self, other: &Hello) -> Result<(), HelloError> {
         let required = self.cluster_version.get();
         if other.version < required {
-            return Err(format!(
-                "{} supports cluster version {}, but the cluster requires {required}; upgrade it",
-                other.address, other.version
-            ));
+            return Err(HelloError::ClusterVersion {
+                address: other.address.clone(),
+                supported: other.version,
+                required,
+            });
         }
         match (self.identity.get(), other.identity) {
-            (Some(own), Some(of)) if own.cluster != of.cluster => Err(format!(
-                "{} belongs to cluster {:032x} and {} to cluster {:032x}; clusters do not merge",
-                other.address, of.cluster, self.address, own.cluster
-            )),
+            (Some(own), Some(of)) if own.cluster != of.cluster => Err(HelloError::ForeignCluster {
+                peer: other.address.clone(),
+                peer_cluster: of.cluster,
+                local: self.address.clone(),
+                local_cluster: own.cluster,
+            }),
             _ => Ok(()),
         }
     }
+}
+
+/// Why the handshake with a peer failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HelloError {
+    #[error("the handshake message is truncated")]
+    Truncated,
+    #[error("invalid handshake message: the peer is not a nacre node")]
+    Magic,
+    #[error("invalid address in the handshake message")]
+    Address,
+    #[error("unknown connection type {0}")]
+    Lane(u8),
+    #[error("unsupported peer protocol version {0}: expected {VERSION_OLDEST} to {VERSION}")]
+    Protocol(u16),
+    #[error(
+        "{address} supports cluster version {supported}, but the cluster requires {required}; \
+         upgrade it"
+    )]
+    ClusterVersion { address: String, supported: u16, required: u16 },
+    #[error(
+        "{peer} belongs to cluster {peer_cluster:032x} and {local} to cluster \
+         {local_cluster:032x}; clusters do not merge"
+    )]
+    ForeignCluster { peer: String, peer_cluster: u128, local: String, local_cluster: u128 },
 }
 
 impl Hello {
@@ -159,22 +187,20 @@ impl Hello {
 
     /// # Errors
     /// It is no first message, or one of another version.
-    pub fn decode(mut bytes: Bytes) -> Result<(Self, Lane), String> {
-        let cut = |_| "the first message is cut off".to_owned();
+    pub fn decode(mut bytes: Bytes) -> Result<(Self, Lane), HelloError> {
+        let cut = |_| HelloError::Truncated;
         if bytes.try_get_u32_le().map_err(cut)? != MAGIC {
-            return Err("the first message is not that of a nacre node".to_owned());
+            return Err(HelloError::Magic);
         }
         let version = bytes.try_get_u16_le().map_err(cut)?;
         if version < VERSION_OLDEST {
-            return Err(format!(
-                "it speaks version {version} between nodes, this one {VERSION_OLDEST} to {VERSION}"
-            ));
+            return Err(HelloError::Protocol(version));
         }
         let lane = match bytes.try_get_u8().map_err(cut)? {
             0 => Lane::Control,
             1 => Lane::Bulk,
             2 => Lane::Changes,
-            lane => return Err(format!("a connection of unknown kind {lane}")),
+            lane => return Err(HelloError::Lane(lane)),
         };
         let address = take_text(&mut bytes)?;
         let incarnation = bytes.try_get_u64_le().map_err(cut)?;
@@ -225,8 +251,8 @@ impl View {
         into.put_u64_le(self.memory_limit);
     }
 
-    fn take(bytes: &mut Bytes) -> Result<Self, String> {
-        let truncated = |_| "the first message is truncated".to_owned();
+    fn take(bytes: &mut Bytes) -> Result<Self, HelloError> {
+        let truncated = |_| HelloError::Truncated;
         let optional = |text: String| Some(text).filter(|text| !text.is_empty());
         Ok(Self {
             leader: optional(take_text(bytes)?),
@@ -248,13 +274,13 @@ fn put_text(into: &mut Vec<u8>, text: &str) {
     into.put_slice(text.as_bytes());
 }
 
-fn take_text(bytes: &mut Bytes) -> Result<String, String> {
-    let length = bytes.try_get_u16_le().map_err(|_| "a text is cut off")?;
+fn take_text(bytes: &mut Bytes) -> Result<String, HelloError> {
+    let length = bytes.try_get_u16_le().map_err(|_| HelloError::Truncated)?;
     let length = usize::from(length);
     if length > ADDRESS_BYTES_MAX || length > bytes.len() {
-        return Err(format!("a text of {length} bytes"));
+        return Err(HelloError::Address);
     }
-    String::from_utf8(bytes.split_to(length).to_vec()).map_err(|_| "a text is no text".to_owned())
+    String::from_utf8(bytes.split_to(length).to_vec()).map_err(|_| HelloError::Address)
 }
 
 #[cfg(test)]
@@ -308,7 +334,7 @@ pub(super) mod tests {
         let (older, _) = Hello::decode(bytes.slice(..oldest)).expect("the first version");
         assert!(!older.is_settled && older.clients == 0);
         let strange = Hello::decode(Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")).unwrap_err();
-        assert!(strange.contains("not that of a nacre node"), "{strange}");
+        assert_eq!(strange, HelloError::Magic);
     }
 
     /// Fixtures of the wire format; see the README of this folder.
@@ -353,7 +379,13 @@ pub(super) mod tests {
             serves: Cell::new(false),
             cluster_version: Cell::new(1),
         };
-        assert!(me(Some(1)).judge(&me(Some(2)).hello()).unwrap_err().contains("do not merge"));
+        assert!(
+            me(Some(1))
+                .judge(&me(Some(2)).hello())
+                .unwrap_err()
+                .to_string()
+                .contains("do not merge")
+        );
         assert!(me(Some(1)).judge(&me(Some(1)).hello()).is_ok());
         assert!(me(None).judge(&me(Some(2)).hello()).is_ok());
     }

@@ -74,24 +74,33 @@ impl PartialEq for Secret {
 
 impl Eq for Secret {}
 
+/// Why a text is not a valid cluster secret.
+#[derive(Debug, thiserror::Error)]
+pub enum SecretError {
+    #[error(
+        "the secret must have at least {SECRET_BYTES_MIN} characters; generate one with: \
+         head -c 32 /dev/urandom | base64"
+    )]
+    TooShort,
+    #[error("failed to derive the TLS key from the secret: {0}")]
+    Tls(#[from] Error),
+}
+
 impl Secret {
     /// Reads a secret: one line, or two while it is being changed. This node shows the first, and
     /// accepts both from others.
     ///
     /// # Errors
     /// It is too short.
-    pub fn read(text: &str) -> Result<Self, String> {
+    pub fn read(text: &str) -> Result<Self, SecretError> {
         let lines: Vec<&str> =
             text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         if lines.iter().any(|line| line.len() < SECRET_BYTES_MIN) || lines.is_empty() {
-            return Err(format!(
-                "a secret has at least {SECRET_BYTES_MIN} characters; make one with: \
-                 head -c 32 /dev/urandom | base64"
-            ));
+            return Err(SecretError::TooShort);
         }
         let keys = lines.iter().map(|line| key(line.as_bytes()));
-        let keys = keys.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
-        Self::of(&keys).map_err(|error| error.to_string())
+        let keys = keys.collect::<Result<Vec<_>, _>>()?;
+        Ok(Self::of(&keys)?)
     }
 
     fn of(keys: &[Arc<CertifiedKey>]) -> Result<Self, Error> {

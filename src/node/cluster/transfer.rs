@@ -1,14 +1,15 @@
 //! Passes a request for a leadership transfer from any core to the Raft core, one at a time.
 
 use arc_swap::ArcSwapOption;
+use nacre_storage::raft::group::AdminError;
 use std::sync::{Arc, OnceLock};
 
 #[derive(Debug)]
 pub struct TransferRequest {
     /// The member that should become the leader.
     pub address: String,
-    /// Set by the Raft core; an error is a message for the operator.
-    pub outcome: OnceLock<Result<(), String>>,
+    /// Set by the Raft core.
+    pub outcome: OnceLock<Result<(), AdminError>>,
 }
 
 /// Holds the request that the Raft core has not taken yet. Clones share it.

@@ -45,11 +45,16 @@ impl fmt::Display for Problem {
     }
 }
 
+/// A content does not have the format of its type. The message starts with Nacos' text.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("content of publish content is not consistent with type: {0}")]
+pub struct FormatError(pub Problem);
+
 /// Checks a content against its type. Types that are free text, and unknown ones, always pass.
 ///
 /// # Errors
 /// What is wrong, and where. A content that was not checked by the deadline does not pass.
-pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), String> {
+pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), FormatError> {
     let checked = match of_type.trim() {
         "json" => json::check(content),
         "yaml" => yaml::check(content, deadline, yaml::REPLAYED_MAX),
@@ -58,9 +63,7 @@ pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), Str
         "properties" => parsed(content).map(drop),
         _ => Ok(()),
     };
-    // Nacos' text, then the reason.
-    let named = |why| format!("content of publish content is not consistent with type: {why}");
-    checked.map_err(named)
+    checked.map_err(FormatError)
 }
 
 /// Whether the time of [`check`] is proportional to the length of the content. YAML aliases
@@ -133,6 +136,7 @@ mod tests {
 
     fn check(of_type: &str, content: &str) -> Result<(), String> {
         super::check(of_type, content, Deadline::after(Duration::from_secs(60)))
+            .map_err(|error| error.to_string())
     }
 
     fn problems(of_type: &str, content: &str) -> Vec<Problem> {
@@ -150,7 +154,8 @@ mod tests {
     #[test]
     fn a_check_that_times_out_does_not_pass() {
         let expired = Deadline::after(Duration::ZERO);
-        let error = super::check("yaml", &"- item\n".repeat(100_000), expired).unwrap_err();
+        let error =
+            super::check("yaml", &"- item\n".repeat(100_000), expired).unwrap_err().to_string();
         assert!(error.contains("timed out"), "{error}");
     }
 

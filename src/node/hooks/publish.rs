@@ -57,7 +57,7 @@ impl Plugins {
             };
             jobs::run_until("format", check).await?
         };
-        checked.map_err(Refused::invalid)
+        checked.map_err(|error| Refused::invalid(error.to_string()))
     }
 }
 

@@ -81,11 +81,26 @@ impl Connections {
     }
 }
 
+/// Why a rule was not applied.
+#[derive(Debug, thiserror::Error)]
+pub enum RuleError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("invalid period '{0}': expected SECONDS, MINUTES or HOURS")]
+    Period(String),
+    #[error("invalid monitorType '{0}': expected monitor or intercept")]
+    MonitorType(String),
+    #[error("monitorIpList: '{0}' is not an IP address")]
+    Address(String),
+    #[error("failed to write {}: {source}", path.display())]
+    Write { path: PathBuf, source: io::Error },
+}
+
 /// Checks a rule, keeps it in its file, and puts it in force. A blank text ends the rule.
 ///
 /// # Errors
 /// It is no rule, or the file cannot be written. Then the rule before it stays.
-pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Result<(), String> {
+pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Result<(), RuleError> {
     let path = place.path(directory);
     let keep = || {
         if read(&path).is_ok_and(|known| known == text) {
@@ -100,7 +115,7 @@ pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Resul
         fs::create_dir_all(path.parent().unwrap_or(directory))?;
         replace(&path, text.as_bytes())
     };
-    let keep = || keep().map_err(|error| format!("{}: {error}", path.display()));
+    let keep = || keep().map_err(|source| RuleError::Write { path: path.clone(), source });
     match place {
         Place::Point(point) => {
             let rule = point_rule(text)?;
@@ -110,7 +125,7 @@ pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Resul
         Place::Connections => {
             let rule = connection_rule(text)?;
             if let Some(unknown) = rule.unknown.first() {
-                return Err(format!("monitorIpList: '{unknown}' is not an IP address"));
+                return Err(RuleError::Address(unknown.clone()));
             }
             keep()?;
             rule.apply(limits);
@@ -159,7 +174,7 @@ impl Files {
     fn look_at<T>(
         &mut self,
         path: PathBuf,
-        parse: impl Fn(&str) -> Result<T, String>,
+        parse: impl Fn(&str) -> Result<T, RuleError>,
         apply: impl Fn(T),
     ) {
         let text = read(&path).map_err(|error| error.to_string());
@@ -169,7 +184,8 @@ impl Files {
             return;
         }
         let shown = path.display();
-        match text.as_deref().map_err(String::clone).and_then(&parse) {
+        let parse = |text| parse(text).map_err(|error| error.to_string());
+        match text.as_deref().map_err(String::clone).and_then(parse) {
             Ok(rule) => {
                 apply(rule);
                 tracing::info!(target: "nacre::start", "{shown} is in force");
@@ -197,33 +213,33 @@ fn read(path: &Path) -> io::Result<String> {
     Ok(text.trim().to_owned())
 }
 
-fn point_rule(text: &str) -> Result<Option<Rule>, String> {
+fn point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
     if text.is_empty() {
         return Ok(None);
     }
-    let file: PointFile = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let file: PointFile = serde_json::from_str(text)?;
     let Some(rule) = file.point_rule else { return Ok(None) };
     let period = rule.period.as_deref().unwrap_or("SECONDS");
     let period_ms = match &*period.to_ascii_uppercase() {
         "SECONDS" => 1_000,
         "MINUTES" => 60_000,
         "HOURS" => 3_600_000,
-        _ => return Err(format!("invalid period '{period}': expected SECONDS, MINUTES or HOURS")),
+        _ => return Err(RuleError::Period(period.to_owned())),
     };
     let intercepts = match rule.monitor_type.as_deref().unwrap_or_default() {
         word if word.eq_ignore_ascii_case("intercept") => true,
         word if word.is_empty() || word.eq_ignore_ascii_case("monitor") => false,
-        word => return Err(format!("invalid monitorType '{word}': expected monitor or intercept")),
+        word => return Err(RuleError::MonitorType(word.to_owned())),
     };
     let max = u32::try_from(rule.max_count.min(i64::from(u32::MAX)));
     Ok(max.ok().map(|max| Rule { max, period_ms, intercepts }))
 }
 
-fn connection_rule(text: &str) -> Result<Connections, String> {
+fn connection_rule(text: &str) -> Result<Connections, RuleError> {
     if text.is_empty() {
         return Ok(Connections { max: none(), watched: Vec::new(), unknown: Vec::new() });
     }
-    let file: ConnectionFile = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let file: ConnectionFile = serde_json::from_str(text)?;
     let (mut watched, mut unknown) = (Vec::new(), Vec::new());
     for text in file.monitor_ip_list.unwrap_or_default() {
         match text.trim().parse::<IpAddr>() {
@@ -243,12 +259,12 @@ mod tests {
         let text = r#"{"pointName":"ConfigPublish","pointRule":{"ruleName":"x","maxCount":100,
             "period":"SECONDS","monitorType":"intercept","model":"FUZZY"},"monitorKeyRule":{}}"#;
         let rule = Rule { max: 100, period_ms: 1_000, intercepts: true };
-        assert_eq!(point_rule(text), Ok(Some(rule)));
+        assert_eq!(point_rule(text).unwrap(), Some(rule));
         let text = r#"{"pointRule":{"maxCount":5,"period":"minutes"}}"#;
         let rule = Rule { max: 5, period_ms: 60_000, intercepts: false };
-        assert_eq!(point_rule(text), Ok(Some(rule)));
+        assert_eq!(point_rule(text).unwrap(), Some(rule));
         for none in ["", "{}", r#"{"pointRule":{"maxCount":-1,"monitorType":"intercept"}}"#] {
-            assert_eq!(point_rule(none), Ok(None), "{none}");
+            assert_eq!(point_rule(none).unwrap(), None, "{none}");
         }
         for bad in ["{", r#"{"pointRule":{"period":"DAYS"}}"#, r#"{"pointRule":{"monitorType":1}}"#]
         {
@@ -268,7 +284,7 @@ mod tests {
                 rule(7, &["1.2.3.4", "1.2.3.5"], &["me"]),
             ),
         ] {
-            assert_eq!(connection_rule(text), Ok(expected), "{text}");
+            assert_eq!(connection_rule(text).unwrap(), expected, "{text}");
         }
         assert!(connection_rule(r#"{"monitorIpList":"1.2.3.4"}"#).is_err());
     }
@@ -285,7 +301,7 @@ mod tests {
         // What is refused changes nothing.
         put(&folder, &limits, publish, "{").unwrap_err();
         let why = put(&folder, &limits, Place::Connections, r#"{"monitorIpList":["me"]}"#);
-        assert!(why.unwrap_err().contains("'me' is not an IP address"));
+        assert!(why.unwrap_err().to_string().contains("'me' is not an IP address"));
         put(&folder, &limits, Place::Connections, r#"{"countLimit":9}"#).unwrap();
         let next = Arc::new(Limits::default());
         Files::new(&folder, Arc::clone(&next)).look();

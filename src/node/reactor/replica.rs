@@ -28,6 +28,7 @@ use nacre_shards::message::Message;
 use nacre_shards::message::answer::{Answer, Refused};
 use nacre_shards::message::waiter::{Purpose, Waiter};
 use nacre_sql::{Database, Ends};
+use nacre_storage::raft::MachineError;
 use nacre_storage::raft::{self, Group, Machine, ProposeError};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
@@ -107,8 +108,8 @@ impl Replica {
 impl Machine for Replica {
     type Answer = Decision;
 
-    fn check(&self, command: &[u8]) -> Result<(), String> {
-        version::check_supported(command).map_err(|error| error.to_string())
+    fn check(&self, command: &[u8]) -> Result<(), MachineError> {
+        Ok(version::check_supported(command)?)
     }
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> Decision {
@@ -127,8 +128,8 @@ impl Machine for Replica {
         self.state.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), String> {
-        self.state.load(record)
+    fn load(&mut self, record: Record) -> Result<(), MachineError> {
+        Ok(self.state.load(record)?)
     }
 
     fn loaded(&mut self) {
@@ -150,9 +151,12 @@ impl Replica {
 }
 
 /// Why a command was not committed.
-enum SubmitError {
-    /// It needs a higher cluster version.
-    Version,
+#[derive(Debug, thiserror::Error)]
+pub enum SubmitError {
+    /// The cluster version is too low, or the external database did not commit it.
+    #[error("{}", .0.sentence())]
+    Uncommitted(Uncommitted),
+    #[error(transparent)]
     Group(ProposeError),
 }
 
@@ -248,29 +252,25 @@ impl Durable {
     ///
     /// # Errors
     /// Why it was not carried out, or may not have been.
-    pub async fn put(&self, command: Bytes) -> Result<Decision, String> {
+    pub async fn put(&self, command: Bytes) -> Result<Decision, SubmitError> {
         let submission = Submission::new(audit::current(), &command);
         let outcome = self.execute(command).await;
         match (submission, &outcome) {
             (Some(submission), Ok(decision)) => submission.finish(Ok(decision)),
-            (Some(submission), Err(reason)) => submission.finish_unknown(reason),
+            (Some(submission), Err(error)) => submission.finish_unknown(&error.to_string()),
             (None, _) => {}
         }
         outcome
     }
 
-    async fn execute(&self, command: Bytes) -> Result<Decision, String> {
+    async fn execute(&self, command: Bytes) -> Result<Decision, SubmitError> {
         let Some(database) = self.database_for(&command) else {
             let (done, outcome) = raft::runtime::once();
             self.propose_to_group(command, move |result| {
                 // The caller may have stopped waiting.
                 let _ = done.put(result);
             });
-            return match outcome.await.unwrap_or(Err(SubmitError::Group(ProposeError::Stopped))) {
-                Ok(decision) => Ok(decision),
-                Err(SubmitError::Group(error)) => Err(error.to_string()),
-                Err(SubmitError::Version) => Err(Uncommitted::ClusterVersion.sentence().to_owned()),
-            };
+            return outcome.await.unwrap_or(Err(SubmitError::Group(ProposeError::Stopped)));
         };
         let (done, outcome) = raft::runtime::once();
         database.change(command, move |result| {
@@ -278,7 +278,7 @@ impl Durable {
             let _ = done.put(result);
         });
         let outcome = outcome.await.unwrap_or(Err(Uncommitted::Stopping));
-        outcome.map_err(|why| why.sentence().to_owned())
+        outcome.map_err(SubmitError::Uncommitted)
     }
 
     /// Sets the group, which is open now.
@@ -325,7 +325,7 @@ impl Durable {
         self.propose_to_group(command, move |outcome| {
             answer(outcome.map_err(|error| match error {
                 SubmitError::Group(error) => unready(error),
-                SubmitError::Version => Uncommitted::ClusterVersion,
+                SubmitError::Uncommitted(reason) => reason,
             }));
         });
     }
@@ -352,7 +352,7 @@ impl Durable {
         }
         let roster = group.roster();
         if version > group.max_version() || roster.voters.is_empty() || !roster.peers.is_empty() {
-            return respond(Err(SubmitError::Version));
+            return respond(Err(SubmitError::Uncommitted(Uncommitted::ClusterVersion)));
         }
         // The only member raises the version when a command first needs it.
         group.clone().propose(

@@ -11,7 +11,7 @@ use std::fmt;
 use std::io::{self, IsTerminal};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tracing_subscriber::filter::Directive;
+use tracing_subscriber::filter::{Directive, ParseError};
 use tracing_subscriber::{EnvFilter, reload};
 
 /// The default filter: all warnings, the lines at the start, and the writes of the Kubernetes sync.
@@ -28,13 +28,30 @@ const KUBE: &str = "kube_client=off,kube_runtime=off";
 /// Milliseconds between two log lines of the same class of refusal.
 pub const REFUSAL_SILENCE_MS: u64 = 60_000;
 
+/// Why logging was not configured.
+#[derive(Debug, thiserror::Error)]
+pub enum LogError {
+    #[error(transparent)]
+    Filter(#[from] ParseError),
+    #[error("failed to initialize logging: {0}")]
+    Init(Box<dyn std::error::Error + Send + Sync>),
+    #[error("failed to change the log filter: {0}")]
+    Reload(#[from] reload::Error),
+    #[error("logging is not initialized")]
+    Uninitialized,
+    #[error("invalid logLevel: expected OFF, ERROR, WARN, INFO, DEBUG or TRACE")]
+    Level,
+    #[error("invalid logName: expected ROOT, or a name that starts with naming, config or core")]
+    Name,
+}
+
 /// Sets up the log of the process. Only the first call succeeds.
 ///
 /// # Errors
 /// The filter is malformed, or a log is set up already.
-pub fn init(filter: Option<&str>, json: bool) -> Result<(), String> {
+pub fn init(filter: Option<&str>, json: bool) -> Result<(), LogError> {
     let filter = format!("{WATCHED},{KUBE},{}", filter.unwrap_or(QUIET));
-    let filter = EnvFilter::builder().parse(filter).map_err(|error| error.to_string())?;
+    let filter = EnvFilter::builder().parse(filter)?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr)
@@ -50,10 +67,10 @@ pub fn init(filter: Option<&str>, json: bool) -> Result<(), String> {
         keep(lines.reload_handle());
         lines.try_init()
     };
-    done.map_err(|error| error.to_string())
+    done.map_err(LogError::Init)
 }
 
-type Change = dyn Fn(Directive) -> Result<(), String> + Send + Sync;
+type Change = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
 
 /// Changes the filter while the process runs.
 static FILTER: OnceLock<Box<Change>> = OnceLock::new();
@@ -64,7 +81,7 @@ fn keep<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
             // A directive replaces the previous one of the same target, so their number is bounded.
             *filter = std::mem::take(filter).add_directive(directive);
         });
-        changed.map_err(|error| error.to_string())
+        changed.map_err(LogError::Reload)
     };
     let _ = FILTER.set(Box::new(change));
 }
@@ -100,20 +117,18 @@ const PARTS: &[(&str, &str)] = &[
 ///
 /// # Errors
 /// The part or the level is unknown.
-pub fn set_level(name: &str, level: &str) -> Result<(), String> {
-    let directive = directive(name, level)?;
-    let directive = directive.parse().map_err(|error| format!("{directive}: {error}"))?;
+pub fn set_level(name: &str, level: &str) -> Result<(), LogError> {
+    let directive = directive(name, level)?.parse()?;
     match FILTER.get() {
         Some(change) => change(directive),
-        None => Err("this process writes no log".to_owned()),
+        None => Err(LogError::Uninitialized),
     }
 }
 
-fn directive(name: &str, level: &str) -> Result<String, String> {
+fn directive(name: &str, level: &str) -> Result<String, LogError> {
     const LEVELS: [&str; 7] = ["OFF", "ERROR", "WARN", "INFO", "DEBUG", "TRACE", "ALL"];
     let is_it = |known: &&&str| known.eq_ignore_ascii_case(level);
-    let level =
-        LEVELS.iter().find(is_it).ok_or("logLevel: OFF, ERROR, WARN, INFO, DEBUG, TRACE")?;
+    let level = LEVELS.iter().find(is_it).ok_or(LogError::Level)?;
     let level = if *level == "ALL" { "TRACE" } else { level };
     if name.eq_ignore_ascii_case("root") {
         return Ok(level.to_ascii_lowercase());
@@ -123,8 +138,7 @@ fn directive(name: &str, level: &str) -> Result<String, String> {
         let rest = name.strip_prefix(known);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     });
-    let (_, target) =
-        part.ok_or("logName: ROOT, or a name that begins with naming, config, core")?;
+    let (_, target) = part.ok_or(LogError::Name)?;
     Ok(format!("{target}={}", level.to_ascii_lowercase()))
 }
 

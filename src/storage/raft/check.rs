@@ -1,5 +1,6 @@
 //! Checks the files of a stopped node without changing them: reports their contents and all damage.
 
+use super::DecodeError;
 use super::encoding::{Stored, Totals, put_log_id, put_stored_membership, unpack};
 use super::files::{Files, Overlay, trust_disk_alone};
 use super::limits::STORE_CACHE_BYTES;
@@ -209,13 +210,13 @@ fn search_log(
             Ok::<_, Broken>(())
         })?;
         if let Err(what) = count(log, entry) {
-            note(found, what)?;
+            note(found, what.to_string())?;
         }
     }
     Ok(())
 }
 
-fn count(log: &mut LogLook, entry: &Stored) -> Result<(), String> {
+fn count(log: &mut LogLook, entry: &Stored) -> Result<(), DecodeError> {
     log.first.get_or_insert(entry.id());
     log.last = Some(entry.id());
     log.entries += 1;
@@ -256,7 +257,7 @@ fn search_state(
         digest.bytes(stored.value());
         match check_record(key.value(), stored.value()) {
             Ok(row) => state.found.add(row.table as u8, row.checksum, row.value.len()),
-            Err(what) => note(found, what)?,
+            Err(what) => note(found, what.to_string())?,
         }
     }
     if found.is_empty() {

@@ -2,6 +2,7 @@
 //! upgrade of openraft does not change the files. All numbers are little-endian. Everything read is
 //! validated; invalid input never panics.
 
+use super::DecodeError;
 use super::limits::{ADDRESS_BYTES_MAX, BATCH_COMMANDS_MAX};
 use super::types::{Batch, LogId, Membership, Payload, StoredMembership, Vote, log_id, term_of};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -43,18 +44,18 @@ pub fn pack(commands: &[Bytes]) -> Batch {
 ///
 /// # Errors
 /// The bytes are not a batch, or one of another version.
-pub fn unpack(batch: &Batch) -> Result<Vec<Bytes>, String> {
+pub fn unpack(batch: &Batch) -> Result<Vec<Bytes>, DecodeError> {
     let mut rest = batch.0.clone();
     if rest.len() < BATCH_HEAD_BYTES {
-        return Err(format!("a batch of {} bytes", rest.len()));
+        return Err(DecodeError::Truncated("batch"));
     }
     let version = rest.get_u8();
     if !matches!(version, BATCH_VERSION | BARRIER_VERSION) {
-        return Err(format!("a batch of version {version}; this program knows {BARRIER_VERSION}"));
+        return Err(DecodeError::BatchVersion { found: version, supported: BARRIER_VERSION });
     }
     let count = rest.get_u32_le() as usize;
     if count > BATCH_COMMANDS_MAX {
-        return Err(format!("a batch of {count} commands"));
+        return Err(DecodeError::OutOfRange { field: "command count", value: count });
     }
     let mut commands = Vec::with_capacity(count);
     for _ in 0..count {
@@ -66,16 +67,17 @@ pub fn unpack(batch: &Batch) -> Result<Vec<Bytes>, String> {
 }
 
 /// Reads a length, and checks that this many bytes follow.
-fn take_length(rest: &mut Bytes) -> Result<usize, String> {
-    let length = rest.try_get_u32_le().map_err(|_| "a length is cut off".to_owned())? as usize;
+fn take_length(rest: &mut Bytes) -> Result<usize, DecodeError> {
+    let length =
+        rest.try_get_u32_le().map_err(|_| DecodeError::Truncated("length prefix"))? as usize;
     if length > rest.len() {
-        return Err(format!("{length} bytes announced, {} there", rest.len()));
+        return Err(DecodeError::Truncated("length-prefixed field"));
     }
     Ok(length)
 }
 
-fn ended(rest: &Bytes) -> Result<(), String> {
-    if rest.is_empty() { Ok(()) } else { Err(format!("{} bytes too many", rest.len())) }
+fn ended(rest: &Bytes) -> Result<(), DecodeError> {
+    if rest.is_empty() { Ok(()) } else { Err(DecodeError::TrailingBytes(rest.len())) }
 }
 
 /// The type of an entry, as stored and as sent to other members.
@@ -189,10 +191,10 @@ impl Stored {
     }
 
     /// Reads an entry from its joined parts.
-    fn read(index: u64, bytes: Vec<u8>) -> Result<Self, String> {
+    fn read(index: u64, bytes: Vec<u8>) -> Result<Self, DecodeError> {
         let mut body = Bytes::from(bytes);
         if body.len() < ENTRY_HEAD_BYTES {
-            return Err(format!("log entry {index} has only {} bytes", body.len()));
+            return Err(DecodeError::EntryIncomplete(index));
         }
         let checksum = body.get_u32_le();
         let term = body.get_u64_le();
@@ -202,7 +204,7 @@ impl Stored {
         if stored.checksum() == checksum {
             Ok(stored)
         } else {
-            Err(format!("log entry {index} has a wrong checksum"))
+            Err(DecodeError::EntryChecksum(index))
         }
     }
 
@@ -218,8 +220,8 @@ impl Stored {
     ///
     /// # Errors
     /// It is cut off, or its checksum is wrong.
-    pub fn take_sent(bytes: &mut Bytes) -> Result<Self, String> {
-        let cut = |_| "a log entry is cut off".to_owned();
+    pub fn take_sent(bytes: &mut Bytes) -> Result<Self, DecodeError> {
+        let cut = |_| DecodeError::Truncated("log entry");
         let index = bytes.try_get_u64_le().map_err(cut)?;
         let checksum = bytes.try_get_u32_le().map_err(cut)?;
         let term = bytes.try_get_u64_le().map_err(cut)?;
@@ -229,7 +231,7 @@ impl Stored {
         if stored.checksum() == checksum {
             Ok(stored)
         } else {
-            Err(format!("log entry {index} arrived with a wrong checksum"))
+            Err(DecodeError::EntryChecksum(index))
         }
     }
 
@@ -252,7 +254,7 @@ impl Stored {
     ///
     /// # Errors
     /// The entry was written by a newer version.
-    pub fn payload(&self) -> Result<Payload, String> {
+    pub fn payload(&self) -> Result<Payload, DecodeError> {
         match self.kind {
             kind if kind == Kind::Blank as u8 => Ok(Payload::Blank),
             kind if kind == Kind::Batch as u8 || kind == Kind::Barrier as u8 => {
@@ -261,7 +263,7 @@ impl Stored {
             kind if kind == Kind::Membership as u8 => {
                 Ok(Payload::Membership(take_membership(&mut self.body.clone())?))
             }
-            kind => Err(format!("log entry {} is of unknown kind {kind}", self.index)),
+            kind => Err(DecodeError::EntryKind { index: self.index, kind }),
         }
     }
 }
@@ -279,7 +281,7 @@ impl Assembly {
     ///
     /// # Errors
     /// Parts are missing or surplus, or the checksum is wrong. Later entries can still be read.
-    pub fn row(&mut self, key: u64, part: &[u8]) -> Result<Option<Stored>, String> {
+    pub fn row(&mut self, key: u64, part: &[u8]) -> Result<Option<Stored>, DecodeError> {
         let index = index_of(key);
         let begins = self.bytes.is_empty();
         if key != if begins { first_key(index) } else { self.next } {
@@ -290,7 +292,7 @@ impl Assembly {
                 self.bytes.extend_from_slice(part);
                 self.next = key + 1;
             }
-            return Err(format!("log entry {broken} is not whole"));
+            return Err(DecodeError::EntryIncomplete(broken));
         }
         self.bytes.extend_from_slice(part);
         self.next = key + 1;
@@ -303,7 +305,7 @@ impl Assembly {
             }
             _ => {
                 self.bytes.clear();
-                Err(format!("log entry {index} is not whole"))
+                Err(DecodeError::EntryIncomplete(index))
             }
         }
     }
@@ -318,10 +320,10 @@ impl Assembly {
     ///
     /// # Errors
     /// An entry is incomplete.
-    pub fn ended(&self) -> Result<(), String> {
+    pub fn ended(&self) -> Result<(), DecodeError> {
         match self.pending() {
             None => Ok(()),
-            Some(index) => Err(format!("log entry {index} is not whole")),
+            Some(index) => Err(DecodeError::EntryIncomplete(index)),
         }
     }
 }
@@ -338,12 +340,13 @@ pub fn seal(key: &str, value: &[u8]) -> Vec<u8> {
 ///
 /// # Errors
 /// The checksum is wrong.
-pub fn unseal(key: &str, mut sealed: &[u8]) -> Result<Bytes, String> {
-    let checksum = sealed.try_get_u32_le().map_err(|_| format!("\"{key}\" is cut off"))?;
+pub fn unseal(key: &str, mut sealed: &[u8]) -> Result<Bytes, DecodeError> {
+    let checksum =
+        sealed.try_get_u32_le().map_err(|_| DecodeError::RecordTruncated(key.to_owned()))?;
     if checksum == seal_checksum(key, sealed) {
         Ok(Bytes::copy_from_slice(sealed))
     } else {
-        Err(format!("\"{key}\" has a wrong checksum"))
+        Err(DecodeError::RecordChecksum(key.to_owned()))
     }
 }
 
@@ -364,8 +367,8 @@ pub fn put_vote(vote: &Vote) -> Vec<u8> {
 ///
 /// # Errors
 /// The bytes are not a vote.
-pub fn take_vote(bytes: &mut Bytes) -> Result<Vote, String> {
-    let cut = |_| "a vote is cut off".to_owned();
+pub fn take_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
+    let cut = |_| DecodeError::Truncated("vote");
     let term = bytes.try_get_u64_le().map_err(cut)?;
     let node = bytes.try_get_u64_le().map_err(cut)?;
     let committed = bytes.try_get_u8().map_err(cut)? != 0;
@@ -386,8 +389,8 @@ pub fn put_log_id(into: &mut Vec<u8>, id: Option<&LogId>) {
 ///
 /// # Errors
 /// The bytes are cut off.
-pub fn take_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, String> {
-    let cut = |_| "a log id is cut off".to_owned();
+pub fn take_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, DecodeError> {
+    let cut = |_| DecodeError::Truncated("log id");
     if bytes.try_get_u8().map_err(cut)? == 0 {
         return Ok(None);
     }
@@ -420,8 +423,8 @@ pub fn put_membership(membership: &Membership) -> Bytes {
 ///
 /// # Errors
 /// The bytes are cut off, or a voter has no address.
-pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, String> {
-    let cut = |_| "a membership is cut off".to_owned();
+pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
+    let cut = |_| DecodeError::Truncated("membership");
     let mut configs = Vec::new();
     for _ in 0..bytes.try_get_u32_le().map_err(cut)? {
         let mut config = BTreeSet::new();
@@ -435,16 +438,17 @@ pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, String> {
         let id = bytes.try_get_u64_le().map_err(cut)?;
         let length = take_length(bytes)?;
         if length > ADDRESS_BYTES_MAX {
-            return Err(format!("an address of {length} bytes"));
+            return Err(DecodeError::OutOfRange { field: "address length", value: length });
         }
         let addr = String::from_utf8(bytes.split_to(length).to_vec());
-        nodes.insert(id, BasicNode { addr: addr.map_err(|_| "an address is no text")? });
+        let addr = addr.map_err(|_| DecodeError::Invalid("UTF-8 in an address"))?;
+        nodes.insert(id, BasicNode { addr });
     }
     ended(bytes)?;
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
     }
-    Membership::new(configs, nodes).map_err(|error| format!("a membership is impossible: {error}"))
+    Membership::new(configs, nodes).map_err(|error| DecodeError::Membership(error.to_string()))
 }
 
 /// Encodes the members and the log entry that set them.
@@ -459,7 +463,7 @@ pub fn put_stored_membership(membership: &StoredMembership) -> Vec<u8> {
 ///
 /// # Errors
 /// As [`take_membership`].
-pub fn take_stored_membership(mut bytes: Bytes) -> Result<StoredMembership, String> {
+pub fn take_stored_membership(mut bytes: Bytes) -> Result<StoredMembership, DecodeError> {
     let id = take_log_id(&mut bytes)?;
     Ok(StoredMembership::new(id, take_membership(&mut bytes)?))
 }
@@ -535,8 +539,8 @@ impl Totals {
     ///
     /// # Errors
     /// The bytes are cut off.
-    pub fn take(mut bytes: Bytes) -> Result<Self, String> {
-        let cut = |_| "totals are cut off".to_owned();
+    pub fn take(mut bytes: Bytes) -> Result<Self, DecodeError> {
+        let cut = |_| DecodeError::Truncated("table summary");
         let mut totals = BTreeMap::new();
         while !bytes.is_empty() {
             let table = bytes.try_get_u8().map_err(cut)?;
@@ -577,22 +581,20 @@ pub fn put_chunk<'a>(records: impl Iterator<Item = (u8, &'a [u8], &'a [u8])>) ->
 ///
 /// # Errors
 /// The checksum is wrong, or a family is unknown.
-pub fn take_chunk(mut bytes: Bytes) -> Result<Vec<Record>, String> {
-    let cut = |_| "a piece of a snapshot is cut off".to_owned();
+pub fn take_chunk(mut bytes: Bytes) -> Result<Vec<Record>, DecodeError> {
+    let cut = |_| DecodeError::Truncated("snapshot chunk");
     let checksum = bytes.try_get_u32_le().map_err(cut)?;
     if checksum != crc32c::crc32c(&bytes) {
-        return Err("a piece of a snapshot has a wrong checksum".to_owned());
+        return Err(DecodeError::ChunkChecksum);
     }
     let mut records = Vec::new();
     while !bytes.is_empty() {
         let family = bytes.try_get_u8().map_err(cut)?;
-        let table = table(family).ok_or_else(|| {
-            format!("records of unknown family {family}, written by a newer nacre")
-        })?;
+        let table = table(family).ok_or(DecodeError::UnknownTable(family))?;
         let key = bytes.try_get_u32_le().map_err(cut)? as usize;
         let value = bytes.try_get_u32_le().map_err(cut)? as usize;
         if key.saturating_add(value) > bytes.len() {
-            return Err("a record of a snapshot is cut off".to_owned());
+            return Err(DecodeError::Truncated("snapshot record"));
         }
         let key = bytes.split_to(key);
         records.push(Record { table, key, value: Some(bytes.split_to(value)) });

@@ -281,11 +281,11 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// Disk errors, or the error that `read` returns.
-    pub async fn records<T: Send + 'static>(
+    pub async fn records<T: Send + 'static, E: std::fmt::Display>(
         &self,
         family: Table,
         keys: Vec<Bytes>,
-        read: impl Fn(usize, Option<&[u8]>) -> Result<T, String> + Send + 'static,
+        read: impl Fn(usize, Option<&[u8]>) -> Result<T, E> + Send + 'static,
     ) -> Result<Vec<T>, Fault> {
         self.0.applied.records(family, keys, read).await
     }

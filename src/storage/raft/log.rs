@@ -128,7 +128,8 @@ impl Log {
             state.last = Some(stored.id());
             state.sizes.push_back(stored.len() as u32);
             if stored.index >= applied.next_index() {
-                let payload = stored.payload().map_err(Fault::Damaged)?;
+                let payload =
+                    stored.payload().map_err(|error| Fault::Damaged(error.to_string()))?;
                 state.recent_bytes += stored.len();
                 state.recent.push_back(Entry { log_id: stored.id(), payload });
             }

@@ -32,9 +32,12 @@ use openraft::async_runtime::Mutex;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotOf;
 use std::cell::{Cell, RefCell};
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 use std::io;
 use std::rc::Rc;
+
+/// The error of a [`Machine`], in the type of its implementation. The group only reports it.
+pub type MachineError = Box<dyn std::error::Error>;
 
 /// The replicated state machine, as the Raft core uses it.
 pub trait Machine: 'static {
@@ -46,7 +49,7 @@ pub trait Machine: 'static {
     ///
     /// # Errors
     /// The command needs a newer binary; then the node halts before the entry.
-    fn check(&self, _command: &[u8]) -> Result<(), String> {
+    fn check(&self, _command: &[u8]) -> Result<(), MachineError> {
         Ok(())
     }
 
@@ -68,7 +71,7 @@ pub trait Machine: 'static {
     ///
     /// # Errors
     /// The record is invalid; then the node does not start.
-    fn load(&mut self, record: Record) -> Result<(), String>;
+    fn load(&mut self, record: Record) -> Result<(), MachineError>;
 
     /// Called after the last record was loaded.
     fn loaded(&mut self);
@@ -200,11 +203,11 @@ impl<M: Machine> Applied<M> {
     ///
     /// # Errors
     /// Disk errors, or the error that `read` returns.
-    pub async fn records<T: Send + 'static>(
+    pub async fn records<T: Send + 'static, E: Display>(
         &self,
         family: Table,
         keys: Vec<Bytes>,
-        read: impl Fn(usize, Option<&[u8]>) -> Result<T, String> + Send + 'static,
+        read: impl Fn(usize, Option<&[u8]>) -> Result<T, E> + Send + 'static,
     ) -> Result<Vec<T>, Fault> {
         let waiting: Vec<Option<Option<Bytes>>> = {
             let (partial, waiting) = (self.partial.borrow(), self.waiting.borrow());
@@ -219,7 +222,10 @@ impl<M: Machine> Applied<M> {
             let mut all = Vec::with_capacity(keys.len());
             for (at, waiting) in waiting.iter().enumerate() {
                 match waiting {
-                    Some(value) => all.push(read(at, value.as_deref()).map_err(Fault::Refused)?),
+                    Some(value) => {
+                        let record = read(at, value.as_deref());
+                        all.push(record.map_err(|error| Fault::Refused(error.to_string()))?);
+                    }
                     None => {
                         let key = &keys[at..=at];
                         all.extend(file.records(family, key, |_, value| read(at, value))?);
@@ -235,7 +241,7 @@ impl<M: Machine> Applied<M> {
     /// before the entry.
     fn supported_commands(&self, entry: &Entry) -> Result<Vec<Bytes>, Fault> {
         let Payload::Normal(batch) = &entry.payload else { return Ok(Vec::new()) };
-        let checked = unpack(batch).and_then(|commands| {
+        let checked = unpack(batch).map_err(MachineError::from).and_then(|commands| {
             let machine = self.machine.borrow();
             commands.iter().try_for_each(|command| machine.check(command))?;
             Ok(commands)

@@ -1,6 +1,7 @@
 //! Requests between members and their responses, as bytes. Like the files, they do not depend on
 //! openraft's own encoding. All numbers are little-endian, and invalid input never panics.
 
+use super::DecodeError;
 use super::encoding::{
     Stored, Totals, put_log_id, put_stored_membership, put_vote, take_log_id,
     take_stored_membership, take_vote,
@@ -165,7 +166,7 @@ impl Request {
 
     /// # Errors
     /// The bytes are no request, or one of a newer version.
-    pub fn decode(mut bytes: Bytes) -> Result<Self, String> {
+    pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let kind = bytes.try_get_u8().map_err(cut)?;
         Ok(match kind {
             1 => Self::Append(take_append(bytes)?),
@@ -199,7 +200,7 @@ impl Request {
             11 => Self::CanLead,
             12 => Self::TransferLeader(take_transfer(bytes)?),
             13 => Self::MoveLeader { to: bytes.try_get_u64_le().map_err(cut)? },
-            kind => return Err(format!("a request of unknown kind {kind}")),
+            kind => return Err(DecodeError::UnknownRequest(kind)),
         })
     }
 }
@@ -277,7 +278,7 @@ impl Response {
 
     /// # Errors
     /// The bytes are no response, or one of a newer version.
-    pub fn decode(mut bytes: Bytes) -> Result<Self, String> {
+    pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let kind = bytes.try_get_u8().map_err(cut)?;
         Ok(match kind {
             1 => Self::Appended(match bytes.try_get_u8().map_err(cut)? {
@@ -285,7 +286,9 @@ impl Response {
                 1 => AppendEntriesResponse::PartialSuccess(take_log_id(&mut bytes)?),
                 2 => AppendEntriesResponse::Conflict,
                 3 => AppendEntriesResponse::HigherVote(vote(&mut bytes)?),
-                other => return Err(format!("an answer of unknown kind {other}")),
+                other => {
+                    return Err(DecodeError::UnknownKind { what: "append response", kind: other });
+                }
             }),
             2 => {
                 let vote = vote(&mut bytes)?;
@@ -298,7 +301,9 @@ impl Response {
             23 => Self::ReadIndex(bytes.try_get_u64_le().map_err(cut)?),
             22 => Self::StateDigest(Some(Totals::take(bytes)?)),
             4 => Self::Done,
-            5 => Self::Written(take_log_id(&mut bytes)?.ok_or("an entry without an id")?),
+            5 => {
+                Self::Written(take_log_id(&mut bytes)?.ok_or(DecodeError::Invalid("empty log id"))?)
+            }
             6 => {
                 let leader = bytes.try_get_u64_le().map_err(cut)?;
                 Self::NotLeader((leader != 0).then_some(leader))
@@ -308,17 +313,17 @@ impl Response {
             9 if bytes.is_empty() => Self::Removed(None),
             9 => Self::Removed(take_log_id(&mut bytes)?),
             10 => Self::Duplicate(text(&bytes)?),
-            kind => return Err(format!("a response of unknown kind {kind}")),
+            kind => return Err(DecodeError::UnknownKind { what: "response", kind }),
         })
     }
 }
 
-fn cut(_: bytes::TryGetError) -> String {
-    "a message is cut off".to_owned()
+fn cut(_: bytes::TryGetError) -> DecodeError {
+    DecodeError::Truncated("message")
 }
 
-fn text(bytes: &Bytes) -> Result<String, String> {
-    String::from_utf8(bytes.to_vec()).map_err(|_| "a text of a message is no text".to_owned())
+fn text(bytes: &Bytes) -> Result<String, DecodeError> {
+    String::from_utf8(bytes.to_vec()).map_err(|_| DecodeError::Invalid("UTF-8 in a message"))
 }
 
 fn put_block(into: &mut Vec<u8>, block: &[u8]) {
@@ -326,17 +331,17 @@ fn put_block(into: &mut Vec<u8>, block: &[u8]) {
     into.put_slice(block);
 }
 
-fn take_block(bytes: &mut Bytes) -> Result<Bytes, String> {
+fn take_block(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
     let length = bytes.try_get_u32_le().map_err(cut)? as usize;
     if length > bytes.len() {
-        return Err("a message is cut off".to_owned());
+        return Err(DecodeError::Truncated("message"));
     }
     Ok(bytes.split_to(length))
 }
 
-fn vote(bytes: &mut Bytes) -> Result<Vote, String> {
+fn vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
     if bytes.len() < VOTE_BYTES {
-        return Err("a vote is cut off".to_owned());
+        return Err(DecodeError::Truncated("vote"));
     }
     take_vote(&mut bytes.split_to(VOTE_BYTES))
 }
@@ -350,7 +355,7 @@ fn put_append(into: &mut Vec<u8>, request: &AppendEntriesRequest<Types>) {
     }
 }
 
-fn take_append(mut bytes: Bytes) -> Result<AppendEntriesRequest<Types>, String> {
+fn take_append(mut bytes: Bytes) -> Result<AppendEntriesRequest<Types>, DecodeError> {
     let vote = vote(&mut bytes)?;
     let prev_log_id = take_log_id(&mut bytes)?;
     let leader_commit = take_log_id(&mut bytes)?;
@@ -376,7 +381,7 @@ fn put_transfer(into: &mut Vec<u8>, request: &TransferLeaderRequest<Types>) {
     put_log_id(into, request.last_log_id());
 }
 
-fn take_transfer(mut bytes: Bytes) -> Result<TransferLeaderRequest<Types>, String> {
+fn take_transfer(mut bytes: Bytes) -> Result<TransferLeaderRequest<Types>, DecodeError> {
     let from = vote(&mut bytes)?;
     let to = bytes.try_get_u64_le().map_err(cut)?;
     Ok(TransferLeaderRequest::new(from, to, take_log_id(&mut bytes)?))
@@ -388,7 +393,7 @@ fn put_candidate(into: &mut Vec<u8>, request: &VoteRequest<Types>) {
     put_log_id(into, request.last_log_id.as_ref());
 }
 
-fn take_candidate(mut bytes: Bytes) -> Result<VoteRequest<Types>, String> {
+fn take_candidate(mut bytes: Bytes) -> Result<VoteRequest<Types>, DecodeError> {
     let vote = vote(&mut bytes)?;
     let leadership_transfer = bytes.try_get_u8().map_err(cut)? != 0;
     let last_log_id = take_log_id(&mut bytes)?;
@@ -413,7 +418,7 @@ fn put_refusal(into: &mut Vec<u8>, why: &ProposeError) {
     into.put_slice(text.as_bytes());
 }
 
-fn take_refusal(bytes: &mut Bytes) -> Result<ProposeError, String> {
+fn take_refusal(bytes: &mut Bytes) -> Result<ProposeError, DecodeError> {
     let kind = bytes.try_get_u8().map_err(cut)?;
     Ok(match kind {
         1 => ProposeError::Full,
@@ -424,7 +429,7 @@ fn take_refusal(bytes: &mut Bytes) -> Result<ProposeError, String> {
         6 => ProposeError::NoLeader(None),
         7 => ProposeError::Interrupted(text(bytes)?.into()),
         8 => ProposeError::Stopped,
-        kind => return Err(format!("a refusal of unknown kind {kind}")),
+        kind => return Err(DecodeError::UnknownKind { what: "proposal error", kind }),
     })
 }
 

@@ -86,11 +86,13 @@ pub enum Gap {
 }
 
 /// Why a whole file is refused.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Bad {
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ArchiveError {
     /// Not a zip file, or too large.
-    DecodeError(String),
+    #[error("{0}")]
+    Zip(String),
     /// The metadata is missing or invalid.
+    #[error("{0}")]
     Metadata(String),
 }
 
@@ -196,21 +198,21 @@ type Entries = BTreeMap<String, Entry>;
 /// Reads an archive. Without `may_be_old`, only [`Form::New`] is accepted.
 ///
 /// # Errors
-/// See [`Bad`].
-pub fn unpack(bytes: &[u8], may_be_old: bool) -> Result<Unpacked, Bad> {
+/// See [`ArchiveError`].
+pub fn unpack(bytes: &[u8], may_be_old: bool) -> Result<Unpacked, ArchiveError> {
     let mut entries = without_folder(entries(bytes, CONTENTS_BYTES_MAX)?);
     let mut text_of = |name: &str| {
         let text = entries.remove(name)?.text;
-        Some(text.map_err(|why| Bad::Metadata(format!("{name}: {why}"))))
+        Some(text.map_err(|why| ArchiveError::Metadata(format!("{name}: {why}"))))
     };
     if let Some(text) = text_of(METADATA).transpose()? {
-        let listed = metadata::listed(&text).map_err(Bad::Metadata)?;
+        let listed = metadata::listed(&text)?;
         return Ok(matched(entries, listed));
     }
     if !may_be_old {
         let why =
             format!("the file has no {METADATA}, which names each config, its group and type");
-        return Err(Bad::Metadata(why));
+        return Err(ArchiveError::Metadata(why));
     }
     let applications = text_of(OLD_METADATA).transpose()?.unwrap_or_default();
     let applications = metadata::applications(&applications);
@@ -295,13 +297,13 @@ fn without_folder(entries: Entries) -> Entries {
     entries.into_iter().map(|(path, entry)| (lifted(path), entry)).collect()
 }
 
-fn not_zip(error: ZipError) -> Bad {
-    Bad::DecodeError(format!("not a zip file: {error}"))
+fn not_zip(error: ZipError) -> ArchiveError {
+    ArchiveError::Zip(format!("not a zip file: {error}"))
 }
 
 /// Opens an archive, if the sizes that it declares are within the limits.
-fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, Bad> {
-    let reject = |reason| Err(Bad::DecodeError(reason));
+fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
+    let reject = |reason| Err(ArchiveError::Zip(reason));
     // The library loads the whole central directory, and retries for each end record.
     let count = |signature: &[u8; 4]| bytes.windows(4).filter(|part| *part == signature).count();
     let too_many = || format!("the archive has more than {ENTRIES_MAX} entries");
@@ -332,7 +334,7 @@ fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, Bad> 
 }
 
 /// Reads all files of the zip, up to a total size.
-fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
+fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
     let mut archive = open(bytes, bytes_max)?;
     let mut entries = Entries::new();
     for at in 0..archive.len() {
@@ -354,7 +356,7 @@ fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
             entry.take(size + 1).read_to_end(&mut content).map_err(ZipError::from)
         });
         if content.len() as u64 > size {
-            return Err(Bad::DecodeError(format!("{name} is larger than its declared size")));
+            return Err(ArchiveError::Zip(format!("{name} is larger than its declared size")));
         }
         let text = match read {
             Err(error) => Err(format!("it cannot be unpacked: {error}")),
@@ -369,7 +371,7 @@ fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
 
 /// Decodes an entry, without copying plain UTF-8.
 fn into_text(bytes: Vec<u8>) -> Result<String, String> {
-    match encoding::text(&bytes)? {
+    match encoding::text(&bytes).map_err(|error| error.to_string())? {
         Cow::Borrowed(text) if text.len() == bytes.len() => {}
         text => return Ok(text.into_owned()),
     }

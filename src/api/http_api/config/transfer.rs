@@ -1,6 +1,6 @@
 //! Operations on many configs: export, import, clone (`http-api.md` 2.2, `config.md` 14).
 
-use super::archive::{self, Bad, Form, Gap, Item, Packing, Unpacked, Unrecognized};
+use super::archive::{self, ArchiveError, Form, Gap, Item, Packing, Unpacked, Unrecognized};
 use super::history::ask;
 use super::permits::Permit;
 use super::search::{export_filter, namespace, walk};
@@ -193,14 +193,16 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
     let unpacked = jobs::run("import", move || archive::unpack(&bytes, may_be_old)).await?;
     let Unpacked { mut items, mut unrecognized } = match unpacked {
         Ok(unpacked) => unpacked,
-        Err(Bad::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
-        Err(Bad::DecodeError(why)) => return Ok(failed(input, Failure::DecodeError, &why)),
+        Err(ArchiveError::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
+        Err(ArchiveError::Zip(why)) => return Ok(failed(input, Failure::DecodeError, &why)),
     };
     items.retain(|item| {
-        let why = api.facts.plugins.may_import(&item.config_type).err();
-        let is_allowed = why.is_none();
-        let name = || format!("{}/{}", item.group, item.data_id);
-        unrecognized.extend(why.map(|why| Unrecognized { name: name(), why, gap: None }));
+        let is_allowed = api.facts.plugins.may_import(&item.config_type);
+        if !is_allowed {
+            let name = format!("{}/{}", item.group, item.data_id);
+            let why = format!("configs of type {} may not be imported here", item.config_type);
+            unrecognized.push(Unrecognized { name, why, gap: None });
+        }
         is_allowed
     });
     if items.is_empty() {

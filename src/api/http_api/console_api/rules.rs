@@ -138,6 +138,6 @@ pub async fn put_own(api: &Api, point: Option<&str>, text: &str) -> Value {
     let (limits, text) = (Arc::clone(&api.facts.limits), text.to_owned());
     match run_blocking(move || put(&directory, &limits, place, &text)).await {
         Ok(()) => json!({}),
-        Err(why) => json!({ "refused": why }),
+        Err(error) => json!({ "refused": error.to_string() }),
     }
 }

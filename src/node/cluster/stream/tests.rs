@@ -56,6 +56,6 @@ fn a_secret_can_be_changed_node_by_node() {
 fn nodes_with_other_secrets_do_not() {
     let refused = meet("sixteen letters!", "seventeen letters").unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::InvalidData, "{refused}");
-    assert!(Secret::read("short").unwrap_err().contains("at least 16"));
+    assert!(Secret::read("short").unwrap_err().to_string().contains("at least 16"));
     assert!(Secret::read("\n\n").is_err());
 }

@@ -22,7 +22,7 @@ fn rows(entry: &Stored) -> Vec<(u64, Vec<u8>)> {
     rows
 }
 
-fn read_rows(rows: &[(u64, Vec<u8>)]) -> Result<Stored, String> {
+fn read_rows(rows: &[(u64, Vec<u8>)]) -> Result<Stored, DecodeError> {
     let mut assembly = Assembly::default();
     let mut read = None;
     for (key, part) in rows {
@@ -32,7 +32,7 @@ fn read_rows(rows: &[(u64, Vec<u8>)]) -> Result<Stored, String> {
     read.ok_or("nothing".to_owned())
 }
 
-fn read_back(entry: &Stored) -> Result<Stored, String> {
+fn read_back(entry: &Stored) -> Result<Stored, DecodeError> {
     read_rows(&rows(entry))
 }
 
@@ -96,7 +96,7 @@ fn any_flipped_bit_of_an_entry_is_found() {
 fn a_newer_batch_is_refused() {
     let mut bytes = pack(&[]).0.to_vec();
     bytes[0] = 3;
-    assert!(unpack(&Batch(bytes.into())).unwrap_err().contains("version 3"));
+    assert!(unpack(&Batch(bytes.into())).unwrap_err().to_string().contains("version 3"));
 }
 
 #[test]

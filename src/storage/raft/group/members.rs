@@ -29,7 +29,7 @@ impl<M: Machine> Group<M> {
     pub async fn handle(&self, from: u64, address: &str, request: Bytes) -> Bytes {
         let response = match Request::decode(request) {
             Ok(request) => self.0.handle(from, address, request).await,
-            Err(why) => Response::Failed(why),
+            Err(error) => failed(error),
         };
         response.encode()
     }

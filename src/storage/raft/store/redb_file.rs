@@ -3,6 +3,7 @@
 use super::Shared;
 use super::early_open::Verified;
 use super::first_error::FirstError;
+use crate::raft::DecodeError;
 use crate::raft::counters::{Count, Counters};
 use crate::raft::encoding::{seal, unseal};
 use crate::raft::fault::Fault;
@@ -62,6 +63,12 @@ pub enum Broken {
 impl From<String> for Broken {
     fn from(wrong: String) -> Self {
         Broken::Wrong(wrong)
+    }
+}
+
+impl From<DecodeError> for Broken {
+    fn from(error: DecodeError) -> Self {
+        Broken::Wrong(error.to_string())
     }
 }
 
@@ -296,9 +303,9 @@ fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result
     let format = format.as_ref().try_into().map(u32::from_le_bytes);
     match format.map_err(|_| "its format version is cut off".to_owned())? {
         known @ FORMAT_OLDEST..=FORMAT_VERSION => Ok(known),
-        newer if newer > FORMAT_VERSION => Err(Broken::Wrong(format!(
-            "its format is {newer}, written by a newer nacre; this one knows {FORMAT_VERSION}"
-        ))),
+        newer if newer > FORMAT_VERSION => {
+            Err(DecodeError::NewerFormat { found: newer, supported: FORMAT_VERSION }.into())
+        }
         older => Err(Broken::Wrong(format!("its format is {older}, which never was"))),
     }
 }

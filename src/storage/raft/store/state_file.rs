@@ -8,6 +8,7 @@ use super::redb_file::{
     Broken, FORMAT_VERSION, Identity, META, StoreFile, get_meta, put_format, put_meta,
 };
 use super::worker::Keeper;
+use crate::raft::DecodeError;
 use crate::raft::encoding::{
     Totals, put_chunk, put_log_id, put_stored_membership, record_checksum, table, take_log_id,
     take_stored_membership,
@@ -22,6 +23,7 @@ use nacre_runtime::process::memory;
 use nacre_shards::durable::{Record, Table};
 use redb::{ReadTransaction, ReadableTable, TableDefinition};
 use std::collections::HashMap;
+use std::fmt::Display;
 use std::time::Instant;
 
 /// Records: from family byte and key to checksum and value.
@@ -181,11 +183,11 @@ impl StateFile {
     ///
     /// # Errors
     /// Disk errors; a wrong checksum; the error that `read` returns.
-    pub fn records<T>(
+    pub fn records<T, E: Display>(
         &mut self,
         family: Table,
         keys: &[Bytes],
-        mut read: impl FnMut(usize, Option<&[u8]>) -> Result<T, String>,
+        mut read: impl FnMut(usize, Option<&[u8]>) -> Result<T, E>,
     ) -> Result<Vec<T>, Fault> {
         self.book.read("read records", |txn| {
             let table = txn.open_table(RECORDS)?;
@@ -200,7 +202,7 @@ impl StateFile {
                     Some(stored) => Some(check_record(&full, stored.value())?.value),
                     None => None,
                 };
-                all.push(read(at, value)?);
+                all.push(read(at, value).map_err(|error| Broken::Wrong(error.to_string()))?);
             }
             Ok(all)
         })
@@ -304,16 +306,14 @@ pub struct Checked<'a> {
 ///
 /// # Errors
 /// The record is cut off, its checksum is wrong, or its family is unknown.
-pub fn check_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<Checked<'a>, String> {
-    let (family, rest) = key.split_first().ok_or("a record without a family")?;
-    let family = table(*family).ok_or_else(|| {
-        format!("record {} is of unknown family, written by a newer nacre", shown(key))
-    })?;
-    let cut = || format!("record {} is cut off", shown(key));
+pub fn check_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<Checked<'a>, DecodeError> {
+    let (family, rest) = key.split_first().ok_or(DecodeError::Invalid("empty record key"))?;
+    let family = table(*family).ok_or_else(|| DecodeError::RecordTable(shown(key)))?;
+    let cut = || DecodeError::RecordTruncated(shown(key));
     let (checksum, value) = stored.split_at_checked(RECORD_HEAD_BYTES).ok_or_else(cut)?;
     let checksum = u32::from_le_bytes(checksum.try_into().map_err(|_| cut())?);
     if checksum != record_checksum(family, rest, value) {
-        return Err(format!("record {} has a wrong checksum", shown(key)));
+        return Err(DecodeError::RecordChecksum(shown(key)));
     }
     Ok(Checked { table: family, checksum, value })
 }
@@ -406,7 +406,7 @@ fn last_key<'a>(piece: &'a [u8], (key_bytes, _, value_bytes): &(usize, u32, usiz
 ///
 /// # Errors
 /// They differ; the message names the first family that does.
-pub fn same_totals(said: &Totals, found: &Totals) -> Result<(), String> {
+pub fn same_totals(said: &Totals, found: &Totals) -> Result<(), DecodeError> {
     let families = said.0.keys().chain(found.0.keys());
     for family in families {
         let (said, found) = (said.0.get(family), found.0.get(family));
@@ -415,11 +415,11 @@ pub fn same_totals(said: &Totals, found: &Totals) -> Result<(), String> {
         }
         let count = |total: Option<&crate::raft::encoding::Total>| total.map_or(0, |t| t.count);
         let name = table(*family).map_or("unknown".to_owned(), |table| format!("{table:?}"));
-        return Err(format!(
-            "the checkpoint says {} records of family {name}; {} were found, or others than those",
-            count(said),
-            count(found)
-        ));
+        return Err(DecodeError::Totals {
+            table: name,
+            expected: count(said),
+            found: count(found),
+        });
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //! that begin with [`PAST`] are stored on disk only.
 
 use crate::raft::Machine;
+use crate::raft::MachineError;
 use bytes::Bytes;
 use nacre_shards::durable::{Record, Table};
 use std::collections::BTreeMap;
@@ -59,9 +60,9 @@ impl Machine for Toy {
         self.values.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), String> {
+    fn load(&mut self, record: Record) -> Result<(), MachineError> {
         if record.table != Table::Config {
-            return Err("not a toy's".to_owned());
+            return Err("not a toy's".into());
         }
         let value = record.value.ok_or("removed records are not kept")?;
         self.values.insert(record.key, value);

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::raft::Machine;
+use crate::raft::MachineError;
 use crate::raft::check::{Thoroughness, look};
 use crate::raft::encoding::{Totals, put_chunk, record_checksum};
 use crate::raft::limits::{BATCH_COMMANDS_MAX, CHUNK_BYTES};
@@ -23,8 +24,8 @@ struct Journal {
 impl Machine for Journal {
     type Answer = ();
 
-    fn check(&self, command: &[u8]) -> Result<(), String> {
-        if self.is_older && command.contains(&b'!') { Err("unknown".to_owned()) } else { Ok(()) }
+    fn check(&self, command: &[u8]) -> Result<(), MachineError> {
+        if self.is_older && command.contains(&b'!') { Err("unknown".into()) } else { Ok(()) }
     }
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) {
@@ -42,7 +43,7 @@ impl Machine for Journal {
         self.records = 0;
     }
 
-    fn load(&mut self, _: Record) -> Result<(), String> {
+    fn load(&mut self, _: Record) -> Result<(), MachineError> {
         self.records += 1;
         Ok(())
     }
@@ -64,8 +65,8 @@ impl Machine for Loader {
         self.0.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), String> {
-        self.0.load(record)
+    fn load(&mut self, record: Record) -> Result<(), MachineError> {
+        Ok(self.0.load(record)?)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The metadata of an archive's configs: `.metadata.yml`, and the older `.meta.yml`. Both are
 //! written by servers and edited by people.
 
-use super::{ENTRIES_MAX, Item, METADATA};
+use super::{ArchiveError, ENTRIES_MAX, Item, METADATA};
 use nacre_proto::json;
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::options::DuplicateKeyPolicy;
@@ -46,8 +46,8 @@ fn list<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<Described>>, D
 ///
 /// # Errors
 /// What is wrong with it, and where.
-pub fn listed(text: &str) -> Result<Vec<Item>, String> {
-    let wrong = |why: String| format!("{METADATA}: {why}");
+pub fn listed(text: &str) -> Result<Vec<Item>, ArchiveError> {
+    let wrong = |why: String| ArchiveError::Metadata(format!("{METADATA}: {why}"));
     let document: Document = serde_saphyr::from_str_with_options(&printable(text), options())
         .map_err(|error| wrong(why(&error)))?;
     let list = document.metadata.ok_or_else(|| wrong("it has no list 'metadata'".to_owned()))?;

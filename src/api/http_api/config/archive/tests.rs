@@ -57,7 +57,7 @@ fn what_is_packed_comes_back() {
     let unpacked = unpack(&packed, false).unwrap();
     assert_eq!(unpacked, Unpacked { items: items.clone(), unrecognized: vec![] });
     let old = pack(items.iter().cloned(), Form::Old).unwrap();
-    assert!(matches!(unpack(&old, false), Err(Bad::Metadata(_))));
+    assert!(matches!(unpack(&old, false), Err(ArchiveError::Metadata(_))));
     let unpacked = unpack(&old, true).unwrap();
     let names: Vec<_> =
         unpacked.items.iter().map(|item| (&*item.data_id, &*item.app_name)).collect();
@@ -92,7 +92,7 @@ fn whys(unpacked: &Unpacked) -> Vec<&str> {
 /// The error for an invalid metadata file.
 fn wrong(metadata: &[u8]) -> String {
     match unpack(&file(&[(METADATA, metadata), ("G/a", b"x")]), false) {
-        Err(Bad::Metadata(why)) => why,
+        Err(ArchiveError::Metadata(why)) => why,
         other => panic!("{other:?}"),
     }
 }
@@ -314,7 +314,7 @@ fn names_are_read_as_other_systems_write_them() {
 #[test]
 fn what_is_no_file_of_configs_is_refused_with_a_reason() {
     let refused = |bytes: &[u8], may_be_old| match unpack(bytes, may_be_old) {
-        Err(Bad::DecodeError(why) | Bad::Metadata(why)) => why,
+        Err(ArchiveError::Zip(why) | ArchiveError::Metadata(why)) => why,
         Ok(unpacked) => panic!("{unpacked:?}"),
     };
     assert!(refused(b"nonsense", true).starts_with("not a zip file: "));
@@ -322,5 +322,5 @@ fn what_is_no_file_of_configs_is_refused_with_a_reason() {
     let two = file(&[("G/a", b"12"), ("G/b", b"34")]);
     assert_eq!(entries(&two, 4).map(|entries| entries.len()), Ok(2));
     let why = "the archive unpacks to more than 3 bytes".to_owned();
-    assert_eq!(entries(&two, 3), Err(Bad::DecodeError(why)));
+    assert_eq!(entries(&two, 3), Err(ArchiveError::Zip(why)));
 }

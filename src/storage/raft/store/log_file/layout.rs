@@ -8,6 +8,7 @@
 //! All checksums begin with a secret random number of the file (its salt), so data of a client can
 //! never look like a head.
 
+use crate::raft::DecodeError;
 use crate::raft::encoding::{put_log_id, put_vote, take_log_id, take_vote};
 use crate::raft::store::redb_file::Identity;
 use crate::raft::types::{LogId, Vote};
@@ -81,31 +82,33 @@ impl FileHead {
     ///
     /// # Errors
     /// The block is not a head, or one of a newer version.
-    pub fn take(block: &[u8; BLOCK_BYTES]) -> Result<Self, String> {
+    pub fn take(block: &[u8; BLOCK_BYTES]) -> Result<Self, DecodeError> {
         let mut rest = &block[..];
         let mut magic = [0; 8];
         rest.copy_to_slice(&mut magic);
         let checksum = rest.get_u32_le();
         // The checksum covers the 40 bytes after it.
         if &magic != FILE_MAGIC || checksum != crc32c::crc32c(&rest[..40]) {
-            return Err("its head is not that of a log".to_owned());
+            return Err(DecodeError::Invalid("log file header"));
         }
         match rest.get_u32_le() {
             FORMAT_VERSION => {}
             newer if newer > FORMAT_VERSION => {
-                return Err(format!(
-                    "its format is {newer}, written by a newer nacre; this one knows \
-                     {FORMAT_VERSION}"
-                ));
+                return Err(DecodeError::NewerFormat { found: newer, supported: FORMAT_VERSION });
             }
-            older => return Err(format!("its format is {older}, which never was")),
+            older => {
+                return Err(DecodeError::OutOfRange {
+                    field: "format version",
+                    value: older as usize,
+                });
+            }
         }
         let identity = Identity { node: rest.get_u64_le(), cluster: rest.get_u128_le() };
         let head =
             Self { identity, salt: rest.get_u64_le(), slot_bytes: rest.get_u32_le() as usize };
         let sizes = SLOT_BYTES_MIN..=SLOT_BYTES_MAX;
         if !sizes.contains(&head.slot_bytes) || !head.slot_bytes.is_multiple_of(BLOCK_BYTES) {
-            return Err(format!("its slots have {} bytes, which cannot be", head.slot_bytes));
+            return Err(DecodeError::OutOfRange { field: "slot size", value: head.slot_bytes });
         }
         Ok(head)
     }
@@ -165,14 +168,14 @@ impl SlotHead {
     ///
     /// # Errors
     /// The sector is not a slot head.
-    pub fn take(file: &FileHead, sector: &[u8; SECTOR_BYTES]) -> Result<Option<Self>, String> {
+    pub fn take(file: &FileHead, sector: &[u8; SECTOR_BYTES]) -> Result<Option<Self>, DecodeError> {
         if sector.iter().all(|byte| *byte == 0) {
             return Ok(None);
         }
         let mut rest = Bytes::copy_from_slice(sector);
         let is_slot = rest.get_u32_le() == SLOT_MAGIC;
         if !is_slot || rest.get_u32_le() != file.checksum(&rest) {
-            return Err("a slot's head cannot be read".to_owned());
+            return Err(DecodeError::Invalid("slot header"));
         }
         let (number, first_commit) = (rest.get_u64_le(), rest.get_u64_le());
         let purged = take_log_id(&mut rest)?;
@@ -282,8 +285,8 @@ pub fn put_record(into: &mut Vec<u8>, kind: Kind, key: u64, bytes: usize) -> &mu
 ///
 /// # Errors
 /// The record was written by a newer version or is invalid.
-pub fn take_record<'a>(body: &mut &'a [u8]) -> Result<Record<'a>, String> {
-    let cut = || "a record is cut off".to_owned();
+pub fn take_record<'a>(body: &mut &'a [u8]) -> Result<Record<'a>, DecodeError> {
+    let cut = || DecodeError::Truncated("log record");
     if body.len() < RECORD_HEAD_BYTES {
         return Err(cut());
     }
@@ -293,7 +296,7 @@ pub fn take_record<'a>(body: &mut &'a [u8]) -> Result<Record<'a>, String> {
         3 => Kind::Truncate,
         4 => Kind::Purge,
         5 => Kind::Closed,
-        unknown => return Err(format!("a record of unknown kind {unknown}")),
+        unknown => return Err(DecodeError::UnknownKind { what: "log record", kind: unknown }),
     };
     let key = body.get_u64_le();
     let length = body.get_u32_le() as usize;

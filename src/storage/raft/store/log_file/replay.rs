@@ -14,6 +14,7 @@ use bytes::Bytes;
 use openraft::LogIdOptionExt;
 use redb::StorageBackend;
 use std::collections::VecDeque;
+use std::error::Error;
 
 /// The position of a row in the file.
 #[derive(Debug, Clone, Copy)]
@@ -208,13 +209,13 @@ impl Replay {
                 bytes: record.bytes.len() as u32,
             };
             if let Err(what) = self.record(&record, row) {
-                note(what)?;
+                note(what.to_string())?;
             }
         }
         Ok(())
     }
 
-    fn record(&mut self, record: &Record<'_>, row: RowAt) -> Result<(), String> {
+    fn record(&mut self, record: &Record<'_>, row: RowAt) -> Result<(), Box<dyn Error>> {
         self.is_closed = record.kind == Kind::Closed;
         match record.kind {
             Kind::Row => {
@@ -250,7 +251,7 @@ impl Replay {
         }
     }
 
-    fn entry(&mut self, entry: Stored) -> Result<(), String> {
+    fn entry(&mut self, entry: Stored) -> Result<(), Box<dyn Error>> {
         let (index, expected) = (entry.index, self.next_index);
         let is_older = entry.term < self.term;
         self.term = entry.term;
@@ -258,11 +259,13 @@ impl Replay {
         self.entries.push(entry);
         match expected {
             Some(expected) if expected < index => {
-                Err(format!("log entries {expected} to {} are missing", index - 1))
+                Err(format!("log entries {expected} to {} are missing", index - 1).into())
             }
-            Some(expected) if expected > index => Err(format!("log entry {index} comes twice")),
+            Some(expected) if expected > index => {
+                Err(format!("log entry {index} comes twice").into())
+            }
             _ if is_older => {
-                Err(format!("log entry {index} is of an older term than the one before"))
+                Err(format!("log entry {index} is of an older term than the one before").into())
             }
             _ => Ok(()),
         }

@@ -50,7 +50,7 @@ impl StateFile {
         let Some(mut install) = self.install.take() else {
             return Err(Fault::Refused("the installation has been given up".to_owned()));
         };
-        let records = take_chunk(piece).map_err(Fault::Refused)?;
+        let records = take_chunk(piece).map_err(|error| Fault::Refused(error.to_string()))?;
         let taken = install.take(&records);
         taken.map_err(|broken| self.book.note("install a snapshot", broken))?;
         self.install = Some(install);
@@ -71,7 +71,7 @@ impl StateFile {
             return Err(Fault::Refused("the installation has been given up".to_owned()));
         };
         if let Some(said) = said {
-            same_totals(&said, &totals).map_err(Fault::Refused)?;
+            same_totals(&said, &totals).map_err(|error| Fault::Refused(error.to_string()))?;
         }
         let ended = (|| {
             write_head(&mut txn.open_table(META)?, &Head { applied, membership, totals })?;

@@ -2,6 +2,7 @@
 //! it, in order. A key's version is how many these are.
 
 use crate::raft::Machine;
+use crate::raft::MachineError;
 use bytes::{Buf, BufMut, Bytes};
 use nacre_shards::durable::{Record, Table};
 use std::collections::BTreeMap;
@@ -69,7 +70,7 @@ impl Machine for Registers {
         self.state.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), String> {
+    fn load(&mut self, record: Record) -> Result<(), MachineError> {
         let value = record.value.ok_or("a removed record")?;
         let writes = value.chunks_exact(8).map(|mut number| number.get_u64()).collect();
         self.state.insert(record.key[0], writes);
