@@ -574,7 +574,7 @@ impl Api {
     /// Runs a read-only query on one core.
     async fn look(&self, core: Core, look: Inspection) -> Result<InspectionReply, Refused> {
         let seen = self.core_query.look(core, look).await;
-        seen.ok_or_else(|| Refused::busy("A core of this node does not answer."))
+        seen.ok_or_else(|| Refused::busy("A core of this node is not responding."))
     }
 
     /// Sends a call that may have to be decided by the replicated log.
@@ -639,15 +639,15 @@ impl Api {
         }
         if self.is_console {
             let message = format!(
-                "there is no such path on the console's port, which has /v3/console and /v3/auth; \
-                 clients and administrators use port {}",
+                "unknown path: the console port serves only /v3/console and /v3/auth; the client \
+                 and admin APIs are on port {}",
                 self.facts.ports.http
             );
             return response::error(StatusCode::NOT_FOUND, &message, path);
         }
         let message = format!(
-            "there is no such path; the HTTP API starts with {}/v1, /v2 or /v3, clients of 2.x and \
-             later use gRPC on port {}",
+            "unknown path: HTTP API paths start with {}/v1, /v2 or /v3; clients of 2.x and later \
+             use gRPC on port {}",
             self.facts.context_path, self.facts.ports.grpc
         );
         response::error(StatusCode::NOT_FOUND, &message, path)
@@ -666,12 +666,12 @@ type Outcome = Result<Reply, Refused>;
 /// The shard's answer has the wrong type for its call.
 fn unexpected(answer: &Answer) -> Refused {
     debug_assert!(false, "{answer:?} is not an answer to this call");
-    Refused::new(Reason::Failed, Code::ServerError, "internal error: wrong type of answer")
+    Refused::new(Reason::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
 /// The answer of another core has the wrong type for its query.
 fn strange() -> Refused {
-    Refused::new(Reason::Failed, Code::ServerError, "internal error: wrong type of answer")
+    Refused::new(Reason::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
 fn off(why: &'static str) -> Refused {
@@ -691,12 +691,13 @@ fn within_budget(reply: Reply, method: &Method, route: &Route) -> Reply {
 fn of_body(refusal: BodyRefusal, bytes_max: usize) -> Refused {
     match refusal {
         BodyRefusal::TooLong => {
-            let text = format!("the body is longer than {bytes_max} bytes");
+            let text = format!("the request body exceeds {bytes_max} bytes");
             Refused::new(Reason::TooLarge, Code::ParameterValidateError, text)
         }
-        BodyRefusal::Broken => Refused::invalid("the body ended early"),
+        BodyRefusal::Broken => Refused::invalid("the request body is truncated"),
         BodyRefusal::NoRoom => Refused::busy(
-            "not enough memory for the request body: too many bodies at once, or the memory budget is exhausted",
+            "not enough memory for the request body: too many concurrent requests, or the memory \
+             budget is exhausted",
         ),
     }
 }

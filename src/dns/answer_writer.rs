@@ -33,7 +33,7 @@ pub struct Reason {
 pub const NOT_READY: Reason = Reason { code: 14, text: "the server has just started" };
 pub const PROHIBITED: Reason = Reason { code: 18, text: "client address is not allowed" };
 pub const NOT_SERVED: Reason = Reason { code: 18, text: "namespace is not served over DNS" };
-pub const SEVERAL: Reason = Reason { code: 0, text: "several services have this name" };
+pub const SEVERAL: Reason = Reason { code: 0, text: "several services map to this name" };
 pub const BUSY: Reason = Reason { code: 0, text: "server is overloaded or starting" };
 pub const NO_UPSTREAM: Reason = Reason { code: 22, text: "no upstream server is reachable" };
 pub const NOT_OURS: Reason = Reason { code: 20, text: "not authoritative for this name" };
@@ -218,7 +218,7 @@ mod tests {
         let expected = [
             &b"\x12\x34\x85\0\0\x01\0\x01\0\0\0\x01\x01s\x05nacos\0\0\x01\0\x01"[..],
             b"\xc0\x0c\0\x01\0\x01\0\0\0\x07\0\x04\x0a\0\0\x01",
-            b"\0\0\x29\x04\xd0\0\0\0\0\0\x25\0\x0f\0\x21\0\0several services have this name",
+            b"\0\0\x29\x04\xd0\0\0\0\0\0\x27\0\x0f\0\x23\0\0several services map to this name",
         ];
         assert_eq!(out[..length], expected.concat());
     }

@@ -69,7 +69,7 @@ impl Sockets {
 
 fn log(ended: io::Result<()>) {
     if let Err(error) = ended {
-        tracing::error!(target: "nacre::dns::sockets", "a core cannot wait for DNS queries: {error}");
+        tracing::error!(target: "nacre::dns::sockets", %error, "failed to poll a DNS socket");
     }
 }
 

@@ -172,7 +172,9 @@ impl Bridge<'_> {
                 }
                 logged = current.into_iter().collect();
                 if round.is_over {
-                    println!("both addresses lead to the new server, and all clients are there");
+                    println!(
+                        "both addresses point to the new server, and all clients have migrated"
+                    );
                     return u8::from(!stored.conflicts.is_empty());
                 }
                 if began >= line_due_ms {

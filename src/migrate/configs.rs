@@ -93,7 +93,7 @@ impl Config {
         if may_be_encrypted(name) && !key.trim().is_empty() && stored != returned {
             let encrypted = encryption::encrypt_with_key(&key, &content);
             content = encrypted.filter(|it| Md5::of(it) == stored).ok_or_else(|| {
-                Fault::rejected("encrypted by a plugin other than AES; publish it again by hand")
+                Fault::rejected("encrypted by a plugin other than AES; publish it again manually")
             })?;
         }
         Ok(Self {
@@ -374,7 +374,7 @@ impl Side {
             headers.push(("nacre-verbatim", "true"));
         }
         match self.http.json(Method::Post, ONE.of(self.generation), &pairs, &headers)? {
-            Value::Bool(false) => Err(Fault::rejected("the server refuses the content")),
+            Value::Bool(false) => Err(Fault::rejected("the server rejected the content")),
             _ => Ok(()),
         }
     }

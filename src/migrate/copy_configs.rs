@@ -192,7 +192,7 @@ impl Copier<'_> {
                 let beta = if betas { self.beta(name)?.map(|beta| beta.state) } else { None };
                 match (formal, beta) {
                     (None, None) if betas => {
-                        Err(Fault::rejected("the old server has no such beta"))
+                        Err(Fault::rejected("the beta release does not exist on the old server"))
                     }
                     _ => Ok(Comparison { formal, beta }),
                 }
@@ -308,7 +308,7 @@ impl Copier<'_> {
             }
             (Some(there), _) if there.user != REPLAY_USER => {
                 if self.policy != Policy::Overwrite {
-                    return Err(Fault::rejected("it was published on the new server meanwhile"));
+                    return Err(Fault::rejected("it was published concurrently on the new server"));
                 }
                 log_write(self.state, "update", &Item::Config(name.clone()), &json!(there))?;
             }
@@ -323,7 +323,7 @@ impl Copier<'_> {
                         Err(fault) if fault.may_pass() => return Err(fault),
                         // The current version matters more than a complete history.
                         Err(fault) => {
-                            eprintln!("config {name}: a former version is rejected: {fault}")
+                            eprintln!("config {name}: a previous version was rejected: {fault}")
                         }
                     }
                 }

@@ -167,8 +167,8 @@ impl Import<'_> {
         plan: &mut Plan,
     ) -> Result<(), Fault> {
         let Some(state) = self.state else {
-            let text = "no state directory is writable, so a later import does not notice what was \
-                        removed on the old server; name one with --state";
+            let text = "no state directory is writable, so a later import cannot detect deletions on the \
+                 old server; specify one with --state";
             plan.warnings.push(text.to_owned());
             return Ok(());
         };
@@ -262,12 +262,12 @@ impl Import<'_> {
     /// Lists what no import can find, and checks whether the source's tokens are valid here.
     fn plan_limits(&self, source: &Side, plan: &mut Plan) {
         let beta =
-            "configs that have only a beta release: no API lists them; name each with --beta";
+            "configs that have only a beta release: no API lists them; specify each with --beta";
         plan.cannot.push(beta.to_owned());
-        plan.cannot.push("releases of configs for a tag: no path lists them".to_owned());
+        plan.cannot.push("tag releases of configs: no API lists them".to_owned());
         if source.generation == Generation::Third {
-            let text = "namespaces that were never created: Nacos 3.x may not list them; name them \
-                        with --namespace";
+            let text = "namespaces that were never created: Nacos 3.x may not list them; specify them \
+                 with --namespace";
             plan.cannot.push(text.to_owned());
         }
         // nacre itself writes such rows to a shared database.
@@ -279,14 +279,14 @@ impl Import<'_> {
                      namespace of this Nacos; publish them again if clients use them"
                 )),
                 Err(fault) => {
-                    plan.warnings.push(format!("tenant 'public' is not checked: {fault}"))
+                    plan.warnings.push(format!("failed to check tenant 'public': {fault}"))
                 }
             }
         }
         if plan.services.overridden > 0 {
             plan.cannot.push(format!(
                 "the offline state or weight of {} ephemeral instances: run `nacre bridge` while \
-                 their clients move",
+                 their clients migrate",
                 plan.services.overridden
             ));
         }
@@ -299,9 +299,9 @@ impl Import<'_> {
         let denials = [Denial::Invalid, Denial::Algorithm].map(Denial::text);
         let is_invalid = |fault: Fault| denials.iter().any(|text| fault.text.contains(text));
         if response.and_then(Result::err).is_some_and(is_invalid) {
-            let text = "the new server rejects the old server's tokens, so clients get 403 after \
-                        they move until they log in again; set \
-                        nacos.core.auth.plugin.nacos.token.secret.key to the old server's key";
+            let text = "the new server rejects the old server's tokens, so migrated clients get 403 \
+                 until they log in again; set nacos.core.auth.plugin.nacos.token.secret.key to \
+                 the old server's key";
             plan.warnings.push(text.to_owned());
         }
     }
@@ -320,16 +320,17 @@ impl Import<'_> {
         let lack = plan.people.without_password(self.node.as_ref());
         if !lack.is_empty() {
             plan.cannot.push(format!(
-                "passwords of {}: these users come and cannot log in until `nacre user password \
-                 NAME` gives them one. With --data, the data directory of the new node on this \
-                 machine, passwords come too if the old server tells their hashes",
+                "passwords of {}: these users are imported, but cannot log in until `nacre user \
+                 password NAME` sets a password. To import the password hashes, if the old server \
+                 exposes them, run the import on the new node's host and pass its data directory \
+                 with --data",
                 lack.join(", ")
             ));
         }
         let others: Vec<_> = from.administrators().collect();
         if !others.is_empty() {
             plan.cannot.push(format!(
-                "the role of administrators, of {}: the new server has one administrator",
+                "the administrator role of {}: the new server supports only one administrator",
                 others.join(", ")
             ));
         }
@@ -360,7 +361,8 @@ impl Import<'_> {
             }
             if side.config_page(id, 1, 1)?.1 == 0 && side.services(id)?.is_empty() {
                 let known: Vec<_> = found.iter().map(|one| &*one.id).collect();
-                let text = format!("no namespace {id}; there are: {}", known.join(", "));
+                let text =
+                    format!("namespace {id} does not exist; available: {}", known.join(", "));
                 return Err(Fault::rejected(text));
             }
             found.push(named(id));
@@ -428,14 +430,11 @@ impl Import<'_> {
             self.check_signal()?;
             refused.extend(removed::delete(self.target, &plan.removed, self.state)?);
         }
-        let _ = writeln!(
-            text,
-            "copied: {} configs, {} releases for some addresses",
-            copied.configs, copied.betas
-        );
+        let _ =
+            writeln!(text, "copied: {} configs, {} beta releases", copied.configs, copied.betas);
         let refusals = copied.refusals + refused.len() as u64;
         refused.extend(copied.refused);
-        list(&mut text, &format!("refused by the new server: {refusals}"), &refused);
+        list(&mut text, &format!("rejected by the new server: {refusals}"), &refused);
         let (is_complete, absent) = self.compare(plan, &mut text)?;
         self.save_copied(plan, &absent, refusals > 0)?;
         let is_kept = policy != Policy::Overwrite && plan.conflicts();
@@ -503,8 +502,8 @@ impl Import<'_> {
         );
         let _ = writeln!(
             text,
-            "ephemeral instances: {}, which their clients register again, or `nacre bridge` shows \
-             on both sides",
+            "ephemeral instances: {}; their clients re-register them, or `nacre bridge` mirrors \
+             them",
             services.ephemeral
         );
         let named: Vec<_> = configs.named.iter().chain(&services.named).cloned().collect();
@@ -514,7 +513,7 @@ impl Import<'_> {
         let deleted: Vec<_> = plan.deleted.iter().map(ToString::to_string).collect();
         list(&mut text, "deleted on the new server since an earlier import:", &deleted);
         list(&mut text, "failed:", &plan.failures);
-        list(&mut text, "cannot come:", &plan.cannot);
+        list(&mut text, "cannot be imported:", &plan.cannot);
         list(&mut text, "warning:", &plan.warnings);
         text
     }

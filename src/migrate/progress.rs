@@ -40,6 +40,6 @@ impl Progress {
         let Self { what, total, done, began_ms, .. } = self;
         let ms = (now - began_ms).max(1);
         let rate = done * 1_000 / ms;
-        format!("{what}: {done} of {total}, {rate} a second, {} s", ms / 1_000)
+        format!("{what}: {done} of {total}, {rate}/s, {} s", ms / 1_000)
     }
 }

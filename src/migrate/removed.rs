@@ -68,6 +68,6 @@ fn delete_one(target: &Side, item: &Item) -> Result<(), Fault> {
         ),
         Item::Role(role, user) => request("/v3/auth/role", &[("role", role), ("username", user)]),
         Item::User(name) => request("/v3/auth/user", &[("username", name)]),
-        Item::Namespace(_) => Err(Fault::rejected("an import deletes no namespaces")),
+        Item::Namespace(_) => Err(Fault::rejected("an import does not delete namespaces")),
     }
 }

@@ -63,8 +63,8 @@ impl Side {
                 let state = state.map_err(|fault| match fault.status {
                     0 => fault,
                     _ => Fault::lost(format!(
-                        "{} answers neither as Nacos 1.x or 2.x nor as 3.x does ({fault}); the \
-                         address is that of the HTTP port, such as http://old:8848",
+                        "{} does not respond like Nacos 1.x, 2.x or 3.x ({fault}); expected the \
+                         address of the HTTP port, such as http://old:8848",
                         http.base()
                     )),
                 })?;
@@ -181,7 +181,7 @@ impl Side {
         let name = if name.is_empty() { id } else { name };
         let pairs = [(key, id.as_str()), ("namespaceName", name), ("namespaceDesc", description)];
         match self.http.json(Method::Post, path, &pairs, &[])? {
-            Value::Bool(false) => Err(Fault::rejected(format!("namespace {id} is refused"))),
+            Value::Bool(false) => Err(Fault::rejected(format!("failed to create namespace {id}"))),
             _ => Ok(()),
         }
     }

@@ -168,7 +168,9 @@ impl StateDirectory {
     /// The file is unreadable or invalid.
     pub fn imported(&self) -> Result<Imported, StateError> {
         let with_remedy = |StateError { path, cause }| {
-            let text = format!("{cause}; repair the file, or delete it to forget earlier imports");
+            let text = format!(
+                "{cause}; repair the file, or delete it to discard the record of earlier imports"
+            );
             StateError::new(&path, io::Error::other(text))
         };
         Ok(self.load(IMPORTED).map_err(with_remedy)?.unwrap_or_default())

@@ -203,7 +203,7 @@ impl Node {
     }
 
     fn change(&self, change: UserChange) -> Result<(), Fault> {
-        let lost = || Fault::lost(format!("the node on {} has ended", self.0.display()));
+        let lost = || Fault::lost(format!("the node on {} has stopped", self.0.display()));
         let stream = client::connect(&self.0).ok().flatten().ok_or_else(lost)?;
         let refused = |text| Fault { status: 400, code: 0, text };
         client::ask(stream, &Request::User(change), &mut Vec::new())

@@ -89,7 +89,7 @@ impl Default for Limits {
             connections_max: AtomicI64::new(-1),
             refused_connections: Tally::new(
                 "nacre_rule_refused_connections",
-                "Connections and long polls refused by the rule for connections",
+                "Connections and long polls rejected by the connection limit",
                 [],
             ),
             watched: Watched::default(),
@@ -167,7 +167,7 @@ impl Limits {
 impl Gate {
     fn new(point: Point) -> Self {
         const FAMILY: &str = "nacre_rule_requests";
-        const HELP: &str = "Requests at points with a rule, by point and outcome";
+        const HELP: &str = "Requests at rate-limited points, by point and outcome";
         let tally =
             |outcome| Tally::new(FAMILY, HELP, [("point", point.name()), ("outcome", outcome)]);
         Self {

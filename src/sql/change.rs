@@ -108,7 +108,7 @@ fn change(
         | Command::SetSwitch { .. }
         | Command::RaiseVersion { .. }
         | Command::CheckState => {
-            Err(Failure::Refused("this is not kept in the database".to_owned()))
+            Err(Failure::Refused("this data is not stored in the database".to_owned()))
         }
     }
 }

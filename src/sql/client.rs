@@ -86,7 +86,7 @@ pub struct Database {
 }
 
 /// Why the initial load from the database failed. `reason` is the driver's or the server's message.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadyError {
     #[error(
         "the database is unusable: {reason}; it must have Nacos' schema, which nacre's mysql.sql \
@@ -209,22 +209,32 @@ impl Database {
         match &health {
             Health::Starting => {}
             Health::Writable(server) if *self.health.borrow() == Health::Starting => {
-                tracing::info!(target: "nacre::external_store::client", "the database is in use: {server}");
+                tracing::info!(
+                    target: "nacre::external_store::client",
+                    %server,
+                    "connected to the database"
+                );
             }
             // As loud as the loss was.
             Health::Writable(server) => {
-                tracing::warn!(target: "nacre::external_store::client", "the database is in use again, writes are taken: {server}");
+                tracing::warn!(
+                    target: "nacre::external_store::client",
+                    %server,
+                    "the database is available again; writes are accepted"
+                );
             }
             Health::ReadOnly(server) => tracing::warn!(
                 target: "nacre::external_store::client",
-                "the database takes no writes, so writes are refused; reads go on: {server}"
+                %server,
+            "the database is read-only; writes are rejected, reads continue"
             ),
             Health::Away(why) | Health::Unusable(why) => {
                 add(&self.counters.lost);
                 tracing::warn!(
                     target: "nacre::external_store::client",
-                    "the database cannot be used, so writes are refused; reads go on with what is \
-                     known, and it is tried again every second: {why}"
+                    error = %why,
+                "the database is unavailable; rejecting writes, serving reads from the cache and \
+                 retrying every second"
                 );
             }
         }
@@ -235,7 +245,11 @@ impl Database {
         let before = self.problems.replace(problems);
         for problem in self.problems.borrow().listed.iter().filter(|it| !before.listed.contains(it))
         {
-            tracing::warn!(target: "nacre::external_store::client", problem, "problem in the database");
+            tracing::warn!(
+                target: "nacre::external_store::client",
+                problem,
+                "found a problem in the database"
+            );
         }
     }
 
@@ -335,7 +349,7 @@ impl Database {
         }
         let job = |ticket| Job::Question { ticket, question: question.clone() };
         if let Err(Waiting::Question(then)) = self.submit(job, Waiting::Question(Box::new(then))) {
-            then(StateReply::DecodeError("the database has too much to do".to_owned()));
+            then(StateReply::DecodeError("the database request queue is full".to_owned()));
         }
     }
 

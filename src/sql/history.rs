@@ -60,7 +60,9 @@ pub fn answer(
             StateReply::Row(read_all(rows, tenants, true).pop().map(Box::new))
         }
         StateQuery::Namespaces | StateQuery::Capacity { .. } | StateQuery::ReadIndex => {
-            StateReply::DecodeError("this is known in memory".to_owned())
+            StateReply::DecodeError(
+                "this query is served from memory, not from the database".to_owned(),
+            )
         }
     })
 }

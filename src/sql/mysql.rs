@@ -285,7 +285,7 @@ fn value(received: mysql::Value) -> Value {
 /// By the numbers in MySQL's and MariaDB's lists of server errors.
 fn failure(error: Error) -> Failure {
     if is_of_tls(&error) {
-        return Failure::Setup(format!("no encrypted connection: {error}"));
+        return Failure::Setup(format!("failed to establish TLS: {error}"));
     }
     if io_error(&error).is_some_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
         return Failure::Lost("no response within socketTimeout".to_owned());

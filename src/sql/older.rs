@@ -27,7 +27,7 @@ const KEYS: &str = "keys of encrypted configs (Nacos 2.1)";
 const HISTORY: &str = "types, tags and descriptions in the history (Nacos 2.5)";
 
 const LATER: &[Later] = &[
-    later("permissions", "", "rights of roles (Nacos 1.2)"),
+    later("permissions", "", "permissions of roles (Nacos 1.2)"),
     later("config_info", "encrypted_data_key", KEYS),
     later("his_config_info", "encrypted_data_key", KEYS),
     later("config_info_gray", "", "new gray releases (Nacos 2.5)"),
@@ -163,7 +163,7 @@ impl Session for Older {
 
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, Failure> {
         let no_place = |lost| {
-            let why = format!("its tables are of an older Nacos and have no place for {lost}");
+            let why = format!("the database has an older Nacos schema that cannot store {lost}");
             Err(Failure::Refused(why))
         };
         let (text, unsent) = match self.fit(statement) {

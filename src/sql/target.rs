@@ -282,7 +282,8 @@ fn set_time(
     name: &str,
     value: &str,
 ) -> Result<(), UrlError> {
-    let number = value.parse::<u32>().map_err(|_| unknown_value(name, value, "a whole number"))?;
+    let number =
+        value.parse::<u32>().map_err(|_| unknown_value(name, value, "a non-negative integer"))?;
     if number > 0 {
         *time = match platform {
             Platform::MySql => Duration::from_millis(number.into()),
@@ -367,19 +368,19 @@ mod tests {
     #[test]
     fn what_is_wrong_is_said() {
         for (url, why) in [
-            ("mysql://h/n", "does not begin with jdbc:mysql://"),
-            ("jdbc:postgresql://h/n", "does not begin with jdbc:mysql://"),
-            ("jdbc:mysql://h", "names no database"),
-            ("jdbc:mysql://h/", "names no database"),
-            ("jdbc:mysql://:3306/n", "no host with a port"),
-            ("jdbc:mysql://h:0/n", "no host with a port"),
-            ("jdbc:mysql://h:x/n", "no host with a port"),
-            ("jdbc:mysql://h/n?connectTimeout=soon", "connectTimeout is \"soon\""),
-            ("jdbc:mysql://h/n?sslMode=VERIFY", "sslMode is \"VERIFY\""),
+            ("mysql://h/n", "scheme: expected a JDBC URL such as jdbc:mysql://"),
+            ("jdbc:postgresql://h/n", "scheme: expected a JDBC URL such as jdbc:mysql://"),
+            ("jdbc:mysql://h", "invalid database name"),
+            ("jdbc:mysql://h/", "invalid database name"),
+            ("jdbc:mysql://:3306/n", "invalid host or port"),
+            ("jdbc:mysql://h:0/n", "invalid host or port"),
+            ("jdbc:mysql://h:x/n", "invalid host or port"),
+            ("jdbc:mysql://h/n?connectTimeout=soon", "\"soon\" of parameter connectTimeout"),
+            ("jdbc:mysql://h/n?sslMode=VERIFY", "\"VERIFY\" of parameter sslMode"),
             ("jdbc:mysql://h/n?sslMod=REQUIRED", "\"sslMod\" is not supported"),
             ("jdbc:mysql://h/n?clientCertificateKeyStoreUrl=file:/a", "weaken security"),
             ("jdbc:mysql://h/n?tlsVersions=TLSv1.3", "weaken security"),
-            ("jdbc:mysql://h/n?serverTimezone=Asia/Shangai", "serverTimezone is \"Asia/Shangai\""),
+            ("jdbc:mysql://h/n?serverTimezone=Asia/Shangai", "of parameter serverTimezone"),
             ("jdbc:mysql://h/%zz", "hexadecimal"),
         ] {
             let error = parse(Platform::MySql, url).unwrap_err();

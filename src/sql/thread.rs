@@ -78,10 +78,10 @@ pub enum Health {
 impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Health::Starting => f.write_str("not reached yet"),
+            Health::Starting => f.write_str("not connected yet"),
             Health::Writable(server) => write!(f, "in use: {server}"),
             Health::ReadOnly(server) => write!(f, "READ-ONLY: {server}"),
-            Health::Away(why) | Health::Unusable(why) => write!(f, "CANNOT BE USED: {why}"),
+            Health::Away(why) | Health::Unusable(why) => write!(f, "UNAVAILABLE: {why}"),
         }
     }
 }
@@ -239,11 +239,12 @@ impl Worker {
     fn warn_about(&mut self, found: &Connection) {
         if let Some(lost) = found.lost.as_ref().filter(|_| found.lost != self.warned.0) {
             tracing::warn!(
-                target: "nacre::external_store::thread",
-                "the tables of the database are those of an older Nacos, without a place for \
-                 {lost}; in the history they are left out, elsewhere refused: {}",
-                found.target
-            );
+                            target: "nacre::external_store::thread",
+                            database = found.target,
+            unsupported = %lost,
+            "the database has an older Nacos schema; history omits unsupported fields, and other \
+             writes that need them are rejected"
+                        );
         }
         if found.zone_lead_s > 0 && found.zone_lead_s != self.warned.1 {
             tracing::warn!(
@@ -375,7 +376,7 @@ impl Worker {
     fn carry_out(&mut self, pending: Pending) {
         let began = now();
         if began - pending.received > QUEUE_TIMEOUT {
-            return self.time_out(&pending.job, "it waited too long in the queue");
+            return self.time_out(&pending.job, "timed out in the request queue");
         }
         let (ticket, command) = match &pending.job {
             Job::Change { ticket, command } => (*ticket, command),
@@ -401,7 +402,12 @@ impl Worker {
 
     /// Rejects a job, of which nothing was written.
     fn time_out(&mut self, job: &Job, reason: &str) {
-        tracing::warn!(target: "nacre::external_store::thread", config = job.config(), reason, "a database request timed out");
+        tracing::warn!(
+            target: "nacre::external_store::thread",
+            config = job.config(),
+            reason,
+            "a database request timed out"
+        );
         self.outlet.put(match *job {
             Job::Change { ticket, .. } => {
                 Report::Changed { ticket, outcome: Err(Uncommitted::Full) }
@@ -416,7 +422,7 @@ impl Worker {
     fn query(&mut self, question: &StateQuery) -> StateReply {
         let reply = match &mut self.connection {
             Some(of) => history::answer(&mut *of.session, self.tenants, question),
-            None => Err(Failure::Lost("the database does not answer".to_owned())),
+            None => Err(Failure::Lost("the database does not respond".to_owned())),
         };
         reply.unwrap_or_else(|failure| {
             let why = failure.to_string();
@@ -496,7 +502,7 @@ impl Worker {
 
 /// The database does not take the values of a command: the writer is told its reason.
 fn refused(why: String) -> Answer {
-    let text = format!("The database refuses this: {why}");
+    let text = format!("The database rejected the write: {why}");
     Answer::Refused(Refused { code: Code::ServerError, text: text.into() })
 }
 

@@ -206,7 +206,11 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
         };
         let command = Command::SweepHistory { before_ms }.encode();
         while group.try_with(is_old) == Some(true) && group.put(command.clone()).await.is_ok() {
-            tracing::debug!(target: "nacre::boot::durable", max_rows = SWEPT_MAX, "deleted expired config history");
+            tracing::debug!(
+                target: "nacre::boot::durable",
+                max_rows = SWEPT_MAX,
+                "deleted expired config history"
+            );
         }
     }
 }

@@ -247,9 +247,17 @@ impl Monitor {
             let was_up = before.iter().any(|of| of.node == *node && of.standing == Standing::Up);
             if *standing == Standing::Down && was_up && self.node.me.serves.get() {
                 self.lost.insert(*node);
-                tracing::warn!(target: "nacre::boot::monitor", member = address, "a member is unreachable");
+                tracing::warn!(
+                    target: "nacre::boot::monitor",
+                    member = address,
+                    "a member is unreachable"
+                );
             } else if *standing == Standing::Up && self.lost.remove(node) {
-                tracing::warn!(target: "nacre::boot::monitor", member = address, "a member is reachable again");
+                tracing::warn!(
+                    target: "nacre::boot::monitor",
+                    member = address,
+                    "a member is reachable again"
+                );
             }
         }
     }

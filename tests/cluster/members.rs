@@ -72,7 +72,7 @@ fn a_new_node_takes_the_place_of_another_one() {
     let (old, newcomer) = (nodes.nodes[2].address(), nodes.begin_another());
     let address = nodes.nodes[newcomer].address();
     let (said, is_done) = cluster(&nodes, 0, &["replace", "127.0.0.1:1", &address]);
-    assert!(!is_done && said.contains("127.0.0.1:1 is no member"), "{said}");
+    assert!(!is_done && said.contains("127.0.0.1:1 is not a member"), "{said}");
     let (said, is_done) = cluster(&nodes, 0, &["replace", &old, &address]);
     assert!(is_done, "{said}");
     nodes.nodes[newcomer].wait();
@@ -92,10 +92,10 @@ fn no_member_is_removed_that_the_others_need() {
     until("a removal that would end the majority is refused", || {
         let (said, is_done) = cluster(&nodes, 0, &["remove", &nodes.nodes[1].address()]);
         assert!(!is_done, "{said}");
-        said.contains("no majority")
+        said.contains("less than a quorum")
     });
     let (said, is_done) = cluster(&nodes, 0, &["remove", "127.0.0.1:1"]);
-    assert!(!is_done && said.contains("is no member"), "{said}");
+    assert!(!is_done && said.contains("is not a member"), "{said}");
 }
 
 #[test]

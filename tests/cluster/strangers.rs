@@ -41,8 +41,9 @@ fn the_secret_is_changed_while_the_nodes_run() {
     nodes.nodes[1].start_again();
     until("both are a majority", || nodes.publish(1, "still", "here"));
     nodes.set_secret("short");
-    let stays =
-        |log: String| log.contains("keeping the previous one error=a secret has at least 16");
+    let stays = |log: String| {
+        log.contains("keeping the previous one error=the secret must have at least 16")
+    };
     until("a wrong one is refused", || nodes.nodes.iter().all(|of| stays(of.log_tail())));
     until("it takes writes", || nodes.publish(0, "still", "there"));
 }

@@ -207,7 +207,7 @@ pub fn what_does_not_fit_is_refused_with_the_reason(engine: &mut Engine) {
         let form = format!("dataId={name}&groupName=g&{rest}");
         let answer = call(&node, "POST", "/nacos/v3/admin/cs/config", &form);
         assert_eq!(answer.status, 500, "{}", answer.text());
-        assert!(answer.text().contains("The database refuses this"), "{}", answer.text());
+        assert!(answer.text().contains("The database rejected the write"), "{}", answer.text());
     };
     refused("c", "content=one&appName=forbidden");
     assert_eq!(content(&node, "c"), None);
@@ -267,8 +267,9 @@ pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Engine) 
         let name = format!("c{hours}");
         published(&both, &name, "ours");
         let history = format!(
-            "INSERT INTO his_config_info (id, data_id, group_id, tenant_id, content, md5, src_user, \
-             gmt_modified, op_type) VALUES (1, '{name}', 'g', '', 'x', 'x', NULL, THEN(),"
+            "INSERT INTO his_config_info (id, data_id, group_id, tenant_id, content, md5, \
+             src_user, gmt_modified, op_type) VALUES (1, '{name}', 'g', '', 'x', 'x', NULL, \
+             THEN(),"
         );
         let row = format!("WHERE data_id = '{name}' AND tenant_id = ''");
         shifted(

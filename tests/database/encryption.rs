@@ -17,7 +17,7 @@ pub fn connections_are_encrypted_as_asked(engine: &mut Engine) {
     };
     let refused = |engine: &Engine, parameters: &str| {
         let said = last_words(&engine.settings(), &[&engine.url(parameters)]);
-        assert!(said.contains("the database cannot be used"), "{parameters}: {said}");
+        assert!(said.contains("the database is unavailable"), "{parameters}: {said}");
         said
     };
     let works = |engine: &Engine, parameters: &str| {

@@ -42,7 +42,7 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     assert_eq!(content(&first, "old").as_deref(), Some("from 1.4"));
     assert_eq!(content(&first, "beta").as_deref(), Some("for some"), "a release under way");
     let said = first.log_tail();
-    assert!(said.contains("those of an older Nacos") && said.contains("new gray"), "{said}");
+    assert!(said.contains("an older Nacos schema") && said.contains("new gray"), "{said}");
     // Both ways, with a server of that time.
     published(&first, "old", "from here");
     assert_eq!(
@@ -61,7 +61,7 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     // What there is no place for is refused, with the reason.
     let key = "dataId=old&groupName=g&content=sealed&encryptedDataKey=k";
     let refused = call(&first, "POST", "/nacos/v3/admin/cs/config", key);
-    assert!(refused.text().contains("no place for keys"), "{}", refused.text());
+    assert!(refused.text().contains("cannot store keys"), "{}", refused.text());
     assert_eq!(content(&first, "old").as_deref(), Some("later"));
     let release = |node: &crate::server::Server| {
         let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";

@@ -75,7 +75,7 @@ pub fn logins_work_after_a_late_database(engine: &mut Engine) {
     node.terminate();
     engine.kill();
     node.begin_again();
-    until("it waits for the database", || node.log_tail().contains("cannot be used"));
+    until("it waits for the database", || node.log_tail().contains("the database is unavailable"));
     engine.start_again();
     node.wait();
     let token = token.as_str().expect("a token");

@@ -179,7 +179,10 @@ fn bad_addresses_and_files_are_named() {
     assert!(exit == 2 && text.contains("Cargo.toml"), "{text}");
     let old = Server::start();
     let (text, exit) = import(&old.address(), &new, &["--namespace", "devv"]);
-    assert!(exit == 2 && text.contains("no namespace devv; there are: public"), "{text}");
+    assert!(
+        exit == 2 && text.contains("namespace devv does not exist; available: public"),
+        "{text}"
+    );
     assert!(get(&new, "/v3/admin/core/state", &[]).is_some(), "the server still answers");
 }
 
@@ -331,7 +334,9 @@ fn beta_only_configs_and_namespaces_that_were_never_created_come() {
     let address = Address::as_2_x(&old).text();
     let (text, exit) = import(&address, &new, &["--beta", "public/G/missing", "--dry-run"]);
     assert!(
-        exit == 1 && text.contains("no such beta") && text.contains("only a beta release"),
+        exit == 1
+            && text.contains("beta release does not exist")
+            && text.contains("only a beta release"),
         "{text}"
     );
     let (text, exit) = import(&address, &new, &["--beta", "public/G/early"]);
@@ -341,7 +346,8 @@ fn beta_only_configs_and_namespaces_that_were_never_created_come() {
 
 #[test]
 fn the_plan_warns_if_tokens_of_the_old_server_are_invalid_on_the_new_one() {
-    let key = "nacos.core.auth.plugin.nacos.token.secret.key=b25seS1mb3ItdGhpcy10ZXN0LW9ubHktZm9yLXRoaXMtdGVzdA==";
+    let key = "\
+         nacos.core.auth.plugin.nacos.token.secret.key=b25seS1mb3ItdGhpcy10ZXN0LW9ubHktZm9yLXRoaXMtdGVzdA==";
     let with_key = ["-D", "nacos.core.auth.enabled=true", "-D", key];
     let old = Server::start_with(&with_key);
     let from = administrator(&old);

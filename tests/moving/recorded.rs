@@ -147,7 +147,7 @@ fn everything_comes(version: &str, recording: &'static str) {
     assert_eq!(old.unknown.try_iter().next(), None, "nobody has recorded an answer: {text}");
     assert!(exit == 0 && text.contains(&format!("(Nacos {version})")), "{text}");
     assert!(text.contains("4 configs equal, 0 differ, 0 missing"), "{text}");
-    assert!(text.contains("copied: 4 configs, 1 releases for some addresses"), "{text}");
+    assert!(text.contains("copied: 4 configs, 1 beta releases"), "{text}");
     assert!(text.contains("settings: 1 equal, 0 differ, 0 missing"), "{text}");
 
     // The user has the password and the right from there, and no other right.

@@ -60,7 +60,7 @@ fn who_names_no_product_finds_this_node_until_others_are_put() {
     let own = format!("127.0.0.1:{}\n", server.http_port());
     assert_eq!(must(&server, "GET", "/nacos/serverlist?namespace=dev").text(), own);
     let other = ask(&server, "GET", "/nacos/other.html");
-    assert!(other.status == 404 && other.text().contains("there is no such path"), "{other:?}");
+    assert!(other.status == 404 && other.text().contains("unknown path: "), "{other:?}");
     let done = "product=nacos,cluster=serverlist; put success with size=1";
     assert_eq!(asked(&server, "POST", &format!("{NODES}?ips=10.0.0.1")), said(200, done));
     assert_eq!(must(&server, "GET", "/nacos/serverlist").text(), "10.0.0.1:8848\n");

@@ -226,7 +226,7 @@ fn users_of_a_directory() {
     {
         let refused = town.send(method, "/nacos/v3/auth/user", form, &town.admin);
         assert_eq!(refused.status, 400, "{form}: {}", refused.text());
-        assert!(refused.text().contains("kept by the directory"), "{}", refused.text());
+        assert!(refused.text().contains("managed by the directory"), "{}", refused.text());
     }
 
     // A user whom the directory has locked out does not block the logins of others.

@@ -171,7 +171,7 @@ fn slow_readers_of_exports_keep_no_search_waiting() {
     readers.iter_mut().for_each(|reader| reader.begin("GET", &export, "", b""));
     until_metric(&server, "nacre_config_exports", 4.0);
     let refused = ask(&server, "GET", &export);
-    let sentence = "Too many exports at once, please try again later.";
+    let sentence = "Too many concurrent exports, please try again later.";
     assert_eq!((refused.status, &refused.json()["data"]), (503, &sentence.into()));
     until_metric(&server, r#"nacre_limit_reached_total{limit="exports"}"#, 1.0);
     // Searches in contents also run beside the core, but with permits of their own.

@@ -108,7 +108,7 @@ fn what_cannot_be_followed_is_refused_with_the_reason() {
     let mut server = Server::start_with(&["--cores", "0"]);
     let data = data(&server);
     tool(&data, &["events", "--kind", "dance"]).says(1, "expected one of instance-registered");
-    tool(&data, &["events", "--after", "dance"]).says(1, "resume is not what");
+    tool(&data, &["events", "--after", "dance"]).says(1, "invalid resume token");
     let mut followers: Vec<_> = (0..4).map(|_| Follower::start(&server, &[])).collect();
     until("four follow", || {
         // This one may have come before the last of them, which was refused then.

@@ -143,7 +143,7 @@ fn a_refused_file_is_refused_with_what_and_where() {
                 "config 1 \"a\" has no type",
             ),
             (metadata("metadata:\n- dataId: 'a\n"), 100_002, "line 2"),
-            (metadata("metadata: []\n"), 100_005, "G/a: .metadata.yml does not list it"),
+            (metadata("metadata: []\n"), 100_005, "G/a: not listed in .metadata.yml"),
             (file(&[(".metadata.yml", b"\xc4")]), 100_002, "line 1 is not UTF-8"),
         ] {
             let answer = import(&server, &path, &file);
@@ -153,7 +153,7 @@ fn a_refused_file_is_refused_with_what_and_where() {
         let other =
             b"--edge\r\ncontent-disposition: form-data; name=zip; filename=a\r\n\r\nPK\r\n--edge--";
         let answer = sent(&server, &path, PARTS, other);
-        assert!(message(&answer).contains("expected as the part 'file'"), "{}", answer.text());
+        assert!(message(&answer).contains("with a part named 'file'"), "{}", answer.text());
         let bare = sent(&server, &path, FORM, b"PK\x03\x04\xff\xff");
         assert_eq!(bare.status, 400);
         assert!(bare.text().contains("a file as multipart/form-data"), "{}", bare.text());
@@ -256,8 +256,8 @@ fn a_parameter_that_cannot_be_read_is_named() {
     let server = shared_server();
     let path = "/nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1";
     for (query, why) in [
-        ("metadata={\"lane\":\"a\"}", "parameter 'metadata' of the address has the character \""),
-        ("metadata=lane=a b", "parameter 'metadata' of the address has a blank"),
+        ("metadata={\"lane\":\"a\"}", "query parameter 'metadata' contains the character \""),
+        ("metadata=lane=a b", "query parameter 'metadata' contains a space"),
         ("metadata=%C4%E3", "parameter 'metadata' is not UTF-8 at character 1 (byte 0xC4)"),
         ("metadata=100%", "parameter 'metadata' has a % at character 4"),
         ("metadata=a%00", "parameter 'metadata' contains a NUL character"),

@@ -275,7 +275,7 @@ fn an_import_takes_the_types_that_are_allowed() {
     assert_eq!((&done["succCount"], &done["unrecognizedCount"]), (&json!(1), &json!(1)));
     let left = &done["unrecognizedData"][0];
     assert_eq!(left["itemName"], "G/b.txt");
-    assert_eq!(left["reason"], "configs of type text may not be imported here");
+    assert_eq!(left["reason"], "importing configs of type text is not allowed");
     assert_eq!(ask(&server, "GET", &target("b.txt", "&tenant=to")).status, 404);
 }
 

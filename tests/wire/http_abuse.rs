@@ -235,7 +235,7 @@ fn what_is_off_or_not_there_says_so() {
     ] {
         let answer = ask(&server, method, &format!("/nacos{path}"));
         assert_eq!(answer.status, 501, "{path}: {answer:?}");
-        assert!(answer.text().contains(&format!("{what} is off")), "{path}: {answer:?}");
+        assert!(answer.text().contains(&format!("{what} is disabled")), "{path}: {answer:?}");
     }
     for path in ["/v3/admin/ai", "/v3/admin/ai/", "/v3/client/ai", "/v3/admin/core/plugin"] {
         assert_eq!(ask(&server, "GET", &format!("/nacos{path}")).status, 404, "{path}");

@@ -119,7 +119,12 @@ fn wall_clock() -> Duration {
 fn the_connection_beyond_the_rule_is_closed() {
     let (server, rules) = node();
     put(&rules, "connection/limitRule", "{\"countLimit\": 2, \"monitorIpList\": []}");
-    until("the rule is read", || server.log_tail().contains("limitRule is in force"));
+    until("the rule is read", || {
+        server
+            .log_tail()
+            .lines()
+            .any(|line| line.contains("loaded a rate limit rule") && line.contains("limitRule"))
+    });
     let first = client(&server);
     let second = client(&server);
     assert!(Client::connect(server.grpc_address(), Profile::default()).is_err());

@@ -259,7 +259,7 @@ fn a_group_of_one_takes_few_commands() {
     for command in ["removePeer", "changePeers", "restRaftCluster", "resetPeers"] {
         let body = json!({"command": command, "value": "10.0.0.1:7848"});
         let told = send(&server, "POST", "/nacos/v1/core/ops/raft", &body).json();
-        assert!(told["code"] == 500 && told["message"].as_str().unwrap().contains("one member"));
+        assert!(told["code"] == 500 && told["message"].as_str().unwrap().contains("standalone"));
     }
     for body in [json!([]), json!("x"), json!({"command": 1})] {
         let refused = send(&server, "POST", "/nacos/v3/admin/core/ops/raft", &body);

@@ -58,7 +58,7 @@ impl Row {
 fn is_bare(answer: &Answer) -> bool {
     let text = answer.shown();
     answer.status == 405
-        || text.contains("there is no such path")
+        || text.contains("unknown path: ")
         || text.contains("no such api")
         || answer.body.is_empty() && answer.status >= 400
 }

@@ -145,7 +145,8 @@ async fn many_in_flight(group: &Group<Configs>, seconds: u64) {
     let checkpoints = after.checkpoints - before.checkpoints;
     let latencies = latencies.borrow();
     println!(
-        "{IN_FLIGHT} in flight: {:.0} commands/s, {:.1} us CPU each, latency p50 {} p99 {} max {} us",
+        "{IN_FLIGHT} in flight: {:.0} commands/s, {:.1} us CPU each, latency p50 {} p99 {} max {} \
+         us",
         commands as f64 / took.as_secs_f64(),
         used.as_secs_f64() * 1e6 / commands as f64,
         latencies.value_at_quantile(0.5),

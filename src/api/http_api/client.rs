@@ -68,8 +68,8 @@ fn within(api: &Api, rows: usize) -> Result<(), Refused> {
     }
     api.note_limit();
     let text = format!(
-        "more than {LISTED_MAX} rows; `nacre inspect clients` and `nacre inspect services` show \
-         them in pieces"
+        "the result exceeds {LISTED_MAX} rows; use `nacre inspect clients` or `nacre inspect \
+         services` to page through it"
     );
     Err(Refused::invalid(text))
 }

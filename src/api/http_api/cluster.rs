@@ -217,7 +217,7 @@ fn update(input: &Input<'_>) -> Outcome {
 }
 
 fn lookup(input: &Input<'_>) -> Outcome {
-    const ALONE: &str = "this node runs alone and looks up no members";
+    const ALONE: &str = "member lookup is not available on a standalone node";
     let kind = input.get("type").ok_or_else(|| {
         Refused::new(
             Reason::Invalid,

@@ -96,11 +96,11 @@ async fn own(api: &Api, question: &Question) -> Result<Value, Refused> {
 async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, places) = (input.name()?, instance::places(input)?);
     if places.is_empty() {
-        return Err(Refused::invalid("Param 'instances' is illegal: it names none"));
+        return Err(Refused::invalid("Param 'instances' is illegal: the list is empty"));
     }
     let (weight, enabled) = (input.double("weight")?, input.flag("enabled")?);
     if weight.is_none() && enabled.is_none() {
-        return Err(Refused::invalid("nothing to change: 'weight' or 'enabled' is missing"));
+        return Err(Refused::invalid("nothing to change: specify 'weight' or 'enabled'"));
     }
     let edit = Edit { weight, enabled, metadata: None };
     api.decide(Call::EditMany { name, places, edit, mode: Mode::Patch }).await?;

@@ -82,7 +82,7 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
         return Err(of_denial(Denial::Forbidden));
     }
     if !api.authenticator.policy().has_local_users() {
-        let text = "users come from the identity provider: see nacre.auth.oidc.local-users";
+        let text = "users are managed by the identity provider; see nacre.auth.oidc.local-users";
         return Err(Refused::new(Reason::NotOffered, Code::ServerError, text));
     }
     if api.authenticator.identities().now().has_administrator() {
@@ -168,7 +168,7 @@ fn only_here(api: &Api, name: &str) -> Result<(), Refused> {
         true if api.authenticator.is_of_directory(name) => "directory",
         true => "identity provider",
     };
-    Err(Refused::invalid(format!("the password of {name} is kept by the {place}")))
+    Err(Refused::invalid(format!("the password of {name} is managed by the {place}")))
 }
 
 pub(super) fn user_list(api: &Api, input: &Input<'_>) -> Outcome {
@@ -343,7 +343,7 @@ fn no_method() -> Refused {
     Refused::new(
         Reason::NoSuchOperation,
         Code::ParameterValidateError,
-        "this method is not supported here",
+        "this method is not supported on this path",
     )
 }
 

@@ -73,7 +73,7 @@ impl Input<'_> {
         };
         // serde would also accept an array, which no client sends on purpose.
         if !self.body.trim_ascii_start().starts_with(b"{") {
-            return Err(wrong(&"it does not begin with {"));
+            return Err(wrong(&"it does not start with {"));
         }
         serde_json::from_slice(self.body).map_err(|error| wrong(&error))
     }
@@ -116,7 +116,8 @@ impl Input<'_> {
     pub fn header(&self, name: &str) -> Result<Option<&str>, Refused> {
         let Some(value) = self.headers.get(name) else { return Ok(None) };
         let text = value.to_str();
-        let text = text.map_err(|_| Refused::invalid(format!("header {name} is not text")))?;
+        let text =
+            text.map_err(|_| Refused::invalid(format!("header {name} is not valid text")))?;
         Ok(Some(text).filter(|text| !text.trim().is_empty()))
     }
 

@@ -88,7 +88,8 @@ async fn current(api: &Api, input: &Input<'_>) -> Outcome {
         }
         api.note_limit();
         let text = format!(
-            "more than {SHOWN_MAX} connections; `nacre inspect clients` shows them in pieces"
+            "the result exceeds {SHOWN_MAX} connections; use `nacre inspect clients` to page \
+             through it"
         );
         Err(Refused::invalid(text))
     })

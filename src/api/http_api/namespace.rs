@@ -146,7 +146,7 @@ pub(super) async fn all(api: &Api) -> Result<All, Refused> {
             _ => Err(Refused::new(
                 Reason::Failed,
                 Code::ServerError,
-                "internal error: wrong type of answer",
+                "internal error: unexpected response type",
             )),
         },
         other => Err(unexpected(&other)),

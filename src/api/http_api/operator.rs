@@ -41,7 +41,14 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
         propose(api, entry, value).await?;
     }
     let who = input.who.as_ref().map_or("anonymous", |claims| &claims.user.name);
-    tracing::info!(target: "nacre::switches", entry, value, who, from = %input.source, "switched");
+    tracing::info!(
+        target: "nacre::switches",
+        entry,
+        value,
+        who,
+        from = %input.source,
+        "changed a switch"
+    );
     Ok(response::done(input.version))
 }
 

@@ -103,7 +103,14 @@ fn set_level(input: &Input<'_>) -> Outcome {
     log::set_level(name.trim(), level.trim())
         .map_err(|error| Refused::invalid(error.to_string()))?;
     let who = input.who.as_ref().map_or("anonymous", |claims| &claims.user.name);
-    tracing::info!(target: "nacre::switches", name, level, who, from = %input.source, "log level");
+    tracing::info!(
+        target: "nacre::switches",
+        name,
+        level,
+        who,
+        from = %input.source,
+        "changed a log level"
+    );
     Ok(match (input.path.contains("/ns/"), input.version) {
         (true, version) => response::done(version),
         (false, Version::V1) => reply::text(StatusCode::OK, "200"),
@@ -165,11 +172,11 @@ async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
         "transferLeader" | "restRaftCluster" | "resetRaftCluster" | "resetPeers"
         | "changePeers" | "removePeer" | "removePeers" => Ok(failed(match is_clustered {
             true => "this command is not supported; change the members with `nacre cluster`",
-            false => "this node runs alone: its group has one member, which leads",
+            false => "leadership transfer is not available on a standalone node",
         })),
-        "doSnapshot" => {
-            Ok(failed("checkpoints are written by themselves; `nacre backup` makes a copy of one"))
-        }
+        "doSnapshot" => Ok(failed(
+            "checkpoints are written automatically; use `nacre backup` to take a snapshot",
+        )),
         other => Ok(failed(&format!("Not support command : {}", response::echoed(other)))),
     }
 }

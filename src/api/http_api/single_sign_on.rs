@@ -33,8 +33,7 @@ const PATIENCE_S: u32 = 600;
 pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
     let oidc = api.authenticator.policy().oidc.as_deref();
     let oidc = oidc.filter(|oidc| !oidc.rules.redirect_uri.is_empty()).ok_or_else(|| {
-        let text =
-            "there is no identity provider for the console: see nacre.auth.oidc.redirect-uri";
+        let text = "single sign-on is not configured; see nacre.auth.oidc.redirect-uri";
         Refused::new(Reason::NotFound, Code::ResourceNotFound, text)
     })?;
     match op {
@@ -88,7 +87,7 @@ async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome {
     let own = cookies.find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='));
     let attempt = own.and_then(Attempt::of_cookie).filter(|attempt| attempt.state() == state);
     let Some(attempt) = attempt else {
-        let text = "this login was not begun in this browser, or too long ago: log in again";
+        let text = "this login was not started in this browser or has timed out; log in again";
         return Err(Refused::new(Reason::Forbidden, Code::AccessDenied, text));
     };
     let (verifier, nonce) = (attempt.verifier(), attempt.nonce());
@@ -96,7 +95,7 @@ async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome {
     let login =
         api.authenticator.exchange(brought, input.source).await.map_err(|denial| match denial {
             Denial::Invalid | Denial::Algorithm | Denial::Expired => {
-                let text = "the identity provider does not vouch for this login; the log says why";
+                let text = "the identity provider did not confirm this login; see the server log";
                 Refused::new(Reason::Forbidden, Code::AccessDenied, text)
             }
             other => of_denial(other),

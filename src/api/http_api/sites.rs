@@ -16,11 +16,12 @@ const OWN: &str = "x-nacre";
 /// The reason, for whoever sees it.
 pub fn check(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str> {
     if writes_from_elsewhere(head) {
-        return Err("a page of another site may not write");
+        return Err("cross-site write requests are not allowed");
     }
     match hosts {
-        Some(hosts) if is_strange(head, hosts) => Err("this name may belong to another site: use \
-            localhost, or add the name to nacre.http.hosts"),
+        Some(hosts) if is_strange(head, hosts) => {
+            Err("this host name is not allowed; use localhost, or add the name to nacre.http.hosts")
+        }
         _ => Ok(()),
     }
 }

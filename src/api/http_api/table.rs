@@ -46,9 +46,9 @@ const STRICT: Shape = Shape::StrictEnvelope;
 
 /// Used between nodes of older versions. The label is always off, so the response is 410 and this
 /// is never reached.
-const NODES: Endpoint = Off("nodes of this version do not ask each other over HTTP");
-const AI: Endpoint = Off("the AI registry is off");
-const PLUGINS: Endpoint = Off("plugin management is off");
+const NODES: Endpoint = Off("this version does not support requests between nodes over HTTP");
+const AI: Endpoint = Off("the AI registry is disabled");
+const PLUGINS: Endpoint = Off("plugin management is disabled");
 
 const EVERYBODYS: Endpoint = Endpoint::Targets(Whose::Everybody);
 const NAMESPACE_TARGETS: &str = "/prometheus/namespaceId/{namespaceId}";

@@ -72,7 +72,7 @@ pub(super) async fn list(api: &Api, whose: Whose, input: &Input<'_>) -> Outcome 
                 }
             }
             if list.len() > LIST_BYTES_MAX {
-                let text = "too many instances for one list; ask by namespace or service";
+                let text = "too many instances for one response; filter by namespace or service";
                 return Err(Refused::busy(text));
             }
             from = next;

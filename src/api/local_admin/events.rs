@@ -114,7 +114,7 @@ impl<W: Write> Printer<W> {
         let mut text = String::new();
         let is_lost = part["lost"] == true;
         if is_lost && !self.as_json {
-            text.push_str("EVENTS ARE MISSING HERE: they came faster than they were read, or the ");
+            text.push_str("EVENTS ARE MISSING HERE: the reader fell behind, or the ");
             text.push_str("node has restarted\n");
         }
         let events = part["events"].as_array().map_or(&[][..], Vec::as_slice);

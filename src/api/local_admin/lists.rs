@@ -275,7 +275,7 @@ pub fn text(what: &str, parts: &[Value], done: &Value) -> String {
         let _ = writeln!(text, "there may be more: --from {next}, or a larger --limit");
     }
     for core in done["silent_cores"].as_array().into_iter().flatten() {
-        let _ = writeln!(text, "core {core} DOES NOT ANSWER: its {what} are missing");
+        let _ = writeln!(text, "core {core} IS NOT RESPONDING: its {what} are missing");
     }
     text
 }

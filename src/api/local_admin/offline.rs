@@ -78,7 +78,7 @@ fn read_only(data: &Path, work: impl AsyncFnOnce(&Group<Replica>) -> Answered) -
 }
 
 fn lacking(error: io::Error) -> Refusal {
-    Refusal::unseen(format!("the store cannot be opened: {error}"))
+    Refusal::unseen(format!("failed to open the store: {error}"))
 }
 
 /// Opens the store, runs `work`, and closes the store properly.

@@ -92,7 +92,7 @@ pub fn restore(
     (address, vault): (String, Option<&Vault>),
 ) -> Result<(), Refusal> {
     let shown = data.display();
-    let cannot = |error: io::Error| Refusal::unseen(format!("{shown} cannot be written: {error}"));
+    let cannot = |error: io::Error| Refusal::unseen(format!("failed to write {shown}: {error}"));
     for entry in fs::read_dir(data).map_err(cannot)? {
         let name = entry.map_err(cannot)?.file_name();
         if name != DRAFT && !MAY_BE_THERE.iter().any(|known| name == *known) {
@@ -114,7 +114,7 @@ pub(super) fn create_draft(
     (address, vault): (String, Option<&Vault>),
 ) -> Result<PathBuf, Refusal> {
     let shown = data.display();
-    let cannot = |error: io::Error| Refusal::unseen(format!("{shown} cannot be written: {error}"));
+    let cannot = |error: io::Error| Refusal::unseen(format!("failed to write {shown}: {error}"));
     let draft = data.join(DRAFT);
     // Left by an earlier attempt.
     match fs::remove_dir_all(&draft) {

@@ -328,7 +328,7 @@ fn services_line(status: &Value) -> String {
 
 fn store_line(store: &Value) -> String {
     if store.is_null() {
-        return "is reading its log".to_owned();
+        return "is replaying its log".to_owned();
     }
     format!(
         "{}, {} of term {}, applied {} ({} behind the log), {} not in the checkpoint, {} free",
@@ -347,7 +347,7 @@ pub fn members(status: &Value) -> String {
     let lines = member_lines(status);
     let alerts = alert_lines(status);
     if lines.is_empty() && alerts.is_empty() {
-        return "this node runs alone\n".to_owned();
+        return "this node is standalone\n".to_owned();
     }
     display::columns(&lines) + &alerts
 }

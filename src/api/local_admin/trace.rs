@@ -201,7 +201,7 @@ pub fn text(parts: &[Value], head: &Value) -> String {
         );
     }
     for core in head["silent_cores"].as_array().into_iter().flatten() {
-        let _ = writeln!(text, "core {core} DOES NOT ANSWER: its clients are missing");
+        let _ = writeln!(text, "core {core} IS NOT RESPONDING: its clients are missing");
     }
     text
 }
@@ -222,19 +222,19 @@ fn write_one(text: &mut String, one: &Value, head: &Value) {
     };
     let until = one["state_until_ms"].as_u64().map(display::time).unwrap_or_default();
     let state = match one["state"].as_str().unwrap_or_default() {
-        "subscribing" => "its subscription is not answered yet".to_owned(),
-        "withheld" => "its user has lost the right to read it".to_owned(),
+        "subscribing" => "its subscription is pending".to_owned(),
+        "withheld" => "its user no longer has read permission".to_owned(),
         "answered" => "nothing was pushed to it".to_owned(),
         "settled" => "nothing is pending".to_owned(),
         "waiting" => format!("its acknowledgement is due by {until}"),
-        _ => format!("the push is repeated at {until}"),
+        _ => format!("the push is retried at {until}"),
     };
     let mut more = String::new();
     if one["newer_waits"] == true {
         more.push_str(", a newer state is pushed after that");
     }
     if one["too_slow"] == true {
-        more.push_str(", IT READS TOO SLOWLY: nothing is pushed");
+        more.push_str(", SLOW READER: pushes are paused");
     }
     let (id, ip, app) =
         (display::plain(&one["id"]), display::plain(&one["ip"]), display::plain(&one["app"]));
@@ -255,7 +255,7 @@ fn write_push(text: &mut String, push: &Value) {
     let _ = match push["outcome"].as_str().unwrap_or_default() {
         "answer" => writeln!(text),
         "acknowledged" => writeln!(text, ", acknowledged after {after} ms"),
-        "refused" => writeln!(text, ", REFUSED after {after} ms"),
+        "refused" => writeln!(text, ", REJECTED after {after} ms"),
         "unanswered" => writeln!(text, ", NOT ACKNOWLEDGED within {after} ms"),
         _ => writeln!(text, ", not acknowledged"),
     };

@@ -45,7 +45,7 @@ impl Alive {
     }
 
     fn connect(&self) -> io::Result<TcpStream> {
-        let mut last = io::Error::other("the name has no address");
+        let mut last = io::Error::other("the host name does not resolve to an address");
         for address in self.resolver.addresses()?.iter() {
             match TcpStream::connect_timeout(address, CONNECT_WITHIN) {
                 Ok(stream) => {

@@ -28,11 +28,11 @@ impl Status<'_> {
     pub fn line(&self) -> String {
         let Self { round, stored, lag_ms, .. } = self;
         if round.is_one {
-            return "both addresses lead to the new server; waiting for the last clients"
+            return "both addresses point to the new server; waiting for the remaining clients"
                 .to_owned();
         }
         let side = |at: usize| {
-            let answers = if round.answers[at] { "" } else { " DOES NOT ANSWER," };
+            let answers = if round.answers[at] { "" } else { " UNREACHABLE," };
             let clients = round.connections[at].map_or("?".to_owned(), |count| count.to_string());
             format!("{answers} {clients} connections, {} instances", round.instances[at])
         };
@@ -108,9 +108,9 @@ impl Status<'_> {
             let _ = writeln!(text, "# TYPE nacre_bridge_{name} {kind}");
         };
         for (name, help, value) in [
-            ("conflicts", "Items that wait for a decision", stored.conflicts.len()),
-            ("paused_deletions", "Deletions that wait for confirmation", stored.paused_deletions),
-            ("failures", "Items and namespaces that fail", self.failures().count()),
+            ("conflicts", "Conflicts awaiting resolution", stored.conflicts.len()),
+            ("paused_deletions", "Deletions awaiting confirmation", stored.paused_deletions),
+            ("failures", "Items and namespaces that fail to sync", self.failures().count()),
             ("differing", "Configs and persistent instances that differ", stored.differing),
             ("stalled", "1 while configs are not compared", stored.waits_for.is_some().into()),
         ] {
@@ -121,7 +121,7 @@ impl Status<'_> {
             ("up", "1 if the server is reachable", round.answers.map(u64::from)),
             (
                 "instances",
-                "Ephemeral instances, without copies",
+                "Ephemeral instances, excluding mirrored ones",
                 round.instances.map(|it| it as u64),
             ),
             ("copies_total", "Configs and persistent instances written", stored.copied),

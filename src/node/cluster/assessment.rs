@@ -34,7 +34,8 @@ impl fmt::Display for HistoryConflict {
             ),
             Self::Outdated(address) => write!(
                 f,
-                "this data directory is from before other members joined, as {address} reports"
+                "this data directory predates the cluster's current membership, according to \
+                 {address}"
             ),
         }?;
         f.write_str(

@@ -70,8 +70,8 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoLeader => f.write_str(
-                "the listed nodes belong to a cluster that has no leader; if its quorum is lost \
-                 for good, run `nacre cluster recover` on a surviving member",
+                "the listed nodes belong to a cluster that has no leader; if its quorum is \
+                 permanently lost, run `nacre cluster recover` on a surviving member",
             ),
             Self::SeveralClusters => f.write_str(
                 "the listed nodes belong to different clusters; stop those that are not needed",

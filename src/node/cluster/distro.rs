@@ -191,11 +191,18 @@ impl Distro {
                 }
                 Act::Dropped { node, services } => self.tell_dropped(node, services),
                 Act::Unreachable { addresses } if addresses.is_empty() => {
-                    tracing::info!(target: "nacre::cluster::distro", "retained instances expire again");
+                    tracing::info!(
+                        target: "nacre::cluster::distro",
+                        "resumed the expiry of retained instances"
+                    );
                 }
                 Act::Unreachable { addresses } => {
                     let members = addresses.join(",");
-                    tracing::info!(target: "nacre::cluster::distro", members, "members are unreachable; retaining their instances");
+                    tracing::info!(
+                        target: "nacre::cluster::distro",
+                        members,
+                        "members are unreachable; retaining their instances"
+                    );
                 }
             }
         }
@@ -205,7 +212,11 @@ impl Distro {
         self.halved.set(self.halved.get() + u64::from(services));
         let member = format!("{node:016x}");
         if services == 0 {
-            tracing::info!(target: "nacre::cluster::distro", member, "the instances of a departed node have expired");
+            tracing::info!(
+                target: "nacre::cluster::distro",
+                member,
+                "the instances of a departed node have expired"
+            );
         } else {
             tracing::warn!(
                 target: "nacre::cluster::distro",

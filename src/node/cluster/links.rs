@@ -144,11 +144,11 @@ impl Link {
             && let Some(identity) = hello.identity.filter(|identity| identity.node != to)
         {
             let (address, found) = (&hello.address, identity.node);
-            let why = format!("member {to:016x} is not at {address}, but {found:016x} is");
+            let why = format!("expected member {to:016x} at {address}, found member {found:016x}");
             return Err(CallError::NotSent(why));
         }
         if self.calls.borrow().len() >= CALLS_MAX {
-            return Err(CallError::NotSent("too many calls wait for this node".to_owned()));
+            return Err(CallError::NotSent("too many pending requests to this peer".to_owned()));
         }
         let number = self.next_call.get().wrapping_add(1).max(1);
         self.next_call.set(number);
@@ -159,14 +159,14 @@ impl Link {
         self.calls.borrow_mut().insert(number, done);
         if !self.outbox.put(number, message.into()) {
             self.calls.borrow_mut().remove(&number);
-            return Err(CallError::NotSent("too much waits to be sent to this node".to_owned()));
+            return Err(CallError::NotSent("the send queue to this peer is full".to_owned()));
         }
         if let Some(answered) = within(max, outcome).await {
-            let gone = || CallError::Unanswered("the connection was given up".to_owned());
+            let gone = || CallError::Unanswered("the connection was closed".to_owned());
             return answered.unwrap_or_else(|_| Err(gone()));
         }
         self.calls.borrow_mut().remove(&number);
-        let why = format!("no answer within {} ms", max.as_millis());
+        let why = format!("no response within {} ms", max.as_millis());
         if self.outbox.take_back(number) {
             return Err(CallError::NotSent(why));
         }
@@ -211,7 +211,7 @@ async fn keep(
     loop {
         link.outbox.filled().await;
         if link.outbox.is_closed() {
-            return link.fail_all("the connection is no longer needed");
+            return link.fail_all("the connection was closed because it is unused");
         }
         let greeted = greet(&address, lane, &me, &secret).await;
         link.attempt.set(Some((now(), greeted.as_ref().err().map(io::Error::kind))));
@@ -257,5 +257,5 @@ pub fn peer_address(address: &str) -> io::Result<String> {
         let port = port.parse::<u16>().ok()?.checked_add(PORT_OFFSET)?;
         Some(format!("{host}:{port}"))
     });
-    port.ok_or_else(|| io::Error::other(format!("{address} is no address of a member")))
+    port.ok_or_else(|| io::Error::other(format!("{address} is not a valid member address")))
 }

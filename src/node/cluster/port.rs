@@ -88,7 +88,7 @@ impl Port {
                     self.handshakes.set(self.handshakes.get() + 1);
                     spawn(self.clone().talk(socket, peer));
                 }
-                Ok((_, peer)) => self.refuse(peer, "too many connections are being made"),
+                Ok((_, peer)) => self.refuse(peer, "too many concurrent handshakes"),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => listener.readable().await?,
                 // The host lacks descriptors or memory: an immediate retry would spin.
                 Err(_) => sleep(Duration::from_millis(100)).await,
@@ -103,7 +103,13 @@ impl Port {
         if is_due {
             self.warned.set(Some(now()));
             let count = self.refused.get();
-            tracing::warn!(target: "nacre::cluster::port", "refused {peer} on the port for other nodes: {why} ({count} in all)");
+            tracing::warn!(
+                target: "nacre::cluster::port",
+                %peer,
+                reason = %why,
+                total = count,
+                "rejected a connection on the peer port"
+            );
         }
     }
 
@@ -115,7 +121,7 @@ impl Port {
                 self.answer_all(stream, reader, hello, lane).await;
             }
             Some(Err(error)) => self.refuse(peer, &error.to_string()),
-            None => self.refuse(peer, "it said nothing in time"),
+            None => self.refuse(peer, "the handshake timed out"),
         }
     }
 
@@ -150,7 +156,7 @@ impl Port {
                     Ok(1) => Service::Raft,
                     Ok(2) => Service::Distro,
                     Ok(3) => Service::Call,
-                    _ => return Err(io::Error::other("a request for an unknown service")),
+                    _ => return Err(io::Error::other("received a request for an unknown service")),
                 };
                 let handling = self.handler.handle(&from, service, request);
                 if lane == Lane::Changes {
@@ -169,7 +175,12 @@ impl Port {
         };
         let sending = async { Err::<(), _>(answers.outbox.send_all(&stream).await) };
         if let Err(error) = future::or(receiving, sending).await {
-            tracing::debug!(target: "nacre::cluster::port", "the connection from {} ended: {error}", from.hello.address);
+            tracing::debug!(
+                target: "nacre::cluster::port",
+                peer = from.hello.address,
+                %error,
+                "peer connection closed"
+            );
         }
         self.clients.borrow_mut().remove(&from.connection);
         if lane == Lane::Changes {

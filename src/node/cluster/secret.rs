@@ -162,7 +162,7 @@ impl SameSecret {
     }
 
     fn never() -> Error {
-        Error::General("only TLS 1.3 is spoken between nodes".to_owned())
+        Error::General("peer connections require TLS 1.3".to_owned())
     }
 }
 

@@ -23,7 +23,9 @@ impl Stream {
     /// # Errors
     /// The host is unknown, the connection fails, or the other node has another secret.
     pub async fn connect(host: &str, secret: &Secret) -> io::Result<Self> {
-        let unknown = || io::Error::new(ErrorKind::NotFound, format!("{host} has no address"));
+        let unknown = || {
+            io::Error::new(ErrorKind::NotFound, format!("{host} does not resolve to an address"))
+        };
         let address = match host.parse() {
             Ok(address) => address,
             Err(_) => *resolve(host.to_owned()).await?.first().ok_or_else(unknown)?,

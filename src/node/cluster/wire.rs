@@ -73,7 +73,7 @@ impl Outbox {
         loop {
             self.filled().await;
             if self.is_closed.get() {
-                return io::Error::other("the connection is no longer needed");
+                return io::Error::other("the connection was closed because it is unused");
             }
             let Some((call, message)) = self.waiting.borrow_mut().pop_front() else { continue };
             self.bytes.set(self.bytes.get() - message.len());
@@ -109,7 +109,8 @@ impl Reader {
         let mut head = &self.0[..HEAD_BYTES];
         let (length, call) = (head.get_u32_le() as usize, head.get_u32_le());
         if length > MESSAGE_BYTES_MAX {
-            let why = format!("a message of {length} bytes; at most {MESSAGE_BYTES_MAX} are taken");
+            let why =
+                format!("the message of {length} bytes exceeds the limit of {MESSAGE_BYTES_MAX}");
             return Err(io::Error::new(ErrorKind::InvalidData, why));
         }
         self.0.advance(HEAD_BYTES);

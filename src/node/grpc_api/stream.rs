@@ -12,27 +12,27 @@ const OK: i64 = 200;
 
 /// Translates one message of the stream; `Err` is the reason for dropping it.
 pub fn translate(conn: ConnKey, bytes: &[u8]) -> Result<Message<'_>, &'static str> {
-    let view = PayloadView::decode(bytes).map_err(|_| "not a payload")?;
+    let view = PayloadView::decode(bytes).map_err(|_| "malformed Payload message")?;
     match Kind::of(view.kind) {
         Kind::ConnectionSetup => setup(conn, &view),
         Kind::Response => ack(conn, &view),
         Kind::Unknown => Err("unknown type"),
-        _ => Err("a request that does not belong on the stream"),
+        _ => Err("unexpected request type on the bidirectional stream"),
     }
 }
 
 fn setup<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a>, &'static str> {
     match ConnectionSetupRequest::parse(view.body) {
         Ok(Some(setup)) => Ok(Message::Setup { conn, client_ip: view.client_ip, setup }),
-        Ok(None) => Err("an empty setup"),
-        Err(_) => Err("a setup that does not parse"),
+        Ok(None) => Err("empty connection setup request"),
+        Err(_) => Err("malformed connection setup request"),
     }
 }
 
 fn ack<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a>, &'static str> {
     let ack = match Ack::parse(view.body) {
         Ok(Some(ack)) => ack,
-        Ok(None) | Err(_) => return Err("an answer that does not parse"),
+        Ok(None) | Err(_) => return Err("malformed response"),
     };
     let id = ack.request_id.as_ref().and_then(|id| id.as_str().parse().ok());
     match id {
@@ -40,7 +40,7 @@ fn ack<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a>, &'stati
             Ok(Message::Metrics { conn, request_id, json: view.body })
         }
         Some(request_id) => Ok(Message::Ack { conn, request_id, accepted: ack.result_code == OK }),
-        None => Err("an answer without a number for requestId"),
+        None => Err("response without a numeric requestId"),
     }
 }
 

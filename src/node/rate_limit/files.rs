@@ -188,10 +188,15 @@ impl Files {
         match text.as_deref().map_err(String::clone).and_then(parse) {
             Ok(rule) => {
                 apply(rule);
-                tracing::info!(target: "nacre::start", "{shown} is in force");
+                tracing::info!(target: "nacre::start", file = %shown, "loaded a rate limit rule");
             }
             Err(why) => {
-                tracing::warn!(target: "nacre::plugins::limits::files", file = %shown, error = %why, "failed to load the rule; keeping the previous one")
+                tracing::warn!(
+                    target: "nacre::plugins::limits::files",
+                    file = %shown,
+                    error = %why,
+                    "failed to load the rule; keeping the previous one"
+                )
             }
         }
         self.known.insert(path, text);

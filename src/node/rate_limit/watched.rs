@@ -33,7 +33,7 @@ impl Default for Watched {
             lines: AtomicU64::new(0),
             left_out: Tally::new(
                 "nacre_watched_lines_left_out",
-                "Lines about watched clients that were too many for a second",
+                "Log lines about monitored clients that were dropped by the rate limit",
                 [],
             ),
         }

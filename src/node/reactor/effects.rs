@@ -170,7 +170,7 @@ impl CoreState {
                 (Counter::ClosedNeverSetUp, "no ConnectionSetupRequest", Closing::AfterQueued)
             }
             CloseReason::Starting => {
-                (Counter::ClosedStarting, "starting, come again", Closing::AfterQueued)
+                (Counter::ClosedStarting, "the server is starting", Closing::AfterQueued)
             }
             CloseReason::TooSlow => (Counter::ClosedTooSlow, "too slow", Closing::AtOnce),
             CloseReason::Redirected => {

@@ -59,7 +59,9 @@ impl EventReader {
         filter: EventFilter,
         resume: &str,
     ) -> Result<Self, Refused> {
-        let unreadable = || Refused::invalid("resume is not what an earlier response contained");
+        let unreadable = || {
+            Refused::invalid("invalid resume token: expected the value from a previous response")
+        };
         let known = match resume {
             "" => None,
             text => Some(read_positions(text).ok_or_else(unreadable)?),

@@ -35,7 +35,7 @@ async fn rows(
         let numbers = numbers.to_vec();
         let read = move |at: usize, value: Option<&[u8]>| {
             let read = value.map(|value| HistoryRow::read(numbers[at], value, with_content));
-            read.transpose().map_err(|why| format!("row {} of history: {why}", numbers[at]))
+            read.transpose().map_err(|why| format!("history row {}: {why}", numbers[at]))
         };
         all.extend(group.records(Table::History, keys, read).await?.into_iter().flatten());
     }
@@ -97,7 +97,7 @@ async fn next(group: &Group<Replica>, row: &HistoryRow, of: &Rows) -> Result<Nex
 async fn content(group: &Group<Replica>, number: u64) -> Result<Option<String>, Fault> {
     let read = move |_, value: Option<&[u8]>| {
         let read = value.map(HistoryRow::read_content).transpose();
-        read.map_err(|why| format!("content of row {number} of history: {why}"))
+        read.map_err(|why| format!("content of history row {number}: {why}"))
     };
     let mut contents =
         group.records(Table::HistoryRow, vec![HistoryRow::key(number)], read).await?;
@@ -105,7 +105,7 @@ async fn content(group: &Group<Replica>, number: u64) -> Result<Option<String>, 
 }
 
 fn lost(number: u64) -> Fault {
-    Fault::Refused(format!("row {number} of history has lost its content; run `nacre verify`"))
+    Fault::Refused(format!("the content of history row {number} is missing; run `nacre verify`"))
 }
 
 /// The row with that id, else the newest one with a lower number. Reads only that row's content.

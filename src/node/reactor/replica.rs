@@ -83,7 +83,11 @@ struct ClusterVersion {
 impl ClusterVersion {
     fn set(&self, version: u16) {
         if self.current.replace(version) != version {
-            tracing::info!(target: "nacre::reactor::replica", version, "cluster version is in effect");
+            tracing::info!(
+                target: "nacre::reactor::replica",
+                version,
+                "cluster version is in effect"
+            );
             self.listener.get().inspect(|listener| listener(version));
         }
     }
@@ -400,7 +404,7 @@ impl Durable {
             Lookup::Rows(rows) => rows,
         };
         if state_reads.get() >= LOOKS_UNDER_WAY_MAX {
-            return answer(Answer::Refused(Refused::busy("Too much history is being read.")));
+            return answer(Answer::Refused(Refused::busy("Too many concurrent history reads.")));
         }
         state_reads.set(state_reads.get() + 1);
         executor::spawn(async move {

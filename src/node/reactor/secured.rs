@@ -91,7 +91,11 @@ impl CoreState {
             // A signature takes as long as many calls, so those of a crowd are spread.
             Some(session) => {
                 if !session.hold(bytes) {
-                    self.refuse_tls(sends, socket, "too many bytes before its handshake");
+                    self.refuse_tls(
+                        sends,
+                        socket,
+                        "too much data before the TLS handshake completed",
+                    );
                 } else if !std::mem::replace(&mut link.is_queued, true) {
                     self.handshakes.add(socket, session.has_begun());
                 }
@@ -120,9 +124,9 @@ impl CoreState {
         self.greet(sends, socket);
         if !is_welcome {
             if let Some(link) = self.links.get(socket.slot, socket.generation) {
-                sends.send_with(socket, |out| link.grpc.go_away("this port speaks TLS", out));
+                sends.send_with(socket, |out| link.grpc.go_away("this port requires TLS", out));
             }
-            self.refuse_tls(sends, socket, "it does not speak TLS");
+            self.refuse_tls(sends, socket, "the client does not use TLS");
         }
         is_welcome
     }

@@ -268,7 +268,7 @@ impl TaskCalls {
             return running.waiting.end();
         }
         drop(all);
-        let text = "the client ended its side without a message".to_owned();
+        let text = "the client closed the stream without sending a message".to_owned();
         self.fail(conn, stream, Status::InvalidArgument, text);
     }
 

@@ -44,7 +44,7 @@ entries! {
     /// Values that only grow.
     Counter:
     "nacre_connections_accepted", "gRPC connections accepted" { Accepted [] }
-    "nacre_connections_refused", "gRPC connections closed when they were accepted, by reason" {
+    "nacre_connections_refused", "gRPC connections rejected at accept, by reason" {
         RefusedLimit ["reason" = "limit"],
         RefusedTable ["reason" = "table_full"],
         RefusedKernel ["reason" = "kernel"],
@@ -95,7 +95,7 @@ entries! {
         LimitDnsConnections ["limit" = "dns_connections"],
         LimitEventReaders ["limit" = "event_readers"],
     }
-    "nacre_refusals", "Requests refused, by class" {
+    "nacre_refusals", "Requests rejected, by class" {
         RefusedUnregistered ["class" = "unregistered_connection"],
         RefusedNoHandler ["class" = "no_handler"],
         RefusedParameter ["class" = "parameter"],
@@ -106,7 +106,7 @@ entries! {
         RefusedCompression ["class" = "compression"],
         RefusedDeadline ["class" = "deadline"],
     }
-    "nacre_pushes", "Pushes by outcome" {
+    "nacre_pushes", "Pushes, by outcome" {
         PushSent ["outcome" = "sent"],
         PushAcknowledged ["outcome" = "acknowledged"],
         PushFailed ["outcome" = "failed"],
@@ -115,7 +115,7 @@ entries! {
     "nacre_push_storm_delays", "Pushes delayed during a reconnect storm" {
         StormDelays []
     }
-    "nacre_push_acknowledgement_seconds", "Sum of the times until pushes were acknowledged" {
+    "nacre_push_acknowledgement_seconds", "Total time from push to acknowledgement" {
         PushAcknowledgementMicroseconds []
     }
     "nacre_passwords", "Password checks, by outcome" {
@@ -131,23 +131,23 @@ entries! {
         PolicySilent ["outcome" = "no_answer"],
         PolicyBusy ["outcome" = "busy"],
     }
-    "nacre_token_keys", "New token keys read from the settings while running, by outcome" {
+    "nacre_token_keys", "Token signing key reloads, by outcome" {
         TokenKeysTaken ["outcome" = "taken"],
         TokenKeysRefused ["outcome" = "refused"],
     }
-    "nacre_standing_withheld", "Pushes withheld and watches ended for lack of rights" {
+    "nacre_standing_withheld", "Pushes withheld and watches cancelled for lack of permission" {
         Withheld []
     }
-    "nacre_trace_overwritten", "Events for nacre trace that were overwritten by later ones" {
+    "nacre_trace_overwritten", "Trace events overwritten by newer ones" {
         TraceLost []
     }
-    "nacre_operator_questions", "Requests of administration commands" { OperatorQuestions [] }
+    "nacre_operator_questions", "Requests on the admin socket" { OperatorQuestions [] }
     "nacre_config_queries", "Config queries" { ConfigQueries [] }
     "nacre_config_changes", "Config changes requested, by request type" {
         ConfigPublishes ["request" = "publish"],
         ConfigRemoves ["request" = "remove"],
     }
-    "nacre_config_changes_refused", "Config changes refused, by class" {
+    "nacre_config_changes_refused", "Config changes rejected, by class" {
         ConfigRefused ["class" = "decided"],
         ConfigUnready ["class" = "store"],
     }
@@ -162,7 +162,7 @@ entries! {
     "nacre_store_commands", "Commands applied" { StoreCommands [] }
     "nacre_store_command_bytes", "Bytes of the commands applied" { StoreCommandBytes [] }
     "nacre_store_entries", "Log entries applied" { StoreEntries [] }
-    "nacre_store_commits", "Durable transactions of the log" { StoreCommits [] }
+    "nacre_store_commits", "Durable commits to the Raft log" { StoreCommits [] }
     "nacre_store_written_bytes", "Bytes written to the store's files" { StoreWrittenBytes [] }
     "nacre_store_fsync_seconds", "Time spent in fsync" { StoreFsyncMicroseconds [] }
     "nacre_store_fsyncs", "Calls of fsync" { StoreFsyncs [] }
@@ -171,7 +171,7 @@ entries! {
     "nacre_store_reopened", "Times the store was reopened after a full disk" {
         StoreReopened []
     }
-    "nacre_store_refused", "Commands refused before they reached the log, by reason" {
+    "nacre_store_refused", "Commands rejected before they reached the log, by reason" {
         StoreRefusedFull ["reason" = "queue_full"],
         StoreRefusedReadOnly ["reason" = "read_only"],
         StoreRefusedLatched ["reason" = "latched"],
@@ -189,16 +189,16 @@ entries! {
     "nacre_cluster_state_checks", "Comparisons of this node's state with other members" {
         StateChecks []
     }
-    "nacre_database_commands", "Commands given to the external database" { DatabaseCommands [] }
-    "nacre_database_refused", "Commands that the external database did not take, by reason" {
+    "nacre_database_commands", "Commands submitted to the external database" { DatabaseCommands [] }
+    "nacre_database_refused", "Commands that failed in the external database, by reason" {
         DatabaseRefusedFull ["reason" = "queue_full"],
         DatabaseRefusedAway ["reason" = "unavailable"],
         DatabaseRefusedTimeout ["reason" = "timeout"],
     }
-    "nacre_database_lost", "Times the external database could not be used any more" {
+    "nacre_database_lost", "Times the external database became unavailable" {
         DatabaseLost []
     }
-    "nacre_client_detections", "Silent clients that were sent a detection request" { Detections [] }
+    "nacre_client_detections", "Detection requests sent to idle clients" { Detections [] }
     "nacre_http2_streams", "HTTP/2 streams, by event" {
         StreamsOpened ["event" = "opened"],
         StreamsRefused ["event" = "refused"],
@@ -209,8 +209,8 @@ entries! {
     "nacre_received_bytes", "Bytes received on the gRPC port" { ReceivedBytes [] }
     "nacre_sent_bytes", "Bytes sent on the gRPC port" { SentBytes [] }
     "nacre_receives", "Chunks received on the gRPC port" { Receives [] }
-    "nacre_sends", "Sends finished on the gRPC port" { Sends [] }
-    "nacre_receive_buffers_short", "Receives that found no free buffer and were repeated" {
+    "nacre_sends", "Sends completed on the gRPC port" { Sends [] }
+    "nacre_receive_buffers_short", "Receives retried because no buffer was free" {
         ReceiveBuffersShort []
     }
     "nacre_quick_acks", "Immediate acknowledgements, by outcome" {
@@ -219,16 +219,16 @@ entries! {
     }
     "nacre_ring_enters", "System calls made to io_uring" { Enters [] }
     "nacre_ring_completions", "Completions of io_uring requests" { Completions [] }
-    "nacre_mesh_messages", "Messages to other cores, by lane" {
+    "nacre_mesh_messages", "Messages sent to other cores, by lane" {
         MeshAsks ["lane" = "ask"],
         MeshTells ["lane" = "tell"],
     }
-    "nacre_core_turns", "Turns of the cores' event loops" { Turns [] }
-    "nacre_core_sleeps", "Times a core slept because it had no work" {
+    "nacre_core_turns", "Event loop iterations" { Turns [] }
+    "nacre_core_sleeps", "Times an idle core went to sleep" {
         Sleeps ["way" = "sleep"],
         Naps ["way" = "nap"],
     }
-    "nacre_core_stalls", "Turns that began more than a second late" { Stalls [] }
+    "nacre_core_stalls", "Event loop iterations that started more than a second late" { Stalls [] }
     "nacre_http_connections_accepted", "HTTP/1 connections accepted" { HttpAccepted [] }
     "nacre_http_connections_closed", "HTTP/1 connections closed by the server, by reason" {
         HttpRefused ["reason" = "limit"],
@@ -242,12 +242,12 @@ entries! {
         HttpAcceptErrors []
     }
     "nacre_http_requests", "HTTP/1 requests" { HttpRequests [] }
-    "nacre_http_answers", "HTTP/1 answers by the first digit of their status" {
+    "nacre_http_answers", "HTTP/1 responses, by status class" {
         HttpFine ["status" = "2xx"],
         HttpRefusals ["status" = "4xx"],
         HttpFailures ["status" = "5xx"],
     }
-    "nacre_beats_missed", "Instances that stopped sending beats, by consequence" {
+    "nacre_beats_missed", "Instances whose heartbeats timed out, by action taken" {
         BeatsUnhealthy ["led_to" = "unhealthy"],
         BeatsRemoved ["led_to" = "removed"],
     }
@@ -262,7 +262,7 @@ entries! {
         ProbesCall ["how" = "grpc"],
         ProbesQuery ["how" = "mysql"],
     }
-    "nacre_health_probes_postponed", "Health checks postponed: too many at once on their host" {
+    "nacre_health_probes_postponed", "Health checks postponed by the per-host concurrency limit" {
         ProbesPostponed []
     }
     "nacre_health_changes", "Health changes caused by health checks, by new state" {
@@ -274,16 +274,16 @@ entries! {
         DatagramsAcknowledged ["outcome" = "acknowledged"],
         DatagramsRefused ["outcome" = "refused"],
     }
-    "nacre_xds_responses", "Responses to proxies and istiod" { XdsResponses [] }
-    "nacre_xds_refused", "Responses that proxies and istiod refused" { XdsRefused [] }
-    "nacre_event_readers_behind", "Times a reader of events was told that it missed some" {
+    "nacre_xds_responses", "xDS responses sent to proxies and istiod" { XdsResponses [] }
+    "nacre_xds_refused", "xDS responses rejected by proxies and istiod" { XdsRefused [] }
+    "nacre_event_readers_behind", "Times an event consumer was notified of lost events" {
         EventReadersBehind []
     }
     "nacre_dns_queries", "DNS queries, by transport" {
         DnsDatagrams ["over" = "udp"],
         DnsStreamed ["over" = "tcp"],
     }
-    "nacre_dns_answers", "DNS answers made here, by code" {
+    "nacre_dns_answers", "DNS responses generated by this node, by response code" {
         DnsFound ["code" = "noerror"],
         DnsNoName ["code" = "nxdomain"],
         DnsFailed ["code" = "servfail"],
@@ -291,12 +291,12 @@ entries! {
         DnsMalformed ["code" = "formerr"],
         DnsNotBuilt ["code" = "notimp"],
     }
-    "nacre_dns_truncated", "DNS answers that were too long for a datagram" { DnsTruncated [] }
-    "nacre_dns_forwarded", "DNS queries passed to other servers, by outcome" {
+    "nacre_dns_truncated", "DNS responses truncated to fit a datagram" { DnsTruncated [] }
+    "nacre_dns_forwarded", "DNS queries forwarded to upstream servers, by outcome" {
         DnsForwarded ["outcome" = "answered"],
         DnsNotForwarded ["outcome" = "failed"],
     }
-    "nacre_pollers_given_up", "UDP subscribers dropped because they acknowledged nothing" {
+    "nacre_pollers_given_up", "UDP subscribers dropped for not acknowledging pushes" {
         PollersGivenUp []
     }
 }
@@ -314,37 +314,37 @@ entries! {
     }
     "nacre_services", "Services listed" { Services [] }
     "nacre_instances", "Instances published" { Instances [] }
-    "nacre_open_door", "1 while authentication of clients is off" { OpenDoor [] }
-    "nacre_known_passwords", "Users who have a well-known password" { KnownPasswords [] }
-    "nacre_clock_behind_seconds", "How far the machine's clock is behind the time shown" {
+    "nacre_open_door", "1 if client authentication is disabled" { OpenDoor [] }
+    "nacre_known_passwords", "Users with a well-known password" { KnownPasswords [] }
+    "nacre_clock_behind_seconds", "How far the system clock is behind the time that this node reports" {
         ClockBehind []
     }
-    "nacre_publishers", "Clients that publish" { Publishers [] }
+    "nacre_publishers", "Clients with registered instances" { Publishers [] }
     "nacre_subscribers", "Subscriptions" { Subscribers [] }
     "nacre_fuzzy_watches", "Fuzzy watches" { FuzzyWatches [] }
-    "nacre_beating_instances", "Instances kept alive by beats" { Beating [] }
-    "nacre_checked_instances", "Instances whose health is checked" { Checked [] }
+    "nacre_beating_instances", "Instances kept alive by heartbeats" { Beating [] }
+    "nacre_checked_instances", "Instances with active health checks" { Checked [] }
     "nacre_unchecked_instances", "Instances whose health is not checked, by reason" {
         UncheckedForbidden ["why" = "address_forbidden"],
         UncheckedName ["why" = "name_not_address"],
         UncheckedChecker ["why" = "unknown_checker"],
     }
-    "nacre_health_probes_under_way", "Health checks running" { ProbesUnderWay [] }
-    "nacre_health_probes_waiting", "Health checks due and waiting" {
+    "nacre_health_probes_under_way", "Health checks in progress" { ProbesUnderWay [] }
+    "nacre_health_probes_waiting", "Health checks that are due and queued" {
         ProbesWaiting []
     }
     "nacre_pollers", "Subscriptions over UDP" { Pollers [] }
-    "nacre_xds_streams", "Streams of proxies and istiod" { XdsStreams [] }
-    "nacre_xds_services", "Services followed for proxies and istiod" { XdsServices [] }
-    "nacre_events", "Events kept for their readers; none while there is no reader" { Events [] }
-    "nacre_dns_names", "Names that DNS knows" { DnsNames [] }
-    "nacre_http_calls", "HTTP/1 requests that wait for an answer of a shard" { HttpCalls [] }
+    "nacre_xds_streams", "Open xDS streams of proxies and istiod" { XdsStreams [] }
+    "nacre_xds_services", "Services watched for proxies and istiod" { XdsServices [] }
+    "nacre_events", "Events buffered for consumers; 0 without a consumer" { Events [] }
+    "nacre_dns_names", "Names in the DNS cache" { DnsNames [] }
+    "nacre_http_calls", "HTTP/1 requests waiting for a shard's response" { HttpCalls [] }
     "nacre_configs", "Configs" { Configs [] }
     "nacre_config_listeners", "Config listeners" { Listeners [] }
-    "nacre_config_long_polls", "Long polls held" { LongPolls [] }
-    "nacre_config_exports", "Exports being sent" { ConfigExports [] }
+    "nacre_config_long_polls", "Pending long polls" { LongPolls [] }
+    "nacre_config_exports", "Exports in progress" { ConfigExports [] }
     "nacre_config_fuzzy_watches", "Fuzzy watches of configs" { ConfigFuzzyWatches [] }
-    "nacre_config_notifications_pending", "Config notifications due" { NotificationsPending [] }
+    "nacre_config_notifications_pending", "Pending config notifications" { NotificationsPending [] }
     "nacre_raft_leader", "1 while this node is the Raft leader" { RaftLeader [] }
     "nacre_raft_log_lag_entries", "Entries of the log that are not applied yet" { RaftLag [] }
     "nacre_raft_checkpoint_lag_entries", "Applied entries that are not in a checkpoint yet" {
@@ -352,10 +352,10 @@ entries! {
     }
     "nacre_store_queue_items", "Commands waiting for the log" { StoreQueueItems [] }
     "nacre_store_queue_bytes", "Bytes of the commands waiting for the log" { StoreQueueBytes [] }
-    "nacre_store_read_only", "1 while writes are refused: disk full" { StoreReadOnly [] }
+    "nacre_store_read_only", "1 while writes are rejected because the disk is full" { StoreReadOnly [] }
     "nacre_store_latched", "1 after a failed write, until a restart" { StoreLatched [] }
-    "nacre_store_log_bytes", "Bytes of the log's file" { StoreLogBytes [] }
-    "nacre_store_state_bytes", "Bytes of the state's file" { StoreStateBytes [] }
+    "nacre_store_log_bytes", "Size of the Raft log file in bytes" { StoreLogBytes [] }
+    "nacre_store_state_bytes", "Size of the checkpoint file in bytes" { StoreStateBytes [] }
     "nacre_store_free_bytes", "Free bytes of the file system" { StoreFreeBytes [] }
     "nacre_cluster_version", "The cluster version in effect" { ClusterVersion [] }
     "nacre_cluster_version_supported", "The highest cluster version that this binary supports" {
@@ -367,14 +367,14 @@ entries! {
     "nacre_cluster_state_diverged", "1 if a quorum has contradicted this node's state" {
         StateDiverged []
     }
-    "nacre_database_up", "1 while the external database takes writes" { DatabaseUp [] }
+    "nacre_database_up", "1 while the external database accepts writes" { DatabaseUp [] }
     "nacre_database_problems", "Problems of the external database that `nacre status` lists" {
         DatabaseProblems []
     }
     "nacre_pushes_pending", "Subscriptions with a newer state than was sent or acknowledged" {
         PushesPending []
     }
-    "nacre_asks_under_way", "Requests to other cores not yet answered" { AsksUnderWay [] }
+    "nacre_asks_under_way", "Pending requests to other cores" { AsksUnderWay [] }
     "nacre_send_backlog_bytes", "Bytes queued for clients" { SendBacklogBytes [] }
     "nacre_http_connections", "HTTP/1 connections open" { HttpConnections [] }
     "nacre_http_buffered_bytes", "Buffered bytes of requests, by part" {

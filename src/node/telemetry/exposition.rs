@@ -164,7 +164,7 @@ impl Scrape {
     }
 
     fn cores(&self, out: &mut DescriptorEncoder) -> fmt::Result {
-        let help = "Time a core worked without sleeping";
+        let help = "Time a core was busy";
         let mut metric =
             out.encode_descriptor("nacre_core_busy_seconds", help, None, MetricType::Counter)?;
         for (core, busy_us) in self.metrics.busy_us_by_core().enumerate() {
@@ -177,7 +177,7 @@ impl Scrape {
     /// Types without requests are left out, which avoids a hundred empty series.
     fn requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_request_duration_seconds";
-        let help = "Time from a request's last byte to its answer, by type";
+        let help = "Latency from a request's last byte to its response, by type";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for kind in Kind::ALL {
             let counts = self.metrics.buckets(kind);
@@ -219,7 +219,7 @@ impl Scrape {
     /// The used share of each limit. For limits that apply to each core, that of the fullest core.
     fn limits(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_limit_used_ratio";
-        let help = "Used share of a limit; of limits per core, on the fullest core";
+        let help = "Utilization of a limit; for per-core limits, of the most loaded core";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (limit, used, most) in self.bounds() {
             if most > 0 {
@@ -263,27 +263,31 @@ impl Scrape {
             ("process_virtual_memory_bytes", "Virtual memory", process.virtual_bytes as f64),
             ("process_threads", "Threads", process.threads as f64),
             ("process_open_fds", "Open files", open),
-            ("process_max_fds", "Open files allowed", open_max),
+            ("process_max_fds", "Maximum number of open files", open_max),
             ("process_files_open_files", "Open files", open),
-            ("process_files_max_files", "Open files allowed", open_max),
-            ("process_start_time_seconds", "Start of this process", process.start_seconds),
-            ("process_uptime_seconds", "Age of this process", process.uptime_seconds),
-            ("process_cpu_usage", "CPUs used since the start, on average", process.cpu_usage),
+            ("process_files_max_files", "Maximum number of open files", open_max),
+            ("process_start_time_seconds", "Start time of this process", process.start_seconds),
+            ("process_uptime_seconds", "Uptime of this process", process.uptime_seconds),
+            ("process_cpu_usage", "Average number of CPUs used since the start", process.cpu_usage),
             ("system_cpu_usage", "Share of CPU time not idle since boot", process.system_cpu_usage),
-            ("system_load_average_1m", "Load of the last minute", process.load_average_1m),
+            (
+                "system_load_average_1m",
+                "System load average over one minute",
+                process.load_average_1m,
+            ),
         ] {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
             one_gauge(&mut metric, &[], value)?;
         }
         if self.page == Page::Whole {
-            let (name, help) = ("system_cpu_count", "CPUs of this machine");
+            let (name, help) = ("system_cpu_count", "Number of CPUs of the host");
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
             one_gauge(&mut metric, &[], process.cpus as f64)?;
         }
-        let help = "CPUs of this machine";
+        let help = "Number of CPUs of the host";
         let mut metric = out.encode_descriptor("nacre_cpus", help, None, MetricType::Gauge)?;
         one_gauge(&mut metric, &[], process.cpus as f64)?;
-        let help = "The socket engine, and why it is not io_uring";
+        let help = "The socket engine in use, and the reason if it is not io_uring";
         let mut metric =
             out.encode_descriptor("nacre_engine_info", help, None, MetricType::Gauge)?;
         let [engine, why] = &self.metrics.shape().engine;
@@ -347,11 +351,11 @@ impl Scrape {
         let differ = |member: &Member| member.differ.unwrap_or(0) as u64;
         let leads = |member: &Member| u64::from(member.leads);
         for (name, help, value) in [
-            ("nacre_member_up", "Whether a member of the cluster answers", of as fn(&_) -> u64),
-            ("nacre_member_leads", "Whether it leads the Raft group", leads),
+            ("nacre_member_up", "Whether a cluster member is reachable", of as fn(&_) -> u64),
+            ("nacre_member_leads", "Whether a cluster member is the Raft leader", leads),
             (
                 "nacre_member_slots_differ",
-                "Slots in which its ephemeral instances differ from this node's",
+                "Slots in which a member's ephemeral instances differ from this node's",
                 differ,
             ),
         ] {
@@ -364,17 +368,19 @@ impl Scrape {
         for (name, help, value) in [
             (
                 "nacre_member_connections_refused",
-                "Connections refused on the port for other nodes",
+                "Connections rejected on the peer port",
                 known.refused(),
             ),
             (
                 "nacre_member_services_halved",
-                "Services that lost a larger share than nacre.naming.sudden-loss with a member",
+                "Services that lost more than nacre.naming.sudden-loss of their instances when a \
+                 member left",
                 known.halved(),
             ),
             (
                 "nacre_member_services_spared",
-                "Services that were about to, and kept their instances for 15 s more",
+                "Services whose instances were retained for another 15 s because of \
+                 nacre.naming.sudden-loss",
                 known.spared(),
             ),
         ] {

@@ -182,7 +182,7 @@ pub fn refusal(class: Counter, tick_ms: u64, detail: fmt::Arguments<'_>) {
             target: "nacre::refusal",
             counter = entry.family,
             class = label,
-            "{detail}; more of this class are only counted for a minute"
+            "{detail}; further rejections of this class are not logged for a minute"
         );
     }
 }

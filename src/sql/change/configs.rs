@@ -28,7 +28,7 @@ pub fn change(
             (publish.name, publish.gray.map(|gray| gray.name), publish.limits.quotas)
         }
         Command::Remove(remove) => (remove.name, None, None),
-        _ => return Err(Failure::Refused("this is no command about a config".to_owned())),
+        _ => return Err(Failure::Refused("not a config command".to_owned())),
     };
     let key = ConfigKey::new(name).map_err(|error| Failure::Refused(error.to_string()))?;
     let mut there = Entry::read(session, tenants, &key, true)?;

@@ -96,11 +96,11 @@ fn a_start_waits_or_says_why_not() {
         let played = Played::new(1);
         let why = || "no such table".to_owned();
         played.say(vec![Report::Health(Health::Away(why()))]);
-        let late = played.database.ready(Duration::from_millis(1)).await.unwrap_err();
-        assert!(late.contains("was not reached within 0 s"), "{late}");
+        let late = played.database.ready(Duration::from_millis(1)).await.unwrap_err().to_string();
+        assert!(late.contains("within 0 s"), "{late}");
         played.say(vec![Report::Health(Health::Unusable(why()))]);
-        let unusable = played.database.ready(PATIENCE).await.unwrap_err();
-        assert!(unusable.contains("cannot be used: no such table"), "{unusable}");
+        let unusable = played.database.ready(PATIENCE).await.unwrap_err().to_string();
+        assert!(unusable.contains("is unusable: no such table"), "{unusable}");
         let stopped = Played::new(1);
         stopped.database.stop();
         assert_eq!(stopped.database.ready(PATIENCE).await, Ok(false));

@@ -102,7 +102,7 @@ pub fn look(place: &dyn Files, care: Thoroughness) -> std::io::Result<Look> {
         return Err(std::io::Error::new(
             std::io::ErrorKind::Unsupported,
             format!(
-                "{} is of an earlier version; start nacre once, which keeps it as {}",
+                "{} has an older format; start nacre once to convert it to {}",
                 place.shown(older::NAME),
                 log_file::NAME
             ),
@@ -111,7 +111,7 @@ pub fn look(place: &dyn Files, care: Thoroughness) -> std::io::Result<Look> {
     if there == [false, false] {
         return Err(std::io::Error::new(
             std::io::ErrorKind::NotFound,
-            format!("neither {} nor {} is there", place.shown(names[0]), place.shown(names[1])),
+            format!("neither {} nor {} exists", place.shown(names[0]), place.shown(names[1])),
         ));
     }
     if there[0] {
@@ -161,9 +161,9 @@ fn guarded(
     READING.set(None);
     match searched {
         Ok(Ok(())) => {}
-        Ok(Err(Broken::Redb(error))) => found.push(format!("it cannot be read: {error}")),
+        Ok(Err(Broken::Redb(error))) => found.push(format!("failed to read the file: {error}")),
         Ok(Err(Broken::Wrong(what))) => found.push(what),
-        Err(_) => found.push("its pages make no sense".to_owned()),
+        Err(_) => found.push("the file's pages are corrupt".to_owned()),
     }
     let file = place.shown(name);
     findings.extend(found.into_iter().map(|what| Finding { file: file.clone(), what }));
@@ -185,7 +185,7 @@ fn note(found: &mut Vec<String>, what: String) -> Result<(), Broken> {
     if found.len() < FINDINGS_MAX {
         return Ok(());
     }
-    Err(Broken::Wrong("more is wrong than is worth listing".to_owned()))
+    Err(Broken::Wrong("too many errors; the rest of the file was not checked".to_owned()))
 }
 
 fn search_log(
@@ -272,20 +272,23 @@ fn compare(place: &dyn Files, look: &mut Look) {
     let (Some(log), Some(state)) = (&look.log, &look.state) else {
         let alone = match &look.log {
             Some(log) if log.purged.is_none() => return,
-            Some(_) => "it is missing, and the log does not begin at the beginning",
-            None => "there is a checkpoint but no log: vote and log are missing",
+            Some(_) => "the checkpoint is missing, and the log has been compacted",
+            None => "the log and the vote are missing, but a checkpoint exists",
         };
         look.findings.push(wrong(alone.to_owned()));
         return;
     };
     let (Some(ours), Some(theirs)) = (log.identity, state.identity) else { return };
     if ours != theirs {
-        look.findings.push(wrong("log.wal and it are of different nodes".to_owned()));
+        look.findings
+            .push(wrong("the checkpoint and log.wal belong to different nodes".to_owned()));
     }
     let applied = state.head.applied;
     if log.purged.index() > applied.index() {
         let (from, to) = (applied.next_index(), log.purged.index().unwrap_or(0));
-        look.findings.push(wrong(format!("entries {from} to {to} are in neither file")));
+        look.findings.push(wrong(format!(
+            "entries {from} to {to} are missing from both the log and the checkpoint"
+        )));
     }
     let same = |id: &LogId| log.terms.iter().find(|(index, _)| *index == id.index());
     if let Some(id) = &applied
@@ -293,7 +296,7 @@ fn compare(place: &dyn Files, look: &mut Look) {
         && *term != term_of(id)
     {
         look.findings.push(wrong(format!(
-            "its last entry {index} is of term {}, in log.wal of term {term}",
+            "entry {index} has term {} in the checkpoint, but term {term} in log.wal",
             term_of(id)
         )));
     }

@@ -182,8 +182,8 @@ impl<M: Machine> Group<M> {
         let machine::Opened { identity: owner, head, is_read } = state;
         if owner != identity {
             return Err(Fault::Damaged(format!(
-                "log.wal is of node {:016x} and state.redb of node {:016x}: they are not from \
-                 one data directory; put back the two that belong together",
+                "log.wal belongs to node {:016x}, but state.redb to node {:016x}; restore both \
+                 files from the same data directory",
                 identity.node, owner.node
             )));
         }
@@ -335,7 +335,7 @@ impl<M: Machine> Group<M> {
             self.checkpoint().await?;
         }
         let snapshot = self.0.applied.open_snapshot().await?;
-        let nothing = || Fault::Refused("nothing was ever applied here".to_owned());
+        let nothing = || Fault::Refused("this node has not applied any log entry".to_owned());
         let last = snapshot.meta.last_log_id.ok_or_else(nothing)?;
         let Parcel { totals, pieces } = snapshot.snapshot;
         let totals = totals.unwrap_or_default();
@@ -359,7 +359,7 @@ impl<M: Machine> Group<M> {
         let wait = raft.wait(None);
         let known = wait.metrics(
             |metrics| metrics.snapshot.index() >= Some(upto) || metrics.running_state.is_err(),
-            "know the checkpoint",
+            "checkpoint completed",
         );
         if told.is_ok() && known.await.is_ok() {
             let _ = raft.trigger().purge_log(upto).await;
@@ -368,7 +368,7 @@ impl<M: Machine> Group<M> {
 }
 
 fn lacking(error: std::io::Error) -> Fault {
-    Fault::Refused(format!("the store cannot be opened: {error}"))
+    Fault::Refused(format!("failed to open the store: {error}"))
 }
 
 /// Records how a new data directory begins, before its files exist. Returns the ids for new files.
@@ -403,8 +403,8 @@ fn check_ends(
     let reaches = applied.index();
     if opened.purged.index() > reaches {
         return Err(Fault::Damaged(format!(
-            "log.wal begins behind entry {} but the checkpoint in state.redb ends at {}: the \
-             entries between are missing; restore both files from one backup",
+            "log.wal starts after entry {}, but the checkpoint in state.redb ends at entry {}: \
+             the entries in between are missing; restore both files from the same backup",
             opened.purged.index().unwrap_or(0),
             reaches.map_or("none".to_owned(), |index| index.to_string()),
         )));
@@ -414,8 +414,8 @@ fn check_ends(
     };
     match applied.as_ref().and_then(|id| Some((term_of(id), same(id)?))) {
         Some((said, found)) if said != found => Err(Fault::Damaged(format!(
-            "the checkpoint in state.redb ends in term {said}, log.wal has that entry in term \
-             {found}: they are not from one history; restore both files from one backup"
+            "the last entry of the checkpoint in state.redb has term {said}, but term {found} in \
+             log.wal: the files have different histories; restore both from the same backup"
         ))),
         _ => Ok(()),
     }
@@ -508,7 +508,10 @@ impl<M: Machine> Inner<M> {
             }
             raft.trigger().elect(false).await.map_err(|fatal| self.why(&fatal))?;
         }
-        let leads = raft.wait(None).state(ServerState::Leader, "lead a group of one").await;
+        let leads = raft
+            .wait(None)
+            .state(ServerState::Leader, "elected leader of a single-member cluster")
+            .await;
         leads.map_err(|error| self.why(&error))?;
         let (last, ..) = self.log.ends();
         let applied = raft.wait(None).applied_index_at_least(last.index(), "replay the log").await;
@@ -532,13 +535,17 @@ impl<M: Machine> Inner<M> {
         }
         match &state {
             State::Ok if old != State::Starting => {
-                tracing::info!(target: "nacre::raft::group", "writes are taken again")
+                tracing::info!(target: "nacre::raft::group", "writes are accepted again")
             }
             State::ReadOnly(why) => {
-                tracing::error!(target: "nacre::raft::group", "writes are refused: {why}")
+                tracing::error!(target: "nacre::raft::group", reason = %why, "writes are rejected")
             }
             State::Latched(why) => {
-                tracing::error!(target: "nacre::raft::group", "writes are refused until a restart: {why}")
+                tracing::error!(
+                    target: "nacre::raft::group",
+                    reason = %why,
+                    "writes are rejected until a restart"
+                )
             }
             _ => {}
         }

@@ -331,7 +331,7 @@ impl<M: Machine> Applier<M> {
         if *turn == self.number {
             Ok(turn)
         } else {
-            Err(io::Error::other("the store has been opened again"))
+            Err(io::Error::other("the store was reopened"))
         }
     }
 }

@@ -69,7 +69,7 @@ pub struct Isolated;
 
 impl Transport for Isolated {
     fn call(&self, to: u64, address: &str, _: Lane, _: Bytes, _: Duration) -> Answering {
-        let why = format!("there is no link to member {to:016x} ({address}): this node runs alone");
+        let why = format!("no connection to member {to:016x} ({address}): this node is standalone");
         Box::pin(future::ready(Err(CallError::NotSent(why))))
     }
 }

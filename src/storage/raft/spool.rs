@@ -37,7 +37,8 @@ impl Spool {
     /// # Errors
     /// The disk is full or broken.
     pub async fn add(&mut self, piece: Bytes) -> io::Result<()> {
-        let mut file = self.file.take().ok_or_else(|| io::Error::other("a write has failed"))?;
+        let mut file =
+            self.file.take().ok_or_else(|| io::Error::other("a previous write failed"))?;
         let texts = self.texts.clone();
         let written = run_blocking(move || {
             let piece = texts.sealed(NAME, piece.into())?;
@@ -88,7 +89,7 @@ impl Spooled {
             Ok(Some((file, texts.opened(NAME, piece)?)))
         });
         let refused =
-            |error| Fault::Refused(format!("a received snapshot cannot be read: {error}"));
+            |error| Fault::Refused(format!("failed to read a received snapshot: {error}"));
         let Some((file, piece)) = read.await.map_err(refused)? else { return Ok(None) };
         self.file = Some(file);
         Ok(Some(piece.into()))

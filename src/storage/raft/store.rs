@@ -170,7 +170,7 @@ impl Store {
     pub fn first_error(&self) -> Option<Fault> {
         let first_error = self.first_error.borrow().clone();
         if self.shared.health.is_latched() && !matches!(first_error, Some(Fault::Latched(_))) {
-            return Some(Fault::Latched("an fsync has failed; restart nacre".to_owned()));
+            return Some(Fault::Latched("fsync failed; restart nacre".to_owned()));
         }
         first_error
     }
@@ -225,7 +225,8 @@ impl Store {
         work: impl FnOnce(&mut EarlyOpen) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, Fault> {
         let early = self.early.borrow().clone();
-        let early = early.ok_or_else(|| Fault::Refused("it has ended".to_owned()))?;
+        let early =
+            early.ok_or_else(|| Fault::Refused("the startup reader is closed".to_owned()))?;
         self.ask(&early, work).await
     }
 
@@ -303,5 +304,5 @@ impl Store {
 }
 
 fn gone() -> Fault {
-    Fault::Latched("the storage thread has ended; restart nacre".to_owned())
+    Fault::Latched("the storage thread has exited; restart nacre".to_owned())
 }

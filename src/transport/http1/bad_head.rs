@@ -21,7 +21,7 @@ const SHOWN_CHARS_MAX: usize = 64;
 
 const END: &[u8] = b"\r\n\r\n";
 
-const NO_HTTP_2: &str = "this port speaks HTTP/1.1, not HTTP/2";
+const NO_HTTP_2: &str = "this port serves HTTP/1.1, not HTTP/2";
 
 /// Sends the error text and waits until the client has read it. `None` if a response is already
 /// under way or the client is gone.
@@ -103,19 +103,18 @@ async fn in_time<T>(
 fn why(answer: &[u8], received: &[u8], unread: &[u8], error: &hyper::Error) -> String {
     match answer.get("HTTP/1.1 ".len()..).and_then(|rest| rest.first_chunk()) {
         Some(b"414") => {
-            "the address of the request is too long: send its parameters in the body, as a form"
-                .to_owned()
+            "the request URI is too long; send the parameters as a form in the body".to_owned()
         }
         Some(b"431") => {
-            format!("the head of the request has more than {HEAD_BYTES_MAX} bytes, or 100 lines")
+            format!("the request headers exceed {HEAD_BYTES_MAX} bytes or 100 lines")
         }
         _ => {
             let taken = received.len().checked_sub(unread.len()).map(|end| &received[..end]);
             let taken = taken.and_then(|taken| last_head(taken).and_then(of_taken));
             taken.or_else(|| of_untaken(unread)).unwrap_or_else(|| {
                 format!(
-                    "the head of the request cannot be read: {error}; in an address, all but \
-                     letters, digits and -._~ is written as %XX"
+                    "malformed request: {error}; in a URI, all characters except letters, digits \
+                     and -._~ must be percent-encoded"
                 )
             })
         }
@@ -151,7 +150,7 @@ fn of_taken(head: &[u8]) -> Option<String> {
             wrong = (version == b"1.0" || !is_chunked).then_some("transfer-encoding").or(wrong);
         }
     }
-    wrong.map(|name| format!("header '{name}' does not say where the body ends"))
+    wrong.map(|name| format!("invalid header '{name}': cannot determine the length of the body"))
 }
 
 /// Errors in a head that could not be parsed.
@@ -160,30 +159,30 @@ fn of_untaken(head: &[u8]) -> Option<String> {
     let mut lines = lines(head);
     let first = lines.next()?;
     if first.first() == Some(&TLS_HANDSHAKE) {
-        return Some("this port speaks HTTP without TLS".to_owned());
+        return Some("this port serves HTTP without TLS".to_owned());
     }
     let Some((method, target, version)) = request_line(first) else {
-        return Some("the request does not begin as in GET /address HTTP/1.1".to_owned());
+        return Some("malformed request line: expected METHOD /path HTTP/1.1".to_owned());
     };
     if method.is_empty() || !method.iter().all(|byte| is_token(*byte)) {
-        return Some("the method of the request is no word".to_owned());
+        return Some("invalid request method".to_owned());
     }
     if target.is_empty() {
-        return Some("the request has no address".to_owned());
+        return Some("the request line has no URI".to_owned());
     }
     if let Some(why) = of_target(target) {
         return Some(why);
     }
     if !matches!(version, b"1.0" | b"1.1") {
-        return Some(format!("this port speaks HTTP/1.1, not HTTP/{}", shown(version)));
+        return Some(format!("this port serves HTTP/1.1, not HTTP/{}", shown(version)));
     }
     lines.take_while(|line| !line.is_empty()).find_map(|line| match field(line) {
         _ if line.starts_with(b" ") || line.starts_with(b"\t") => {
-            Some("a header goes on in a second line".to_owned())
+            Some("folded header lines are not supported".to_owned())
         }
-        None => Some(format!("the line {} has no colon", shown(line))),
+        None => Some(format!("header line {} has no colon", shown(line))),
         Some((name, _)) if name.is_empty() || !name.iter().all(|byte| is_token(*byte)) => {
-            Some(format!("{} is no name of a header", shown(name)))
+            Some(format!("invalid header name {}", shown(name)))
         }
         Some((name, value)) => {
             let is_control = |byte: &u8| byte.is_ascii_control() && *byte != b'\t';
@@ -228,17 +227,19 @@ fn of_target(target: &[u8]) -> Option<String> {
     let place = match target[..at].iter().rposition(|byte| matches!(byte, b'?' | b'&')) {
         Some(before) if at > query => {
             let name = target[before + 1..at].split(|byte| *byte == b'=').next();
-            format!("parameter {} of the address", shown(name.unwrap_or_default()))
+            format!("query parameter {}", shown(name.unwrap_or_default()))
         }
-        _ => "the path of the address".to_owned(),
+        _ => "the URI path".to_owned(),
     };
     let byte = target[at];
     Some(match byte {
         b'!'..=b'~' => {
             let character = char::from(byte);
-            format!("{place} has the character {character}, which is written %{byte:02X} there")
+            format!(
+                "{place} contains the character {character}, which must be encoded as %{byte:02X}"
+            )
         }
-        b' ' => format!("{place} has a blank, which is written %20 there"),
+        b' ' => format!("{place} contains a space, which must be encoded as %20"),
         0x80.. => format!("{place} is not UTF-8 (byte 0x{byte:02X})"),
         _ => format!("{place} has a control character (byte 0x{byte:02X})"),
     })
@@ -265,14 +266,14 @@ mod tests {
         for (target, why) in [
             (
                 &br#"/i?ip=1&metadata={"lane":"a"}"#[..],
-                r#"parameter 'metadata' of the address has the character ", which is written %22"#,
+                r#"query parameter 'metadata' contains the character ", which must be encoded as %22"#,
             ),
-            (b"/i?a=1&b=c d", "parameter 'b' of the address has a blank, which is written %20"),
-            (b"/i?a=\xc4\xe3", "parameter 'a' of the address is not UTF-8 (byte 0xC4)"),
-            (b"/i?a=\x01", "parameter 'a' of the address has a control character (byte 0x01)"),
-            (b"/i?<", "parameter '' of the address has the character <, which is written %3C"),
-            (b"/a b?c=d", "the path of the address has a blank"),
-            (b"/a`b?c=`", "the path of the address has the character `"),
+            (b"/i?a=1&b=c d", "query parameter 'b' contains a space, which must be encoded as %20"),
+            (b"/i?a=\xc4\xe3", "query parameter 'a' is not UTF-8 (byte 0xC4)"),
+            (b"/i?a=\x01", "query parameter 'a' has a control character (byte 0x01)"),
+            (b"/i?<", "query parameter '' contains the character <, which must be encoded as %3C"),
+            (b"/a b?c=d", "the URI path contains a space"),
+            (b"/a`b?c=`", "the URI path contains the character `"),
         ] {
             let told = of_target(target).unwrap();
             assert!(told.starts_with(why), "{told}");
@@ -304,7 +305,8 @@ mod tests {
             ("transfer-encoding: chunked, gzip", Some("transfer-encoding")),
         ] {
             let told = of_taken(format!("POST / HTTP/1.1\r\nhost: x\r\n{fields}").as_bytes());
-            let sentence = |name| format!("header '{name}' does not say where the body ends");
+            let sentence =
+                |name| format!("invalid header '{name}': cannot determine the length of the body");
             assert_eq!(told, wrong.map(sentence), "{fields}");
         }
     }

@@ -223,25 +223,26 @@ pub fn boundary(content_type: &str) -> Option<&str> {
 /// # Errors
 /// A wrong structure, a part without a name, more than [`PARTS_MAX`] parts.
 pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<Part>, Malformed> {
-    const NO_END: Malformed = Malformed::Multipart("no boundary at its end");
+    const NO_END: Malformed = Malformed::Multipart("no closing boundary");
     let opening = format!("--{boundary}");
     let between = format!("\r\n--{boundary}");
     let mut at = match body.starts_with(opening.as_bytes()) {
         true => opening.len(),
         false => {
             let first = find(body, between.as_bytes(), 0);
-            first.ok_or(Malformed::Multipart("not the boundary its type announces"))?
+            first.ok_or(Malformed::Multipart("a boundary that does not match its Content-Type"))?
                 + between.len()
         }
     };
     let mut parts = Vec::new();
     while !body[at..].starts_with(b"--") {
         if !body[at..].starts_with(b"\r\n") {
-            return Err(Malformed::Multipart("a boundary that does not end its line"));
+            return Err(Malformed::Multipart("a boundary that is not followed by a line break"));
         }
         let end = find(body, between.as_bytes(), at).ok_or(NO_END)?;
         let head_end = find(body, b"\r\n\r\n", at).filter(|head_end| *head_end + 4 <= end);
-        let head_end = head_end.ok_or(Malformed::Multipart("a part without an empty line"))?;
+        let head_end = head_end
+            .ok_or(Malformed::Multipart("a part without an empty line after its headers"))?;
         if parts.len() == PARTS_MAX {
             return Err(Malformed::TooManyParts);
         }
@@ -391,13 +392,13 @@ mod tests {
     #[test]
     fn multipart_bodies_without_their_frame_are_refused_with_what_is_missing() {
         for (body, what) in [
-            ("no parts", "not the boundary its type announces"),
-            ("--x", "a boundary that does not end its line"),
+            ("no parts", "a boundary that does not match its Content-Type"),
+            ("--x", "a boundary that is not followed by a line break"),
             ("--x\r\n\r\n\r\n--x--", "a part without a name"),
-            ("--x\r\ncontent-disposition: form-data; name=a\r\n\r\n1", "no boundary at its end"),
+            ("--x\r\ncontent-disposition: form-data; name=a\r\n\r\n1", "no closing boundary"),
             (
                 "--x\r\ncontent-disposition: form-data; name=a\r\n--x--",
-                "a part without an empty line",
+                "a part without an empty line after its headers",
             ),
         ] {
             let refused = parts(&Bytes::from_static(body.as_bytes()), "x");

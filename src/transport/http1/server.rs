@@ -225,7 +225,10 @@ where
         async {
             let reply = match reply {
                 Some(reply) => reply.await,
-                None => reply::text(StatusCode::BAD_REQUEST, "the request names no host, or two"),
+                None => reply::text(
+                    StatusCode::BAD_REQUEST,
+                    "the request must have exactly one Host header",
+                ),
             };
             watch.answered();
             let counters = &watches.counters;

@@ -39,7 +39,7 @@ const METADATA: &str = ".metadata.yml";
 const OLD_METADATA: &str = ".meta.yml";
 
 /// The reason given for entries that are neither configs nor metadata.
-const NO_CONFIG: &str = "a config is a file in the folder of its group";
+const NO_CONFIG: &str = "invalid path: expected GROUP/DATA_ID";
 
 /// One config in an archive.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -102,7 +102,7 @@ struct Pieces(mpsc::SyncSender<Vec<u8>>);
 
 impl Write for Pieces {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let too_much = |_| io::Error::other("one step has written too many pieces");
+        let too_much = |_| io::Error::other("the zip writer exceeded its output queue");
         self.0.try_send(bytes.to_vec()).map_err(too_much)?;
         Ok(bytes.len())
     }
@@ -210,8 +210,9 @@ pub fn unpack(bytes: &[u8], may_be_old: bool) -> Result<Unpacked, ArchiveError> 
         return Ok(matched(entries, listed));
     }
     if !may_be_old {
-        let why =
-            format!("the file has no {METADATA}, which names each config, its group and type");
+        let why = format!(
+            "the archive has no {METADATA}, which lists each config with its group and type"
+        );
         return Err(ArchiveError::Metadata(why));
     }
     let applications = text_of(OLD_METADATA).transpose()?.unwrap_or_default();
@@ -254,7 +255,7 @@ fn matched(mut entries: Entries, listed: Vec<Item>) -> Unpacked {
                 continue;
             }
             None => {
-                let why = format!("{METADATA} lists it, the file does not have it");
+                let why = format!("listed in {METADATA}, but missing from the archive");
                 (path, why, Some(Gap::File))
             }
         };
@@ -263,7 +264,7 @@ fn matched(mut entries: Entries, listed: Vec<Item>) -> Unpacked {
     let unlisted = |Entry { name, .. }| Unrecognized {
         // As in Nacos, what lies deeper than configs do is only named.
         gap: parts(&name).map(|_| Gap::Metadata),
-        why: format!("{METADATA} does not list it"),
+        why: format!("not listed in {METADATA}"),
         name,
     };
     unpacked.unrecognized.extend(entries.into_values().map(unlisted));
@@ -359,8 +360,8 @@ fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
             return Err(ArchiveError::Zip(format!("{name} is larger than its declared size")));
         }
         let text = match read {
-            Err(error) => Err(format!("it cannot be unpacked: {error}")),
-            Ok(_) if !is_text => Err("its name is not UTF-8".to_owned()),
+            Err(error) => Err(format!("failed to decompress the entry: {error}")),
+            Ok(_) if !is_text => Err("the entry's name is not UTF-8".to_owned()),
             Ok(_) => into_text(content),
         };
         let path = path.trim_start_matches("./").to_owned();

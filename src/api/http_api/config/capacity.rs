@@ -53,7 +53,7 @@ async fn known(api: &Api, scope: Scope, id: &str) -> Result<Option<Capacity>, Re
         _ => Err(Refused::new(
             Reason::Failed,
             Code::ServerError,
-            "internal error: wrong type of answer",
+            "internal error: unexpected response type",
         )),
     }
 }

@@ -39,7 +39,10 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> Answered {
     let from = input.get("from").map(|from| {
         let parts = from.split_once('/').map(|(group, name)| (group.to_owned(), name.to_owned()));
         parts.ok_or_else(|| {
-            Refused::invalid(format!("'from' is not the 'next' of an answer: {from}"))
+            Refused::invalid(format!(
+                "invalid cursor 'from': expected the 'next' value of a previous response, got \
+                 {from}"
+            ))
         })
     });
     let from = from.transpose()?;

@@ -74,7 +74,11 @@ type Position = [String; 3];
 
 fn position(text: &str) -> Result<Position, Refused> {
     let parts: Vec<String> = text.splitn(3, '/').map(str::to_owned).collect();
-    let wrong = |_| Refused::invalid(format!("'from' is not the 'next' of an answer: {text}"));
+    let wrong = |_| {
+        Refused::invalid(format!(
+            "invalid cursor 'from': expected the 'next' value of a previous response, got {text}"
+        ))
+    };
     parts.try_into().map_err(wrong)
 }
 

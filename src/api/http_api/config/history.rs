@@ -52,7 +52,7 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> Answered {
         None => false,
         Some("D") => true,
         Some(other) => {
-            let text = format!("unknown opType: {other}; there is only D, for deleted configs");
+            let text = format!("invalid opType {other}: expected D (deleted configs)");
             return Err(Refused::invalid(text).into());
         }
     };
@@ -191,6 +191,6 @@ fn strange(known: &StateReply) -> Fail {
     Fail::Refused(Refused::new(
         Reason::Failed,
         Code::ServerError,
-        "internal error: wrong type of answer",
+        "internal error: unexpected response type",
     ))
 }

@@ -26,9 +26,9 @@ const EXPORTS: Limit = Limit { per_tenant: 4, per_core: 8 };
 const IMPORTS: Limit = Limit { per_tenant: 2, per_core: 4 };
 
 /// The texts of the 503 responses.
-const SEARCHES_FULL: &str = "Too many searches at once, please try again later.";
-const EXPORTS_FULL: &str = "Too many exports at once, please try again later.";
-const IMPORTS_FULL: &str = "Too many imports at once, please try again later.";
+const SEARCHES_FULL: &str = "Too many concurrent searches, please try again later.";
+const EXPORTS_FULL: &str = "Too many concurrent exports, please try again later.";
+const IMPORTS_FULL: &str = "Too many concurrent imports, please try again later.";
 
 /// The permits for one kind of operation on one core; cheap to clone.
 #[derive(Debug, Clone)]

@@ -54,7 +54,7 @@ impl Policy {
             "SKIP" => Ok(Policy::Skip),
             "OVERWRITE" => Ok(Policy::Overwrite),
             _ => {
-                let text = format!("unknown policy: {given}; there are ABORT, SKIP and OVERWRITE");
+                let text = format!("invalid policy {given}: expected ABORT, SKIP or OVERWRITE");
                 Err(Refused::invalid(text))
             }
         }
@@ -182,11 +182,11 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
         return Ok(failed(input, Failure::NoNamespace, &target));
     }
     let Some(file) = input.file("file") else {
-        let why = "it is expected as the part 'file' of a multipart/form-data body";
+        let why = "expected a multipart/form-data body with a part named 'file'";
         return Ok(failed(input, Failure::Empty, why));
     };
     if file.content.is_empty() {
-        return Ok(failed(input, Failure::Empty, "the part 'file' has no bytes"));
+        return Ok(failed(input, Failure::Empty, "the part 'file' is empty"));
     }
     let _unpacking = api.imports.enter()?;
     let (bytes, may_be_old) = (file.content.clone(), input.version == Version::V1);
@@ -200,14 +200,14 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
         let is_allowed = api.facts.plugins.may_import(&item.config_type);
         if !is_allowed {
             let name = format!("{}/{}", item.group, item.data_id);
-            let why = format!("configs of type {} may not be imported here", item.config_type);
+            let why = format!("importing configs of type {} is not allowed", item.config_type);
             unrecognized.push(Unrecognized { name, why, gap: None });
         }
         is_allowed
     });
     if items.is_empty() {
         let first = unrecognized.first().map(|first| format!(": {}: {}", first.name, first.why));
-        let why = format!("it has no config{}", first.unwrap_or_default());
+        let why = format!("the archive contains no config{}", first.unwrap_or_default());
         let mut report = json!({ "succCount": 0 });
         add(input, &mut report, unrecognized);
         return Ok(failed_with(input, Failure::Empty, &why, report));
@@ -272,7 +272,7 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
         Refused::invalid(format!("the body is not a list of configs to clone: {why}"))
     })?;
     if wanted.is_empty() || wanted.len() > CLONED_MAX {
-        let why = format!("the list has {} configs, 1 to {CLONED_MAX} are taken", wanted.len());
+        let why = format!("the list has {} configs; expected 1 to {CLONED_MAX}", wanted.len());
         return Ok(failed(input, Failure::NothingSelected, &why));
     }
     if !exists(api, &target).await? {
@@ -293,7 +293,7 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
         items.push((data_id, group, (name, formal)));
     }
     if items.is_empty() {
-        return Ok(failed(input, Failure::Empty, "no config has one of these ids"));
+        return Ok(failed(input, Failure::Empty, "no config matches these ids"));
     }
     let names = items.iter().map(|(data_id, group, _)| ((*data_id).into(), (*group).into()));
     // The same large config may be named many times, so each is copied only when it is published.
@@ -320,7 +320,7 @@ async fn exists(api: &Api, namespace: &str) -> Result<bool, Refused> {
         _ => Err(Refused::new(
             Reason::Failed,
             Code::ServerError,
-            "internal error: wrong type of answer",
+            "internal error: unexpected response type",
         )),
     }
 }

@@ -19,7 +19,8 @@ const BEYOND_SECONDS: u16 = 5;
 
 /// The revision of a service, once it is higher than `since`; the same one if nothing has changed.
 pub async fn of_service(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
-    let wrong = |_| Refused::invalid("'since' is not that of an earlier answer");
+    let wrong =
+        |_| Refused::invalid("invalid cursor 'since': expected the value from a previous response");
     let since =
         input.get("since").map_or(Ok(0), |text| text.trim().parse::<u64>().map_err(wrong))?;
     let name = input.name()?;

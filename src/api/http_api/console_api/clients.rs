@@ -50,7 +50,9 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
         addresses.push("");
     }
     let from = input.get("from").map(|text| {
-        position(text).ok_or_else(|| Refused::invalid("'from' is not the 'next' of a page"))
+        position(text).ok_or_else(|| {
+            Refused::invalid("invalid cursor 'from': expected the 'next' value of a previous page")
+        })
     });
     let (start, mut at) = from.transpose()?.unwrap_or((addresses[0], (0, 0)));
     let (mut found, mut silent, mut next) = (Vec::new(), Vec::new(), None);
@@ -169,7 +171,7 @@ pub async fn one(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let is_administrator =
         input.who.as_ref().is_none_or(|who| api.authenticator.is_administrator(&who.user));
     if seen == 0 && !is_administrator {
-        let text = "you may read nothing of what this client does";
+        let text = "no permission to read any of this client's services or configs";
         return Err(Refused::new(Reason::Forbidden, Code::AccessDenied, text));
     }
     client["node"] = address.into();

@@ -20,11 +20,11 @@ pub async fn of(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
         // While logins are off, only who is on this machine: as for the lists of users.
         let may = own.map_or(input.is_local(), |own| api.authenticator.is_administrator(own));
         if !may {
-            let text = "only administrators may see the rights of others";
+            let text = "only administrators may view the permissions of other users";
             return Err(Refused::new(Reason::Forbidden, Code::AccessDenied, text));
         }
         if identities.user(other).is_none() {
-            let text = format!("there is no user {}", super::response::echoed(other));
+            let text = format!("user {} does not exist", super::response::echoed(other));
             return Err(Refused::new(Reason::NotFound, Code::ResourceNotFound, text));
         }
     }

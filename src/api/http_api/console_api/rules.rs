@@ -11,7 +11,8 @@ use nacre_runtime::executor::run_blocking;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-const OFF: &str = "rules are off: start the node with nacos.plugin.control.manager.type=nacos";
+const OFF: &str =
+    "rate limiting is disabled; start the node with nacos.plugin.control.manager.type=nacos";
 
 /// What is in force, node by node.
 pub async fn list(api: &Api) -> Result<Value, Refused> {
@@ -63,7 +64,10 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let point = point(input)?;
     let max = input.required("maxCount")?;
     let max = max.parse::<u32>().map_err(|_| {
-        Refused::invalid("Param 'maxCount' is illegal: a number from 0 on; DELETE ends a rule")
+        Refused::invalid(
+            "Param 'maxCount' is illegal: expected a non-negative integer; use DELETE to remove a \
+             rule",
+        )
     })?;
     let mut rule = Map::new();
     rule.insert("maxCount".to_owned(), max.into());
@@ -85,7 +89,9 @@ pub async fn end(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
 pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let max = input.get("countLimit").map(|text| {
         text.parse::<i64>().map_err(|_| {
-            Refused::invalid("Param 'countLimit' is illegal: a number; negative: no limit")
+            Refused::invalid(
+                "Param 'countLimit' is illegal: expected an integer, negative for no limit",
+            )
         })
     });
     let watched = input.get("monitorIpList").unwrap_or_default();
@@ -104,7 +110,10 @@ fn point(input: &Input<'_>) -> Result<Point, Refused> {
     let name = input.required("pointName")?;
     Point::named(name).ok_or_else(|| {
         let all: Vec<_> = Point::ALL.iter().map(|point| point.name()).collect();
-        Refused::invalid(format!("Param 'pointName' is illegal: one of {}", all.join(", ")))
+        Refused::invalid(format!(
+            "Param 'pointName' is illegal: expected one of {}",
+            all.join(", ")
+        ))
     })
 }
 
@@ -130,7 +139,7 @@ pub async fn put_own(api: &Api, point: Option<&str>, text: &str) -> Value {
     let place = match point.map(Point::named) {
         None => Place::Connections,
         Some(Some(point)) => Place::Point(point),
-        Some(None) => return json!({ "refused": "it has no such point" }),
+        Some(None) => return json!({ "refused": "unknown rate limit point" }),
     };
     let Some(directory) = api.facts.plugins.rules.clone() else {
         return json!({ "refused": OFF });

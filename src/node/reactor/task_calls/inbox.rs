@@ -71,15 +71,17 @@ impl Messages {
     fn add(&mut self, message: Vec<u8>, held: &Held) -> Result<(), Full> {
         let bytes = self.bytes + message.len();
         if self.waiting.len() >= TASK_MESSAGES_MAX {
-            let text = format!("{TASK_MESSAGES_MAX} messages of this stream wait already");
+            let text = format!("the stream's queue is full: {TASK_MESSAGES_MAX} messages");
             return Err(Full(text));
         }
         if bytes > TASK_MESSAGE_BYTES_MAX && !self.waiting.is_empty() {
-            let text = format!("{TASK_MESSAGE_BYTES_MAX} bytes of this stream wait already");
+            let text = format!("the stream's queue is full: {TASK_MESSAGE_BYTES_MAX} bytes");
             return Err(Full(text));
         }
         if held.get() + message.len() > TASK_MESSAGE_BYTES_PER_CORE_MAX {
-            return Err(Full("too many bytes of all streams wait already".to_owned()));
+            return Err(Full(
+                "the memory limit for the queued messages of all streams is reached".to_owned(),
+            ));
         }
         held.set(held.get() + message.len());
         self.bytes = bytes;
@@ -159,7 +161,7 @@ mod tests {
         let _inbox = Inbox::new(&waiting, &held);
         assert_eq!(waiting.put(vec![0; TASK_MESSAGE_BYTES_MAX + 1], &held), Ok(()), "one fits");
         let refused = waiting.put(vec![0], &held).expect_err("it is full");
-        assert!(refused.0.contains("bytes of this stream"), "{refused:?}");
+        assert!(refused.0.contains(&format!("{TASK_MESSAGE_BYTES_MAX} bytes")), "{refused:?}");
     }
 
     #[test]

@@ -41,7 +41,12 @@ impl Scrape {
         }
         for (name, help, old, new) in [
             ("nacos_naming_subscriber", "Subscriptions", Gauge::Pollers, Gauge::Subscribers),
-            ("nacos_naming_publisher", "Clients that publish", Gauge::Beating, Gauge::Publishers),
+            (
+                "nacos_naming_publisher",
+                "Clients with registered instances",
+                Gauge::Beating,
+                Gauge::Publishers,
+            ),
             ("nacos_config_subscriber", "Listeners", Gauge::LongPolls, Gauge::Listeners),
         ] {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -117,7 +122,7 @@ impl Scrape {
     /// The times of reading, writing, notifying and dumping configs. The dump time is that of
     /// writing the log to disk. The time until listeners acknowledge is not measured.
     fn timers(&self, out: &mut DescriptorEncoder) -> fmt::Result {
-        let help = "Times of config operations over gRPC";
+        let help = "Duration of config operations over gRPC";
         let mut metric =
             out.encode_descriptor("nacos_timer_seconds", help, None, MetricType::Histogram)?;
         let dumped = self.metrics.counter(Counter::StoreFsyncs);
@@ -133,7 +138,7 @@ impl Scrape {
             let labels: Labels = &[("module", module), ("name", name)];
             one_timer(&mut metric, labels, sum_us, count)?;
         }
-        let (name, help) = ("nacos_timer_seconds_max", "The longest of the last 1 to 2 minutes");
+        let (name, help) = ("nacos_timer_seconds_max", "Maximum over the last 1 to 2 minutes");
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         let writes =
             [Kind::ConfigPublish, Kind::ConfigRemove].map(|kind| self.metrics.max_us(kind));
@@ -222,7 +227,7 @@ impl Scrape {
                 one_timer(&mut metric, labels, sum_us, count)?;
             }
         }
-        let help = "Longest gRPC request of the last minute or two, by type";
+        let help = "Maximum gRPC request duration over the last 1 to 2 minutes, by type";
         let name = "grpc_server_requests_seconds_max";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for kind in Kind::ALL {

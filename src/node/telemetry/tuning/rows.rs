@@ -41,7 +41,7 @@ pub(super) fn all(facts: &Facts, clients: u64, cores: u64) -> Vec<Row> {
             facts,
             "fs.file-max",
             clients + clients / 10 + 65_536,
-            "every socket is an open file of the system, whoever holds it",
+            "every socket counts against the system-wide limit on open files",
         ),
         memlock(facts, clients, cores),
         io_uring(facts),
@@ -49,21 +49,21 @@ pub(super) fn all(facts: &Facts, clients: u64, cores: u64) -> Vec<Row> {
             facts,
             "net.core.somaxconn",
             BACKLOG,
-            "caps the accept queue: what comes while it is full is dropped, and tries again a \
-             second later",
+            "limits the accept queue; when it is full, connection attempts are dropped and \
+             retried after a second",
         ),
         at_least(
             facts,
             "net.ipv4.tcp_max_syn_backlog",
             if clients > 100_000 { BACKLOG } else { 1_024 },
-            "half-open connections while a fleet comes back; beyond it cookies take over",
+            "limits half-open connections during a reconnect storm; above it, SYN cookies are used",
         ),
         at_least(
             facts,
             "net.core.netdev_max_backlog",
             if clients > 100_000 { PACKETS } else { 1_000 },
-            "packets of loopback and of RPS wait here for their core; what comes while it is full \
-             is dropped, and comes again after 200 ms and more",
+            "limits the per-core queue of loopback and RPS packets; when it is full, packets are \
+             dropped and retransmitted after 200 ms or more",
         ),
         tcp_mem(facts, clients),
         small_buffers(facts, "net.ipv4.tcp_rmem"),
@@ -117,8 +117,8 @@ fn nofile(facts: &Facts, clients: u64, cores: u64) -> Row {
     let wanted = table.clamp(NOFILE_MIN, TABLE_MAX);
     let is_good = facts.nofile >= wanted;
     Row {
-        why: "client sockets take no descriptor, but a ring's table is sized by this limit: below \
-              it each core needs several rings, each with its own system call",
+        why: "client sockets use no file descriptors, but this limit bounds a ring's file table; \
+             with a lower limit each core needs several rings and more system calls",
         command: format!("ulimit -n {wanted}, or LimitNOFILE={wanted} in the unit"),
         ..row("open files (ulimit -n)", limit(facts.nofile), format!(">= {wanted}"), is_good)
     }
@@ -130,12 +130,13 @@ fn memlock(facts: &Facts, clients: u64, cores: u64) -> Row {
     let wanted = cores * MEMLOCK_BYTES_PER_CORE + rings * MEMLOCK_BYTES_PER_RING;
     let name = "locked memory (ulimit -l)";
     if facts.ipc_lock {
-        return left(name, "CAP_IPC_LOCK".to_owned(), "not counted with the capability");
+        return left(name, "CAP_IPC_LOCK".to_owned(), "not enforced with CAP_IPC_LOCK");
     }
     let is_good = facts.memlock_bytes >= wanted;
     Row {
-        why: "rings are charged to it; without room the server does not start",
-        command: format!("LimitMEMLOCK={wanted} in the unit, or give CAP_IPC_LOCK"),
+        why: "io_uring memory counts against this limit; if it is too low, the server does not \
+             start",
+        command: format!("LimitMEMLOCK={wanted} in the unit, or grant CAP_IPC_LOCK"),
         ..row(name, limit(facts.memlock_bytes), format!(">= {wanted}"), is_good)
     }
 }
@@ -157,8 +158,8 @@ fn tcp_mem(facts: &Facts, clients: u64) -> Row {
     let [_, pressure, _] = now[..] else { return left(name, text(facts, name), "-") };
     let (low, high) = (wanted * 3 / 4, wanted * 3 / 2);
     Row {
-        why: "pages for buffers of all sockets; above the second number the kernel shrinks \
-              windows, above the third it drops",
+        why: "pages for all socket buffers; above the second value the kernel shrinks windows, \
+             above the third it drops packets",
         command: format!("sysctl -w {name}=\"{low} {wanted} {high}\""),
         ..row(name, text(facts, name), format!("second >= {wanted}"), pressure >= wanted)
     }
@@ -171,8 +172,8 @@ fn small_buffers(facts: &Facts, name: &'static str) -> Row {
     let [least, first, most] = now[..] else { return left(name, text(facts, name), "-") };
     let is_good = least <= 4_096 && first <= 131_072;
     Row {
-        why: "a socket's buffers begin with the second number; larger ones are memory of clients \
-              that speak",
+        why: "the second value is a socket's initial buffer size; a larger one increases the \
+             memory per active client",
         command: format!("sysctl -w {name}=\"4096 {} {most}\"", first.min(131_072)),
         ..row(name, text(facts, name), "4096, at most 131072, any", is_good)
     }
@@ -189,8 +190,8 @@ fn reserved(facts: &Facts) -> Row {
     let all = PORTS.map(|port| port.to_string()).join(",");
     let kept = if now.is_empty() { all.clone() } else { format!("{now},{all}") };
     Row {
-        why: "the range of outgoing ports contains ours: a client of this host may hold one when \
-              the server starts again",
+        why: "the ephemeral port range contains the server's ports; an outgoing connection may \
+             occupy one during a restart",
         command: format!("sysctl -w {name}={kept}"),
         ..row(name, text(facts, name), format!("{all} or outside the range"), is_good)
     }
@@ -204,7 +205,7 @@ fn span(text: &str) -> Option<(u64, u64)> {
 
 fn port_range(facts: &Facts) -> Row {
     let name = "net.ipv4.ip_local_port_range";
-    left(name, text(facts, name), "any: only what connects outwards needs ports")
+    left(name, text(facts, name), "any: only outgoing connections use ephemeral ports")
 }
 
 fn congestion(facts: &Facts) -> Row {
@@ -216,8 +217,8 @@ fn congestion(facts: &Facts) -> Row {
     }
     let is_good = now != "bbr";
     Row {
-        why: "bbr paces each small answer by a timer: cubic served 10 % more requests on 1,000 \
-              connections of one link",
+        why: "bbr paces each small response with a timer; cubic served 10 % more requests on 1,000 \
+             connections of one link",
         command: format!("sysctl -w {name}=cubic"),
         ..row(name, now, "cubic within a data centre", is_good)
     }
@@ -227,7 +228,7 @@ fn rp_filter(facts: &Facts) -> Row {
     let name = "net.ipv4.conf.all.rp_filter";
     let Some(now) = facts.number(name) else { return left(name, text(facts, name), "-") };
     if now == 1 {
-        let wanted = "2 where clients come by several ways, else any";
+        let wanted = "2 with asymmetric routing, otherwise any";
         return left(name, now.to_string(), wanted);
     }
     row(name, now.to_string(), "0 or 2", true)
@@ -256,29 +257,29 @@ fn conntrack(facts: &Facts, clients: u64) -> Row {
 
 fn huge_pages(facts: &Facts) -> Row {
     let name = "transparent huge pages";
-    let wanted = "any: the server asks for none";
+    let wanted = "any: the server does not request huge pages";
     left(name, facts.huge_pages.clone(), wanted)
 }
 
 fn queues(facts: &Facts, cores: u64) -> Row {
-    let name = "receive queues of the cards";
+    let name = "NIC receive queues";
     let shown: Vec<_> =
         facts.cards.iter().map(|(card, queues)| format!("{card}: {queues}")).collect();
     let Some((card, _)) = facts.cards.iter().find(|(_, queues)| *queues < cores) else {
         let now = if shown.is_empty() { "no card".to_owned() } else { shown.join(", ") };
-        return left(name, now, "one a core, pinned as in tuning/cores");
+        return left(name, now, "one per core, pinned as in tuning/cores");
     };
     let mask = (1u128 << cores.min(127)) - 1;
     let path = format!("/sys/class/net/{card}/queues/rx-0/rps_cpus");
     Row {
         command: format!("echo {mask:x} > {path}, or ethtool -L {card} combined {cores}"),
-        ..left(name, shown.join(", "), "one a core, or RPS over the server's cores")
+        ..left(name, shown.join(", "), "one per core, or RPS over the server's cores")
     }
 }
 
 fn busy_poll(facts: &Facts) -> Row {
     let name = "net.core.busy_read";
-    left(name, text(facts, name), "0: a core that serves many sockets has no time to spin on one")
+    left(name, text(facts, name), "0: busy polling does not help a core that serves many sockets")
 }
 
 fn nodes(facts: &Facts) -> Row {
@@ -385,7 +386,7 @@ mod tests {
         facts.set("net.ipv4.tcp_congestion_control", "bbr");
         assert_eq!(verdict(&facts, "net.ipv4.tcp_congestion_control").verdict, Verdict::Leave);
         facts.cards = vec![("eth0".into(), 1)];
-        let row = verdict(&facts, "receive queues of the cards");
+        let row = verdict(&facts, "NIC receive queues");
         assert!(row.command.starts_with("echo 3 > /sys/class/net/eth0"), "{row:?}");
         assert_eq!(all(&Facts::default(), 1, 1)[4].verdict, Verdict::Leave, "nothing is known");
     }

@@ -52,7 +52,7 @@ impl Guard {
     fn check(&self) -> io::Result<()> {
         if self.health.is_latched() {
             return Err(io::Error::other(
-                "an fsync has failed before; nothing is written until a restart",
+                "a previous fsync failed; writes are disabled until a restart",
             ));
         }
         Ok(())

@@ -59,7 +59,7 @@ fn blocks(offset: u64, bytes: usize) -> impl Iterator<Item = (u64, usize, usize)
 }
 
 fn poisoned<T>(_: T) -> io::Error {
-    io::Error::other("a reader of this file has failed")
+    io::Error::other("a previous read of this file panicked")
 }
 
 impl StorageBackend for Overlay {

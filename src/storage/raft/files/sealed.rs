@@ -115,7 +115,10 @@ impl StorageBackend for SealedFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         if !len.is_multiple_of(SECTOR) {
-            let why = format!("an encrypted file has whole sectors, not {len} bytes");
+            let why = format!(
+                "invalid length of an encrypted file: {len} bytes is not a multiple of the sector \
+                 size"
+            );
             return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
         }
         self.file.set_len(len)
@@ -195,8 +198,8 @@ pub fn encrypt(folder: &Path, names: &[&str], vault: &Vault) -> io::Result<()> {
     renameat_with(CWD, &draft, CWD, folder, RenameFlags::EXCHANGE).map_err(|error| {
         let shown = folder.display();
         io::Error::other(format!(
-            "{shown} cannot be replaced in one step on this file system: {error}; \
-             nacre backup and restore encrypt it into another directory"
+            "failed to replace {shown} atomically on this file system: {error}; use `nacre \
+             backup` and `nacre restore` to encrypt it into another directory"
         ))
     })?;
     File::open(folder.parent().unwrap_or(folder))?.sync_all()?;

@@ -143,7 +143,13 @@ impl<M: Machine> Inner<M> {
                  {recorded}"
             ));
         }
-        tracing::info!(target: "nacre::raft::group::admission", member = %hex(node), old = recorded, new = address, "changing an address");
+        tracing::info!(
+            target: "nacre::raft::group::admission",
+            member = %hex(node),
+            old = recorded,
+            new = address,
+            "changing an address"
+        );
         let at = BTreeMap::from([(node, BasicNode { addr: address })]);
         self.change(raft, Change::SetNodes(at)).await
     }
@@ -159,12 +165,11 @@ impl<M: Machine> Inner<M> {
         let is_invited = self.admission.invited.borrow().contains_key(&address);
         if earlier.is_empty() && !is_invited && !self.settings.admitted.contains(&address) {
             return Err(format!(
-                "{address} is not among the members; run `nacre cluster add {address}` on one of \
-                 them first"
+                "{address} is not a member; run `nacre cluster add {address}` on a member first"
             ));
         }
         if earlier.iter().any(|other| self.has_responded(*other, self.settings.timing.election)) {
-            return Err(format!("another member at {address} is alive"));
+            return Err(format!("another member is running at {address}"));
         }
         let abandoned: BTreeSet<u64> =
             members.learner_ids().filter(|other| earlier.contains(other)).collect();
@@ -173,7 +178,12 @@ impl<M: Machine> Inner<M> {
         }
         let added = Change::AddNodes(BTreeMap::from([(node, BasicNode { addr: address.clone() })]));
         self.change(raft, Change::Batch(vec![Change::RemoveNodes(abandoned), added])).await?;
-        tracing::info!(target: "nacre::raft::group::admission", member = %hex(node), address, "added a learner");
+        tracing::info!(
+            target: "nacre::raft::group::admission",
+            member = %hex(node),
+            address,
+            "added a learner"
+        );
         Ok(Response::Done)
     }
 
@@ -215,11 +225,14 @@ impl<M: Machine> Inner<M> {
         let mut removed = nodes_at(members, member);
         removed.extend(members.nodes().map(|(node, _)| *node).filter(|node| hex(*node) == member));
         if removed.is_empty() {
-            return Err(format!("{member} is no member"));
+            return Err(format!("{member} is not a member"));
         }
         if members.voter_ids().filter(|voter| removed.contains(voter)).count() > 1 {
             let ids: Vec<String> = removed.into_iter().map(hex).collect();
-            return Err(format!("several voters have this address; name one: {}", ids.join(", ")));
+            return Err(format!(
+                "several voters have this address; specify one by id: {}",
+                ids.join(", ")
+            ));
         }
         self.change_voters(raft, BTreeSet::new(), removed, Vec::new()).await
     }
@@ -245,7 +258,7 @@ impl<M: Machine> Inner<M> {
         let timeout = self.settings.timing.quorum_timeout();
         if !until(timeout, || responding() * 2 > voters.len()).await {
             return Err(format!(
-                "the change would leave {} voters, of which {} respond: no majority for a quorum; \
+                "the change would leave {} voters, of which {} are reachable, less than a quorum; \
                  start the others first",
                 voters.len(),
                 responding()
@@ -259,7 +272,12 @@ impl<M: Machine> Inner<M> {
         }
         self.change(raft, Change::Batch(changes)).await?;
         let ids = |nodes: BTreeSet<u64>| nodes.into_iter().map(hex).collect::<Vec<_>>().join(",");
-        tracing::info!(target: "nacre::raft::group::admission", promoted = ids(promoted), removed = ids(removed), "changed the membership");
+        tracing::info!(
+            target: "nacre::raft::group::admission",
+            promoted = ids(promoted),
+            removed = ids(removed),
+            "changed the membership"
+        );
         Ok(Response::Done)
     }
 
@@ -291,10 +309,17 @@ impl<M: Machine> Inner<M> {
     pub(super) async fn finish_change(&self, raft: &OpenRaft<M>) {
         match self.change(raft, Change::AddVoterIds(BTreeSet::new())).await {
             Ok(_) => {
-                tracing::info!(target: "nacre::raft::group::admission", "completed an interrupted membership change")
+                tracing::info!(
+                    target: "nacre::raft::group::admission",
+                    "completed an interrupted membership change"
+                )
             }
             Err(error) => {
-                tracing::debug!(target: "nacre::raft::group::admission", error, "an interrupted membership change is pending")
+                tracing::debug!(
+                    target: "nacre::raft::group::admission",
+                    error,
+                    "an interrupted membership change is pending"
+                )
             }
         }
     }

@@ -53,7 +53,7 @@ impl<M: Machine> Inner<M> {
                 Some((node, peer)) => {
                     let lost = async {
                         self.leader_lost(raft, *node, batch.0.len()).await;
-                        Err(interrupted("the leader was lost meanwhile"))
+                        Err(interrupted("the leader became unreachable during the request"))
                     };
                     future::or(propose_to(peer, &batch), lost).await?
                 }
@@ -97,7 +97,9 @@ async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, Propo
         Ok(Response::Refused(why @ ProposeError::Interrupted(_))) => Err(why),
         // A leader that cannot write is about to step down.
         Ok(Response::Refused(_)) => Ok(None),
-        Ok(other) => Err(ProposeError::Interrupted(format!("the leader says {other:?}").into())),
+        Ok(other) => Err(ProposeError::Interrupted(
+            format!("unexpected response from the leader: {other:?}").into(),
+        )),
         Err(CallError::Unanswered(why)) => Err(ProposeError::Interrupted(why.into())),
     }
 }

@@ -147,7 +147,7 @@ impl<M: Machine> Group<M> {
     pub async fn invite(&self, address: &str, replaces: Option<&str>) -> Result<(), AdminError> {
         let members = self.0.applied.membership();
         if let Some(other) = replaces.filter(|at| nodes_at(members.membership(), at).is_empty()) {
-            return Err(AdminError(format!("{other} is no member")));
+            return Err(AdminError(format!("{other} is not a member")));
         }
         let request = || Request::Invite {
             address: address.to_owned(),

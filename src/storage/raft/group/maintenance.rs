@@ -140,7 +140,7 @@ impl<M: Machine> Inner<M> {
             let wait = raft.wait(Some(LOOK_EVERY));
             let knows = wait.metrics(
                 |metrics| metrics.snapshot >= checkpointed || metrics.running_state.is_err(),
-                "know the checkpoint",
+                "checkpoint completed",
             );
             // If openraft does not know it yet, the next round purges.
             let _ = knows.await;

@@ -112,10 +112,10 @@ impl<M: Machine> Inner<M> {
         // Taken out while it is written, so that no borrow is held.
         let arriving = self.incoming.0.take();
         let Some(mut arriving) = arriving.filter(|arriving| arriving.from == from) else {
-            return failed("this piece belongs to no snapshot");
+            return failed("received a snapshot chunk, but no snapshot transfer is in progress");
         };
         if let Err(error) = arriving.spool.add(piece).await {
-            return failed(format!("a snapshot cannot be kept: {error}"));
+            return failed(format!("failed to store the snapshot: {error}"));
         }
         self.incoming.0.replace(Some(arriving));
         Response::Done
@@ -124,12 +124,12 @@ impl<M: Machine> Inner<M> {
     async fn install(&self, from: u64, raft: &OpenRaft<M>) -> Response {
         let arriving = self.incoming.0.take();
         let Some(arriving) = arriving.filter(|arriving| arriving.from == from) else {
-            return failed("no snapshot has begun");
+            return failed("no snapshot transfer is in progress");
         };
         let Arriving { vote, meta, totals, spool, .. } = arriving;
         let pieces = match spool.read() {
             Ok(pieces) => Box::new(pieces),
-            Err(error) => return failed(format!("a snapshot cannot be read: {error}")),
+            Err(error) => return failed(format!("failed to read the snapshot: {error}")),
         };
         let snapshot = Snapshot { meta, snapshot: Parcel { totals, pieces } };
         let installed = raft.install_full_snapshot(vote, snapshot).await;

@@ -46,17 +46,21 @@ pub enum ProposeError {
 impl fmt::Display for ProposeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Full => f.write_str("too many writes are waiting for the disk; try again later"),
+            Self::Full => f.write_str("the write queue is full; retry later"),
             Self::TooLarge(bytes) => {
-                write!(f, "a write of {bytes} bytes; at most {COMMAND_BYTES_MAX} are taken")
+                write!(f, "the write of {bytes} bytes exceeds the limit of {COMMAND_BYTES_MAX}")
             }
-            Self::ReadOnly(why) => write!(f, "writes are refused until there is space: {why}"),
-            Self::Latched(why) => write!(f, "writes are refused until a restart: {why}"),
-            Self::Starting => f.write_str("the node is starting; try again in a moment"),
-            Self::NoLeader(Some(node)) => write!(f, "member {node:016x} leads, not this one"),
-            Self::NoLeader(None) => f.write_str("the group has no leader at the moment"),
+            Self::ReadOnly(why) => {
+                write!(f, "writes are rejected until disk space is available: {why}")
+            }
+            Self::Latched(why) => write!(f, "writes are rejected until a restart: {why}"),
+            Self::Starting => f.write_str("the node is starting; retry shortly"),
+            Self::NoLeader(Some(node)) => {
+                write!(f, "this node is not the leader; the leader is member {node:016x}")
+            }
+            Self::NoLeader(None) => f.write_str("the cluster has no leader"),
             Self::Interrupted(why) => {
-                write!(f, "interrupted, the write may or may not become true: {why}")
+                write!(f, "the write was interrupted and may or may not commit: {why}")
             }
             Self::Stopped => f.write_str("the node is stopping"),
         }

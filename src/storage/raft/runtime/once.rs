@@ -34,7 +34,7 @@ pub struct Unanswered;
 
 impl fmt::Display for Unanswered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the task that should have answered has ended")
+        f.write_str("the task ended without a response")
     }
 }
 

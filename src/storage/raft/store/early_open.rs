@@ -92,7 +92,7 @@ impl EarlyOpen {
     /// The file cannot be read early. All errors here are [`Fault::Refused`] and have no
     /// consequences.
     pub fn open(&mut self, hears: VerifiedWaiter) -> Result<Head, Fault> {
-        hears.told.recv().map_err(|_| refused("not every page was found right"))?;
+        hears.told.recv().map_err(|_| refused("page verification failed"))?;
         let file = self.place.open(state_file::NAME).map_err(refused)?;
         let overlay = Overlay::new(file).map_err(refused)?;
         let mut builder = Builder::new();
@@ -123,7 +123,7 @@ impl EarlyOpen {
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, Broken>,
     ) -> Result<T, Fault> {
-        let open = self.open.as_ref().ok_or_else(|| refused("it is not open"))?;
+        let open = self.open.as_ref().ok_or_else(|| refused("the file is not open"))?;
         let txn = open.begin_read().map_err(refused)?;
         work(&txn).map_err(|broken| refused(format!("{broken:?}")))
     }
@@ -147,7 +147,7 @@ struct ClosableOverlay {
 impl ClosableOverlay {
     fn open(&self) -> io::Result<&Overlay> {
         let shut = self.shut.load(Ordering::Acquire);
-        if shut { Err(io::Error::other("read to the end")) } else { Ok(&self.overlay) }
+        if shut { Err(io::Error::other("the startup reader is closed")) } else { Ok(&self.overlay) }
     }
 }
 

@@ -41,10 +41,10 @@ impl FirstError {
                 | redb::Error::TypeDefinitionChanged { .. }),
             ) => damaged(&shown, &error.to_string()),
             Broken::Redb(redb::Error::UpgradeRequired(version)) => {
-                Fault::Damaged(format!("{shown}: redb format {version} is not known here"))
+                Fault::Damaged(format!("{shown}: unsupported redb format {version}"))
             }
             Broken::Redb(error) => Fault::Latched(format!(
-                "{shown}: cannot {what}: {error}; nothing is written until a restart"
+                "{shown}: failed to {what}: {error}; writes are disabled until a restart"
             )),
             Broken::Wrong(why) => damaged(&shown, &why),
         };
@@ -57,14 +57,14 @@ impl FirstError {
         let shown = self.shown();
         if self.shared.health.is_latched() {
             Fault::Latched(format!(
-                "{shown}: an fsync has failed ({error}): what was written may be lost, and trying \
-                 again could hide it; look at the disk, then restart nacre"
+                "{shown}: fsync failed ({error}): written data may be lost, and a retry could \
+                 hide the loss; check the disk, then restart nacre"
             ))
         } else if is_full(error) {
-            Fault::Full(format!("{shown}: cannot {what}: {error}; free some space"))
+            Fault::Full(format!("{shown}: failed to {what}: {error}; free disk space"))
         } else {
             Fault::Latched(format!(
-                "{shown}: cannot {what}: {error}; look at the disk, then restart nacre"
+                "{shown}: failed to {what}: {error}; check the disk, then restart nacre"
             ))
         }
     }
@@ -76,7 +76,7 @@ impl FirstError {
 
 fn damaged(shown: &str, why: &str) -> Fault {
     Fault::Damaged(format!(
-        "{shown}: {why}; nothing was changed. Run `nacre verify` to see all of it; restore the \
-         data directory from a backup, or let this node be filled again by its group"
+        "{shown}: {why}; no file was modified. Run `nacre verify` to list all errors, then \
+         restore a backup or, in a cluster, rejoin with an empty data directory"
     ))
 }

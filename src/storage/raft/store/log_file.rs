@@ -97,8 +97,8 @@ impl LogFile {
             };
         if !is_there && !is_older && has_state {
             return Err(Fault::Damaged(format!(
-                "there is a state.redb but no {NAME}: vote and log are missing; restore the data \
-                 directory from a backup"
+                "state.redb exists, but {NAME} with the log and the vote is missing; restore the \
+                 data directory from a backup"
             )));
         }
         let older = if is_older && !is_there { Some(older::read(&self.shared)?) } else { None };
@@ -179,7 +179,7 @@ impl LogFile {
         self.open = None;
         let is_there = self.shared.place.exists(NAME);
         if !is_there.map_err(|error| self.blame.io("look for", &error))? {
-            return Err(Fault::Damaged(format!("{NAME} has been removed while nacre ran")));
+            return Err(Fault::Damaged(format!("{NAME} was deleted while nacre was running")));
         }
         self.open(Identity { node: 0, cluster: 0 }, true)
     }

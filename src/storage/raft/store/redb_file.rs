@@ -41,7 +41,7 @@ const IDENTITY: &str = "identity";
 
 /// The error for an empty file. A file is renamed to its name only when it is complete, so it is
 /// never empty.
-pub const EMPTY: &str = "it is empty, which it never was";
+pub const EMPTY: &str = "the file is empty";
 
 /// The owner of a data directory. Created at the first start, never changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -299,14 +299,14 @@ impl StoreFile {
 
 /// The format version of the file, if this program supports it.
 fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<u32, Broken> {
-    let format = get_meta(meta, FORMAT)?.ok_or("it has no format version".to_owned())?;
+    let format = get_meta(meta, FORMAT)?.ok_or("the format version is missing".to_owned())?;
     let format = format.as_ref().try_into().map(u32::from_le_bytes);
-    match format.map_err(|_| "its format version is cut off".to_owned())? {
+    match format.map_err(|_| "the format version is truncated".to_owned())? {
         known @ FORMAT_OLDEST..=FORMAT_VERSION => Ok(known),
         newer if newer > FORMAT_VERSION => {
             Err(DecodeError::NewerFormat { found: newer, supported: FORMAT_VERSION }.into())
         }
-        older => Err(Broken::Wrong(format!("its format is {older}, which never was"))),
+        older => Err(Broken::Wrong(format!("invalid format version: {older}"))),
     }
 }
 
@@ -323,8 +323,8 @@ pub fn read_identity(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<Identity, Broken> {
     read_format(meta)?;
-    let bytes = get_meta(meta, IDENTITY)?.ok_or("it does not say whose it is".to_owned())?;
-    let cut = || Broken::Wrong("it does not say whole whose it is".to_owned());
+    let bytes = get_meta(meta, IDENTITY)?.ok_or("the node identity is missing".to_owned())?;
+    let cut = || Broken::Wrong("the node identity is truncated".to_owned());
     let (node, cluster) = bytes.split_at_checked(8).ok_or_else(cut)?;
     Ok(Identity {
         node: u64::from_le_bytes(node.try_into().map_err(|_| cut())?),

@@ -98,8 +98,8 @@ impl StateFile {
         let is_new = !self.book.exists()?;
         if is_new && !may_make {
             return Err(Fault::Damaged(
-                "there is no state.redb, and log.wal does not begin at the beginning: the \
-                 checkpoint is missing; restore the data directory from a backup"
+                "the checkpoint is missing: state.redb does not exist, and log.wal has been \
+                 compacted; restore the data directory from a backup"
                     .to_owned(),
             ));
         }
@@ -125,7 +125,9 @@ impl StateFile {
         // An error here repeats one that was reported before.
         let _ = self.book.close();
         if !self.book.exists()? {
-            return Err(Fault::Damaged("state.redb has been removed while nacre ran".to_owned()));
+            return Err(Fault::Damaged(
+                "state.redb was deleted while nacre was running".to_owned(),
+            ));
         }
         self.open(Identity { node: 0, cluster: 0 }, false, None).map(|(_, head)| head)
     }
@@ -214,7 +216,9 @@ impl StateFile {
     /// Disk errors; too many readers are open.
     pub fn open_reader(&mut self) -> Result<(u64, Head), Fault> {
         if self.readers.len() >= READERS_MAX {
-            return Err(Fault::Refused(format!("{READERS_MAX} snapshots are being read already")));
+            return Err(Fault::Refused(format!(
+                "the limit of {READERS_MAX} concurrent snapshot readers is reached"
+            )));
         }
         let txn = self.book.look("read a snapshot")?;
         let read = || read_head(&txn.open_table(META)?);
@@ -234,7 +238,7 @@ impl StateFile {
         reader: u64,
         cursor: Option<Cursor>,
     ) -> Result<(Bytes, Option<Cursor>), Fault> {
-        let closed = || Fault::Refused("the snapshot has been closed".to_owned());
+        let closed = || Fault::Refused("the snapshot is closed".to_owned());
         let txn = self.readers.get(&reader).ok_or_else(closed)?;
         let (rows, cursor) = rows(txn, cursor, Part::All)
             .map_err(|broken| self.book.note("read a snapshot", broken))?;
@@ -462,7 +466,7 @@ fn write_record(
 
 /// Reads the head of a checkpoint.
 pub fn read_head(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<Head, Broken> {
-    let missing = |key: &str| format!("it has no \"{key}\"");
+    let missing = |key: &str| format!("metadata key \"{key}\" is missing");
     let mut applied = get_meta(meta, APPLIED)?.ok_or_else(|| missing(APPLIED))?;
     let membership = get_meta(meta, MEMBERSHIP)?.ok_or_else(|| missing(MEMBERSHIP))?;
     let totals = get_meta(meta, TOTALS)?.ok_or_else(|| missing(TOTALS))?;

@@ -130,7 +130,7 @@ impl<F: Keeper> Runner<F> {
 }
 
 fn failed() -> Fault {
-    Fault::Latched("a storage thread has failed; restart nacre".to_owned())
+    Fault::Latched("a storage thread failed; restart nacre".to_owned())
 }
 
 /// The core's side of one thread.

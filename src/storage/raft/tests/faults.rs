@@ -101,7 +101,7 @@ fn a_start_whose_fsync_fails_names_the_file() {
         place.faults(|faults| faults.syncs_left = Some(syncs));
         let refused = on_a_core(async { open(&place).await.err().unwrap() });
         let text = refused.text();
-        assert!(text.contains(name) && text.contains("an fsync has failed"), "{text}");
+        assert!(text.contains(name) && text.contains("fsync failed"), "{text}");
         on_a_core(async { open(&place).await.unwrap().stop().await });
     }
 }

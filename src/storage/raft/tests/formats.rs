@@ -44,7 +44,7 @@ fn set_format(place: &SimFiles, name: &str, format: u32) {
 
 async fn past(group: &Group<Toy>, key: &'static str) -> Result<Option<Bytes>, Fault> {
     let keys = vec![Bytes::from_static(key.as_bytes())];
-    let read = |_, value: Option<&[u8]>| Ok(value.map(Bytes::copy_from_slice));
+    let read = |_, value: Option<&[u8]>| Ok::<_, Fault>(value.map(Bytes::copy_from_slice));
     let mut read = within(group.records(Table::HistoryRow, keys, read)).await?;
     Ok(read.pop().flatten())
 }
@@ -195,7 +195,7 @@ fn a_format_nobody_knows_is_refused() {
         log.write(0, &head).unwrap();
     };
     for (name, newer) in [("log.wal", 2), ("state.redb", FORMAT_VERSION + 1)] {
-        for (format, sentence) in [(0, "which never was"), (newer, "a newer nacre")] {
+        for (format, sentence) in [(0, "invalid format version"), (newer, "a newer nacre")] {
             let place = stopped_node();
             match name {
                 "log.wal" => set_log_format(&place, format),

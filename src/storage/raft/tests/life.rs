@@ -155,7 +155,7 @@ fn files_of_different_nodes_are_refused() {
     }
     one.take_from(&other, "state.redb");
     let refused = on_a_core(async { open(&one).await.err().unwrap() });
-    assert!(matches!(&refused, Fault::Damaged(text) if text.contains("one data directory")));
+    assert!(matches!(&refused, Fault::Damaged(text) if text.contains("the same data directory")));
 }
 
 #[test]

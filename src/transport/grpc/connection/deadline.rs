@@ -80,7 +80,13 @@ impl Connection {
             codec.counters.deadlines_exceeded += 1;
             let open = self.http2.streams().get(stream);
             let method = open.map(|open| open.call.method);
-            self.fail(stream, Status::DeadlineExceeded, "the call was out of time", codec, out);
+            self.fail(
+                stream,
+                Status::DeadlineExceeded,
+                "the call exceeded its deadline",
+                codec,
+                out,
+            );
             if let Some(method) = method {
                 service.reset(stream, method);
             }

@@ -34,11 +34,11 @@ impl Refusal {
                 format!("inflated gRPC message exceeds maximum size {bytes_max}"),
             ),
             Self::NoRoom => {
-                (Status::ResourceExhausted, "too many request bytes are waiting".to_owned())
+                (Status::ResourceExhausted, "too many request bytes are buffered".to_owned())
             }
             Self::BadFlag => internal("the compressed flag of a message is neither 0 nor 1"),
             Self::NotEncoded => internal("a message is compressed, but there is no grpc-encoding"),
-            Self::Damaged => internal("a gzip message cannot be inflated"),
+            Self::Damaged => internal("failed to decompress a gzip message"),
             Self::SecondMessage => internal("a unary request has more than one message"),
             Self::NoMessage => internal("a unary request has no message"),
             Self::Truncated => internal("a request ends inside a message"),

@@ -181,7 +181,7 @@ fn a_long_head_is_read_and_one_too_long_is_refused() {
     let _ = peer.write_all(long(600 * 1024).as_bytes());
     let text = rest(&mut peer);
     assert!(text.starts_with("HTTP/1.1 431"), "{text}");
-    assert!(text.ends_with("has more than 524288 bytes, or 100 lines"), "{text}");
+    assert!(text.ends_with("exceed 524288 bytes or 100 lines"), "{text}");
     drop(peer);
     assert_eq!(core.until(|report| report.open == 0).requests, 1);
     core.stop();
@@ -224,9 +224,9 @@ fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
 fn what_is_not_http_is_refused_with_a_word_and_counted() {
     let core = Core::start();
     for (bytes, why) in [
-        (&b"\x16\x03\x01\x02\x00"[..], "this port speaks HTTP without TLS"),
-        (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "this port speaks HTTP/1.1, not HTTP/2"),
-        (b"\0\0\r\n\r\n", "the request does not begin as in GET /address HTTP/1.1"),
+        (&b"\x16\x03\x01\x02\x00"[..], "this port serves HTTP without TLS"),
+        (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "this port serves HTTP/1.1, not HTTP/2"),
+        (b"\0\0\r\n\r\n", "malformed request line: expected METHOD /path HTTP/1.1"),
     ] {
         let mut peer = core.peer();
         peer.write_all(bytes).unwrap();
@@ -243,8 +243,7 @@ fn a_target_with_a_forgotten_escape_is_refused_with_its_place() {
     let core = Core::start();
     let bad =
         "POST /b?x=1&metadata={\"lane\":\"a\"} HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
-    let why =
-        "parameter 'metadata' of the address has the character \", which is written %22 there";
+    let why = "query parameter 'metadata' contains the character \", which must be encoded as %22";
     // Alone, after another request, with a body that is longer than sent.
     for (before, after) in [("", "{}"), ("GET /a HTTP/1.1\r\nHost: x\r\n\r\n", "{}"), ("", "")] {
         let text = ask(&core, &format!("{before}{bad}{after}"));

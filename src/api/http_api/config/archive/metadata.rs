@@ -50,7 +50,8 @@ pub fn listed(text: &str) -> Result<Vec<Item>, ArchiveError> {
     let wrong = |why: String| ArchiveError::Metadata(format!("{METADATA}: {why}"));
     let document: Document = serde_saphyr::from_str_with_options(&printable(text), options())
         .map_err(|error| wrong(why(&error)))?;
-    let list = document.metadata.ok_or_else(|| wrong("it has no list 'metadata'".to_owned()))?;
+    let list =
+        document.metadata.ok_or_else(|| wrong("the list 'metadata' is missing".to_owned()))?;
     let item = |(at, described): (usize, Described)| {
         let text = Option::unwrap_or_default;
         let data_id: String = text(described.data_id);
@@ -91,8 +92,10 @@ fn why(error: &Error) -> String {
     let place = error.location().map(|place| format!("line {}: ", place.line()));
     let place = place.unwrap_or_default();
     match error {
-        _ if error.budget_breach().is_some() => format!("{place}it is too long or too deep"),
-        Error::MultipleDocuments { .. } => format!("{place}a second document begins"),
+        _ if error.budget_breach().is_some() => {
+            format!("{place}the document exceeds the size or nesting limit")
+        }
+        Error::MultipleDocuments { .. } => format!("{place}multiple documents are not supported"),
         other => other.to_string(),
     }
 }

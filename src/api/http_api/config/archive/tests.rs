@@ -148,8 +148,8 @@ fn texts_of_metadata_stay_as_they_are_written() {
 #[test]
 fn wrong_metadata_is_named_with_its_place() {
     for (text, why) in [
-        ("", "it has no list 'metadata'"),
-        ("other:\n- a: b\n", "it has no list 'metadata'"),
+        ("", "the list 'metadata' is missing"),
+        ("other:\n- a: b\n", "the list 'metadata' is missing"),
         ("metadata:\n- {group: G, dataId: a}\n", "config 1 \"a\" has no type"),
         ("metadata:\n- {group: G, dataId: a, type: text}\n- {group: G}\n", "config 2 \"\" has no"),
         ("metadata:\n- {group: '', dataId: a, type: text}\n", "config 1 \"a\" has no group"),
@@ -158,7 +158,7 @@ fn wrong_metadata_is_named_with_its_place() {
         ("metadata", "line 1"),
         ("metadata:\n- dataId: a\n\tgroup: G\n", "line 2"),
         ("metadata:\n- dataId: [a]\n", "line 2"),
-        ("metadata: []\n---\nmetadata: []\n", "a second document begins"),
+        ("metadata: []\n---\nmetadata: []\n", "multiple documents are not supported"),
     ] {
         let refused = wrong(text.as_bytes());
         assert!(refused.starts_with(".metadata.yml: "), "{text}: {refused}");
@@ -175,7 +175,7 @@ fn metadata_cannot_grow_by_its_aliases_or_go_deep() {
     let deep = (0..1_000).map(|level| format!("{}a:\n", " ".repeat(level))).collect::<String>();
     for text in [repeated, deep] {
         let refused = wrong(text.as_bytes());
-        assert!(refused.ends_with("it is too long or too deep"), "{refused}");
+        assert!(refused.ends_with("exceeds the size or nesting limit"), "{refused}");
     }
     let refused = wrong(format!("metadata: {}", "[".repeat(100_000)).as_bytes());
     assert!(refused.contains("line 1"), "{refused}");
@@ -243,8 +243,8 @@ fn what_is_no_config_is_named_and_hinders_no_other() {
     assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
     assert_eq!(others[..4], ["G/b.yaml", "G/gone", "G/deeper/c", "../../etc"]);
     let whys = whys(&unpacked);
-    assert_eq!(whys[1], ".metadata.yml lists it, the file does not have it");
-    assert_eq!(whys[2..4], [NO_CONFIG, ".metadata.yml does not list it"]);
+    assert_eq!(whys[1], "listed in .metadata.yml, but missing from the archive");
+    assert_eq!(whys[2..4], [NO_CONFIG, "not listed in .metadata.yml"]);
     assert_eq!(others.len(), 8);
 }
 
@@ -318,7 +318,9 @@ fn what_is_no_file_of_configs_is_refused_with_a_reason() {
         Ok(unpacked) => panic!("{unpacked:?}"),
     };
     assert!(refused(b"nonsense", true).starts_with("not a zip file: "));
-    assert!(refused(&file(&[("G/a", b"x")]), false).starts_with("the file has no .metadata.yml"));
+    assert!(
+        refused(&file(&[("G/a", b"x")]), false).starts_with("the archive has no .metadata.yml")
+    );
     let two = file(&[("G/a", b"12"), ("G/b", b"34")]);
     assert_eq!(entries(&two, 4).map(|entries| entries.len()), Ok(2));
     let why = "the archive unpacks to more than 3 bytes".to_owned();

@@ -67,7 +67,7 @@ pub type Note<'a> = &'a mut dyn FnMut(String) -> Result<(), Broken>;
 pub fn read_head(file: &dyn StorageBackend) -> Result<FileHead, Broken> {
     let mut block = [0; BLOCK_BYTES];
     if file.len()? < BLOCK_BYTES as u64 {
-        return Err(Broken::Wrong("it is shorter than its head".to_owned()));
+        return Err(Broken::Wrong("the file header is truncated".to_owned()));
     }
     file.read(0, &mut block)?;
     Ok(FileHead::take(&block)?)
@@ -81,7 +81,7 @@ pub fn read(file: &dyn StorageBackend, head: &FileHead, note: Note<'_>) -> Resul
     let made = head.slots_in(file.len()?);
     let slots = live_slots(file, head, made, note)?;
     let Some((_, first)) = slots.first() else {
-        return Err(Broken::Wrong("it has no slot that was begun".to_owned()));
+        return Err(Broken::Wrong("the file has no initialized slot".to_owned()));
     };
     let mut replay = Replay { next_commit: first.first_commit, ..Replay::default() };
     let mut bytes = vec![0; head.slot_bytes];
@@ -175,7 +175,7 @@ impl Replay {
             };
             let number = commit_at(later).map_or(0, |found| found.number);
             note(format!(
-                "commits {} to {} at byte {} cannot be read, and {number} behind them can",
+                "commits {} to {} at byte {} are corrupt, but the later commit {number} is valid",
                 self.next_commit,
                 number - 1,
                 head.slot_at(slot.slot) + at as u64,
@@ -262,10 +262,10 @@ impl Replay {
                 Err(format!("log entries {expected} to {} are missing", index - 1).into())
             }
             Some(expected) if expected > index => {
-                Err(format!("log entry {index} comes twice").into())
+                Err(format!("duplicate log entry {index}").into())
             }
             _ if is_older => {
-                Err(format!("log entry {index} is of an older term than the one before").into())
+                Err(format!("log entry {index} has a lower term than the previous entry").into())
             }
             _ => Ok(()),
         }
@@ -300,13 +300,13 @@ impl Replay {
         let torn_from = self.assembly.pending();
         if let Some(index) = torn_from {
             if self.is_closed {
-                note(format!("log entry {index} is not whole"))?;
+                note(format!("log entry {index} is incomplete"))?;
             }
             self.truncate(index);
         }
         let first = self.purged.next_index();
         if let Some(index) = self.rest_of.filter(|index| *index >= first) {
-            note(format!("log entry {index} is not whole"))?;
+            note(format!("log entry {index} is incomplete"))?;
         }
         self.entries.retain(|entry| entry.index >= first);
         while self.rows.front().is_some_and(|row| index_of(row.key) < first) {

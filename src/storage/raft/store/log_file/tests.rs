@@ -105,11 +105,11 @@ fn what_is_broken_in_the_middle_is_named_and_at_the_end_dropped() {
         BLOCK_BYTES + slot * SLOT_BYTES_MIN + SLOT_HEAD_BYTES + commit * 2 * BLOCK_BYTES
     };
     for (at, sentence) in [
-        (commit_at(0, 3) + 100, "commits 3 to 3 at byte 32768 cannot be read"),
+        (commit_at(0, 3) + 100, "commits 3 to 3 at byte 32768 are corrupt"),
         (commit_at(0, 6), "commits 6 to 6 are missing"),
-        (commit_at(1, 0) - SLOT_HEAD_BYTES + 9, "a slot's head cannot be read"),
+        (commit_at(1, 0) - SLOT_HEAD_BYTES + 9, "invalid slot header"),
         (commit_at(4, 0) + 5_000, "commits 28 to 28"),
-        (9, "its head is not that of a log"),
+        (9, "invalid log file header"),
     ] {
         let bent = place.copy();
         bent.flip(NAME, at, 4);

@@ -48,7 +48,7 @@ impl StateFile {
     /// Disk errors; a wrong checksum. Then the snapshot is dropped.
     pub fn install_piece(&mut self, piece: Bytes) -> Result<(), Fault> {
         let Some(mut install) = self.install.take() else {
-            return Err(Fault::Refused("the installation has been given up".to_owned()));
+            return Err(Fault::Refused("the snapshot installation was aborted".to_owned()));
         };
         let records = take_chunk(piece).map_err(|error| Fault::Refused(error.to_string()))?;
         let taken = install.take(&records);
@@ -68,7 +68,7 @@ impl StateFile {
         said: Option<Totals>,
     ) -> Result<(), Fault> {
         let Some(Install { txn, totals }) = self.install.take() else {
-            return Err(Fault::Refused("the installation has been given up".to_owned()));
+            return Err(Fault::Refused("the snapshot installation was aborted".to_owned()));
         };
         if let Some(said) = said {
             same_totals(&said, &totals).map_err(|error| Fault::Refused(error.to_string()))?;
