@@ -167,8 +167,8 @@ impl Import<'_> {
         plan: &mut Plan,
     ) -> Result<(), Fault> {
         let Some(state) = self.state else {
-            let text = "no state directory is writable, so a later import cannot detect deletions on the \
-                 old server; specify one with --state";
+            let text = "no state directory is writable, so a later import cannot detect deletions \
+                        on the old server; specify one with --state";
             plan.warnings.push(text.to_owned());
             return Ok(());
         };
@@ -266,8 +266,8 @@ impl Import<'_> {
         plan.cannot.push(beta.to_owned());
         plan.cannot.push("tag releases of configs: no API lists them".to_owned());
         if source.generation == Generation::Third {
-            let text = "namespaces that were never created: Nacos 3.x may not list them; specify them \
-                 with --namespace";
+            let text = "namespaces that were never created: Nacos 3.x may not list them; specify \
+                        them with --namespace";
             plan.cannot.push(text.to_owned());
         }
         // nacre itself writes such rows to a shared database.
@@ -299,9 +299,9 @@ impl Import<'_> {
         let denials = [Denial::Invalid, Denial::Algorithm].map(Denial::text);
         let is_invalid = |fault: Fault| denials.iter().any(|text| fault.text.contains(text));
         if response.and_then(Result::err).is_some_and(is_invalid) {
-            let text = "the new server rejects the old server's tokens, so migrated clients get 403 \
-                 until they log in again; set nacos.core.auth.plugin.nacos.token.secret.key to \
-                 the old server's key";
+            let text = "the new server rejects the old server's tokens, so migrated clients get \
+                        403 until they log in again; set \
+                        nacos.core.auth.plugin.nacos.token.secret.key to the old server's key";
             plan.warnings.push(text.to_owned());
         }
     }

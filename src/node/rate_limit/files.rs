@@ -164,7 +164,9 @@ impl Files {
                 let shown = path.display();
                 tracing::warn!(
                     target: "nacre::plugins::limits::files",
-                    file = %shown, entry = %unknown, "ignoring a monitorIpList entry that is not an IP address"
+                    file = %shown,
+                    entry = %unknown,
+                    "ignoring a monitorIpList entry that is not an IP address"
                 );
             }
             rule.apply(&limits);

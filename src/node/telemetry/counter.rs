@@ -316,7 +316,7 @@ entries! {
     "nacre_instances", "Instances published" { Instances [] }
     "nacre_open_door", "1 if client authentication is disabled" { OpenDoor [] }
     "nacre_known_passwords", "Users with a well-known password" { KnownPasswords [] }
-    "nacre_clock_behind_seconds", "How far the system clock is behind the time that this node reports" {
+    "nacre_clock_behind_seconds", "How far the system clock is behind the reported time" {
         ClockBehind []
     }
     "nacre_publishers", "Clients with registered instances" { Publishers [] }
@@ -352,7 +352,7 @@ entries! {
     }
     "nacre_store_queue_items", "Commands waiting for the log" { StoreQueueItems [] }
     "nacre_store_queue_bytes", "Bytes of the commands waiting for the log" { StoreQueueBytes [] }
-    "nacre_store_read_only", "1 while writes are rejected because the disk is full" { StoreReadOnly [] }
+    "nacre_store_read_only", "1 while a full disk prevents writes" { StoreReadOnly [] }
     "nacre_store_latched", "1 after a failed write, until a restart" { StoreLatched [] }
     "nacre_store_log_bytes", "Size of the Raft log file in bytes" { StoreLogBytes [] }
     "nacre_store_state_bytes", "Size of the checkpoint file in bytes" { StoreStateBytes [] }

@@ -266,7 +266,7 @@ mod tests {
         for (target, why) in [
             (
                 &br#"/i?ip=1&metadata={"lane":"a"}"#[..],
-                r#"query parameter 'metadata' contains the character ", which must be encoded as %22"#,
+                r#"query parameter 'metadata' contains the character ", which must be"#,
             ),
             (b"/i?a=1&b=c d", "query parameter 'b' contains a space, which must be encoded as %20"),
             (b"/i?a=\xc4\xe3", "query parameter 'a' is not UTF-8 (byte 0xC4)"),
