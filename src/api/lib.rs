@@ -2,7 +2,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
-pub mod console;
+mod console;
 pub mod http_api;
 pub mod local_admin;
 pub mod typed_api;

@@ -5,7 +5,7 @@
 mod audit;
 pub mod backup;
 pub mod client;
-pub mod display;
+mod display;
 pub mod events;
 pub mod handler;
 pub mod inspect;

@@ -3,7 +3,7 @@
 pub mod assessment;
 pub mod balance;
 pub mod bootstrap;
-pub mod distro;
+mod distro;
 pub mod hello;
 pub mod lag;
 pub mod limits;
@@ -11,12 +11,12 @@ pub mod links;
 pub mod port;
 pub mod probe;
 pub mod routes;
-pub mod secret;
-pub mod stream;
+mod secret;
+mod stream;
 pub mod transfer;
 mod wire;
 
 pub use distro::Distro;
 pub use hello::LocalNode;
 pub use links::Links;
-pub use secret::{CurrentSecret, Secret};
+pub use secret::{CurrentSecret, Secret, SecretError};

@@ -4,7 +4,7 @@
 //! (`grpc-protocol.md` 4) and the answers are defined in `proto` and `shards`.
 
 pub mod audit;
-pub mod route;
-pub mod standard;
-pub mod stream;
+mod route;
+mod standard;
+mod stream;
 pub mod unary;

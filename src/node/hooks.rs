@@ -4,7 +4,7 @@
 
 pub mod encryption;
 pub mod format;
-pub mod publish;
+mod publish;
 pub mod webhook;
 
 use std::path::PathBuf;

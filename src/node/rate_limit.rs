@@ -6,7 +6,7 @@
 
 mod files;
 mod points;
-pub mod watched;
+mod watched;
 
 use crate::telemetry::tally::{Tallied, Tally};
 pub use files::{Files, Place, put};

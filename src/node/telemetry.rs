@@ -8,6 +8,6 @@ mod log_escape;
 pub mod members;
 pub mod metrics;
 pub mod process;
-pub mod request;
+mod request;
 pub mod tally;
 pub mod tuning;

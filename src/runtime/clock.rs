@@ -65,10 +65,7 @@ impl Epoch {
         self.start.elapsed().as_millis() as u64
     }
 
-    /// The moment after this time, for work that takes a deadline.
-    pub fn after_this(&self, time: Duration) -> Instant {
-        self.start + self.start.elapsed() + time
-    }
+    
 
     /// The current time as clients see it, Unix ms.
     pub fn unix_ms(&self) -> u64 {

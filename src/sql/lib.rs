@@ -10,7 +10,7 @@ mod connection;
 mod entry;
 mod follow;
 mod history;
-pub mod isolated;
+mod isolated;
 mod jdbc_options;
 mod leftover;
 mod limits;

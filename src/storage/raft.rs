@@ -1,22 +1,22 @@
 //! Durable storage: one Raft group, its log, and checkpoints of the replicated state.
 
 pub mod check;
-pub mod counters;
+mod counters;
 mod decode_error;
 pub mod encoding;
-pub mod fault;
+mod fault;
 pub mod files;
 pub mod from_backup;
 pub mod group;
 pub mod limits;
-pub mod log;
-pub mod machine;
+mod log;
+mod machine;
 pub mod marker;
 pub mod messages;
 pub mod network;
 pub mod runtime;
-pub mod snapshot;
-pub mod spool;
+mod snapshot;
+mod spool;
 pub mod store;
 pub mod timing;
 pub mod types;

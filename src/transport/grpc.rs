@@ -3,12 +3,12 @@
 //!
 //! See `grpc/README.md`; the protocol is described in gRPC's PROTOCOL-HTTP2 document.
 
-pub mod call;
+mod call;
 pub mod client;
-pub mod codec;
-pub mod compress;
+mod codec;
+mod compress;
 pub mod connection;
-pub mod limits;
+mod limits;
 pub mod message;
 pub mod status;
 pub mod timeout;

@@ -3,17 +3,17 @@
 //!
 //! It does not know what the messages mean, never blocks and reads no clock. See `http2/README.md`.
 
-pub mod abuse;
-pub mod connection;
-pub mod core;
-pub mod counters;
-pub mod error;
-pub mod flow;
+mod abuse;
+mod connection;
+mod core;
+mod counters;
+mod error;
+mod flow;
 pub mod frame;
 pub mod hpack;
 pub mod limits;
-pub mod settings;
-pub mod stream;
+mod settings;
+mod stream;
 
 pub use connection::{Body, Connection, Event, Sent};
 pub use core::Core;

@@ -51,10 +51,7 @@ pub fn method(path: &[u8], reflection: bool) -> Option<Method> {
     }
 }
 
-/// Whether a method belongs to these services.
-pub fn is_standard(method: Method) -> bool {
-    [CHECK, LIST, WATCH, REFLECT].contains(&method)
-}
+
 
 /// Answers one message of a call. `serves`: the node has started and is not stopping.
 pub fn answer(method: Method, message: &[u8], serves: bool) -> Answer {

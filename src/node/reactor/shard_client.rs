@@ -160,7 +160,8 @@ impl ShardClient {
     }
 
     /// True if an answer has not been taken by its task yet: the executor has to run.
-    pub fn has_answers(&self) -> bool {
+    #[cfg(test)]
+ pub fn has_answers(&self) -> bool {
         self.0.inner.borrow().answered > 0
     }
 

@@ -4,7 +4,7 @@
 //! [`Facts`] reads the host, [`judge`] only compares, so each row can be tested. The reasons and
 //! the measured effect of each setting are in `tuning/README.md`.
 
-pub mod host;
+mod host;
 mod rows;
 
 pub use host::Facts;

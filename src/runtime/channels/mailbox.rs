@@ -130,7 +130,8 @@ impl<A, T> Port<A, T> {
     }
 
     /// The number of requests that can be sent now.
-    pub fn request_room(&mut self, to: Core) -> usize {
+    #[cfg(test)]
+ pub fn request_room(&mut self, to: Core) -> usize {
         self.pair(to).requests_out.room()
     }
 

@@ -206,7 +206,8 @@ impl Engine {
         self.rings.iter().map(|ring| ring.occupied as usize).sum()
     }
 
-    pub fn is_accepting(&self) -> bool {
+    #[cfg(test)]
+ pub fn is_accepting(&self) -> bool {
         self.rings.iter().any(|ring| ring.seats_taken > 0)
     }
 

@@ -5,16 +5,16 @@
 //! client share one copy of the text. The encoder has a fixed set of response blocks and needs no
 //! table of its own.
 
-pub mod atoms;
+mod atoms;
 pub mod decode;
 pub mod encode;
-pub mod fields;
+mod fields;
 pub mod huffman;
 pub mod integer;
-pub mod packed;
-pub mod repeat;
-pub mod static_table;
-pub mod table;
+mod packed;
+mod repeat;
+mod static_table;
+mod table;
 
 pub use atoms::Atoms;
 pub use decode::{HpackError, decode};

@@ -5,8 +5,8 @@
 //! allocate and record new space.
 
 mod layout;
-pub mod older;
-pub mod replay;
+mod older;
+mod replay;
 
 use super::Shared;
 use super::first_error::FirstError;
