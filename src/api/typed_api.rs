@@ -137,7 +137,12 @@ impl Handler for TypedApi {
         Some(Method { id: FIRST + at as u8, kind: METHODS[at].2 })
     }
 
-    fn answer_directly(self: Rc<Self>, method: Method, message: &[u8], reply: Reply) -> Option<Reply> {
+    fn answer_directly(
+        self: Rc<Self>,
+        method: Method,
+        message: &[u8],
+        reply: Reply,
+    ) -> Option<Reply> {
         let op = METHODS[usize::from(method.id - FIRST)].1;
         let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
         if !matches!(op, Op::Query | Op::Register) || self.is_guarded() || is_limited() {

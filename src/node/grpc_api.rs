@@ -4,7 +4,7 @@
 //! (`grpc-protocol.md` 4) and the answers are defined in `proto` and `shards`.
 
 pub mod audit;
-mod route;
-mod standard;
-mod stream;
+pub(crate) mod route;
+pub(crate) mod standard;
+pub(crate) mod stream;
 pub mod unary;

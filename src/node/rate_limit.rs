@@ -6,7 +6,7 @@
 
 mod files;
 mod points;
-mod watched;
+pub(crate) mod watched;
 
 use crate::telemetry::tally::{Tallied, Tally};
 pub use files::{Files, Place, put};

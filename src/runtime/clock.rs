@@ -65,8 +65,6 @@ impl Epoch {
         self.start.elapsed().as_millis() as u64
     }
 
-    
-
     /// The current time as clients see it, Unix ms.
     pub fn unix_ms(&self) -> u64 {
         self.time.unix_time.at(self.elapsed_ms())

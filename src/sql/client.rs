@@ -226,15 +226,15 @@ impl Database {
             Health::ReadOnly(server) => tracing::warn!(
                 target: "nacre::external_store::client",
                 %server,
-            "the database is read-only; writes are rejected, reads continue"
+                "the database is read-only; writes are rejected, reads continue"
             ),
             Health::Away(why) | Health::Unusable(why) => {
                 add(&self.counters.lost);
                 tracing::warn!(
                     target: "nacre::external_store::client",
                     error = %why,
-                "the database is unavailable; rejecting writes, serving reads from the cache and \
-                 retrying every second"
+                    "the database is unavailable; rejecting writes, serving reads from the cache \
+                     and retrying every second"
                 );
             }
         }

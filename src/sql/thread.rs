@@ -239,12 +239,12 @@ impl Worker {
     fn warn_about(&mut self, found: &Connection) {
         if let Some(lost) = found.lost.as_ref().filter(|_| found.lost != self.warned.0) {
             tracing::warn!(
-                            target: "nacre::external_store::thread",
-                            database = found.target,
-            unsupported = %lost,
-            "the database has an older Nacos schema; history omits unsupported fields, and other \
-             writes that need them are rejected"
-                        );
+                target: "nacre::external_store::thread",
+                database = found.target,
+                unsupported = %lost,
+                "the database has an older Nacos schema; history omits unsupported fields, and \
+                 other writes that need them are rejected"
+            );
         }
         if found.zone_lead_s > 0 && found.zone_lead_s != self.warned.1 {
             tracing::warn!(

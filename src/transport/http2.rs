@@ -7,13 +7,13 @@ mod abuse;
 mod connection;
 mod core;
 mod counters;
-mod error;
-mod flow;
+pub(crate) mod error;
+pub(crate) mod flow;
 pub mod frame;
 pub mod hpack;
 pub mod limits;
-mod settings;
-mod stream;
+pub(crate) mod settings;
+pub(crate) mod stream;
 
 pub use connection::{Body, Connection, Event, Sent};
 pub use core::Core;

@@ -1,8 +1,8 @@
 //! The command lines of `nacre bridge` and `nacre bridge-resolve`.
 
+use super::Error;
 use super::{DELETIONS_MAX, Environment, Servers, jobs};
 use clap::{Args, ValueEnum};
-use super::Error;
 use nacre_migrate::bridge::Bridge;
 use nacre_migrate::bridge::conflicts::{self, ConflictList};
 use nacre_migrate::bridge::options::{Mode, Options, share_a_database};

@@ -51,8 +51,6 @@ pub fn method(path: &[u8], reflection: bool) -> Option<Method> {
     }
 }
 
-
-
 /// Answers one message of a call. `serves`: the node has started and is not stopping.
 pub fn answer(method: Method, message: &[u8], serves: bool) -> Answer {
     match method {

@@ -42,8 +42,6 @@ struct Inner {
     calls: VecDeque<(u32, Call)>,
     acks: VecDeque<(SocketAddr, u64)>,
     waiting: Slab<Waiting>,
-    /// Answers in `waiting` that their tasks have not taken yet.
-    answered: usize,
     turns: u32,
 }
 
@@ -159,24 +157,24 @@ impl ShardClient {
         self.0.inner.borrow().waiting.len()
     }
 
-    /// True if an answer has not been taken by its task yet: the executor has to run.
+    /// True if an answer has not been taken by its task yet.
     #[cfg(test)]
- pub fn has_answers(&self) -> bool {
-        self.0.inner.borrow().answered > 0
+    fn has_answers(&self) -> bool {
+        self.0.inner.borrow().waiting.iter().any(|(_, waiting)| waiting.answer.is_some())
     }
 
     /// Delivers the answer of a call. Called by the reactor.
     pub fn answer(&self, ticket: u32, answer: Answer) {
         let mut inner = self.0.inner.borrow_mut();
-        let Inner { waiting, answered, .. } = &mut *inner;
-        let waiting = waiting.get_mut(place_of(ticket)).filter(|waiting| waiting.ticket == ticket);
+        let waiting =
+            inner.waiting.get_mut(place_of(ticket)).filter(|waiting| waiting.ticket == ticket);
         let Some(waiting) = waiting else { return };
         if let Some(then) = waiting.then.take() {
             inner.waiting.remove(place_of(ticket));
             drop(inner);
             return then(answer);
         }
-        *answered += usize::from(waiting.answer.replace(answer).is_none());
+        waiting.answer = Some(answer);
         if let Some(waker) = waiting.waker.take() {
             drop(inner);
             waker.wake();
@@ -211,10 +209,8 @@ impl Future for Asked<'_> {
             return Poll::Ready(busy());
         };
         let mut inner = shard_client.0.inner.borrow_mut();
-        let Inner { waiting, answered, .. } = &mut *inner;
-        let waiting = &mut waiting[place_of(ticket)];
+        let waiting = &mut inner.waiting[place_of(ticket)];
         if let Some(answer) = waiting.answer.take() {
-            *answered -= 1;
             self.leave = None;
             return Poll::Ready(answer);
         }
@@ -228,7 +224,6 @@ impl Drop for Asked<'_> {
         let Some(ticket) = self.ticket else { return };
         let mut inner = self.shard_client.0.inner.borrow_mut();
         let unseen = inner.waiting.remove(place_of(ticket)).and_then(|gone| gone.answer);
-        inner.answered -= usize::from(unseen.is_some());
         drop(inner);
         if let Some(leave) = self.leave.take().filter(|_| unseen.is_none()) {
             self.shard_client.audit().end_task_call(ticket);

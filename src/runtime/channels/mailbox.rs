@@ -131,7 +131,7 @@ impl<A, T> Port<A, T> {
 
     /// The number of requests that can be sent now.
     #[cfg(test)]
- pub fn request_room(&mut self, to: Core) -> usize {
+    pub fn request_room(&mut self, to: Core) -> usize {
         self.pair(to).requests_out.room()
     }
 

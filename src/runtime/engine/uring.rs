@@ -207,7 +207,7 @@ impl Engine {
     }
 
     #[cfg(test)]
- pub fn is_accepting(&self) -> bool {
+    pub fn is_accepting(&self) -> bool {
         self.rings.iter().any(|ring| ring.seats_taken > 0)
     }
 

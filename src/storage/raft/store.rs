@@ -6,11 +6,11 @@
 //! thread runs its jobs in order. Nothing here blocks the core, and the threads do not access the
 //! core's data.
 
-mod early_open;
+pub(crate) mod early_open;
 mod first_error;
 pub mod log_file;
 pub mod redb_file;
-mod state_file;
+pub(crate) mod state_file;
 mod worker;
 
 pub use early_open::EarlyOpen;

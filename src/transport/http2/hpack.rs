@@ -8,11 +8,11 @@
 mod atoms;
 pub mod decode;
 pub mod encode;
-mod fields;
+pub(crate) mod fields;
 pub mod huffman;
 pub mod integer;
 mod packed;
-mod repeat;
+pub(crate) mod repeat;
 mod static_table;
 mod table;
 

@@ -29,7 +29,7 @@ fn read_rows(rows: &[(u64, Vec<u8>)]) -> Result<Stored, DecodeError> {
         read = assembly.row(*key, part)?;
     }
     assembly.ended()?;
-    read.ok_or("nothing".to_owned())
+    read.ok_or(DecodeError::EntryIncomplete(0))
 }
 
 fn read_back(entry: &Stored) -> Result<Stored, DecodeError> {

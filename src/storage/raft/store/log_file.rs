@@ -5,8 +5,8 @@
 //! allocate and record new space.
 
 mod layout;
-mod older;
-mod replay;
+pub(crate) mod older;
+pub(crate) mod replay;
 
 use super::Shared;
 use super::first_error::FirstError;
