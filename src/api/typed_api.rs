@@ -258,8 +258,8 @@ impl TypedApi {
     }
 }
 
-/// Decodes a request, if there is memory for the worst case: an element of a repeated field may have
-/// two bytes on the wire and 24 in memory.
+/// Decodes a request, if there is memory for the worst case: an element of a repeated field may
+/// have two bytes on the wire and 24 in memory.
 pub fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     const EXPANSION: usize = 24;
     if message.len() > heap::UNCHECKED_BYTES && !heap::admit(message.len() * EXPANSION) {
