@@ -147,7 +147,7 @@ fn member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, Fai
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::text::FILE_BYTES_MAX;
+    use nacre_node::properties::FILE_BYTES_MAX;
     use clap::Parser;
 
     /// A temporary directory, removed when dropped.

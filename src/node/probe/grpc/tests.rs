@@ -65,11 +65,11 @@ fn answers_are_judged_whole_and_in_pieces() {
         (only("404"), Outcome::Unimplemented),
         (failed("200", "5"), Outcome::Wrong),
         (failed("200", "14"), Outcome::Wrong),
-        (failed("200", "0"), Outcome::ConnectionError),
-        (only("503"), Outcome::ConnectionError),
-        (frame(Kind::RstStream, 0, STREAM, &[0, 0, 0, 7]), Outcome::ConnectionError),
-        (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), Outcome::ConnectionError),
-        (b"\x15\x03\x01\x00\x02\x02\x50xx".to_vec(), Outcome::ConnectionError),
+        (failed("200", "0"), Outcome::Broken),
+        (only("503"), Outcome::Broken),
+        (frame(Kind::RstStream, 0, STREAM, &[0, 0, 0, 7]), Outcome::Broken),
+        (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), Outcome::Broken),
+        (b"\x15\x03\x01\x00\x02\x02\x50xx".to_vec(), Outcome::Broken),
     ] {
         assert_eq!(judged(&bytes), Some(outcome), "{bytes:?}");
         let (mut pieces, mut out) = (call(), Vec::new());
@@ -129,6 +129,6 @@ fn what_has_no_end_or_no_sense_is_given_up() {
         frame(Kind::Headers, frame::END_HEADERS, STREAM, &[0x80]),
         frame(Kind::Headers, frame::PRIORITY_FLAG, STREAM, &[0]),
     ] {
-        assert_eq!(judged(&bytes), Some(Outcome::ConnectionError));
+        assert_eq!(judged(&bytes), Some(Outcome::Broken));
     }
 }

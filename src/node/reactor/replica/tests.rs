@@ -20,7 +20,7 @@ fn the_only_member_raises_its_version_when_a_command_needs_it() {
         let gated = Command::CheckState.encode();
         group.set_max_version(1);
         let rejected = durable.put(gated.clone()).await;
-        assert_eq!(rejected, Err(Uncommitted::ClusterVersion.sentence().to_owned()));
+        assert!(matches!(rejected, Err(SubmitError::Uncommitted(Uncommitted::ClusterVersion))));
         group.set_max_version(2);
         durable.put(Command::SweepHistory { before_ms: 0 }.encode()).await.unwrap();
         assert_eq!(durable.cluster_version(), 1);
