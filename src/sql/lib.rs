@@ -11,7 +11,7 @@ mod emptied;
 mod entry;
 mod follow;
 mod history;
-pub mod isolated;
+mod isolated;
 mod jdbc_options;
 mod leftover;
 mod limits;
@@ -29,6 +29,6 @@ pub mod target;
 mod thread;
 mod zone;
 
-pub use client::Database;
+pub use client::{Database, ReadyError};
 pub use rows::Tenants;
 pub use thread::{Ends, Health, start};

@@ -146,6 +146,28 @@ impl fmt::Display for Target {
     }
 }
 
+/// Why a JDBC URL is rejected.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    #[error("unsupported scheme: expected a JDBC URL such as {example}")]
+    Scheme { example: &'static str },
+    #[error("missing or invalid database name: expected a JDBC URL such as {example}")]
+    Database { example: &'static str },
+    #[error("invalid host or port {host:?}: expected a JDBC URL such as {example}")]
+    Host { host: String, example: &'static str },
+    #[error("invalid value {value:?} of parameter {name}: expected {expected}")]
+    Value { name: String, value: String, expected: &'static str },
+    #[error(
+        "parameter {name:?} is not supported, and ignoring it could weaken security; supported: \
+         connectTimeout, socketTimeout, {supported}"
+    )]
+    Unsupported { name: String, supported: &'static str },
+    #[error("invalid percent-encoding: % must be followed by two hexadecimal digits")]
+    Escape,
+    #[error("a percent-encoded value is not UTF-8")]
+    Utf8,
+}
+
 impl Target {
     /// Reads a URL. One that names several hosts gives a target for each.
     ///
@@ -156,7 +178,7 @@ impl Target {
         url: &str,
         user: &str,
         password: &Password,
-    ) -> Result<Vec<Self>, String> {
+    ) -> Result<Vec<Self>, UrlError> {
         let (own, example) = match platform {
             Platform::MySql => (
                 &["jdbc:mysql://", "jdbc:mariadb://"][..],
@@ -166,14 +188,13 @@ impl Target {
                 (&["jdbc:postgresql://"][..], "jdbc:postgresql://127.0.0.1:5432/nacos")
             }
         };
-        let wrong = |what: &str| format!("{what}; allowed: a JDBC URL such as {example}");
+
         let rest = own.iter().find_map(|scheme| url.strip_prefix(scheme));
-        let rest = rest.ok_or_else(|| wrong(&format!("it does not begin with {}", own[0])))?;
+        let rest = rest.ok_or(UrlError::Scheme { example })?;
         let (place, parameters) = rest.split_once('?').unwrap_or((rest, ""));
-        let (hosts, database) =
-            place.split_once('/').ok_or_else(|| wrong("it names no database"))?;
+        let (hosts, database) = place.split_once('/').ok_or(UrlError::Database { example })?;
         if database.is_empty() || database.contains('/') {
-            return Err(wrong("it names no database"));
+            return Err(UrlError::Database { example });
         }
         let mut target = Self {
             platform,
@@ -203,13 +224,13 @@ impl Target {
         target.authorities = options.authorities;
         let with_host = |host: &str| {
             let (host, port) = host_and_port(host)
-                .ok_or_else(|| wrong(&format!("{host:?} is no host with a port")))?;
+                .ok_or_else(|| UrlError::Host { host: host.to_owned(), example })?;
             Ok(Self { host, port: port.unwrap_or(platform.port()), ..target.clone() })
         };
         hosts.split(',').map(with_host).collect()
     }
 
-    fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+    fn set(&mut self, name: &str, value: &str) -> Result<(), UrlError> {
         let is = |known: &str| name.eq_ignore_ascii_case(known);
         match self.platform {
             _ if is("connectTimeout") => {
@@ -239,23 +260,19 @@ impl Target {
             _ if WITHOUT_EFFECT.iter().any(|known| is(known)) => {}
             _ if !affects_security(name, value) => self.ignored.push(name.to_owned()),
             _ => {
-                return Err(format!(
-                    "its parameter {name:?} is not supported, and ignoring it could weaken \
-                     security; supported: connectTimeout, socketTimeout{}",
-                    match self.platform {
-                        Platform::MySql =>
-                            ", serverTimezone, sslMode and trustCertificateKeyStoreUrl",
-                        Platform::PostgreSql => ", currentSchema, sslmode and sslrootcert",
-                    }
-                ));
+                let supported = match self.platform {
+                    Platform::MySql => "serverTimezone, sslMode and trustCertificateKeyStoreUrl",
+                    Platform::PostgreSql => "currentSchema, sslmode and sslrootcert",
+                };
+                return Err(UrlError::Unsupported { name: name.to_owned(), supported });
             }
         }
         Ok(())
     }
 }
 
-pub(super) fn unknown_value(name: &str, value: &str, allowed: &str) -> String {
-    format!("its parameter {name} is {value:?}; allowed: {allowed}")
+pub(super) fn unknown_value(name: &str, value: &str, expected: &'static str) -> UrlError {
+    UrlError::Value { name: name.to_owned(), value: value.to_owned(), expected }
 }
 
 /// Milliseconds for MySQL, seconds for PostgreSQL; 0 stands for no limit, which stays the default.
@@ -264,8 +281,9 @@ fn set_time(
     platform: Platform,
     name: &str,
     value: &str,
-) -> Result<(), String> {
-    let number = value.parse::<u32>().map_err(|_| unknown_value(name, value, "a whole number"))?;
+) -> Result<(), UrlError> {
+    let number =
+        value.parse::<u32>().map_err(|_| unknown_value(name, value, "a non-negative integer"))?;
     if number > 0 {
         *time = match platform {
             Platform::MySql => Duration::from_millis(number.into()),
@@ -282,7 +300,7 @@ fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
 }
 
 /// Without `%20` and its like.
-fn decoded(text: &str) -> Result<String, String> {
+fn decoded(text: &str) -> Result<String, UrlError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let [first, tail @ ..] = rest {
@@ -293,10 +311,10 @@ fn decoded(text: &str) -> Result<String, String> {
         }
         let digits = tail.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
         let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.ok_or("a % in it is not followed by two hexadecimal digits")?);
+        bytes.push(byte.ok_or(UrlError::Escape)?);
         rest = &tail[2..];
     }
-    String::from_utf8(bytes).map_err(|_| "it is not UTF-8".to_owned())
+    String::from_utf8(bytes).map_err(|_| UrlError::Utf8)
 }
 
 #[cfg(test)]
@@ -305,6 +323,7 @@ mod tests {
 
     fn parse(platform: Platform, url: &str) -> Result<Vec<Target>, String> {
         Target::parse(platform, url, "nacos", &Password("secret".to_owned()))
+            .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -337,19 +356,19 @@ mod tests {
     #[test]
     fn what_is_wrong_is_said() {
         for (url, why) in [
-            ("mysql://h/n", "does not begin with jdbc:mysql://"),
-            ("jdbc:postgresql://h/n", "does not begin with jdbc:mysql://"),
-            ("jdbc:mysql://h", "names no database"),
-            ("jdbc:mysql://h/", "names no database"),
-            ("jdbc:mysql://:3306/n", "no host with a port"),
-            ("jdbc:mysql://h:0/n", "no host with a port"),
-            ("jdbc:mysql://h:x/n", "no host with a port"),
-            ("jdbc:mysql://h/n?connectTimeout=soon", "connectTimeout is \"soon\""),
-            ("jdbc:mysql://h/n?sslMode=VERIFY", "sslMode is \"VERIFY\""),
+            ("mysql://h/n", "scheme: expected a JDBC URL such as jdbc:mysql://"),
+            ("jdbc:postgresql://h/n", "scheme: expected a JDBC URL such as jdbc:mysql://"),
+            ("jdbc:mysql://h", "invalid database name"),
+            ("jdbc:mysql://h/", "invalid database name"),
+            ("jdbc:mysql://:3306/n", "invalid host or port"),
+            ("jdbc:mysql://h:0/n", "invalid host or port"),
+            ("jdbc:mysql://h:x/n", "invalid host or port"),
+            ("jdbc:mysql://h/n?connectTimeout=soon", "\"soon\" of parameter connectTimeout"),
+            ("jdbc:mysql://h/n?sslMode=VERIFY", "\"VERIFY\" of parameter sslMode"),
             ("jdbc:mysql://h/n?sslMod=REQUIRED", "\"sslMod\" is not supported"),
             ("jdbc:mysql://h/n?clientCertificateKeyStoreUrl=file:/a", "weaken security"),
             ("jdbc:mysql://h/n?tlsVersions=TLSv1.3", "weaken security"),
-            ("jdbc:mysql://h/n?serverTimezone=Asia/Shangai", "serverTimezone is \"Asia/Shangai\""),
+            ("jdbc:mysql://h/n?serverTimezone=Asia/Shangai", "of parameter serverTimezone"),
             ("jdbc:mysql://h/%zz", "hexadecimal"),
         ] {
             let error = parse(Platform::MySql, url).unwrap_err();

@@ -144,7 +144,7 @@ pub async fn open(
     let Some(shows_earlier) = loaded.await.transpose()? else { return Ok(()) };
     offer_key(durable, policy).await;
     if let (Some(database), Some(of)) = (database, &settings.database)
-        && !database.ready(of.patience).await.map_err(Fault::Refused)?
+        && !database.ready(of.patience).await.map_err(|error| Fault::Refused(error.to_string()))?
     {
         return Ok(());
     }
@@ -206,7 +206,11 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
         };
         let command = Command::SweepHistory { before_ms }.encode();
         while group.try_with(is_old) == Some(true) && group.put(command.clone()).await.is_ok() {
-            tracing::debug!(target: "nacre::boot::durable", max_rows = SWEPT_MAX, "deleted expired config history");
+            tracing::debug!(
+                target: "nacre::boot::durable",
+                max_rows = SWEPT_MAX,
+                "deleted expired config history"
+            );
         }
     }
 }

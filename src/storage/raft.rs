@@ -1,21 +1,22 @@
 //! Durable storage: one Raft group, its log, and checkpoints of the replicated state.
 
 pub mod check;
-pub mod counters;
+mod counters;
+mod decode_error;
 pub mod encoding;
-pub mod fault;
+mod fault;
 pub mod files;
 pub mod from_backup;
 pub mod group;
 pub mod limits;
-pub mod log;
-pub mod machine;
+mod log;
+mod machine;
 pub mod marker;
 pub mod messages;
 pub mod network;
 pub mod runtime;
-pub mod snapshot;
-pub mod spool;
+mod snapshot;
+mod spool;
 pub mod store;
 pub mod timing;
 pub mod types;
@@ -29,10 +30,11 @@ pub fn is_new(folder: &std::path::Path) -> bool {
 }
 
 pub use counters::{Counted, Counters};
+pub use decode_error::DecodeError;
 pub use fault::Fault;
 pub use files::{Files, Folder};
 pub use group::{Group, ProposeError, Role, Settings, State, Status};
-pub use machine::Machine;
+pub use machine::{Machine, MachineError};
 pub use store::Disk;
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Operations on many configs: export, import, clone (`http-api.md` 2.2, `config.md` 14).
 
-use super::archive::{self, Bad, Form, Gap, Item, Packing, Unpacked, Unrecognized};
+use super::archive::{self, ArchiveError, Form, Gap, Item, Packing, Unpacked, Unrecognized};
 use super::history::ask;
 use super::permits::Permit;
 use super::search::{export_filter, namespace, walk};
@@ -54,7 +54,7 @@ impl Policy {
             "SKIP" => Ok(Policy::Skip),
             "OVERWRITE" => Ok(Policy::Overwrite),
             _ => {
-                let text = format!("unknown policy: {given}; there are ABORT, SKIP and OVERWRITE");
+                let text = format!("invalid policy {given}: expected ABORT, SKIP or OVERWRITE");
                 Err(Refused::invalid(text))
             }
         }
@@ -182,33 +182,33 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
         return Ok(failed(input, Failure::NoNamespace, &target));
     }
     let Some(file) = input.file("file") else {
-        let why = "it is expected as the part 'file' of a multipart/form-data body";
+        let why = "expected a multipart/form-data body with a part named 'file'";
         return Ok(failed(input, Failure::Empty, why));
     };
     if file.content.is_empty() {
-        return Ok(failed(input, Failure::Empty, "the part 'file' has no bytes"));
+        return Ok(failed(input, Failure::Empty, "the part 'file' is empty"));
     }
     let _unpacking = api.imports.enter()?;
     let (bytes, may_be_old) = (file.content.clone(), input.version == Version::V1);
     let unpacked = jobs::run("import", move || archive::unpack(&bytes, may_be_old)).await?;
     let Unpacked { mut items, mut unrecognized } = match unpacked {
         Ok(unpacked) => unpacked,
-        Err(Bad::Memory) => {
-            return Err(Refused::busy("not enough memory to unpack the archive; retry later").into());
-        }
-        Err(Bad::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
-        Err(Bad::DecodeError(why)) => return Ok(failed(input, Failure::DecodeError, &why)),
+        Err(error @ ArchiveError::Memory) => return Err(Refused::busy(error.to_string()).into()),
+        Err(ArchiveError::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
+        Err(ArchiveError::Zip(why)) => return Ok(failed(input, Failure::DecodeError, &why)),
     };
     items.retain(|item| {
-        let why = api.facts.plugins.may_import(&item.config_type).err();
-        let is_allowed = why.is_none();
-        let name = || format!("{}/{}", item.group, item.data_id);
-        unrecognized.extend(why.map(|why| Unrecognized { name: name(), why, gap: None }));
+        let is_allowed = api.facts.plugins.may_import(&item.config_type);
+        if !is_allowed {
+            let name = format!("{}/{}", item.group, item.data_id);
+            let why = format!("importing configs of type {} is not allowed", item.config_type);
+            unrecognized.push(Unrecognized { name, why, gap: None });
+        }
         is_allowed
     });
     if items.is_empty() {
         let first = unrecognized.first().map(|first| format!(": {}: {}", first.name, first.why));
-        let why = format!("it has no config{}", first.unwrap_or_default());
+        let why = format!("the archive contains no config{}", first.unwrap_or_default());
         let mut report = json!({ "succCount": 0 });
         add(input, &mut report, unrecognized);
         return Ok(failed_with(input, Failure::Empty, &why, report));
@@ -273,7 +273,7 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
         Refused::invalid(format!("the body is not a list of configs to clone: {why}"))
     })?;
     if wanted.is_empty() || wanted.len() > CLONED_MAX {
-        let why = format!("the list has {} configs, 1 to {CLONED_MAX} are taken", wanted.len());
+        let why = format!("the list has {} configs; expected 1 to {CLONED_MAX}", wanted.len());
         return Ok(failed(input, Failure::NothingSelected, &why));
     }
     if !exists(api, &target).await? {
@@ -294,7 +294,7 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
         items.push((data_id, group, (name, formal)));
     }
     if items.is_empty() {
-        return Ok(failed(input, Failure::Empty, "no config has one of these ids"));
+        return Ok(failed(input, Failure::Empty, "no config matches these ids"));
     }
     let names = items.iter().map(|(data_id, group, _)| ((*data_id).into(), (*group).into()));
     // The same large config may be named many times, so each is copied only when it is published.
@@ -321,7 +321,7 @@ async fn exists(api: &Api, namespace: &str) -> Result<bool, Refused> {
         _ => Err(Refused::new(
             Reason::Failed,
             Code::ServerError,
-            "internal error: wrong type of answer",
+            "internal error: unexpected response type",
         )),
     }
 }
