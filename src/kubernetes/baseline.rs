@@ -49,6 +49,9 @@ struct Document {
     version: u32,
     /// The nacre namespace.
     namespace: String,
+    /// The writer's nacre cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    writer: Option<ClusterId>,
     /// The writer's process and its applied Raft index.
     session: u32,
     applied: u64,
@@ -62,6 +65,8 @@ pub struct BaselineStore<'a> {
     /// `None` until the Secret exists.
     secret: Option<Value>,
     stored: Records,
+    /// The nacre cluster that wrote the Secret last.
+    pub writer: Option<ClusterId>,
 }
 
 impl Record {
@@ -70,6 +75,12 @@ impl Record {
         let (local_revision, remote_revision, pending) = (None, None, None);
         let baseline = Baseline { cluster, digest, local_revision, remote_revision, pending };
         Self { baseline, source: None, synced_ms: 0, paused: false }
+    }
+
+    /// The record of a key that passes from one resource to another. As after a restore, it permits
+    /// no overwrite and no deletion.
+    pub fn handed_over(&self) -> Self {
+        Self::new(UNKNOWN_CLUSTER, self.baseline.digest.clone())
     }
 }
 
@@ -83,7 +94,7 @@ impl<'a> BaselineStore<'a> {
         resource: &'a Configuration,
         position: &Position,
     ) -> Result<(Self, Records), ApiError> {
-        let mut store = Self { api, resource, secret: None, stored: Records::new() };
+        let mut store = Self { api, resource, secret: None, stored: Records::new(), writer: None };
         let Some(secret) = api.get(Kind::Secret, &resource.metadata.namespace, &store.name())?
         else {
             return Ok((store, from_status(resource)));
@@ -97,20 +108,23 @@ impl<'a> BaselineStore<'a> {
         })?;
         store.stored = document.records.iter().cloned().collect();
         store.secret = Some(secret);
+        store.writer = document.writer;
         Ok((store, document.into_records(&resource.spec.nacos_server.namespace, position)))
     }
 
-    /// Stores the records if they have changed.
+    /// Stores the records if they have changed, or if this cluster is not their writer yet.
     ///
     /// # Errors
     /// The request failed; 409 if another node has written the baseline since it was read.
     pub fn save(&mut self, records: &Records, position: &Position) -> Result<(), ApiError> {
-        if *records == self.stored {
+        let writer = Some(position.cluster());
+        if *records == self.stored && self.writer == writer {
             return Ok(());
         }
         let document = Document {
             version: FORMAT_VERSION,
             namespace: self.resource.spec.nacos_server.namespace.clone(),
+            writer,
             session: position.session,
             applied: position.applied,
             records: without_old_tombstones(records),
@@ -125,6 +139,7 @@ impl<'a> BaselineStore<'a> {
             ..error
         })?);
         self.stored = records.clone();
+        self.writer = writer;
         Ok(())
     }
 

@@ -20,7 +20,7 @@ pub type Place = (String, String);
 /// Who has changed a config, in its history.
 const AUTHOR: &str = "kubernetes";
 
-/// The prefix of the groups that hold values replaced in Kubernetes by a conflict resolution.
+/// The prefix of the groups that hold copies of values replaced or deleted in Kubernetes.
 const BACKUP_PREFIX: &str = "replaced.";
 
 pub struct Configs {

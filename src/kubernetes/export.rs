@@ -1,7 +1,7 @@
 //! A service of nacre as objects of Kubernetes: a headless `Service`, and slices with its
 //! instances. `docs/kubernetes.md` tells operators the rules.
 
-use super::objects::{Endpoint, SERVICE_NAME, Service, Slice};
+use super::objects::{Endpoint, Metadata, SERVICE_NAME, Service, Slice};
 use super::publication::{BY_DISCOVERY, BY_SETTINGS, OWNER};
 use nacre_proto::client::Instance;
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
@@ -85,6 +85,21 @@ pub fn of(key: &ServiceKey, name: &str, instances: &[Instance]) -> Export {
     }
     let of = format!("{}/{}/{}", key.namespace(), key.group(), key.service());
     Export { of, port, slices }
+}
+
+/// Makes `object` an update of the existing one. Labels, annotations and finalizers that others
+/// have added are kept.
+pub fn keep_metadata(object: &mut Value, existing: &Metadata) {
+    let metadata = &mut object["metadata"];
+    metadata["uid"] = json!(existing.uid);
+    metadata["resourceVersion"] = json!(existing.resource_version);
+    metadata["annotations"] = json!(existing.annotations);
+    metadata["finalizers"] = json!(existing.finalizers);
+    for (key, value) in &existing.labels {
+        if metadata["labels"][key].is_null() {
+            metadata["labels"][key] = json!(value);
+        }
+    }
 }
 
 /// Whether Kubernetes takes an address as an endpoint.

@@ -28,7 +28,6 @@ use nacre_shards::message::call::{Call, Name};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, ServiceRow, Wanted};
 use nacre_shards::naming::view::Filter;
 use serde::Deserialize;
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -341,8 +340,7 @@ impl Exporter {
             match known {
                 None => api.create(Kind::Slice, namespace, &slice)?,
                 Some(known) => {
-                    slice["metadata"]["uid"] = json!(known.metadata.uid);
-                    slice["metadata"]["resourceVersion"] = json!(known.metadata.resource_version);
+                    export::keep_metadata(&mut slice, &known.metadata);
                     api.replace(Kind::Slice, namespace, &slice)?
                 }
             };

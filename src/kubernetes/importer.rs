@@ -96,10 +96,14 @@ impl Importer {
         next.map_or(IDLE, |at_ms| Duration::from_millis(at_ms.saturating_sub(now_ms)))
     }
 
-    fn take(&mut self, event: WatchEvent) {
+    fn queue_report(&mut self) {
         if let Some(discovered) = &mut self.discovered {
             discovered.report_ms = Some(0);
         }
+    }
+
+    fn take(&mut self, event: WatchEvent) {
+        self.queue_report();
         if self.known.apply(event, &self.turn, &self.scopes) {
             (self.deletions, self.has_synced) = (DeletionGuard::default(), false);
             self.find_placed();
@@ -227,7 +231,9 @@ impl Importer {
             match self.next(&object) {
                 Step::Done => {
                     self.counts.imported.inc();
-                    self.known.refused.remove(&object);
+                    if self.known.refused.remove(&object).is_some() {
+                        self.queue_report();
+                    }
                     self.deletions.forget(&object);
                     self.has_synced = true;
                 }
@@ -305,6 +311,7 @@ impl Importer {
         self.counts.not_imported.inc();
         let (times, is_new) = self.known.refuse(&object, why);
         if is_new {
+            self.queue_report();
             tracing::warn!(target: "nacre::kubernetes::importer", service = %object, error = %why, "failed to import a Kubernetes service");
         }
         self.known.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(times));

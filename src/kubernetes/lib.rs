@@ -17,6 +17,7 @@ mod discoveries;
 mod exec_plugin;
 mod export;
 mod exporter;
+mod history;
 mod importer;
 mod known;
 mod limits;

@@ -52,8 +52,17 @@ pub const TOMBSTONES_MAX: usize = 2_048;
 /// Uncompressed bytes of a baseline. The 1 MiB limit of its Secret is reached first.
 pub const BASELINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// Keys that the message of a status names. The entries below it name all.
+/// The newest rows of a config's history that are searched for a deletion or a replaced value.
+pub const HISTORY_ROWS_MAX: usize = 100;
+
+/// Keys that the message of a status names.
 pub const MESSAGE_KEYS_MAX: usize = 20;
+
+/// Bytes of the entries in the status of a resource. By default, etcd stores at most 1.5 MiB.
+pub const STATUS_BYTES_MAX: usize = 512 * 1024;
+
+/// Bytes of one entry without its names and its message.
+pub const STATUS_ENTRY_BYTES: usize = 160;
 
 /// Objects per job that the metrics name. The total counts all.
 pub const PROBLEM_SERIES_MAX: usize = 100;
@@ -72,6 +81,10 @@ pub const WATCH_DURATION_MIN: Duration = Duration::from_secs(1);
 
 /// The duration of one watch request. A connection that is idle for 5 s longer is replaced.
 pub const WATCH_SECONDS: u32 = 15;
+
+/// Interval of listing all objects again. After a restore of etcd, a watch can miss changes
+/// without any error.
+pub const RELIST_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Timeouts: to connect, for the response headers of a watch, and for any other whole response.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

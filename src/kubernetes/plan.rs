@@ -39,6 +39,8 @@ pub struct Item {
     pub seen: Observation<String>,
     pub record: Option<Record>,
     pub action: Action,
+    /// The config's history is known to contain the value in Kubernetes.
+    pub is_in_history: bool,
 }
 
 impl Item {
@@ -62,7 +64,7 @@ impl Item {
             }
             Decision::Conflict(conflict) => by_policy(conflict, &seen, strategy),
         };
-        Self { place, seen, record, action }
+        Self { place, seen, record, action, is_in_history: false }
     }
 
     /// The side from which the action deletes the key.
@@ -99,14 +101,14 @@ fn by_policy(conflict: Conflict, seen: &Observation<String>, strategy: &Strategy
     }
 }
 
-/// Pauses all deletions if they exceed the limit together with the `recent` ones, if several
-/// configs are gone and none is left, or if earlier deletions are still paused.
+/// Pauses all deletions if, together with the `recent` ones, they exceed the limit or are several
+/// and leave no config. Also pauses them while earlier deletions are paused.
 pub fn pause_mass_deletion(items: &mut [Item], recent: usize) {
     let deletions: Vec<_> = items.iter().filter(|item| item.deletes_from().is_some()).collect();
     let was_paused = |item: &&Item| item.record.as_ref().is_some_and(|record| record.paused);
-    let is_emptied =
-        deletions.len() > 1 && items.iter().all(|item| item.seen.local.digest.is_none());
-    if deletions.len() + recent > DELETIONS_MAX || is_emptied || deletions.iter().any(was_paused) {
+    let total = deletions.len() + recent;
+    let is_emptied = total > 1 && items.iter().all(|item| item.seen.local.digest.is_none());
+    if total > DELETIONS_MAX || is_emptied || deletions.iter().any(was_paused) {
         for item in items.iter_mut().filter(|item| item.deletes_from().is_some()) {
             item.action = Action::Paused;
         }
@@ -202,6 +204,7 @@ mod tests {
         assert_eq!(paused(&["-aa", "-bb", "ccc"], DELETIONS_MAX - 1, false), 2);
         assert_eq!(paused(&["-aa", "-bb", "ccc"], 0, true), 2);
         assert_eq!(paused(&["-aa", "-bb"], 0, false), 2, "nacre is empty");
+        assert_eq!([0, 1].map(|recent| paused(&["-aa"], recent, false)), [0, 1], "one at a time");
     }
 
     #[test]

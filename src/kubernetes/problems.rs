@@ -22,13 +22,14 @@ pub enum Job {
 const JOBS: [&str; 4] = ["import", "discovery", "publish", "config"];
 
 pub const DELETION_PAUSED: &str = "deletion_paused";
+pub const OTHER_CLUSTER: &str = "other_cluster";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
     pub kind: Kind,
     /// `namespace/name`.
     pub object: String,
-    /// `error`, `conflict` or `deletion_paused`.
+    /// `error`, `conflict`, `deletion_paused` or `other_cluster`.
     pub reason: &'static str,
 }
 
@@ -120,6 +121,9 @@ impl Problems {
             names.push(format!("and {} more", problems.len() - names.len()));
         }
         let remedy = match job {
+            _ if problems.iter().any(|it| it.reason == OTHER_CLUSTER) => {
+                "another nacre cluster syncs the resource; disable the sync in one of them"
+            }
             Job::Config => "see the status of the DynamicConfiguration",
             _ if problems.iter().any(|it| it.reason == DELETION_PAUSED) => {
                 "if the deletions are intended, run `nacre kubernetes confirm-deletions`"

@@ -8,6 +8,7 @@ use super::limits::backoff_ms;
 use super::objects::{Discovery, DiscoveryStatus, Kind, Metadata, Object, ServiceStatus};
 use super::problems::Problem;
 use super::publication;
+use super::sync_status::truncate;
 use nacre_transport::http1::date::iso_date;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -59,8 +60,8 @@ impl Importer {
             return Ok(());
         }
         put_status(api, Kind::Discovery, metadata, json!(status))?;
-        if !status.message.is_empty() {
-            tracing::warn!(target: "nacre::kubernetes::reporter", resource = %metadata.key(), error = %status.message, "invalid ServiceDiscovery");
+        if let Some(error) = discovery.refusal(self.rules.namespaces.of(&metadata.namespace)) {
+            tracing::warn!(target: "nacre::kubernetes::reporter", resource = %metadata.key(), %error, "invalid ServiceDiscovery");
         }
         Ok(())
     }
@@ -86,7 +87,12 @@ impl Importer {
                 message: refused.unwrap_or_default(),
             });
         }
-        discovery.renewed(services, discovery.refusal(own).unwrap_or_default(), now)
+        services.sort_by_key(|service| service.ready);
+        // `managedFields` repeats the key and the field names of each entry.
+        let omitted = truncate(&mut services, |service| {
+            3 * (service.service_name.len() + service.group_name.len()) + service.message.len()
+        });
+        discovery.renewed(services, discovery.refusal(own).or(omitted).unwrap_or_default(), now)
     }
 }
 

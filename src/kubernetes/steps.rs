@@ -5,7 +5,7 @@
 //! Instances are persistent ones: a restart, another active node and a lost API server leave them
 //! as they are.
 
-use super::publication::{Instance, Mark, Publication};
+use super::publication::{BY_DISCOVERY, BY_SETTINGS, Instance, Mark, Publication};
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::{NameError, ServiceKey};
@@ -27,6 +27,15 @@ pub enum Step {
 pub const BY_CLIENTS: &str = "clients register instances of this service themselves; change its \
                               name or group, or exclude it with nacos.io/service-sync";
 
+/// The metadata key and the weight of the instances that `nacos-controller` registers.
+const CONTROLLER_MARK: &str = "synced_by_nacos_controller";
+const CONTROLLER_WEIGHT: f64 = 100.0;
+
+/// They are not removed, because a controller in another Kubernetes cluster may maintain them.
+const BY_CONTROLLER: &str = "nacos-controller has registered instances that are not endpoints of \
+                             this Service; if their pods are gone, deregister the instances with \
+                             the metadata synced_by_nacos_controller";
+
 pub fn key(of: &Publication) -> Option<ServiceKey> {
     ServiceKey::new(&of.namespace, &of.group, &of.service).ok()
 }
@@ -40,6 +49,14 @@ fn name(key: &ServiceKey) -> Name {
 /// Whether an instance comes from this service of Kubernetes.
 fn is_of(host: &Host, mark: Mark<'_>) -> bool {
     host.pairs().get(mark.key) == Some(mark.of)
+}
+
+/// Whether `nacos-controller` registered an instance, and `mark` is that of its replacement.
+fn is_of_controller(host: &Host, mark: Mark<'_>) -> bool {
+    let pairs = host.pairs();
+    mark.key == BY_DISCOVERY
+        && pairs.get(CONTROLLER_MARK) == Some("true")
+        && [BY_DISCOVERY, BY_SETTINGS].into_iter().all(|key| pairs.get(key).is_none())
 }
 
 /// What to do next for a service that is published. `mark` is that of its instances.
@@ -56,20 +73,32 @@ pub fn publish(wanted: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> S
         let edit = entry.and_then(|entry| entry.override_of(ip, *port, DEFAULT_CLUSTER));
         instance.is_ready || edit.is_none_or(|edit| edit.enabled != Some(true))
     });
+    let has_leftovers = entry.into_iter().flat_map(|entry| &entry.instances).any(|kept| {
+        let address = (kept.host.ip().to_owned(), kept.host.port());
+        is_of_controller(&kept.host, mark) && !instances.contains_key(&address)
+    });
+    // With the default weight, the controller's instances would get nearly all requests.
+    let weight = if has_leftovers { CONTROLLER_WEIGHT } else { 1.0 };
     let mut calls = Vec::new();
     // What has come is registered first: no list gets shorter than it must.
     for ((ip, port), instance) in &instances {
         let is_same = match known(ip, *port) {
+            // It is an endpoint of this Service, so it is adopted.
+            Some(kept) if is_of_controller(&kept.host, mark) => false,
             // Somebody else's stays as it is.
-            Some(kept) => !is_of(&kept.host, mark) || is_equal(&kept.host, instance),
+            Some(kept) => !is_of(&kept.host, mark) || is_equal(&kept.host, instance, weight),
             None => false,
         };
         if !is_same {
-            calls.push(register(&key, ip, *port, instance));
+            calls.push(register(&key, ip, *port, instance, weight));
         }
     }
     calls.extend(gone(&key, mark, entry, &instances));
-    if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
+    match calls.is_empty() {
+        true if has_leftovers => Step::Impossible(BY_CONTROLLER),
+        true => Step::Done,
+        false => Step::Calls(calls),
+    }
 }
 
 /// What to do next for a service whose instances are to vanish from here.
@@ -103,23 +132,25 @@ fn prepare(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<St
     Some(Step::Calls(vec![Call::SetCluster { name: name(key), cluster }]))
 }
 
-fn is_equal(host: &Host, instance: &Instance) -> bool {
+fn is_equal(host: &Host, instance: &Instance, weight: f64) -> bool {
     let pairs = host.pairs();
     let has_all =
         pairs.iter().all(|(key, value)| instance.metadata.get(key).is_some_and(|of| of == value));
     (host.healthy(), host.enabled()) == (instance.is_ready, instance.is_ready)
         && pairs.iter().count() == instance.metadata.len()
         && has_all
+        && host.weight().total_cmp(&weight).is_eq()
 }
 
 /// One that is not ready is shown to operators only, as Kubernetes does it: with `enabled` alone
 /// clients would get all of them when none is healthy.
-fn register(key: &ServiceKey, ip: &str, port: i32, instance: &Instance) -> Call {
+fn register(key: &ServiceKey, ip: &str, port: i32, instance: &Instance, weight: f64) -> Call {
     let metadata = instance.metadata.iter();
     let metadata = metadata.map(|(key, value)| (key.clone().into(), value.clone().into()));
     let described = Described {
         ip: Some(ip.to_owned().into()),
         port: i64::from(port),
+        weight,
         healthy: instance.is_ready,
         enabled: instance.is_ready,
         ephemeral: false,

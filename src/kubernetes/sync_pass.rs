@@ -8,6 +8,7 @@ use super::baseline::{BaselineStore, Record, Records, SECRET_PREFIX};
 use super::configs::{self, Config, Configs, Place};
 use super::configurations::{group, md5, object_of};
 use super::data_objects::{DataObject, is_valid_key, name_error};
+use super::history;
 use super::importer::refusal;
 use super::objects::{Configuration, Data, Kind, Object, is_encoded};
 use super::plan::{self, Action, Item};
@@ -15,7 +16,7 @@ use super::shard_calls::{ShardCalls, Stopped};
 use super::turn::{LeaderTerm, Position};
 use super::world::World;
 use nacre_node::hooks::encryption::is_meant as is_encrypted;
-use nacre_reconcile::{Observation, Replica, Version};
+use nacre_reconcile::{ClusterId, Observation, Replica, Version};
 use nacre_shards::durable::answer::Uncommitted;
 use nacre_shards::message::answer::Answer;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub enum PassError {
     Stopped,
     Request(ApiError),
+    /// This nacre cluster has taken the baseline over.
+    OtherCluster(ClusterId),
 }
 
 impl From<ApiError> for PassError {
@@ -49,6 +52,8 @@ pub struct Pass<'a> {
     pub unix_ms: u64,
     /// Deletions within the window of the mass-deletion guard. The pass adds its own.
     pub deletions: usize,
+    /// Whether the baseline was this cluster's at the last pass. The pass updates it.
+    pub owns_baseline: bool,
 }
 
 /// What the writes are conditional on.
@@ -69,6 +74,9 @@ enum WriteError {
     Unknown(String),
 }
 
+/// By group.
+type Keys = BTreeMap<String, BTreeSet<String>>;
+
 type WriteResults = BTreeMap<Place, Result<(), WriteError>>;
 
 impl Pass<'_> {
@@ -76,20 +84,31 @@ impl Pass<'_> {
     /// target changed concurrently are still `Write`.
     ///
     /// # Errors
-    /// The baseline cannot be read or stored, or this node is no longer the leader.
+    /// The baseline cannot be read or stored, another cluster has taken it over, or this node is no
+    /// longer the leader.
     pub fn run(&mut self) -> Result<Vec<Item>, PassError> {
         let position = self.position()?;
-        let (mut store, records) = BaselineStore::load(self.api, self.resource, &position)?;
+        let (mut store, mut records) = BaselineStore::load(self.api, self.resource, &position)?;
+        // A restored cluster takes a baseline over once. Taking it back would start a write loop.
+        match store.writer.filter(|writer| *writer != position.cluster()) {
+            Some(other) if self.owns_baseline => return Err(PassError::OtherCluster(other)),
+            other => self.owns_baseline = other.is_none() && store.writer.is_some(),
+        }
+        let covered = self.keys(&records);
+        let unresolved = self.unresolved_elsewhere(&records, &covered);
+        self.inherit(&mut records, &covered, &position)?;
         let (mut items, mut snapshot) = (Vec::new(), Snapshot::default());
-        for (group, keys) in self.keys(&records) {
+        for (group, keys) in covered {
             items.extend(self.observe(&group, &keys, (&records, &position), &mut snapshot)?);
         }
+        history::verify(&mut items, self.namespace(), self.shards)?;
         plan::pause_mass_deletion(&mut items, self.deletions);
         plan::apply_resolutions(&mut items, &self.resource.metadata.annotations);
         for item in &mut items {
             item.record = self.observed_record(item);
         }
-        store.save(&collect(&items, write_ahead_record), &self.position()?)?;
+        store.save(&collect(&items, &unresolved, write_ahead_record), &self.position()?)?;
+        self.owns_baseline = true;
         let mut results = self.write_configs(&items, &snapshot)?;
         results.extend(self.write_objects(&items, &mut snapshot)?);
         for item in &mut items {
@@ -97,7 +116,7 @@ impl Pass<'_> {
                 self.finish(item, result);
             }
         }
-        store.save(&collect(&items, |item| item.record.clone()), &self.position()?)?;
+        store.save(&collect(&items, &unresolved, |item| item.record.clone()), &self.position()?)?;
         Ok(items)
     }
 
@@ -114,9 +133,52 @@ impl Pass<'_> {
         &self.resource.spec.nacos_server.namespace
     }
 
-    /// The keys that exist on either side or in the baseline, by group.
-    fn keys(&self, records: &Records) -> BTreeMap<String, BTreeSet<String>> {
-        let mut keys: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    /// The records of keys that this resource no longer syncs and whose sides differ. They are kept
+    /// for the resource that syncs them next.
+    fn unresolved_elsewhere(&self, records: &Records, covered: &Keys) -> Records {
+        let differs = |place: &Place| {
+            let data = object_of(&place.0).and_then(|(kind, name)| {
+                self.world.data(kind, &format!("{}/{name}", self.resource.metadata.namespace))
+            });
+            let remote = data.and_then(|data| data.content(&place.1).ok()?);
+            self.configs.get(self.namespace(), place).map(|config| config.content) != remote
+        };
+        let left = records.iter().filter(|(place, _)| !covered.contains_key(&place.0));
+        let left = left.filter(|(place, _)| differs(place));
+        left.map(|(place, record)| (place.clone(), record.handed_over())).collect()
+    }
+
+    /// Adds the records that other resources have for keys without one. Such a key was synced
+    /// before, so `conflictPolicy` must not treat it as new.
+    fn inherit(
+        &self,
+        records: &mut Records,
+        covered: &Keys,
+        position: &Position,
+    ) -> Result<(), ApiError> {
+        let places = covered
+            .iter()
+            .flat_map(|(group, keys)| keys.iter().map(move |key| (group.clone(), key.clone())));
+        let missing: Vec<Place> = places.filter(|place| !records.contains_key(place)).collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let metadata = &self.resource.metadata;
+        for object in self.world.within(Kind::Configuration, Some(&metadata.namespace)) {
+            let Object::Configuration(other) = object else { continue };
+            if other.metadata.uid == metadata.uid {
+                continue;
+            }
+            let (_, theirs) = BaselineStore::load(self.api, other, position)?;
+            let found = missing.iter().filter_map(|place| theirs.get_key_value(place));
+            records.extend(found.map(|(place, record)| (place.clone(), record.handed_over())));
+        }
+        Ok(())
+    }
+
+    /// The keys that exist on either side or in the baseline.
+    fn keys(&self, records: &Records) -> Keys {
+        let mut keys = Keys::new();
         for (group, key) in records.keys().cloned().chain(self.configs.places(self.namespace())) {
             keys.entry(group).or_default().insert(key);
         }
@@ -292,10 +354,9 @@ impl Pass<'_> {
     ) -> Result<WriteResults, Stopped> {
         let (mut results, mut changed) = (WriteResults::new(), BTreeMap::<_, Vec<_>>::new());
         for item in items {
-            let Action::Write { target: Replica::Remote, forced } = item.action else { continue };
+            let Action::Write { target: Replica::Remote, .. } = item.action else { continue };
             let place = &item.place;
-            // Content that was in sync is in the config's history. Other content needs a copy.
-            if let Some(replaced) = snapshot.remote_content(place).filter(|_| forced) {
+            if let Some(replaced) = snapshot.remote_content(place).filter(|_| !item.is_in_history) {
                 let backup = configs::back_up(self.namespace(), place, replaced);
                 if let Some(error) = refusal(&self.shards.ask_one(backup)?, false) {
                     let error = format!("cannot back up the value to be replaced: {error}");
@@ -344,7 +405,13 @@ impl Pass<'_> {
                         && Some(md5(&config.content)) == item.seen.remote.digest
                 });
                 let revision = written.map(|config| config.variant.modified_ms);
-                let baseline = item.seen.after_write(target, revision);
+                let mut baseline = item.seen.after_write(target, revision);
+                if is_deletion {
+                    // The deleted version must not count as a new config if a restore returns it.
+                    let recorded = item.record.as_ref().and_then(|it| it.baseline.local_revision);
+                    baseline.local_revision =
+                        recorded.max(item.seen.local.revision).map(|ms| ms.saturating_add(1));
+                }
                 let (source, synced_ms) = (Some(target.other()), self.unix_ms);
                 item.record = Some(Record { baseline, source, synced_ms, paused: false });
                 item.action = Action::InSync;
@@ -374,8 +441,9 @@ fn write_ahead_record(item: &Item) -> Option<Record> {
     Some(Record { baseline: baseline.unwrap_or(record.baseline), ..record })
 }
 
-fn collect(items: &[Item], record: impl Fn(&Item) -> Option<Record>) -> Records {
-    items.iter().filter_map(|item| Some((item.place.clone(), record(item)?))).collect()
+fn collect(items: &[Item], others: &Records, record: impl Fn(&Item) -> Option<Record>) -> Records {
+    let own = items.iter().filter_map(|item| Some((item.place.clone(), record(item)?)));
+    own.chain(others.clone()).collect()
 }
 
 fn outcome(answer: &Answer) -> Result<(), WriteError> {

@@ -1,10 +1,10 @@
 //! The status of a `DynamicConfiguration`, in the schema of `nacos-controller`.
 
 use super::configurations::{FAILED, SUCCEED, SyncStatus};
-use super::limits::MESSAGE_KEYS_MAX;
+use super::limits::{MESSAGE_KEYS_MAX, STATUS_BYTES_MAX, STATUS_ENTRY_BYTES};
 use super::objects::{Configuration, ConfigurationStatus};
 use super::plan::{Action, Item, USE_KUBERNETES, USE_NACRE, token};
-use nacre_reconcile::Replica;
+use nacre_reconcile::{Conflict, Replica};
 use nacre_transport::http1::date::iso_date;
 
 /// The status after a pass.
@@ -16,7 +16,7 @@ pub fn from_items(resource: &Configuration, items: &[Item]) -> ConfigurationStat
         sync_strategy_status: resource.spec.strategy.clone(),
         ..ConfigurationStatus::default()
     };
-    let mut not_ready = Vec::new();
+    let (mut not_ready, mut entries) = (Vec::new(), Vec::new());
     for item in items {
         let (key_status, (group, key)) = (key_status(item), &item.place);
         // Deleted on both sides.
@@ -26,10 +26,20 @@ pub fn from_items(resource: &Configuration, items: &[Item]) -> ConfigurationStat
         if !key_status.ready {
             not_ready.push(format!("{group}#{key}"));
         }
-        status.listen_configs.entry(group.clone()).or_default().push(key.clone());
-        status.sync_statuses.entry(group.clone()).or_default().push(key_status);
+        entries.push((group, key_status));
+    }
+    // Stable, so that the same keys are omitted in each pass.
+    entries.sort_by_key(|(_, entry)| entry.ready);
+    let omitted = truncate(&mut entries, |(group, entry)| {
+        3 * group.len() + 2 * entry.data_id.len() + entry.message.len()
+    });
+    entries.sort_by(|(_, one), (_, other)| one.data_id.cmp(&other.data_id));
+    for (group, entry) in entries {
+        status.listen_configs.entry(group.clone()).or_default().push(entry.data_id.clone());
+        status.sync_statuses.entry(group.clone()).or_default().push(entry);
     }
     if not_ready.is_empty() {
+        status.message = omitted.unwrap_or_default();
         return status;
     }
     if not_ready.len() > MESSAGE_KEYS_MAX {
@@ -38,6 +48,9 @@ pub fn from_items(resource: &Configuration, items: &[Item]) -> ConfigurationStat
     }
     status.phase = FAILED.to_owned();
     status.message = format!("not ready dataIds: {}", not_ready.join(","));
+    if let Some(omitted) = omitted {
+        status.message += &format!(". {omitted}");
+    }
     let conflicts: Vec<_> = items.iter().filter(|item| item.is_conflict()).collect();
     let paused: Vec<_> = items.iter().filter(|item| item.is_paused()).collect();
     for (what, items) in [("Conflicts", conflicts), ("Paused deletions", paused)] {
@@ -54,6 +67,16 @@ pub fn from_items(resource: &Configuration, items: &[Item]) -> ConfigurationStat
     status
 }
 
+/// Keeps the first entries that fit into a status. Returns a message that counts the others.
+pub fn truncate<T>(entries: &mut Vec<T>, text_bytes: impl Fn(&T) -> usize) -> Option<String> {
+    let mut bytes = 0;
+    let fitting = entries.iter().position(|entry| {
+        bytes += STATUS_ENTRY_BYTES + text_bytes(entry);
+        bytes > STATUS_BYTES_MAX
+    })?;
+    Some(format!("Entries omitted from this status: {}", entries.split_off(fitting).len()))
+}
+
 /// The status of a resource that could not be reconciled at all. Its keys stay as last reported.
 pub fn failed(resource: &Configuration, message: String) -> ConfigurationStatus {
     let (phase, observed_generation) = (FAILED.to_owned(), resource.metadata.generation);
@@ -64,6 +87,12 @@ fn key_status(item: &Item) -> SyncStatus {
     let (ready, message) = match &item.action {
         Action::InSync | Action::Write { .. } => (true, String::new()),
         Action::Keep => (true, "ignore delete due to the syncDeletion false".to_owned()),
+        Action::Conflict(Conflict::RolledBack(Replica::Local))
+            if item.seen.local.digest.is_none() =>
+        {
+            let reason = "the config is missing in nacre, but its history records no deletion";
+            (false, format!("conflict: {reason} (token {})", token([item])))
+        }
         Action::Conflict(conflict) => {
             (false, format!("conflict: {conflict} (token {})", token([item])))
         }
@@ -86,5 +115,32 @@ fn key_status(item: &Item) -> SyncStatus {
         md5: record.and_then(|record| record.baseline.digest.clone()).unwrap_or_default(),
         ready,
         message,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::baseline::Record;
+    use crate::configurations::md5;
+    use crate::objects::Strategy;
+    use nacre_reconcile::{ClusterId, Observation, Version};
+
+    #[test]
+    fn a_large_status_lists_conflicts_first_and_counts_the_rest() {
+        let item = |number: usize| {
+            let version = |content| Version { digest: Some(md5(content)), revision: None };
+            let remote = version(if number == 11_999 { "b" } else { "a" });
+            let seen = Observation { cluster: ClusterId(1), local: version("a"), remote };
+            let record = Record { synced_ms: 1, ..Record::new(ClusterId(2), Some(md5("a"))) };
+            let place = (format!("configmap.app{}", number / 200), format!("key{number}"));
+            Item::new(place, seen, Some(record), &Strategy::default())
+        };
+        let items: Vec<_> = (0..12_000).map(item).collect();
+        let status = from_items(&Configuration::default(), &items);
+        assert!(serde_json::to_vec(&status).unwrap().len() < STATUS_BYTES_MAX);
+        assert!(status.sync_statuses["configmap.app59"][0].message.starts_with("conflict"));
+        let omitted = items.len() - status.sync_statuses.values().flatten().count();
+        assert!(status.message.contains(&format!("omitted from this status: {omitted}.")));
     }
 }

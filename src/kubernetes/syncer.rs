@@ -14,7 +14,7 @@ use super::limits::{
 use super::namespaces::Namespaces;
 use super::objects::{Configuration, Kind, Object};
 use super::plan::{Action, Item};
-use super::problems::{DELETION_PAUSED, Job, Problem};
+use super::problems::{DELETION_PAUSED, Job, OTHER_CLUSTER, Problem};
 use super::reporter::{finish, put_status};
 use super::shard_calls::{ShardCalls, Stopped};
 use super::sync_pass::{Pass, PassError};
@@ -53,6 +53,7 @@ pub struct Syncer {
 pub struct ResourceState {
     /// The times of recent deletions, in milliseconds.
     deletions_ms: Vec<u64>,
+    owns_baseline: bool,
     problems: BTreeSet<Problem>,
 }
 
@@ -107,6 +108,17 @@ impl Syncer {
             match result.unwrap_or_else(|panicked| Err(ApiError::from(panicked).into())) {
                 Ok(()) => _ = self.known.refused.remove(&key),
                 Err(PassError::Stopped) => return Err(Stopped),
+                // The status is left to the other cluster.
+                Err(PassError::OtherCluster(cluster)) => {
+                    let (times, is_new) = self.known.refuse(&key, OTHER_CLUSTER);
+                    if is_new {
+                        tracing::warn!(target: "nacre::kubernetes::syncer", resource = %key, %cluster, "another nacre cluster syncs this DynamicConfiguration; stopped syncing it");
+                    }
+                    let (kind, object) = (Kind::Configuration, key.clone());
+                    state.problems.insert(Problem { kind, object, reason: OTHER_CLUSTER });
+                    let at_ms = self.epoch.elapsed_ms() + backoff_ms(times);
+                    self.known.due.entry(key.clone()).or_insert(at_ms);
+                }
                 Err(PassError::Request(error)) => {
                     let (times, is_new) = self.known.refuse(&key, &error.to_string());
                     // A version conflict is resolved by the retry.
@@ -186,9 +198,11 @@ impl Syncer {
             term: self.known.term(),
             unix_ms: self.epoch.unix_ms(),
             deletions: state.deletions_ms.len(),
+            owns_baseline: state.owns_baseline,
         };
         let items = pass.run();
         state.deletions_ms.resize(pass.deletions, now_ms);
+        state.owns_baseline = pass.owns_baseline;
         let items = items?;
         for item in &items {
             let reason = match item.action {

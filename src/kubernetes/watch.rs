@@ -8,8 +8,8 @@ use super::connection::{COMPONENT, Connection};
 use super::counts::Counts;
 use super::data_objects::field_selector;
 use super::limits::{
-    BACKOFF_RESET, OBJECTS_MAX, PAGE_OBJECTS, QUEUE_RETRY_INTERVAL, RESPONSE_BYTES_MAX,
-    WATCH_DURATION_MIN, WATCH_SECONDS, backoff,
+    BACKOFF_RESET, OBJECTS_MAX, PAGE_OBJECTS, QUEUE_RETRY_INTERVAL, RELIST_INTERVAL,
+    RESPONSE_BYTES_MAX, WATCH_DURATION_MIN, WATCH_SECONDS, backoff,
 };
 use super::objects::{Kind, Object};
 use super::watch_event::{Change, WatchEvent};
@@ -24,7 +24,7 @@ use nacre_runtime::panic::isolate_future;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 pub struct Watch {
     /// Unique among all watches.
@@ -68,8 +68,9 @@ impl From<watcher::Error> for WatchError {
             watcher::Error::WatchError(status) => kube::Error::Api(status).into(),
             watcher::Error::NoResourceVersion => return ApiError::other(error.to_string()).into(),
         };
-        // The version has expired, or it is in the future after a restore of etcd.
-        Self { can_resume: !matches!(error.status, 400 | 410 | 504), error }
+        // After any outage, etcd may have been restored. A watch from a version that is then in the
+        // future reports no error and no events.
+        Self { can_resume: error.status == 429, error }
     }
 }
 
@@ -77,9 +78,11 @@ impl Watch {
     /// Runs until its task is aborted.
     pub async fn run(self: Arc<Self>, term: u64) {
         let (mut stream, mut failures, mut last_status) = (self.stream(), 0, 0);
+        let mut relist_at = None;
         loop {
             let started = Instant::now();
-            let failure = isolate_future(COMPONENT, self.forward(&mut stream, term)).await;
+            let forward = self.forward(&mut stream, &mut relist_at, term);
+            let failure = isolate_future(COMPONENT, forward).await;
             let failure = match failure {
                 Ok(Ok(())) => ApiError::other("the watcher has stopped").into(),
                 Ok(Err(failure)) => failure,
@@ -94,7 +97,7 @@ impl Watch {
                 self.report(&failure.error);
             }
             if !failure.can_resume {
-                stream = self.stream();
+                (stream, relist_at) = (self.stream(), None);
             }
             sleep(backoff(failures)).await;
         }
@@ -123,10 +126,32 @@ impl Watch {
         }
     }
 
-    /// Forwards events until the first error.
-    async fn forward(&self, stream: &mut Stream, term: u64) -> Result<(), WatchError> {
+    /// The next event. At `relist_at`, the stream is replaced by one that starts with a list.
+    async fn next(
+        self: &Arc<Self>,
+        stream: &mut Stream,
+        relist_at: &mut Option<Instant>,
+    ) -> Option<watcher::Result<Event<DynamicObject>>> {
+        if let Some(deadline) = *relist_at {
+            if Instant::now() < deadline
+                && let Ok(event) = timeout_at(deadline, stream.next()).await
+            {
+                return event;
+            }
+            (*stream, *relist_at) = (self.stream(), None);
+        }
+        stream.next().await
+    }
+
+    /// Forwards events until the first error. `relist_at` is `None` during a list.
+    async fn forward(
+        self: &Arc<Self>,
+        stream: &mut Stream,
+        relist_at: &mut Option<Instant>,
+        term: u64,
+    ) -> Result<(), WatchError> {
         let mut listed = Vec::new();
-        while let Some(event) = stream.next().await {
+        while let Some(event) = self.next(stream, relist_at).await {
             let change = match event? {
                 Event::Init => {
                     listed.clear();
@@ -140,6 +165,8 @@ impl Watch {
                     continue;
                 }
                 Event::InitDone => {
+                    let jitter = rand::random_range(0.75..1.0);
+                    *relist_at = Some(Instant::now() + RELIST_INTERVAL.mul_f64(jitter));
                     Change::Listed { scope: self.scope, objects: std::mem::take(&mut listed) }
                 }
                 Event::Apply(object) => Change::Applied(self.parse(object)?),

@@ -137,6 +137,9 @@ fn changes_are_synced_both_ways() {
     assert!(details.contains(r#""type":"yaml""#) && details.contains("kept"), "{details}");
     sync.remove("a");
     sync.wait_for("a", None);
+    assert_eq!(sync.config("replaced.configmap.app", "a"), None, "it is in the history");
+    sync.publish(APP, "a", "4");
+    sync.wait_for("a", Some("4"));
 }
 
 #[test]
@@ -191,6 +194,84 @@ fn a_restored_backup_reverts_nothing() {
 fn a_restored_disk_snapshot_reverts_nothing() {
     let copy = |from: &Path, to: &Path| run(Command::new("cp").arg("-a").args([from, to]));
     an_old_state_reverts_nothing(copy, copy);
+}
+
+#[test]
+fn a_disk_snapshot_that_later_writes_hide_loses_nothing() {
+    let data = json!({"edited": "old", "deleted": "old", "recreated": "same"});
+    let Some(mut sync) = Synced::start("preferServer", &data) else { return };
+    sync.remove("recreated");
+    sync.wait_for("recreated", None);
+    let copy = sync.node.home().join("copy");
+    sync.restart(|data, _| run(Command::new("cp").arg("-a").args([data, &copy])));
+    sync.edit(&json!({"edited": "new", "added": "new", "recreated": "same", "deleted": null}));
+    sync.wait_for("added", Some("new"));
+    sync.wait_for("deleted", None);
+    // An invalid spec suspends the sync until the log is longer than the one that was lost.
+    let scope = |scope| json!({"spec": {"strategy": {"scope": scope}}});
+    sync.restart(|data, kube| {
+        kube.patch(CONFIGURATIONS, "all", &scope("none"));
+        wipe(data);
+        std::fs::rename(&copy, data).expect("restore the copy");
+    });
+    (0..30).for_each(|number| sync.publish("OTHER", "unrelated", &number.to_string()));
+    sync.publish(APP, "edited", "newer");
+    sync.restart(|_, kube| kube.patch(CONFIGURATIONS, "all", &scope("full")));
+    for key in ["added", "recreated"] {
+        sync.wait_for_error(APP, key, "its history records no deletion");
+    }
+    sync.wait_for_error(APP, "deleted", "conflict");
+    sync.wait_for("edited", Some("newer"));
+    assert_eq!(sync.data(), json!({"edited": "newer", "added": "new", "recreated": "same"}));
+    assert_eq!(sync.config("replaced.configmap.app", "edited").as_deref(), Some("new"));
+}
+
+#[test]
+fn another_resource_inherits_a_conflict() {
+    let Some(mut sync) = Synced::start("preferServer", &json!({"a": "old"})) else { return };
+    let copy = sync.node.home().join("copy");
+    sync.restart(|data, _| run(Command::new("cp").arg("-a").args([data, &copy])));
+    for content in ["1", "2", "3", "new"] {
+        sync.publish(APP, "a", content);
+    }
+    sync.wait_for("a", Some("new"));
+    sync.restart(|data, _| {
+        wipe(data);
+        std::fs::rename(&copy, data).expect("restore the copy");
+    });
+    sync.wait_for_error(APP, "a", "conflict");
+    let mut part = resource("preferServer");
+    part["spec"]["strategy"]["scope"] = json!("partial");
+    part["spec"]["objectRefs"] = json!([{"kind": "ConfigMap", "name": "app"}]);
+    sync.kube.add(CONFIGURATIONS, "part", part);
+    let phase = || sync.kube.get(CONFIGURATIONS, "part")["status"]["phase"].take();
+    until("it has a status", || !phase().is_null());
+    assert_eq!((phase(), sync.data()), (json!("failed"), json!({"a": "new"})));
+    sync.kube.delete(CONFIGURATIONS, "part");
+    sync.wait_for_error(APP, "a", "conflict");
+    assert_eq!(sync.data(), json!({"a": "new"}));
+}
+
+#[test]
+fn deleting_the_last_of_several_configs_pauses() {
+    let Some(sync) = Synced::start("", &json!({"a": "1", "b": "1"})) else { return };
+    sync.remove("a");
+    sync.wait_for("a", None);
+    sync.remove("b");
+    sync.wait_for_error(APP, "b", "deletion paused: deleted in nacre");
+    assert_eq!(sync.data(), json!({"b": "1"}));
+}
+
+#[test]
+fn a_cluster_stops_when_another_takes_its_baseline_over() {
+    let Some(mut sync) = Synced::start("", &json!({"a": "1"})) else { return };
+    let first = std::mem::replace(&mut sync.node, sync.kube.start(&["resources=NS=prod"]));
+    sync.wait_for("a", Some("1"));
+    must(&first, "POST", &format!("cs/configs?tenant=prod&dataId=a&group={APP}&content=first"));
+    wait_for_alert(&first, "another nacre cluster syncs the resource");
+    sync.publish(APP, "a", "second");
+    sync.wait_for("a", Some("second"));
+    assert_eq!(sync.status()["phase"], "succeed");
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn relayed(kube: &Namespace) -> Relay {
 }
 
 #[test]
-fn a_watch_resumes_and_an_expired_one_lists_again() {
+fn objects_are_listed_again_after_a_lost_connection() {
     let Some(kube) = Namespace::create() else { return };
     // They fill the first page of the list.
     for number in 0..500 {
@@ -38,10 +38,12 @@ fn a_watch_resumes_and_an_expired_one_lists_again() {
     wait_for(port, "users", &["192.0.2.1"]);
     let (before, lists) = (listed(port, "prod", "orders")["hosts"].take(), counter(port, LISTS));
     relay.interrupt();
+    wait_for_alert(&node, "2 Kubernetes watches are failing");
     kube.set_endpoints("users", &["192.0.2.3"]);
     relay.resume();
     wait_for(port, "users", &["192.0.2.3"]);
-    assert_eq!(counter(port, LISTS), lists);
+    until("both kinds were listed again", || counter(port, LISTS) >= lists + 2);
+    let lists = counter(port, LISTS);
     // The event of this deletion is compacted away.
     relay.interrupt();
     kube.delete(SERVICES, "users");

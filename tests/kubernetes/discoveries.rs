@@ -1,7 +1,9 @@
 //! `ServiceDiscovery` resources of `nacos-controller`.
 
 use crate::outgoing::{published, register};
-use crate::support::{DISCOVERIES, Namespace, SERVICES, addresses_of, service, until};
+use crate::support::{
+    DISCOVERIES, Namespace, SERVICES, addresses_of, listed_of, must, service, until, wait_for_alert,
+};
 use serde_json::json;
 
 #[test]
@@ -46,4 +48,38 @@ fn a_deleted_service_is_not_published_back() {
     until("the next one is published", || published(&kube, "zulu") == ["192.0.2.9"]);
     kube.add(SERVICES, "orders", service());
     until("the new Service is imported", || orders().len() == 1);
+}
+
+#[test]
+fn instances_of_the_controller_are_adopted_or_reported() {
+    let Some(kube) = Namespace::create() else { return };
+    kube.run("orders", &["192.0.2.1"]);
+    let node = kube.start(&["resources=NS=prod"]);
+    register(&node, "orders", "192.0.2.1");
+    let instance = "ns/instance?namespaceId=prod&serviceName=orders&port=8080&ephemeral=false";
+    let mark = "metadata=%7B%22synced_by_nacos_controller%22%3A%22true%22%7D";
+    for ip in ["192.0.2.1", "192.0.2.2"] {
+        must(&node, "POST", &format!("{instance}&ip={ip}&weight=100&{mark}"));
+    }
+    kube.add(DISCOVERIES, "all", json!({"spec": {"nacosServer": {"namespace": "prod"}}}));
+    let has = |expected: &[&str]| {
+        until(&format!("{expected:?}"), || {
+            let list = listed_of(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
+            let hosts = list["hosts"].as_array().into_iter().flatten();
+            let mut found: Vec<_> = hosts
+                .map(|it| format!("{} {}", it["ip"].as_str().unwrap_or("?"), it["weight"]))
+                .collect();
+            found.sort();
+            found == expected
+        });
+    };
+    let status =
+        || kube.get(DISCOVERIES, "all")["status"]["syncStatuses"]["orders@@DEFAULT_GROUP"].take();
+    until("it is reported", || status()["message"].to_string().contains("nacos-controller"));
+    wait_for_alert(&node, &format!("Service {}/orders", kube.name));
+    kube.set_endpoints("orders", &["192.0.2.3"]);
+    has(&["192.0.2.2 100.0", "192.0.2.3 100.0"]);
+    must(&node, "DELETE", &format!("{instance}&ip=192.0.2.2"));
+    has(&["192.0.2.3 1.0"]);
+    until("it is ready", || status()["ready"] == true);
 }

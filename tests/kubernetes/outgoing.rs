@@ -50,8 +50,13 @@ fn instances_become_endpoints_and_are_removed() {
     assert_eq!(kube.get(SLICES, SLICE)["metadata"]["labels"]["service.kubernetes.io/headless"], "");
     kube.run("theirs", &["192.0.2.7"]);
     until("it is imported", || addresses(node.http_port(), "prod", "theirs").len() == 1);
+    let added = json!({"labels": {"team": "shop"}, "annotations": {"note": "kept"}});
+    kube.patch(SLICES, SLICE, &json!({ "metadata": added }));
     deregister(&node, "Order.Service", "192.0.2.2");
     has(&["192.0.2.1"]);
+    let metadata = kube.get(SLICES, SLICE)["metadata"].take();
+    assert_eq!(metadata["labels"]["team"], "shop");
+    assert_eq!(metadata["annotations"], added["annotations"]);
     // Drift is repaired.
     node.kill();
     kube.patch(SLICES, SLICE, &json!({"endpoints": []}));

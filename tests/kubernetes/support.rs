@@ -194,7 +194,7 @@ pub fn listed(port: u16, namespace: &str, service: &str) -> Value {
     listed_of(port, [namespace, "KUBERNETES", service])
 }
 
-fn listed_of(port: u16, [namespace, group, service]: [&str; 3]) -> Value {
+pub fn listed_of(port: u16, [namespace, group, service]: [&str; 3]) -> Value {
     let path = format!(
         "/nacos/v1/ns/instance/list?namespaceId={namespace}&groupName={group}&serviceName={service}"
     );

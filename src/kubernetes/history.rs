@@ -1,0 +1,67 @@
+//! Checks planned writes to Kubernetes against the history of the configs. A config can also be
+//! absent or different because nacre lost data, which the baseline alone does not reveal.
+
+use super::importer::refusal;
+use super::limits::HISTORY_ROWS_MAX;
+use super::plan::{Action, Item};
+use super::shard_calls::{ShardCalls, Stopped};
+use nacre_reconcile::{Conflict, Replica};
+use nacre_shards::durable::history::Operation;
+use nacre_shards::durable::question::{HistoryRow, StateQuery, StateReply};
+use nacre_shards::key::{ConfigKey, ConfigName};
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::Call;
+
+/// Turns a deletion that the history does not record into a conflict, and marks the values that it
+/// does contain.
+pub fn verify(items: &mut [Item], namespace: &str, shards: &ShardCalls) -> Result<(), Stopped> {
+    let (mut queried, mut calls) = (Vec::new(), Vec::new());
+    for item in items {
+        let is_write = item.action == Action::Write { target: Replica::Remote, forced: false };
+        if !is_write || item.seen.remote.digest.is_none() {
+            continue;
+        }
+        let (group, data_id) = &item.place;
+        let Ok(key) = ConfigKey::new(ConfigName { data_id, group, namespace }) else {
+            apply(item, &[]);
+            continue;
+        };
+        let page = StateQuery::Page { key, number: 1, size: HISTORY_ROWS_MAX };
+        calls.push(Call::ReadState(Box::new(page)));
+        queried.push(item);
+    }
+    for (item, answer) in queried.into_iter().zip(shards.ask(calls)?) {
+        match rows(answer) {
+            Ok(rows) => apply(item, &rows),
+            Err(error) => item.action = Action::Failed(format!("cannot read the history: {error}")),
+        }
+    }
+    Ok(())
+}
+
+fn rows(answer: Answer) -> Result<Vec<HistoryRow>, String> {
+    match answer {
+        Answer::StateReply(reply) => match *reply {
+            StateReply::Page { rows, .. } => Ok(rows),
+            StateReply::DecodeError(error) => Err(error),
+            _ => Err("unexpected response".to_owned()),
+        },
+        other => Err(refusal(&other, false).unwrap_or_default()),
+    }
+}
+
+fn apply(item: &mut Item, rows: &[HistoryRow]) {
+    let formal = || rows.iter().filter(|row| row.gray.is_none());
+    let replaced = item.seen.remote.digest.as_deref().unwrap_or_default();
+    let is_in_history = formal().any(|row| row.md5.is(replaced));
+    // A config that was deleted and created again before the last sync has an older deletion.
+    let modified_ms = item.record.as_ref().and_then(|record| record.baseline.local_revision);
+    let is_deleted = formal().any(|row| {
+        row.operation == Operation::Delete
+            && modified_ms.map_or(is_in_history, |modified_ms| row.at_ms >= modified_ms)
+    });
+    item.is_in_history = is_in_history;
+    if item.deletes_from().is_some() && !is_deleted {
+        item.action = Action::Conflict(Conflict::RolledBack(Replica::Local));
+    }
+}
