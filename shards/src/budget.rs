@@ -189,8 +189,7 @@ impl Budget {
         let is_small = || {
             let small = Some(share(capacity, SMALL_NAMESPACE_PERCENT));
             let stored: fn(Amount) -> i64 = |amount| amount.stored_bytes + amount.history_bytes;
-            !exceeds(small, stored)
-                && !exceeds(small, |amount| amount.instance_bytes)
+            !exceeds(small, stored) && !exceeds(small, |amount| amount.instance_bytes)
         };
         let fits = used <= share(capacity, STATE_PERCENT)
             || used <= share(capacity, RESERVE_PERCENT) && is_small();

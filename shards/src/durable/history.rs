@@ -11,6 +11,7 @@
 //! a search. Rows removed from the middle leave holes. When more than half are holes, the queue is
 //! compacted.
 
+use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;
 use crate::config::entry::Draft;
 use crate::config::gray::Rule;
@@ -19,7 +20,6 @@ use crate::durable::{Record, Table, record};
 use crate::key::{ConfigKey, ConfigName};
 use ahash::RandomState;
 use std::collections::{HashMap, VecDeque};
-use crate::budget::usage::{Amount, Ledger, Usage};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
