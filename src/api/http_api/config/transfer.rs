@@ -193,7 +193,9 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
     let unpacked = jobs::run("import", move || archive::unpack(&bytes, may_be_old)).await?;
     let Unpacked { mut items, mut unrecognized } = match unpacked {
         Ok(unpacked) => unpacked,
-        Err(error @ ArchiveError::Memory) => return Err(Refused::busy(error.to_string()).into()),
+        Err(ArchiveError::Memory) => {
+            return Err(Refused::busy("not enough memory to unpack the archive").into());
+        }
         Err(ArchiveError::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
         Err(ArchiveError::Zip(why)) => return Ok(failed(input, Failure::DecodeError, &why)),
     };
