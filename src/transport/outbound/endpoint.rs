@@ -90,7 +90,7 @@ pub fn authority(host: &str, port: Option<u16>) -> String {
     }
 }
 
-/// Removes the zone from `[fe80::1%eth0]`: the system resolver supports it, the URL parser does not.
+/// Removes the zone from `[fe80::1%eth0]`, which the resolver supports and the parser does not.
 fn split_zone(rest: &str) -> (String, &str) {
     match (rest.starts_with('['), rest.find('%'), rest.find(']')) {
         (true, Some(start), Some(end)) if start < end => {

@@ -197,8 +197,8 @@ fn rules_that_do_not_fit() {
         (identity(&own), "TLSv1.2", "TLS_AES_128_GCM_SHA256", "configured TLS versions"),
     ] {
         let refused = with(identity, versions, ciphers).expect_err(why);
-        assert!(refused.contains(why), "{refused}");
+        assert!(refused.to_string().contains(why), "{refused}");
     }
     let java = "TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
-    assert_eq!(with(identity(&own), "TLSv1.3,TLSv1", java), Ok(()));
+    with(identity(&own), "TLSv1.3,TLSv1", java).expect("a supported version and cipher");
 }
