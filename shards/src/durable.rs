@@ -12,6 +12,8 @@ mod configs;
 mod footprint;
 pub mod history;
 pub mod identity;
+mod kind;
+pub mod kinds;
 pub mod namespace;
 pub mod naming;
 pub mod question;
@@ -22,6 +24,7 @@ pub mod stored;
 mod switches;
 pub mod version;
 
+use crate::codec::DecodeError;
 use bytes::Bytes;
 
 /// The tables of records. The number is the first byte of a record's key on disk and must never
@@ -79,4 +82,12 @@ pub struct Record {
     pub key: Bytes,
     /// `None`: the record was deleted.
     pub value: Option<Bytes>,
+}
+
+/// A record cannot be decoded.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("a record of {table:?}: {reason}")]
+pub struct RecordError {
+    pub table: Table,
+    pub reason: DecodeError,
 }

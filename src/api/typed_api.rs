@@ -179,7 +179,8 @@ impl Handler for TypedApi {
             Op::Subscribe => Box::pin(serve(api, op, call, naming::subscribe)),
             Op::Watch => Box::pin(serve(api, op, call, config::watch)),
             Op::Events => Box::pin(serve(api, op, call, events::watch)),
-            _ => Box::pin(serve(api, op, call, async move |caller, message, _| {
+            _ => Box::pin(serve(api, op, call, async move |caller, message, client| {
+                client.ready().await;
                 answer_unary(op, caller, message).await
             })),
         }
@@ -258,8 +259,8 @@ impl TypedApi {
     }
 }
 
-/// Decodes a request, if there is memory for the worst case: an element of a repeated field may have
-/// two bytes on the wire and 24 in memory.
+/// Decodes a request, if there is memory for the worst case: an element of a repeated field may
+/// have two bytes on the wire and 24 in memory.
 pub fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     const EXPANSION: usize = 24;
     if message.len() > heap::UNCHECKED_BYTES && !heap::admit(message.len() * EXPANSION) {

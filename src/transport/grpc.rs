@@ -3,11 +3,11 @@
 //!
 //! See `grpc/README.md`; the protocol is described in gRPC's PROTOCOL-HTTP2 document.
 
-pub mod call;
-pub mod codec;
-pub mod compress;
+mod call;
+mod codec;
+mod compress;
 pub mod connection;
-pub mod limits;
+mod limits;
 pub mod message;
 pub mod status;
 pub mod timeout;

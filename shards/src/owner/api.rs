@@ -41,7 +41,7 @@ impl OwnerState {
             CheckedCall::EditMany { service, places, edit, mode } => {
                 self.open_edit_many(&service, &places, &edit, mode)
             }
-            CheckedCall::Places { service, wanted, ephemeral } => {
+            CheckedCall::InstanceRefs { service, wanted, ephemeral } => {
                 Ok(self.open_places(&service, &wanted, ephemeral))
             }
             CheckedCall::SetHealth { service, address, healthy } => {
@@ -181,7 +181,7 @@ impl OwnerState {
                 let publisher = self.heartbeats.publisher(at);
                 self.set_healthy(now, id, publisher, true);
             }
-            let interval_ms = self.beat_interval(self.heartbeats.interval_ms(at));
+            let interval_ms = self.log.beat_interval(self.heartbeats.interval_ms(at));
             return Ok(Answer::Beaten { interval_ms });
         }
         // Old clients repeat what they had registered first, whatever came later. So any other
@@ -198,7 +198,7 @@ impl OwnerState {
         let Some((host, beats, registration)) = taken_over.or(repeated) else {
             return Ok(Answer::UnknownInstance);
         };
-        let interval_ms = self.beat_interval(self.times(beats).interval);
+        let interval_ms = self.log.beat_interval(self.times(beats).interval);
         self.register(now, key, (host, beats), registration, via)?;
         Ok(Answer::Beaten { interval_ms })
     }

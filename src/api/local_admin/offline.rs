@@ -64,7 +64,7 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
             let files = existing(folder).map_err(lacking)?;
             on_the_store(data, files, false, async |group| {
                 let tables = group.with(|replica| replica.state().tables().clone());
-                let put = async |command| group.put(command).await.map_err(|why| why.to_string());
+                let put = async |command| group.put(command).await;
                 users::change(&tables, put, change).await
             })
         }
@@ -78,7 +78,7 @@ fn read_only(data: &Path, work: impl AsyncFnOnce(&Group<Replica>) -> Answered) -
 }
 
 fn lacking(error: io::Error) -> Refusal {
-    Refusal::unseen(format!("the store cannot be opened: {error}"))
+    Refusal::unseen(format!("failed to open the store: {error}"))
 }
 
 /// Opens the store, runs `work`, and closes the store properly.

@@ -9,7 +9,7 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, Connection, ServerConnection};
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::time::Duration;
 
 pub struct Stream {
@@ -23,7 +23,9 @@ impl Stream {
     /// # Errors
     /// The host is unknown, the connection fails, or the other node has another secret.
     pub async fn connect(host: &str, secret: &Secret) -> io::Result<Self> {
-        let unknown = || io::Error::new(ErrorKind::NotFound, format!("{host} has no address"));
+        let unknown = || {
+            io::Error::new(ErrorKind::NotFound, format!("{host} does not resolve to an address"))
+        };
         let address = match host.parse() {
             Ok(address) => address,
             Err(_) => *resolve(host.to_owned()).await?.first().ok_or_else(unknown)?,
@@ -105,11 +107,6 @@ impl Stream {
             self.flush().await?;
         }
         Ok(())
-    }
-
-    /// The peer's address.
-    pub fn peer(&self) -> io::Result<SocketAddr> {
-        self.socket.get_ref().peer_addr()
     }
 
     async fn receive(&self) -> io::Result<()> {

@@ -45,22 +45,25 @@ impl fmt::Display for Problem {
     }
 }
 
+/// A content does not have the format of its type. The message starts with Nacos' text.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("content of publish content is not consistent with type: {0}")]
+pub struct FormatError(pub Problem);
+
 /// Checks a content against its type. Types that are free text, and unknown ones, always pass.
 ///
 /// # Errors
 /// What is wrong, and where. A content that was not checked by the deadline does not pass.
-pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), String> {
+pub fn check(of_type: &str, content: &str, deadline: Deadline) -> Result<(), FormatError> {
     let checked = match of_type.trim() {
         "json" => json::check(content),
         "yaml" => yaml::check(content, deadline, yaml::REPLAYED_MAX),
         "xml" => xml::check(content),
         "html" => html(content),
-        "properties" => parsed(content).map(drop),
+        "properties" => visit_properties(content, drop),
         _ => Ok(()),
     };
-    // Nacos' text, then the reason.
-    let named = |why| format!("content of publish content is not consistent with type: {why}");
-    checked.map_err(named)
+    checked.map_err(FormatError)
 }
 
 /// Whether the time of [`check`] is proportional to the length of the content. YAML aliases
@@ -79,16 +82,13 @@ pub fn problems(of_type: &str, content: &str, deadline: Deadline) -> Vec<Problem
         "xml" => first(xml::check(content)),
         "html" => first(html(content)),
         "toml" => toml::problems(content),
-        "properties" => match parsed(content) {
-            Ok(lines) => repeated(content, &lines),
-            Err(problem) => vec![problem],
-        },
+        "properties" => repeated(content).unwrap_or_else(|problem| vec![problem]),
         _ => Vec::new(),
     }
 }
 
-fn parsed(content: &str) -> Result<Vec<properties::Line>, Problem> {
-    properties::parse(content).map_err(|bad| {
+fn visit_properties(content: &str, visit: impl FnMut(properties::Line)) -> Result<(), Problem> {
+    properties::for_each(content, visit).map_err(|bad| {
         // The only error is an escape without its digits.
         let is_bad = |text: &str, at: usize| {
             let digits = text[at + 2..].bytes().take(4).filter(u8::is_ascii_hexdigit).count();
@@ -106,18 +106,19 @@ fn line_of(content: &str, number: usize) -> &str {
 }
 
 /// Keys of which only the last value counts.
-fn repeated(content: &str, lines: &[properties::Line]) -> Vec<Problem> {
-    let mut seen = HashMap::new();
+fn repeated(content: &str) -> Result<Vec<Problem>, Problem> {
+    let (mut seen, mut problems) = (HashMap::new(), Vec::new());
     let (mut texts, mut consumed) = (content.lines(), 0);
-    let again = lines.iter().filter_map(|line| {
-        let first = seen.insert(&line.key, line.number)?;
-        let text = texts.nth(line.number.saturating_sub(consumed + 1)).unwrap_or_default();
-        consumed = line.number;
+    visit_properties(content, |properties::Line { key, number, .. }| {
+        let first = seen.insert(key.clone(), number);
+        let Some(first) = first.filter(|_| problems.len() < PROBLEMS_MAX) else { return };
+        let text = texts.nth(number.saturating_sub(consumed + 1)).unwrap_or_default();
+        consumed = number;
         let column = 1 + text.chars().take_while(|char| char.is_whitespace()).count();
-        let why = format!("duplicate key \"{}\", first defined in line {first}", line.key);
-        Some(Problem { line: line.number, column, why })
-    });
-    again.take(PROBLEMS_MAX).collect()
+        let why = format!("duplicate key \"{key}\", first defined in line {first}");
+        problems.push(Problem { line: number, column, why });
+    })?;
+    Ok(problems)
 }
 
 /// Browsers read any text as HTML, so it only has to have one tag.
@@ -133,6 +134,7 @@ mod tests {
 
     fn check(of_type: &str, content: &str) -> Result<(), String> {
         super::check(of_type, content, Deadline::after(Duration::from_secs(60)))
+            .map_err(|error| error.to_string())
     }
 
     fn problems(of_type: &str, content: &str) -> Vec<Problem> {
@@ -150,7 +152,8 @@ mod tests {
     #[test]
     fn a_check_that_times_out_does_not_pass() {
         let expired = Deadline::after(Duration::ZERO);
-        let error = super::check("yaml", &"- item\n".repeat(100_000), expired).unwrap_err();
+        let error =
+            super::check("yaml", &"- item\n".repeat(100_000), expired).unwrap_err().to_string();
         assert!(error.contains("timed out"), "{error}");
     }
 

@@ -206,6 +206,7 @@ impl Engine {
         self.rings.iter().map(|ring| ring.occupied as usize).sum()
     }
 
+    #[cfg(test)]
     pub fn is_accepting(&self) -> bool {
         self.rings.iter().any(|ring| ring.seats_taken > 0)
     }
