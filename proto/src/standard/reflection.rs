@@ -235,9 +235,10 @@ mod tests {
         let schema = Schema::default();
         let answer = schema.answer(&[]).expect("an empty message is valid protobuf");
         let answer = ServerReflectionResponse::decode(&*answer).expect("a response");
-        assert!(
-            matches!(answer.message_response, Some(MessageResponse::ErrorResponse(error)) if error.error_code == 3)
-        );
+        let Some(MessageResponse::ErrorResponse(error)) = answer.message_response else {
+            panic!("no error")
+        };
+        assert_eq!(error.error_code, INVALID_ARGUMENT);
         assert!(schema.answer(&[0xff]).is_err());
     }
 }
