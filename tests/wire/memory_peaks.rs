@@ -11,7 +11,7 @@ use crate::server::Server;
 use crate::support::*;
 use nacre_client::instance;
 use nacre_client::messages::Messages;
-use nacre_proto::typed::config::{ConfigRequest, GetConfigResponse, Key, WatchConfigResponse};
+use nacre_proto::typed::config::{GetConfigRequest, GetConfigResponse, Key, WatchConfigResponse};
 use serde_json::json;
 use std::net::TcpListener;
 
@@ -19,7 +19,7 @@ fn call<R: nacre_proto::standard::Message + Default>(server: &Server, method: &s
     let path = format!("/nacre.config.v1.ConfigService/{method}");
     let mut call = Messages::open(server.grpc_address(), &path, &[], WAIT).unwrap();
     let key = Some(Key { namespace: "a".into(), group: "g".into(), data_id: "c".into() });
-    call.send(&ConfigRequest { key, ..Default::default() }).unwrap();
+    call.send(&GetConfigRequest { key }).unwrap();
     call
 }
 
