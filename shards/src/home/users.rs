@@ -14,12 +14,9 @@
 mod revocation;
 pub mod rights;
 
-use crate::auth::resource::{Action, Resource};
 use crate::auth::subject::Subject;
-use crate::config::table::Tables;
 use crate::containers::intern::Interner;
 use crate::containers::slab::END;
-use crate::home::conns::connection::{Connection, Stage};
 use ahash::RandomState;
 
 /// The users of connections, and what is withheld from them. One for each home core.
@@ -50,42 +47,6 @@ impl ConnectionUsers {
         if user != END {
             self.users.give_back(user);
         }
-    }
-
-    /// Records the user who was allowed to create a subscription on this connection.
-    pub(crate) fn set(&mut self, connection: &mut Connection, user: &Subject) {
-        if connection.stage != Stage::Registered {
-            return;
-        }
-        if connection.user != END && self.users.get(connection.user) == user {
-            return;
-        }
-        let before = std::mem::replace(&mut connection.user, self.users.take(user.clone()));
-        self.forget(before);
-    }
-
-    /// Records the user of a registration, unless the connection has one.
-    pub(crate) fn set_if_absent(&mut self, connection: &mut Connection, user: &Subject) {
-        if connection.user == END {
-            self.set(connection, user);
-        }
-    }
-
-    /// Whether changes of this resource may be pushed to a connection. Costs nothing if
-    /// authentication is off, otherwise one look-up, some 0.2 µs.
-    fn may_read(
-        &self,
-        connection: Option<&Connection>,
-        tables: &Tables,
-        resource: &Resource<'_>,
-    ) -> bool {
-        let user = connection.map_or(END, |connection| connection.user);
-        user == END
-            || tables
-                .identities()
-                .now()
-                .decide(self.users.get(user), Action::Read, resource)
-                .is_ok()
     }
 }
 

@@ -1,13 +1,56 @@
 //! Withholds pushes from users who lost the permission, and resumes them.
 
+use super::ConnectionUsers;
 use crate::auth::request::watched;
+use crate::auth::resource::{Action, Resource};
+use crate::auth::subject::Subject;
+use crate::config::table::Tables;
 use crate::containers::slab::END;
 use crate::home::HomeState;
+use crate::home::conns::connection::{Connection, Stage as ConnectionStage};
 use crate::home::push::fuzzy::{Configs, FuzzyModule, Services};
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::Stage;
 use crate::home::turn::Turn;
 use crate::key::ConnKey;
+
+impl ConnectionUsers {
+    /// Records the user who was allowed to create a subscription on this connection.
+    pub(crate) fn set(&mut self, connection: &mut Connection, user: &Subject) {
+        if connection.stage != ConnectionStage::Registered {
+            return;
+        }
+        if connection.user != END && self.users.get(connection.user) == user {
+            return;
+        }
+        let before = std::mem::replace(&mut connection.user, self.users.take(user.clone()));
+        self.forget(before);
+    }
+
+    /// Records the user of a registration, unless the connection has one.
+    pub(crate) fn set_if_absent(&mut self, connection: &mut Connection, user: &Subject) {
+        if connection.user == END {
+            self.set(connection, user);
+        }
+    }
+
+    /// Whether changes of this resource may be pushed to a connection. Costs nothing if
+    /// authentication is off, otherwise one look-up, some 0.2 µs.
+    fn may_read(
+        &self,
+        connection: Option<&Connection>,
+        tables: &Tables,
+        resource: &Resource<'_>,
+    ) -> bool {
+        let user = connection.map_or(END, |connection| connection.user);
+        user == END
+            || tables
+                .identities()
+                .now()
+                .decide(self.users.get(user), Action::Read, resource)
+                .is_ok()
+    }
+}
 
 impl HomeState {
     /// Whether a topic's state may be pushed to this subscription. If not, the subscription is
