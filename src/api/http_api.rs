@@ -20,6 +20,7 @@ mod identity;
 mod input;
 mod instance;
 mod loader;
+mod memory;
 mod namespace;
 mod node;
 mod operator;
@@ -54,7 +55,6 @@ use nacre_node::telemetry::health::{Probe, Shape};
 use nacre_node::telemetry::metrics;
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::heap;
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::Answer as Decision;
@@ -302,7 +302,7 @@ impl Api {
             Found::Route(route) => {
                 number = number_of(route);
                 let reply = self.serve(route, ends, &head, body).await;
-                within_budget(reply, &head.method, route)
+                memory::within_budget(reply, &head.method, route)
             }
             Found::OtherMethods(rows, at) => self.other_method(&head.method, path, rows, &at),
             Found::Nothing => self.nothing_there(&head.method, path),
@@ -543,8 +543,20 @@ impl Api {
         }
     }
 
+    /// The instances of a service, in the form that `write` gives them.
+    async fn instances(
+        &self,
+        call: Call,
+        write: impl FnOnce(&View, &Filter) -> Bytes,
+    ) -> Result<Bytes, Refused> {
+        let (view, filter) = self.view(call).await?;
+        // The list, and a copy with another name or in an envelope.
+        let _room = memory::reserve(2 * view.bytes())?;
+        Ok(write(&view, &filter))
+    }
+
     /// The instances of a service: its state, and which of them the caller sees.
-    async fn instances(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), Refused> {
+    async fn view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), Refused> {
         match self.ask(call).await? {
             Answer::Instances { view, filter } => Ok((view, filter)),
             other => Err(unexpected(&other)),
@@ -574,7 +586,7 @@ impl Api {
     /// Runs a read-only query on one core.
     async fn look(&self, core: Core, look: Inspection) -> Result<InspectionReply, Refused> {
         let seen = self.core_query.look(core, look).await;
-        seen.ok_or_else(|| Refused::busy("A core of this node does not answer."))
+        seen.ok_or_else(|| Refused::busy("A core of this node is not responding."))
     }
 
     /// Sends a call that may have to be decided by the replicated log.
@@ -639,15 +651,15 @@ impl Api {
         }
         if self.is_console {
             let message = format!(
-                "there is no such path on the console's port, which has /v3/console and /v3/auth; \
-                 clients and administrators use port {}",
+                "unknown path: the console port serves only /v3/console and /v3/auth; the client \
+                 and admin APIs are on port {}",
                 self.facts.ports.http
             );
             return response::error(StatusCode::NOT_FOUND, &message, path);
         }
         let message = format!(
-            "there is no such path; the HTTP API starts with {}/v1, /v2 or /v3, clients of 2.x and \
-             later use gRPC on port {}",
+            "unknown path: HTTP API paths start with {}/v1, /v2 or /v3; clients of 2.x and later \
+             use gRPC on port {}",
             self.facts.context_path, self.facts.ports.grpc
         );
         response::error(StatusCode::NOT_FOUND, &message, path)
@@ -666,37 +678,28 @@ type Outcome = Result<Reply, Refused>;
 /// The shard's answer has the wrong type for its call.
 fn unexpected(answer: &Answer) -> Refused {
     debug_assert!(false, "{answer:?} is not an answer to this call");
-    Refused::new(Reason::Failed, Code::ServerError, "internal error: wrong type of answer")
+    Refused::new(Reason::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
 /// The answer of another core has the wrong type for its query.
 fn strange() -> Refused {
-    Refused::new(Reason::Failed, Code::ServerError, "internal error: wrong type of answer")
+    Refused::new(Reason::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
 fn off(why: &'static str) -> Refused {
     Refused::new(Reason::NotOffered, Code::ApiFunctionDisabled, why)
 }
 
-/// A large response stays in memory until the client has read it.
-fn within_budget(reply: Reply, method: &Method, route: &Route) -> Reply {
-    let is_large = method == Method::GET && reply.body().bytes().len() > heap::UNCHECKED_BYTES;
-    if !is_large || matches!(route.endpoint, Endpoint::Metrics) || heap::admit(0) {
-        return reply;
-    }
-    let refused = Refused::busy("not enough memory for the response; retry later");
-    response::refused(&refused, route.version())
-}
-
 fn of_body(refusal: BodyRefusal, bytes_max: usize) -> Refused {
     match refusal {
         BodyRefusal::TooLong => {
-            let text = format!("the body is longer than {bytes_max} bytes");
+            let text = format!("the request body exceeds {bytes_max} bytes");
             Refused::new(Reason::TooLarge, Code::ParameterValidateError, text)
         }
-        BodyRefusal::Broken => Refused::invalid("the body ended early"),
+        BodyRefusal::Broken => Refused::invalid("the request body is truncated"),
         BodyRefusal::NoRoom => Refused::busy(
-            "not enough memory for the request body: too many bodies at once, or the memory budget is exhausted",
+            "not enough memory for the request body: too many concurrent requests, or the memory \
+             budget is exhausted",
         ),
     }
 }

@@ -137,7 +137,12 @@ impl Handler for TypedApi {
         Some(Method { id: FIRST + at as u8, kind: METHODS[at].2 })
     }
 
-    fn answer_directly(self: Rc<Self>, method: Method, message: &[u8], reply: Reply) -> Option<Reply> {
+    fn answer_directly(
+        self: Rc<Self>,
+        method: Method,
+        message: &[u8],
+        reply: Reply,
+    ) -> Option<Reply> {
         let op = METHODS[usize::from(method.id - FIRST)].1;
         let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
         if !matches!(op, Op::Query | Op::Register) || self.is_guarded() || is_limited() {
@@ -174,7 +179,8 @@ impl Handler for TypedApi {
             Op::Subscribe => Box::pin(serve(api, op, call, naming::subscribe)),
             Op::Watch => Box::pin(serve(api, op, call, config::watch)),
             Op::Events => Box::pin(serve(api, op, call, events::watch)),
-            _ => Box::pin(serve(api, op, call, async move |caller, message, _| {
+            _ => Box::pin(serve(api, op, call, async move |caller, message, client| {
+                client.ready().await;
                 answer_unary(op, caller, message).await
             })),
         }
@@ -253,8 +259,8 @@ impl TypedApi {
     }
 }
 
-/// Decodes a request, if there is memory for the worst case: an element of a repeated field may have
-/// two bytes on the wire and 24 in memory.
+/// Decodes a request, if there is memory for the worst case: an element of a repeated field may
+/// have two bytes on the wire and 24 in memory.
 pub fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     const EXPANSION: usize = 24;
     if message.len() > heap::UNCHECKED_BYTES && !heap::admit(message.len() * EXPANSION) {

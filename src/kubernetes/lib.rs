@@ -1,4 +1,4 @@
-//! Syncs services and configs with a Kubernetes cluster. See `kubernetes/README.md`.
+//! Syncs services and configs with a Kubernetes cluster. See `src/kubernetes/README.md`.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
@@ -17,6 +17,7 @@ mod discoveries;
 mod exec_plugin;
 mod export;
 mod exporter;
+mod history;
 mod importer;
 mod known;
 mod limits;

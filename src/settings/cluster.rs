@@ -49,7 +49,7 @@ pub struct AddressServer {
 impl AddressServer {
     pub fn url(&self) -> String {
         let Self { host, port, path, .. } = self;
-        format!("http://{host}:{port}{path}")
+        format!("http://{}{path}", nacre_transport::outbound::authority(host, Some(*port)))
     }
 }
 
@@ -267,8 +267,8 @@ fn secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
     };
     match Secret::read(&text) {
         Ok(secret) => Some(Ok(secret)),
-        Err(why) => {
-            reader.refuse(key, &shown, origin, why);
+        Err(error) => {
+            reader.refuse(key, &shown, origin, error.to_string());
             Some(Err(()))
         }
     }

@@ -103,7 +103,7 @@ fn change(
         Command::DeleteNamespace { id } => change_namespace(session, scratch, command, id),
         Command::SetCapacity(draft) => set_capacity(session, scratch, command, draft),
         Command::Identity(_) => accounts::change(session, scratch, command),
-        _ => Err(Failure::Refused("this is not kept in the database".to_owned())),
+        _ => Err(Failure::Refused("this data is not stored in the database".to_owned())),
     }
 }
 

@@ -85,6 +85,20 @@ pub struct Database {
     pub counters: Counters,
 }
 
+/// Why the initial load from the database failed. `reason` is the driver's or the server's message.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadyError {
+    #[error(
+        "the database is unusable: {reason}; it must have Nacos' schema, which nacre's mysql.sql \
+         or postgresql.sql creates in an empty database"
+    )]
+    Unusable { reason: String },
+    #[error("failed to connect to the database within {} s: {reason}", timeout.as_secs())]
+    Unreachable { timeout: Duration, reason: String },
+    #[error("failed to load the database within {} s", timeout.as_secs())]
+    Timeout { timeout: Duration },
+}
+
 impl Database {
     /// Takes over the thread, and begins to take in what it reports.
     ///
@@ -195,22 +209,32 @@ impl Database {
         match &health {
             Health::Starting => {}
             Health::Writable(server) if *self.health.borrow() == Health::Starting => {
-                tracing::info!(target: "nacre::external_store::client", "the database is in use: {server}");
+                tracing::info!(
+                    target: "nacre::external_store::client",
+                    %server,
+                    "connected to the database"
+                );
             }
             // As loud as the loss was.
             Health::Writable(server) => {
-                tracing::warn!(target: "nacre::external_store::client", "the database is in use again, writes are taken: {server}");
+                tracing::warn!(
+                    target: "nacre::external_store::client",
+                    %server,
+                    "the database is available again; writes are accepted"
+                );
             }
             Health::ReadOnly(server) => tracing::warn!(
                 target: "nacre::external_store::client",
-                "the database takes no writes, so writes are refused; reads go on: {server}"
+                %server,
+                "the database is read-only; writes are rejected, reads continue"
             ),
             Health::Away(why) | Health::Unusable(why) => {
                 add(&self.counters.lost);
                 tracing::warn!(
                     target: "nacre::external_store::client",
-                    "the database cannot be used, so writes are refused; reads go on with what is \
-                     known, and it is tried again every second: {why}"
+                    error = %why,
+                    "the database is unavailable; rejecting writes, serving reads from the cache \
+                     and retrying every second"
                 );
             }
         }
@@ -221,7 +245,11 @@ impl Database {
         let before = self.problems.replace(problems);
         for problem in self.problems.borrow().listed.iter().filter(|it| !before.listed.contains(it))
         {
-            tracing::warn!(target: "nacre::external_store::client", problem, "problem in the database");
+            tracing::warn!(
+                target: "nacre::external_store::client",
+                problem,
+                "found a problem in the database"
+            );
         }
     }
 
@@ -234,7 +262,7 @@ impl Database {
     ///
     /// # Errors
     /// The database cannot be used as it is, or was not reached for this long. Says why.
-    pub async fn ready(&self, patience: Duration) -> Result<bool, String> {
+    pub async fn ready(&self, timeout: Duration) -> Result<bool, ReadyError> {
         let decided = poll_fn(|cx| {
             if self.is_loaded.get() {
                 return Poll::Ready(Ok(true));
@@ -248,21 +276,16 @@ impl Database {
             self.sleepers.borrow_mut().add(cx);
             Poll::Pending
         });
-        let is_there = match executor::within(patience, decided).await {
+        let is_there = match executor::within(timeout, decided).await {
             Some(Ok(is_there)) => is_there,
-            Some(Err(why)) => {
-                return Err(format!(
-                    "the database cannot be used: {why}; its tables must be Nacos' own: an empty \
-                     database gets them by mysql.sql or postgresql.sql of nacre"
-                ));
-            }
+            Some(Err(reason)) => return Err(ReadyError::Unusable { reason }),
             None => {
-                let why = match &*self.health.borrow() {
-                    Health::Away(why) => why.clone(),
-                    _ => "it was reached, but reading it took longer".to_owned(),
-                };
-                let waited = patience.as_secs();
-                return Err(format!("the database was not reached within {waited} s: {why}"));
+                return Err(match &*self.health.borrow() {
+                    Health::Away(reason) => {
+                        ReadyError::Unreachable { timeout, reason: reason.clone() }
+                    }
+                    _ => ReadyError::Timeout { timeout },
+                });
             }
         };
         if is_there {
@@ -326,7 +349,7 @@ impl Database {
         }
         let job = |ticket| Job::Question { ticket, question: question.clone() };
         if let Err(Waiting::Question(then)) = self.submit(job, Waiting::Question(Box::new(then))) {
-            then(StateReply::DecodeError("the database has too much to do".to_owned()));
+            then(StateReply::DecodeError("the database request queue is full".to_owned()));
         }
     }
 

@@ -241,6 +241,7 @@ fn translated(statement: &str) -> Translated {
     let text = text.replace("SOON()", "(NOW() + INTERVAL 1 SECOND)");
     let text = text.replace("CLOCK()", "UNIX_TIMESTAMP()");
     let text = text.replace("DIGEST()", "CRC32(content)");
+    let text = text.replace("INCARNATION()", "MS(create_time)");
     let text = text.replace("HERE()", "table_schema = DATABASE()");
     let text = with_tags(&text, "GROUP_CONCAT(tag_name ORDER BY nid SEPARATOR ',')");
     let text =
@@ -285,7 +286,7 @@ fn value(received: mysql::Value) -> Value {
 /// By the numbers in MySQL's and MariaDB's lists of server errors.
 fn failure(error: Error) -> Failure {
     if is_of_tls(&error) {
-        return Failure::Setup(format!("no encrypted connection: {error}"));
+        return Failure::Setup(format!("failed to establish TLS: {error}"));
     }
     if io_error(&error).is_some_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
         return Failure::Lost("no response within socketTimeout".to_owned());

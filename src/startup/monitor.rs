@@ -95,7 +95,7 @@ impl Monitor {
             let group = self.group.clone();
             spawn(async move {
                 let outcome = group.transfer_leadership(&request.address).await;
-                request.outcome.get_or_init(|| outcome.map_err(|error| error.to_string()));
+                request.outcome.get_or_init(|| outcome);
             });
         }
     }
@@ -247,9 +247,17 @@ impl Monitor {
             let was_up = before.iter().any(|of| of.node == *node && of.standing == Standing::Up);
             if *standing == Standing::Down && was_up && self.node.me.serves.get() {
                 self.lost.insert(*node);
-                tracing::warn!(target: "nacre::boot::monitor", member = address, "a member is unreachable");
+                tracing::warn!(
+                    target: "nacre::boot::monitor",
+                    member = address,
+                    "a member is unreachable"
+                );
             } else if *standing == Standing::Up && self.lost.remove(node) {
-                tracing::warn!(target: "nacre::boot::monitor", member = address, "a member is reachable again");
+                tracing::warn!(
+                    target: "nacre::boot::monitor",
+                    member = address,
+                    "a member is reachable again"
+                );
             }
         }
     }

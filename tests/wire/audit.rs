@@ -12,7 +12,7 @@ use nacre_client::Profile;
 use nacre_client::raw::{RawPeer, header_block_with};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::{Key, PublishConfigRequest};
-use nacre_proto::typed::naming::{Instance, InstanceRequest, Service};
+use nacre_proto::typed::naming::{Instance, RegisterInstanceRequest, Service};
 use serde_json::{Value, json};
 
 const CONFIGS: &str = "/nacos/v1/cs/configs?dataId=audited&group=G";
@@ -240,7 +240,7 @@ fn typed_writes_are_recorded() {
     let instance =
         Instance { ip: "127.0.0.1".into(), port: 1, persistent: true, ..Default::default() };
     let register =
-        InstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
+        RegisterInstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
     let (town, open) = (Town::guarded_with(&JSON_LOG), Server::start_with(&JSON_LOG));
     let reader = town.user("reader", "dev:*:*", "r");
     let (mut records, mut anonymous) = (Records::from_now(&town.server), Records::from_now(&open));
@@ -298,4 +298,18 @@ fn a_flood_of_denied_writes_is_bounded_and_hides_no_command() {
         200
     );
     records.expect(&json!({"operation": "config.delete", "user": "nacos"}));
+}
+
+#[test]
+fn logins_and_credential_baselines_are_not_recorded() {
+    let town = Town::guarded_with(&JSON_LOG);
+    let mut records = Records::from_now(&town.server);
+    for path in ["/nacos/v1/auth/login", "/nacos/v3/auth/user/login"] {
+        assert_eq!(town.send("POST", path, "username=hidden&password=x", "").status, 403);
+        assert_eq!(town.send("POST", path, "username=hidden", "a.b.c").status, 403);
+    }
+    assert!(records.take().is_empty());
+    // The baselines of the first administrator were proposed before this write.
+    town.user("reader", "dev:*:*", "r");
+    assert!(!town.server.log().contains("switch/batch"), "{}", town.server.log());
 }

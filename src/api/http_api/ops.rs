@@ -100,9 +100,17 @@ fn set_level(input: &Input<'_>) -> Outcome {
     let (name, level) = (given("logName", body.log_name)?, given("logLevel", body.log_level)?);
     audit::describe("log.set_level", format!("log/{name}"), format!("level={level}"));
     audit::record_in_advance();
-    log::set_level(name.trim(), level.trim()).map_err(Refused::invalid)?;
+    log::set_level(name.trim(), level.trim())
+        .map_err(|error| Refused::invalid(error.to_string()))?;
     let who = input.who.as_ref().map_or("anonymous", |claims| &claims.user.name);
-    tracing::info!(target: "nacre::switches", name, level, who, from = %input.source, "log level");
+    tracing::info!(
+        target: "nacre::switches",
+        name,
+        level,
+        who,
+        from = %input.source,
+        "changed a log level"
+    );
     Ok(match (input.path.contains("/ns/"), input.version) {
         (true, version) => response::done(version),
         (false, Version::V1) => reply::text(StatusCode::OK, "200"),
@@ -164,11 +172,11 @@ async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
         "transferLeader" | "restRaftCluster" | "resetRaftCluster" | "resetPeers"
         | "changePeers" | "removePeer" | "removePeers" => Ok(failed(match is_clustered {
             true => "this command is not supported; change the members with `nacre cluster`",
-            false => "this node runs alone: its group has one member, which leads",
+            false => "leadership transfer is not available on a standalone node",
         })),
-        "doSnapshot" => {
-            Ok(failed("checkpoints are written by themselves; `nacre backup` makes a copy of one"))
-        }
+        "doSnapshot" => Ok(failed(
+            "checkpoints are written automatically; use `nacre backup` to take a snapshot",
+        )),
         other => Ok(failed(&format!("Not support command : {}", response::echoed(other)))),
     }
 }
@@ -185,7 +193,7 @@ async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(),
     // The Raft core sets the outcome within the timeouts of its requests.
     loop {
         match request.outcome.get() {
-            Some(outcome) => return outcome.clone(),
+            Some(outcome) => return outcome.as_ref().copied().map_err(ToString::to_string),
             None => sleep(POLL).await,
         }
     }

@@ -9,8 +9,9 @@ use nacre_node::reactor::events::{Batch, EventReader};
 use nacre_node::reactor::task_calls::Client;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::Key;
+use nacre_proto::typed::events::event::Subject;
 use nacre_proto::typed::events::{
-    ConfigEvent, Event, InstanceEvent, Subject, WatchEventsRequest, WatchEventsResponse,
+    ConfigEvent, Event, InstanceEvent, WatchEventsRequest, WatchEventsResponse,
 };
 use nacre_proto::typed::naming::{Instance, Service};
 use nacre_shards::auth::resource::{of_config, of_service};
@@ -58,7 +59,7 @@ fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
         let at = usize::try_from(*number).ok().and_then(|number| number.checked_sub(1));
         let unknown = || {
             let most = Kind::ALL.len();
-            Refusal::invalid("kinds", format!("kinds has {number}: they are 1 to {most}"))
+            Refusal::invalid("kinds", format!("invalid kind {number}: expected 1 to {most}"))
         };
         at.and_then(|at| Kind::ALL.get(at)).copied().ok_or_else(unknown)
     };

@@ -6,8 +6,10 @@ use super::refusal::Refusal;
 use ahash::RandomState;
 use nacre_proto::client::{Instance as Listed, ServiceInfo};
 use nacre_proto::standard::Message;
-use nacre_proto::typed::naming::{Instance, Instances};
+use nacre_proto::typed::naming::{Instance, QueryInstancesResponse};
+use nacre_runtime::heap;
 use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::Refused;
 use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::grpc::Status;
 use std::cell::RefCell;
@@ -21,6 +23,8 @@ const OVERHEAD_BYTES: usize = 128;
 
 /// Filters of a service whose messages are kept.
 const FILTERS_MAX: usize = 16;
+
+const NO_MEMORY: &str = "not enough memory for the response; retry later";
 
 /// The latest messages of one core.
 #[derive(Debug, Default)]
@@ -49,6 +53,8 @@ impl Lists {
         if let Some(known) = self.kept.borrow().find(view, filter) {
             return Ok(known.message.clone());
         }
+        // The JSON, its parsed form and the message.
+        let _room = heap::reserve(view.bytes() * 3).ok_or_else(|| Refused::busy(NO_MEMORY))?;
         let message = instances(&view.body(filter))?.encode_to_vec();
         // Services that nobody has registered have a new revision each time.
         if !view.is_empty() {
@@ -83,9 +89,11 @@ impl Kept {
     }
 }
 
-fn instances(list: &[u8]) -> Outcome<Instances> {
-    let info: ServiceInfo = serde_json::from_slice(list)
-        .map_err(|error| Refusal::new(Status::Internal, format!("an unreadable list: {error}")))?;
+/// `SubscribeResponse` has the same fields, so one encoding serves both calls.
+fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
+    let info: ServiceInfo = serde_json::from_slice(list).map_err(|error| {
+        Refusal::new(Status::Internal, format!("failed to decode the instance list: {error}"))
+    })?;
     let instance = |host: Listed| Instance {
         ip: host.ip,
         port: u32::try_from(host.port).unwrap_or_default(),
@@ -97,7 +105,10 @@ fn instances(list: &[u8]) -> Outcome<Instances> {
         metadata: host.metadata.unwrap_or_default().into_iter().collect(),
     };
     let revision = u64::try_from(info.last_ref_time).unwrap_or_default();
-    Ok(Instances { instances: info.hosts.into_iter().map(instance).collect(), revision })
+    Ok(QueryInstancesResponse {
+        instances: info.hosts.into_iter().map(instance).collect(),
+        revision,
+    })
 }
 
 #[cfg(test)]
@@ -130,7 +141,7 @@ mod tests {
         let east = Filter { clusters: Some("east".into()), healthy_only: false };
         let shown = |view: &View, filter: &Filter| {
             let message = lists.message(view, filter).expect("a list");
-            let read = Instances::decode(&message[..]).expect("a message");
+            let read = QueryInstancesResponse::decode(&message[..]).expect("a message");
             let ips: Vec<String> = read.instances.into_iter().map(|one| one.ip).collect();
             (read.revision, ips.join(","))
         };

@@ -11,8 +11,8 @@ use nacre_proto::naming::Instance as Described;
 use nacre_proto::standard::Message;
 use nacre_proto::text::Pairs;
 use nacre_proto::typed::naming::{
-    Instance, InstanceRequest, InstancesRequest, ListServicesRequest, ListServicesResponse,
-    RegisterInstanceResponse, Service,
+    Instance, ListServicesRequest, ListServicesResponse, QueryInstancesRequest,
+    RegisterInstanceRequest, RegisterInstanceResponse, Service, SubscribeRequest,
 };
 use nacre_runtime::executor::sleep;
 use nacre_shards::auth::Action;
@@ -58,7 +58,8 @@ impl Asked {
     }
 
     fn parse(message: &[u8]) -> Outcome<Self> {
-        let request: InstanceRequest = read(message)?;
+        // The requests to deregister, renew and hold have the same fields, except `lease_ms`.
+        let request: RegisterInstanceRequest = read(message)?;
         let name = named(request.service)?;
         let instance = given("instance", request.instance)?;
         if instance.ip.trim().is_empty() {
@@ -132,7 +133,7 @@ fn decided(answer: Answer) -> Outcome<()> {
 
 fn strange(answer: &Answer) -> Refusal {
     debug_assert!(false, "{answer:?} is not an answer to this call");
-    Refusal::new(Status::Internal, "internal error: wrong type of answer")
+    Refusal::new(Status::Internal, "internal error: unexpected response type")
 }
 
 /// How the shard's answer becomes a message.
@@ -197,7 +198,7 @@ async fn beat(caller: &Caller<'_>, asked: &Asked) -> Outcome<bool> {
 pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
     let asked = Asked::read(caller, message).await?;
     if asked.instance.persistent {
-        let text = "a persistent instance needs nobody to hold it: use RegisterInstance";
+        let text = "a persistent instance cannot be held by a stream: use RegisterInstance";
         return Err(Refusal::invalid("instance.persistent", text));
     }
     let (call, lease_ms) = asked.clone().registration()?;
@@ -230,14 +231,14 @@ impl Drop for Held<'_> {
     }
 }
 
-fn filter(request: &InstancesRequest) -> Filter {
+fn filter(request: &SubscribeRequest) -> Filter {
     let clusters = Some(request.clusters.join(",").into());
     Filter { clusters, healthy_only: request.healthy_only }
 }
 
 /// What a query asks the shard.
 pub fn list_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
-    let request: InstancesRequest = read(message)?;
+    let request: QueryInstancesRequest = read(message)?;
     let name = named(request.service)?;
     let clusters = request.clusters.join(",");
     let (needs, healthy_only) = (Needs::Nothing, request.healthy_only);
@@ -266,6 +267,7 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
             view = Box::pin(settled(caller, &feed, view)).await?;
         }
         after = view.revision;
+        client.ready().await;
         let message = caller.api.lists.message(&view, &filter)?;
         drop(view);
         client.push(message).await;
@@ -274,7 +276,7 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
 
 /// What a request to subscribe is about: the service, the filter, and the revision that is known.
 fn follow(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64)> {
-    let request: InstancesRequest = read(message)?;
+    let request: SubscribeRequest = read(message)?;
     let filter = filter(&request);
     let key = key_of(&named(request.service)?, true)?;
     let feed = caller.api.feeds.follow(key).inspect_err(|_| {

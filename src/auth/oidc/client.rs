@@ -2,7 +2,7 @@
 //! the provider's thread makes them. A panic fails that request only.
 
 use super::published::{Payload, Published};
-use super::{Oidc, Unverified, claims, encoded};
+use super::{Oidc, ProviderError, Unverified, claims, encoded};
 use crate::keys::Keys;
 use crate::limits::{
     PROVIDER_ANSWER_BYTES_MAX, PROVIDER_REST_MS, PROVIDER_TIMEOUT_MS, PROVIDER_WORD_BYTES_MAX,
@@ -13,13 +13,12 @@ use base64::engine::general_purpose::STANDARD;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::panic::isolate;
 use nacre_shards::auth::Denial;
+use nacre_transport::outbound::http::{self, Agent, Body, Proxy, Response};
 use serde_json::Value;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use ureq::http::Response;
-use ureq::{Agent, Body};
 
 /// What a browser has brought back from the provider.
 #[derive(Clone, PartialEq, Eq)]
@@ -45,7 +44,7 @@ pub struct Client {
     set: Value,
     next_look_ms: u64,
     /// What went wrong last, so that a long outage is logged once.
-    trouble: Option<String>,
+    last_error: Option<ProviderError>,
 }
 
 impl fmt::Debug for Client {
@@ -57,15 +56,12 @@ impl fmt::Debug for Client {
 impl Client {
     pub fn new(oidc: Arc<Oidc>, tokens: Arc<Keys>, epoch: Epoch) -> Self {
         let timeout = Some(Duration::from_millis(PROVIDER_TIMEOUT_MS));
-        let config = Agent::config_builder()
-            .http_status_as_error(false)
-            .timeout_global(timeout)
-            .max_redirects(0)
-            .tls_config(oidc.rules.authorities.tls())
-            .user_agent("nacre");
+        let config = http::config(oidc.rules.trust.as_ref())
+            .proxy(Proxy::try_from_env())
+            .timeout_global(timeout);
         let agent = config.build().new_agent();
         let clock = Clock::new(epoch);
-        Self { oidc, tokens, agent, clock, set: Value::Null, next_look_ms: 0, trouble: None }
+        Self { oidc, tokens, agent, clock, set: Value::Null, next_look_ms: 0, last_error: None }
     }
 
     /// Fetches the keys again when they are old, and a while after a failure.
@@ -89,13 +85,13 @@ impl Client {
 
     /// Fetches the provider's description and keys. Keys that are in use stay if that fails.
     fn learn(&mut self) -> bool {
-        let outcome = isolate("oidc", || self.read()).unwrap_or_else(|it| Err(it.to_string()));
+        let outcome = isolate("oidc", || self.read()).unwrap_or_else(|it| Err(it.into()));
         let now_ms = self.clock.tick().now.tick_ms;
         self.oidc.asked(now_ms);
         match outcome {
             Ok(published) => {
                 self.next_look_ms = now_ms + self.oidc.rules.keys_ttl_s * 1_000;
-                if self.trouble.take().is_some() {
+                if self.last_error.take().is_some() {
                     tracing::warn!(target: "nacre::auth", "identity provider is reachable again");
                 }
                 self.oidc.published.store(Some(Arc::new(published)));
@@ -103,22 +99,22 @@ impl Client {
             }
             Err(why) => {
                 self.next_look_ms = now_ms + PROVIDER_REST_MS;
-                if self.trouble.as_ref() != Some(&why) {
+                if self.last_error.as_ref() != Some(&why) {
                     let issuer = &self.oidc.rules.issuer;
                     tracing::warn!(
                         target: "nacre::auth",
                         issuer,
-                        error = why,
+                        error = %why,
                         "failed to fetch the keys of the identity provider"
                     );
                 }
-                self.trouble = Some(why);
+                self.last_error = Some(why);
                 false
             }
         }
     }
 
-    fn read(&mut self) -> Result<Published, String> {
+    fn read(&mut self) -> Result<Published, ProviderError> {
         let rules = &self.oidc.rules;
         let about = format!("{}/.well-known/openid-configuration", rules.issuer);
         let about = self.json(&about, None)?;
@@ -222,7 +218,7 @@ impl Client {
                 Err(why) => {
                     tracing::warn!(
                         target: "nacre::auth",
-                        error = why,
+                        error = %why,
                         "OIDC UserInfo request failed"
                     );
                 }
@@ -233,21 +229,22 @@ impl Client {
         }
     }
 
-    fn json(&self, address: &str, token: Option<&str>) -> Result<Value, String> {
+    fn json(&self, address: &str, token: Option<&str>) -> Result<Value, ProviderError> {
         let mut request = self.agent.get(address).header("accept", "application/json");
         if let Some(token) = token {
             request = request.header("authorization", format!("Bearer {token}"));
         }
-        let answer = request.call().map_err(|error| format!("{address}: {error}"))?;
+        let failed = |reason| ProviderError::Request { url: address.to_owned(), reason };
+        let answer = request.call().map_err(|error| failed(error.to_string()))?;
         match answer.status().as_u16() {
-            200 => body(answer).map_err(|why| format!("{address}: {why}")),
-            status => Err(format!("{address} returned status {status}")),
+            200 => body(answer).map_err(failed),
+            status => Err(ProviderError::Status { url: address.to_owned(), status }),
         }
     }
 }
 
 fn body(answer: Response<Body>) -> Result<Value, String> {
-    let body = answer.into_body().into_with_config().limit(PROVIDER_ANSWER_BYTES_MAX).read_to_vec();
+    let body = http::read_body(answer, PROVIDER_ANSWER_BYTES_MAX);
     let body = body.map_err(|error| error.to_string())?;
     serde_json::from_slice(&body).map_err(|_| "the response is not JSON".to_owned())
 }

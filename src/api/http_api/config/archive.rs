@@ -10,6 +10,7 @@ mod metadata;
 mod path;
 
 use crate::http_api::encoding;
+use nacre_runtime::heap;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Cursor, Read, Write};
@@ -39,7 +40,7 @@ const METADATA: &str = ".metadata.yml";
 const OLD_METADATA: &str = ".meta.yml";
 
 /// The reason given for entries that are neither configs nor metadata.
-const NO_CONFIG: &str = "a config is a file in the folder of its group";
+const NO_CONFIG: &str = "invalid path: expected GROUP/DATA_ID";
 
 /// One config in an archive.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -86,12 +87,17 @@ pub enum Gap {
 }
 
 /// Why a whole file is refused.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Bad {
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ArchiveError {
     /// Not a zip file, or too large.
-    DecodeError(String),
+    #[error("{0}")]
+    Zip(String),
     /// The metadata is missing or invalid.
+    #[error("{0}")]
     Metadata(String),
+    /// The memory budget has no room for the unpacked entries.
+    #[error("not enough memory to unpack the archive; retry later")]
+    Memory,
 }
 
 /// Receives the output of the zip writer in pieces.
@@ -100,7 +106,7 @@ struct Pieces(mpsc::SyncSender<Vec<u8>>);
 
 impl Write for Pieces {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let too_much = |_| io::Error::other("one step has written too many pieces");
+        let too_much = |_| io::Error::other("the zip writer exceeded its output queue");
         self.0.try_send(bytes.to_vec()).map_err(too_much)?;
         Ok(bytes.len())
     }
@@ -196,21 +202,22 @@ type Entries = BTreeMap<String, Entry>;
 /// Reads an archive. Without `may_be_old`, only [`Form::New`] is accepted.
 ///
 /// # Errors
-/// See [`Bad`].
-pub fn unpack(bytes: &[u8], may_be_old: bool) -> Result<Unpacked, Bad> {
+/// See [`ArchiveError`].
+pub fn unpack(bytes: &[u8], may_be_old: bool) -> Result<Unpacked, ArchiveError> {
     let mut entries = without_folder(entries(bytes, CONTENTS_BYTES_MAX)?);
     let mut text_of = |name: &str| {
         let text = entries.remove(name)?.text;
-        Some(text.map_err(|why| Bad::Metadata(format!("{name}: {why}"))))
+        Some(text.map_err(|why| ArchiveError::Metadata(format!("{name}: {why}"))))
     };
     if let Some(text) = text_of(METADATA).transpose()? {
-        let listed = metadata::listed(&text).map_err(Bad::Metadata)?;
+        let listed = metadata::listed(&text)?;
         return Ok(matched(entries, listed));
     }
     if !may_be_old {
-        let why =
-            format!("the file has no {METADATA}, which names each config, its group and type");
-        return Err(Bad::Metadata(why));
+        let why = format!(
+            "the archive has no {METADATA}, which lists each config with its group and type"
+        );
+        return Err(ArchiveError::Metadata(why));
     }
     let applications = text_of(OLD_METADATA).transpose()?.unwrap_or_default();
     let applications = metadata::applications(&applications);
@@ -252,7 +259,7 @@ fn matched(mut entries: Entries, listed: Vec<Item>) -> Unpacked {
                 continue;
             }
             None => {
-                let why = format!("{METADATA} lists it, the file does not have it");
+                let why = format!("listed in {METADATA}, but missing from the archive");
                 (path, why, Some(Gap::File))
             }
         };
@@ -261,7 +268,7 @@ fn matched(mut entries: Entries, listed: Vec<Item>) -> Unpacked {
     let unlisted = |Entry { name, .. }| Unrecognized {
         // As in Nacos, what lies deeper than configs do is only named.
         gap: parts(&name).map(|_| Gap::Metadata),
-        why: format!("{METADATA} does not list it"),
+        why: format!("not listed in {METADATA}"),
         name,
     };
     unpacked.unrecognized.extend(entries.into_values().map(unlisted));
@@ -295,13 +302,13 @@ fn without_folder(entries: Entries) -> Entries {
     entries.into_iter().map(|(path, entry)| (lifted(path), entry)).collect()
 }
 
-fn not_zip(error: ZipError) -> Bad {
-    Bad::DecodeError(format!("not a zip file: {error}"))
+fn not_zip(error: ZipError) -> ArchiveError {
+    ArchiveError::Zip(format!("not a zip file: {error}"))
 }
 
 /// Opens an archive, if the sizes that it declares are within the limits.
-fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, Bad> {
-    let reject = |reason| Err(Bad::DecodeError(reason));
+fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
+    let reject = |reason| Err(ArchiveError::Zip(reason));
     // The library loads the whole central directory, and retries for each end record.
     let count = |signature: &[u8; 4]| bytes.windows(4).filter(|part| *part == signature).count();
     let too_many = || format!("the archive has more than {ENTRIES_MAX} entries");
@@ -332,7 +339,7 @@ fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, Bad> 
 }
 
 /// Reads all files of the zip, up to a total size.
-fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
+fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
     let mut archive = open(bytes, bytes_max)?;
     let mut entries = Entries::new();
     for at in 0..archive.len() {
@@ -347,6 +354,9 @@ fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
         if path.ends_with('/') {
             continue;
         }
+        if !heap::admit(size as usize) {
+            return Err(ArchiveError::Memory);
+        }
         // The declared size is not trusted: the unpacked bytes are counted.
         let mut content = Vec::new();
         let read = archive.by_index(at).and_then(|entry| {
@@ -354,11 +364,11 @@ fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
             entry.take(size + 1).read_to_end(&mut content).map_err(ZipError::from)
         });
         if content.len() as u64 > size {
-            return Err(Bad::DecodeError(format!("{name} is larger than its declared size")));
+            return Err(ArchiveError::Zip(format!("{name} is larger than its declared size")));
         }
         let text = match read {
-            Err(error) => Err(format!("it cannot be unpacked: {error}")),
-            Ok(_) if !is_text => Err("its name is not UTF-8".to_owned()),
+            Err(error) => Err(format!("failed to decompress the entry: {error}")),
+            Ok(_) if !is_text => Err("the entry's name is not UTF-8".to_owned()),
             Ok(_) => into_text(content),
         };
         let path = path.trim_start_matches("./").to_owned();
@@ -369,7 +379,7 @@ fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, Bad> {
 
 /// Decodes an entry, without copying plain UTF-8.
 fn into_text(bytes: Vec<u8>) -> Result<String, String> {
-    match encoding::text(&bytes)? {
+    match encoding::text(&bytes).map_err(|error| error.to_string())? {
         Cow::Borrowed(text) if text.len() == bytes.len() => {}
         text => return Ok(text.into_owned()),
     }
