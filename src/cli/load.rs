@@ -147,8 +147,8 @@ fn member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, Fai
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nacre_node::properties::FILE_BYTES_MAX;
     use clap::Parser;
+    use nacre_node::properties::FILE_BYTES_MAX;
 
     /// A temporary directory, removed when dropped.
     struct Scratch(PathBuf);

@@ -56,10 +56,6 @@ impl Index {
     pub fn len(&self) -> usize {
         self.0.len()
     }
-
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
 }
 
 fn key(name: &Name) -> [u8; 16] {

@@ -154,7 +154,7 @@ fn long_bodies_are_refused_where_contents_may_be_long() {
             continue;
         }
         // A review compares texts, so it takes shorter ones.
-        let limit = if row.path.ends_with("/review") { "takes 1048576" } else { "10485760" };
+        let limit = if row.path.ends_with("/review") { "is 1048576" } else { "10485760" };
         let mut http = Http::connect(&server);
         let answer = http.ask_with("POST", &target(row.path), form, &content);
         assert_eq!(answer.status, 400, "{}: {answer:?}", row.path);
