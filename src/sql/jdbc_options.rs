@@ -176,7 +176,7 @@ mod tests {
             (Platform::PostgreSql, "ssl", "require", "true or false"),
             (Platform::PostgreSql, "sslfactory", "org.example.Own", "NonValidatingFactory"),
         ] {
-            let error = JdbcOptions::default().take(platform, name, value).unwrap_err();
+            let error = JdbcOptions::default().take(platform, name, value).unwrap_err().to_string();
             assert!(error.contains(why) && error.contains(value), "{error}");
         }
         let other = JdbcOptions::default().take(Platform::PostgreSql, "useSSL", "true");
