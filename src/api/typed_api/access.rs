@@ -25,7 +25,10 @@ pub struct Caller<'a> {
 
 /// What a stream was authorized for. Empty until its first check.
 #[derive(Default)]
-pub struct Grant(OnceCell<(Rc<Claims>, Action, Kind, [Box<str>; 3])>);
+pub struct Grant(OnceCell<Granted>);
+
+/// The user, the action, and the kind, namespace, group and name of the resource.
+type Granted = (Rc<Claims>, Action, Kind, [Box<str>; 3]);
 
 impl Caller<'_> {
     /// Fails when the stream's user is revoked or loses the permission; never completes otherwise.

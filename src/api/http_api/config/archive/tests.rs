@@ -314,6 +314,7 @@ fn names_are_read_as_other_systems_write_them() {
 #[test]
 fn what_is_no_file_of_configs_is_refused_with_a_reason() {
     let refused = |bytes: &[u8], may_be_old| match unpack(bytes, may_be_old) {
+        Err(ArchiveError::Memory) => unreachable!("tests have no memory limit"),
         Err(ArchiveError::Zip(why) | ArchiveError::Metadata(why)) => why,
         Ok(unpacked) => panic!("{unpacked:?}"),
     };
