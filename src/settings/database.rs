@@ -110,7 +110,7 @@ fn target(
         Target::parse(platform, &url, &user, &password).map_err(|error| error.to_string());
     Some(targets.unwrap_or_else(|why| {
         // Some URLs have a password in them.
-        let is_secret = url.to_ascii_lowercase().contains("password");
+        let is_secret = url.contains('@') || url.to_ascii_lowercase().contains("password");
         reader.refuse(url_key, if is_secret { NOT_SHOWN } else { &url }, origin, why);
         Vec::new()
     }))

@@ -267,6 +267,15 @@ fn linearizable_reads_are_rejected_with_an_external_database() {
 }
 
 #[test]
+fn credentials_in_a_database_url_are_rejected_and_not_shown() {
+    for hosts in ["u:SECRET@a", "u:SECRET/x@a", "address=(host=a)(password=SECRET)"] {
+        let text =
+            refused(&format!("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://{hosts}/n"));
+        assert!(text.contains("set db.user") && !text.contains("SECRET"), "{text}");
+    }
+}
+
+#[test]
 fn an_external_database() {
     let file = "spring.sql.init.platform=mysql\ndb.num=2\ndb.user.0=nacos\n\
                 db.password.0=top-secret\ndb.url.0=jdbc:mysql://a:3307/nacos?useSSL=false\n\

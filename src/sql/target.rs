@@ -153,6 +153,8 @@ pub enum UrlError {
     Scheme { example: &'static str },
     #[error("missing or invalid database name: expected a JDBC URL such as {example}")]
     Database { example: &'static str },
+    #[error("credentials in the URL are not supported: set db.user and db.password")]
+    Credentials,
     #[error("invalid host or port {host:?}: expected a JDBC URL such as {example}")]
     Host { host: String, example: &'static str },
     #[error("invalid value {value:?} of parameter {name}: expected {expected}")]
@@ -192,6 +194,9 @@ impl Target {
         let rest = own.iter().find_map(|scheme| url.strip_prefix(scheme));
         let rest = rest.ok_or(UrlError::Scheme { example })?;
         let (place, parameters) = rest.split_once('?').unwrap_or((rest, ""));
+        if place.contains('@') || place.to_ascii_lowercase().contains("password=") {
+            return Err(UrlError::Credentials);
+        }
         let (hosts, database) = place.split_once('/').ok_or(UrlError::Database { example })?;
         if database.is_empty() || database.contains('/') {
             return Err(UrlError::Database { example });

@@ -15,8 +15,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-const POLICY: &str = "Code: 403, Message: authorization failed! The policy service refuses it.";
-const NO_POLICY: &str = "The policy service does not answer, please try again later.";
+const POLICY: &str =
+    "Code: 403, Message: authorization failed! The policy service denied the request.";
+const NO_POLICY: &str = "The policy service is unavailable, please try again later.";
 
 /// What the service was asked: the attributes of nacre, and the client's address.
 type Asked = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;

@@ -66,9 +66,9 @@ impl Denial {
             }
             Denial::Forbidden => "Code: 403, Message: authorization failed!.",
             Denial::Policy => {
-                "Code: 403, Message: authorization failed! The policy service refuses it."
+                "Code: 403, Message: authorization failed! The policy service denied the request."
             }
-            Denial::NoPolicy => "The policy service does not answer, please try again later.",
+            Denial::NoPolicy => "The policy service is unavailable, please try again later.",
             Denial::PolicyBusy => {
                 "Too many requests wait for the policy service, please try again later."
             }

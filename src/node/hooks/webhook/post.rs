@@ -97,6 +97,10 @@ impl Client {
             Ok(500) => Outcome::Failed(500),
             Ok(status @ (429 | 502..=504)) => Outcome::Down(format!("status {status}")),
             Ok(status) => Outcome::Refused(status),
+            // The receiver is up but its response is malformed, so the retries are limited.
+            Err(http::Error::Protocol(_) | http::Error::LargeResponseHeader(..)) => {
+                Outcome::Failed(500)
+            }
             Err(error) => Outcome::Down(error.to_string()),
         }
     }
