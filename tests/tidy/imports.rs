@@ -51,7 +51,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "consistency",
         ],
     ),
-    ("src/api", &["console", "typed_api", "http_api", "local_admin"]),
+    ("src/api", &["identity_names", "console", "typed_api", "http_api", "local_admin"]),
 ];
 
 /// The directories of the crates that make up the server.

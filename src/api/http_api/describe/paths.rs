@@ -21,8 +21,8 @@ clients (`open`), administrators (`admin`) or the console (`console`). `-`: a lo
 right to write it to write; health, state, metrics and the logins themselves need none |
 | switch | `nacos.core.api.compatibility.<switch>.enabled`; when it is off the answer is 410 |
 
-Made from the table of routes (`table.rs`): `NACRE_BLESS=1 cargo test -p nacre-api --lib paths` writes
-this page anew.
+Generated from the route table (`table.rs`) by
+`NACRE_BLESS=1 cargo test -p nacre-api --lib paths`.
 
 | methods | path | right | switch | answered |
 |---|---|---|---|---|
@@ -58,7 +58,7 @@ fn page() -> String {
 
 #[test]
 fn the_page_of_paths_is_the_table() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("http_api").join("PATHS.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("http_api/PATHS").with_extension("md");
     if std::env::var_os("NACRE_BLESS").is_some() {
         std::fs::write(&path, page()).expect("write the page");
     }

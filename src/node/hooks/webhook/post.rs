@@ -141,6 +141,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_malformed_response_counts_as_a_failure() {
+        use std::io::{Read, Write};
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let mut client = Client::new(&Address::parse(&url, || None).unwrap());
+        let outcome = std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let (mut stream, _) = listener.accept().unwrap();
+                assert!(stream.read(&mut [0]).unwrap() > 0);
+                stream.write_all(b"HTTP/1.1 200 OK\r\nX Y : z\r\n\r\n").unwrap();
+                let _ = stream.read_to_end(&mut Vec::new());
+            });
+            client.post(&Event { id: "1".into(), body: "x".into() }, &[])
+        });
+        assert_eq!(outcome, Outcome::Failed(500));
+    }
+
+    #[test]
     fn addresses() {
         let parse = |text| Address::parse(text, || None);
         assert_eq!(parse("http://[::1]:81/a?token=1").unwrap().shown(), "[::1]:81");
