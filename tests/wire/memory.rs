@@ -130,9 +130,10 @@ fn instances_and_their_lists_stay_within_the_limit() {
     // Repeating a registration adds nothing, and a deregistration makes room.
     let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
     client.batch(&service_in("large", "s0"), &batch).unwrap();
-    client.deregister(&service_in("large", "s0"), &batch[0]).unwrap();
-    client.deregister(&service_in("large", "s1"), &batch[0]).unwrap();
-    client.batch(&service_in("large", "new"), &batch).unwrap();
+    for number in 0..batches / 2 {
+        client.deregister(&service_in("large", format!("s{number}")), &batch[0]).unwrap();
+    }
+    until("there is room", || client.batch(&service_in("large", "new"), &batch).is_ok());
 }
 
 #[test]

@@ -51,9 +51,14 @@ fn typed_watchers_and_readers_of_a_large_config() {
     drop(watchers);
 
     until("there is room", || publish(&server, "a", "c", &"y".repeat(5 * MB)).status == 200);
+    let rejected = r#"nacre_memory_rejected_total{kind="buffer"}"#;
+    let before = metric(&server, rejected);
     let mut readers: Vec<Messages<GetConfigResponse>> =
-        (0..60).map(|_| call(&server, "GetConfig")).collect();
-    assert!(readers.iter_mut().any(|it| it.next(WAIT).is_ok_and(|it| it.content.len() == 5 * MB)));
+        (0..100).map(|_| call(&server, "GetConfig")).collect();
+    readers[0].end().unwrap();
+    assert_eq!(readers[0].next(WAIT).unwrap().content.len(), 5 * MB);
+    readers[1..].iter_mut().for_each(|reader| reader.end().unwrap());
+    until_metric(&server, rejected, before + 1.0);
     drop(readers);
     until("the node serves writes", || publish(&server, "b", "c", "x").status == 200);
 }
