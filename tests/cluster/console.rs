@@ -111,7 +111,8 @@ fn a_rule_reaches_every_node_that_answers() {
     until("the nodes know each other", || rules(&nodes.nodes[0]).len() == 3);
     let said = put(&nodes.nodes[0], 7);
     assert_eq!((&said["silent"], &said["refused"]), (&json!([]), &json!([])), "{said}");
-    until("every node has it", || rules(&nodes.nodes[2]) == [7, 7, 7]);
+    // Also waits for the links between all nodes.
+    until("every node has it", || nodes.nodes.iter().all(|node| rules(node) == [7, 7, 7]));
     nodes.nodes[0].kill();
     let said = put(&nodes.nodes[1], 8);
     assert_eq!(said["silent"], json!([nodes.nodes[0].address()]), "{said}");
