@@ -2,7 +2,7 @@
 //!
 //! CPU time is less sensitive to a busy machine than wall-clock time. The output has the median of
 //! the repeats with minimum and maximum, which show a disturbance. On hosts without performance
-//! counters valgrind can count instructions when [`TIMES`] fixes the number of calls.
+//! counters valgrind can count instructions when `TIMES` fixes the number of calls.
 
 use crate::alloc::allocations;
 use std::fs;

@@ -1,7 +1,7 @@
 //! Distro: how the nodes of a cluster keep each other's ephemeral instances.
 //!
 //! Each node is responsible for what its own clients publish, and sends every change to all others.
-//! An owner core collects the changes of its services ([`exchange`]), another one takes them in
+//! An owner core collects the changes of its services (`exchange`), another one takes them in
 //! ([`OwnerState`](crate::owner::OwnerState)). Both keep a digest for each slot of services
 //! ([`digests`]). Where the digests of two nodes differ, the responsible node sends that slot as a
 //! whole. So a lost message costs seconds, not correctness. Between the cores and the links to
@@ -44,7 +44,7 @@ pub enum Request {
     Reachability(Reachability),
     /// Whether a member is unreachable.
     IsPartitioned,
-    /// Carry out a call that the node `from` has handed over ([`call`]).
+    /// Carry out a call that the node `from` has handed over (`call`).
     Carry { from: u64, call: Bytes },
     /// Pass a question on to another node.
     Ask { to: u64, question: Bytes },

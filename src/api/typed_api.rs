@@ -48,7 +48,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The id of the first method; the others follow in the order of [`METHODS`].
+/// The id of the first method; the others follow in the order of `METHODS`.
 pub const FIRST: u8 = nacre_node::reactor::TASKS_FROM;
 
 /// What a method does.

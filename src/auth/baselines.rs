@@ -4,7 +4,7 @@
 //! credential that this cluster saw under that name: the baseline. Baselines outlive their users,
 //! so that a new user of the same name does not inherit the tokens.
 //!
-//! An entry only moves from absent to a fingerprint to [`REVOKED`]. So every node can merge what it
+//! An entry only moves from absent to a fingerprint to `REVOKED`. So every node can merge what it
 //! has seen into the replicated record, in any order.
 
 use super::Authenticator;

@@ -34,7 +34,7 @@ pub fn settings(
 /// The same for a node that is to start: its members may be listed by an address server.
 ///
 /// # Errors
-/// As [`settings`]; or there is no list.
+/// As [`settings()`]; or there is no list.
 pub fn settings_to_serve(
     command: &Command,
     environment: Vec<(String, String)>,

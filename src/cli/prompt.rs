@@ -29,6 +29,7 @@ pub fn password() -> io::Result<String> {
 ///
 /// # Errors
 /// There is no input.
+#[cfg(feature = "migrate")]
 pub fn known_password(whose: &str) -> io::Result<String> {
     if !io::stdin().is_terminal() {
         return line();

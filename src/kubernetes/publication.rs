@@ -29,7 +29,7 @@ const META: &str = "nacos.io/service-meta";
 /// What is the same for all services.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rules {
-    /// The key of the [`Mark`].
+    /// The key of the `Mark`.
     pub mark: &'static str,
     pub namespaces: Namespaces,
     pub group: String,

@@ -322,7 +322,7 @@ fn truncated(text: &str, chars_max: usize) -> &str {
     text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end])
 }
 
-/// The first value of each parameter in [`NAMES`] as `key="value"`. Values are quoted, so that none
+/// The first value of each parameter in `NAMES` as `key="value"`. Values are quoted, so that none
 /// can look like another field.
 pub fn shown<'a>(named: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let mut seen = [false; NAMES.len()];

@@ -2,8 +2,8 @@
 //! collects what is written in a turn and sends it, and closes connections in order. It does not
 //! know what the bytes mean.
 //!
-//! There are two implementations with the same interface: [`uring`] where the host allows io_uring,
-//! [`epoll`] everywhere else. They share the modules beside them: the table of slots, send buffers,
+//! There are two implementations with the same interface: `uring` where the host allows io_uring,
+//! `epoll` everywhere else. They share the modules beside them: the table of slots, send buffers,
 //! limits and counters.
 //!
 //! Invariants:

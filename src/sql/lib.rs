@@ -1,6 +1,8 @@
 //! MySQL, MariaDB or PostgreSQL with Nacos' tables, as the store of configs, namespaces and users.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
+// Only the drivers construct rows and some of the errors.
+#![cfg_attr(not(feature = "drivers"), allow(dead_code))]
 
 #[cfg(feature = "drivers")]
 mod authorities;

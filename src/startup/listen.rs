@@ -63,7 +63,7 @@ const RELEASE_TRY: Duration = Duration::from_millis(20);
 /// second process of the same user could share it as well, and would silently get half of the
 /// clients. So this first binds the address without SO_REUSEPORT. Blocks for at most [`RELEASE`];
 /// if the last node on this data directory was killed, logs a warning and waits for up to
-/// [`RELEASE_OF_KILLED`].
+/// `RELEASE_OF_KILLED`.
 ///
 /// # Errors
 /// As `bind(2)`.

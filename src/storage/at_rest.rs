@@ -62,7 +62,7 @@ impl Vault {
     /// The vault of a folder; `None` if its files are not encrypted.
     ///
     /// # Errors
-    /// As [`Vault::open`]; the folder's envelope cannot be read.
+    /// As [`Vault::open_by`]; the folder's envelope cannot be read.
     pub fn of(folder: &Path) -> io::Result<Option<Self>> {
         let open = |envelope: Envelope| Self::open_by(&Kms::new(envelope.kms.clone()), envelope);
         Envelope::read(folder)?.map(open).transpose()

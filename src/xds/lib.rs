@@ -2,7 +2,7 @@
 //!
 //! Each stream is a task of the core that holds the connection ([`task_calls`]). It follows the
 //! services that its client asks for; all streams of a core share what is known of a service, and
-//! its encoded resources ([`services`]).
+//! its encoded resources (`services`).
 //!
 //! [`task_calls`]: nacre_node::reactor::task_calls
 
@@ -55,7 +55,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use watch::Protocol;
 
-/// The id of the first method; the others follow in the order of [`METHODS`].
+/// The id of the first method; the others follow in the order of `METHODS`.
 pub const FIRST: u8 = nacre_api::typed_api::FIRST + 32;
 
 const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";

@@ -206,7 +206,7 @@ impl History {
         numbers
     }
 
-    /// Numbers of the newest rows of a namespace, newest first, among the last [`SEARCHED_MAX`] of
+    /// Numbers of the newest rows of a namespace, newest first, among the last `SEARCHED_MAX` of
     /// all.
     pub fn newest_of(&self, namespace: &str, size: usize) -> Vec<u64> {
         let is_wanted = |item: &&Item| {
@@ -218,7 +218,7 @@ impl History {
     }
 
     /// Number of the newest row of each wanted config of a namespace, newest first, among the last
-    /// [`SEARCHED_MAX`] of all rows.
+    /// `SEARCHED_MAX` of all rows.
     pub fn last_of_each(
         &self,
         namespace: &str,

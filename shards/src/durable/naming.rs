@@ -201,7 +201,7 @@ impl<'a> Flips<'a> {
         Self(list)
     }
 
-    /// All entries. Ends at the first invalid one; [`Change::read`] refuses lists with invalid
+    /// All entries. Ends at the first invalid one; `Change::read` refuses lists with invalid
     /// entries.
     pub fn iter(self) -> impl Iterator<Item = Flip<'a>> {
         items(self.0, Flip::read)
@@ -214,7 +214,7 @@ impl<'a> InstanceRefs<'a> {
         Self(list)
     }
 
-    /// All entries. Ends at the first invalid one; [`Change::read`] refuses lists with invalid
+    /// All entries. Ends at the first invalid one; `Change::read` refuses lists with invalid
     /// entries.
     pub fn iter(self) -> impl Iterator<Item = InstanceRef<'a>> {
         items(self.0, InstanceRef::read)

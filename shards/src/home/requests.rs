@@ -3,8 +3,8 @@
 //! carries it out.
 //!
 //! To add a request, write its members (`proto/src/naming.rs`, `proto/src/config.rs`), its row in
-//! `proto/src/request.rs`, its file here, and its line in [`of`]. It can ask the owner core all
-//! that the HTTP API asks ([`HomeState::read`]).
+//! `proto/src/request.rs`, its file here, and its line in `of`. It can ask the owner core all
+//! that the HTTP API asks (`HomeState::read`).
 //!
 //! An expected failure is answered with the request's own response type, since SDKs retry a call
 //! that is answered with `ErrorResponse` (`grpc-protocol.md` 15).

@@ -19,19 +19,19 @@ use std::sync::Arc;
 pub enum Answer {
     /// Carried out.
     Done,
-    /// The result of [`Call::List`]: the service's state, and which instances the caller sees.
+    /// The result of `Call::List`: the service's state, and which instances the caller sees.
     Instances {
         view: Arc<View>,
         filter: Box<Filter>,
     },
-    /// The result of [`Call::Detail`].
+    /// The result of `Call::Detail`.
     Instance {
         service: ServiceKey,
         host: Box<Host>,
     },
-    /// The result of [`Call::Service`].
+    /// The result of `Call::Service`.
     Service(Box<ServiceDetail>),
-    /// The result of [`Call::Follow`].
+    /// The result of `Call::Follow`.
     View(Arc<View>),
     /// The number of matching services, and one page of them.
     Found {
@@ -59,13 +59,13 @@ pub enum Answer {
     },
     /// Metrics that clients of one core reported, each as whole JSON.
     Metrics(Vec<Bytes>),
-    /// The result of [`Call::ReadState`].
+    /// The result of `Call::ReadState`.
     StateReply(Box<StateReply>),
     /// The outcome of a proposed command.
     Proposed(Result<crate::durable::answer::Answer, crate::durable::answer::Uncommitted>),
-    /// The result of [`Call::Inspection`].
+    /// The result of `Call::Inspection`.
     InspectionReply(Box<InspectionReply>),
-    /// The result of [`Call::Distro`].
+    /// The result of `Call::Distro`.
     Distro(Box<distro::Reply>),
     Refused(Refused),
 }

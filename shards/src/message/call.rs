@@ -38,7 +38,7 @@ pub struct Poller {
     pub to: SocketAddr,
     pub user: Option<Box<Subject>>,
     /// Name and version of the client's software, for lists of subscribers; at most
-    /// [`AGENT_BYTES_MAX`].
+    /// `AGENT_BYTES_MAX`.
     pub agent: Box<str>,
 }
 
@@ -89,7 +89,7 @@ pub enum Call {
         edit: Edit,
         mode: Mode,
     },
-    /// The same for many instances, found by [`Answer::InstanceRefs`].
+    /// The same for many instances, found by `Answer::InstanceRefs`.
     EditMany {
         name: Name,
         places: Vec<Place>,

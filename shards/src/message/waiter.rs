@@ -32,7 +32,7 @@ pub struct Waiter {
 
 impl Waiter {
     /// For a call of the HTTP API. Valid for any core request: the response becomes an
-    /// [`crate::message::effect::Effect::Answer`], a typed body as [`answer::Answer::Body`].
+    /// [`crate::message::effect::Effect::Answer`], a typed body as `answer::Answer::Body`.
     pub const fn of_ticket(home: Home, ticket: u32) -> Self {
         Self { conn: ConnKey::of_ticket(home, ticket), stream: 1 }
     }

@@ -632,7 +632,7 @@ pub struct HealthFlip {
     pub ip: Box<str>,
     pub port: i32,
     pub healthy: bool,
-    /// [`Checked::revision`].
+    /// `Checked::revision`.
     pub revision: u64,
 }
 

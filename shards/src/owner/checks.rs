@@ -4,7 +4,7 @@
 //! The checker starts with [`OwnerState::watch_checks`], then takes changes service by service
 //! ([`OwnerState::take_checks`]). An instance is reported as a whole each time its address, its
 //! cluster's checker or its replicated health changed, and once more when it is removed. Health
-//! changes are proposed in batches ([`Log::propose_health`]). When the Raft log has accepted
+//! changes are proposed in batches (`Log::propose_health`). When the Raft log has accepted
 //! one, it comes back as a change. One that does not come back was lost (a full disk, a lost
 //! leader) and must be proposed again. Proposing the current state changes nothing.
 

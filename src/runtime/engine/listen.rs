@@ -44,7 +44,7 @@ impl Listener {
 
 /// Fails if another process listens on the address already. The listeners of all cores share their
 /// port (SO_REUSEPORT), so without this check a second process of the same user would silently take
-/// half of the connections. Call once per process, before the first [`bound`].
+/// half of the connections. Call once per process, before the first `bound`.
 ///
 /// Errors: [`EngineError::Listen`].
 pub fn check_free(address: SocketAddr) -> Result<(), EngineError> {

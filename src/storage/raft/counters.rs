@@ -12,7 +12,7 @@ macro_rules! counters {
         #[derive(Debug, Default)]
         pub struct Counters {
             $($(#[$doc])* pub $name: Count,)*
-            /// Fsyncs by duration: one bucket for each bound in [`FSYNC_BOUNDS_US`], and an
+            /// Fsyncs by duration: one bucket for each bound in `FSYNC_BOUNDS_US`, and an
             /// unbounded one.
             pub fsync: [Count; FSYNC_BOUNDS_US.len() + 1],
         }
@@ -21,7 +21,7 @@ macro_rules! counters {
         #[derive(Debug, Clone, Default, PartialEq, Eq)]
         pub struct Counted {
             $($(#[$doc])* pub $name: u64,)*
-            /// Fsyncs by duration: one bucket for each bound in [`FSYNC_BOUNDS_US`], and an
+            /// Fsyncs by duration: one bucket for each bound in `FSYNC_BOUNDS_US`, and an
             /// unbounded one.
             pub fsync: [u64; FSYNC_BOUNDS_US.len() + 1],
         }

@@ -40,13 +40,13 @@ pub struct PlainPath {
 pub struct Limits {
     /// Limits of HTTP/2.
     pub http2: http2::Limits,
-    /// See [`MESSAGE_BYTES_MAX`].
+    /// See `MESSAGE_BYTES_MAX`.
     pub message_bytes_max: usize,
-    /// See [`CONNECTION_BODY_BYTES_MAX`].
+    /// See `CONNECTION_BODY_BYTES_MAX`.
     pub connection_body_bytes_max: usize,
-    /// See [`CORE_BODY_BYTES_MAX`].
+    /// See `CORE_BODY_BYTES_MAX`.
     pub core_body_bytes_max: usize,
-    /// See [`REQUEST_MS`].
+    /// See `REQUEST_MS`.
     pub request_ms: u32,
     /// Paths answered without gRPC.
     pub plain_paths: Vec<PlainPath>,

@@ -10,7 +10,7 @@ const DIGITS_MAX: usize = 8;
 pub struct NotATimeout;
 
 /// Parses a timeout into milliseconds, rounded up. `Ok(None)` if it is longer than
-/// [`TIMEOUT_MS_MAX`], which means no deadline.
+/// `TIMEOUT_MS_MAX`, which means no deadline.
 pub fn parse(value: &[u8]) -> Result<Option<u32>, NotATimeout> {
     let Some((unit, digits)) = value.split_last() else { return Err(NotATimeout) };
     if digits.is_empty() || digits.len() > DIGITS_MAX || !digits.iter().all(u8::is_ascii_digit) {

@@ -4,7 +4,7 @@
 //! A call brings the revision that its caller knows, and is answered when there is a newer one. So
 //! a slow caller gets the latest state and no queue grows. The owner core is told of the interest
 //! as for subscriptions ([`crate::home::push::services`]); both share it. Between two calls of
-//! the same caller a service is kept for [`IDLE_MS`].
+//! the same caller a service is kept for `IDLE_MS`.
 
 pub mod follow;
 

@@ -137,7 +137,7 @@ impl<I: Iterator<Item = Item> + Clone> Packing<I> {
         Self { pieces, zip: Some(zip), contents, known: items, form, describes: false }
     }
 
-    /// The next piece, of at most [`PIECE_BYTES`]; empty at the end.
+    /// The next piece, of at most `PIECE_BYTES`; empty at the end.
     ///
     /// # Errors
     /// The zip format cannot represent the configs.

@@ -7,7 +7,7 @@ const CONTINUATION_BYTES_MAX: usize = 4;
 /// Reads an integer from the low `prefix_bits` bits of `input[0]` and the following bytes.
 ///
 /// Returns the value and the number of bytes read; `None` when the input ends early or the number
-/// needs more than [`CONTINUATION_BYTES_MAX`] bytes.
+/// needs more than `CONTINUATION_BYTES_MAX` bytes.
 pub fn read(input: &[u8], prefix_bits: u8) -> Option<(usize, usize)> {
     let mask = ((1u16 << prefix_bits) - 1) as u8;
     let first = *input.first()? & mask;
