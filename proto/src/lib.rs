@@ -4,8 +4,8 @@
 //! * [`request`]: turns a type name and a JSON body into a [`request::Request`] or an error.
 //! * [`naming`], [`config`], [`link`]: the JSON fields of each Nacos module (`link` is the
 //!   connection itself).
-//! * [`open_api`], [`health`]: JSON inside HTTP parameters; [`long_poll`]: request and response bodies
-//!   of long polls.
+//! * [`open_api`], [`health`]: JSON inside HTTP parameters; [`long_poll`]: request and response
+//!   bodies of long polls.
 //! * [`text`]: the value types of requests, read as leniently as Jackson reads them.
 //! * [`json`]: writes strings, integers and doubles as Nacos does.
 //! * [`standard`]: gRPC's own health and reflection services; [`xds`]: what proxies ask for.

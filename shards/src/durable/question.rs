@@ -134,7 +134,7 @@ impl HistoryRow {
         })
     }
 
-    /// Decodes a row's record of [`Table::HistoryRow`](crate::durable::Table::HistoryRow): the content.
+    /// Decodes a row's record of `Table::HistoryRow`: the content.
     ///
     /// # Errors
     /// The record is invalid.

@@ -13,7 +13,7 @@ use std::io;
 pub const REQUEST_BYTES_MAX: usize = 64 * 1_024;
 
 /// The maximum size of one line of an answer:
-/// [`INSPECTION_ROWS_MAX`](nacre_shards::limits::INSPECTION_ROWS_MAX) rows with names of full length.
+/// `INSPECTION_ROWS_MAX` rows with names of full length.
 pub const LINE_BYTES_MAX: usize = 4 << 20;
 
 /// The maximum size of one piece of a backup: a single record may have 12 MiB.
