@@ -43,7 +43,7 @@ fn rows(answer: Answer) -> Result<Vec<HistoryRow>, String> {
     match answer {
         Answer::StateReply(reply) => match *reply {
             StateReply::Page { rows, .. } => Ok(rows),
-            StateReply::DecodeError(error) => Err(error),
+            StateReply::Failed(error) => Err(error),
             _ => Err("unexpected response".to_owned()),
         },
         other => Err(refusal(&other, false).unwrap_or_default()),

@@ -349,7 +349,7 @@ impl Database {
         }
         let job = |ticket| Job::Question { ticket, question: question.clone() };
         if let Err(Waiting::Question(then)) = self.submit(job, Waiting::Question(Box::new(then))) {
-            then(StateReply::DecodeError("the database request queue is full".to_owned()));
+            then(StateReply::Failed("the database request queue is full".to_owned()));
         }
     }
 

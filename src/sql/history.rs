@@ -60,9 +60,7 @@ pub fn answer(
             StateReply::Row(read_all(rows, tenants, true).pop().map(Box::new))
         }
         StateQuery::Namespaces | StateQuery::Capacity { .. } | StateQuery::ReadIndex => {
-            StateReply::DecodeError(
-                "this query is served from memory, not from the database".to_owned(),
-            )
+            StateReply::Failed("this query is served from memory, not from the database".to_owned())
         }
     })
 }

@@ -413,7 +413,7 @@ impl Worker {
                 Report::Changed { ticket, outcome: Err(Uncommitted::Full) }
             }
             Job::Question { ticket, .. } => {
-                let reply = StateReply::DecodeError("the database request timed out".to_owned());
+                let reply = StateReply::Failed("the database request timed out".to_owned());
                 Report::Answered { ticket, reply }
             }
         });
@@ -429,7 +429,7 @@ impl Worker {
             if matches!(failure, Failure::Lost(_)) && self.connection.is_some() {
                 self.lose(failure);
             }
-            StateReply::DecodeError(why)
+            StateReply::Failed(why)
         })
     }
 

@@ -66,7 +66,7 @@ pub enum StateReply {
     /// The response to [`StateQuery::ReadIndex`].
     Current,
     /// The rows cannot be read now.
-    DecodeError(String),
+    Failed(String),
 }
 
 /// One row of history.

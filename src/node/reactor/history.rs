@@ -20,7 +20,7 @@ pub async fn read(group: &Group<Replica>, question: &StateQuery, of: Rows) -> St
             .await
             .map(|rows| StateReply::Page { total: of.total, rows }),
     };
-    known.unwrap_or_else(|fault| StateReply::DecodeError(fault.text().to_owned()))
+    known.unwrap_or_else(|fault| StateReply::Failed(fault.text().to_owned()))
 }
 
 /// Rows that were deleted in the meantime are left out.

@@ -177,7 +177,7 @@ fn id(input: &Input<'_>, name: &str) -> Result<u64, Fail> {
 pub async fn ask(api: &Api, question: StateQuery) -> Result<StateReply, Refused> {
     match api.ask(Call::ReadState(Box::new(question))).await? {
         Answer::StateReply(known) => match *known {
-            StateReply::DecodeError(why) => {
+            StateReply::Failed(why) => {
                 Err(Refused::new(Reason::Failed, Code::DataAccessError, why))
             }
             known => Ok(known),

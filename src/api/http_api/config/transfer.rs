@@ -197,7 +197,7 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
             return Err(Refused::busy("not enough memory to unpack the archive").into());
         }
         Err(ArchiveError::Metadata(why)) => return Ok(failed(input, Failure::Metadata, &why)),
-        Err(ArchiveError::Zip(why)) => return Ok(failed(input, Failure::DecodeError, &why)),
+        Err(ArchiveError::Zip(why)) => return Ok(failed(input, Failure::InvalidArchive, &why)),
     };
     items.retain(|item| {
         let is_allowed = api.facts.plugins.may_import(&item.config_type);
@@ -414,7 +414,7 @@ async fn put(api: &Api, input: &Input<'_>, target: &str, item: Item) -> Result<(
 enum Failure {
     NoNamespace,
     Metadata,
-    DecodeError,
+    InvalidArchive,
     Empty,
     NothingSelected,
 }
@@ -430,7 +430,7 @@ fn failed_with(input: &Input<'_>, failure: Failure, why: &str, mut data: Value) 
     let code = match failure {
         Failure::NoNamespace => Code::NamespaceNotExist,
         Failure::Metadata => Code::ImportMetadataIllegal,
-        Failure::DecodeError => Code::ImportParseFailed,
+        Failure::InvalidArchive => Code::ImportParseFailed,
         Failure::Empty => Code::ImportFileEmpty,
         Failure::NothingSelected => Code::ImportNothingSelected,
     };
@@ -451,7 +451,7 @@ fn of_v1(failure: Failure) -> (i32, &'static str) {
     match failure {
         Failure::NoNamespace => (100_001, "目标 namespace 不存在"),
         Failure::Metadata => (100_002, "导入的元数据非法"),
-        Failure::DecodeError => (100_004, "解析数据失败"),
+        Failure::InvalidArchive => (100_004, "解析数据失败"),
         Failure::Empty => (100_005, "导入的文件数据为空"),
         Failure::NothingSelected => (100_006, "没有选择任何配置"),
     }
