@@ -15,6 +15,9 @@ const CORE_STEP_BYTES: usize = 64 << 10;
 /// Buffers up to this size are not checked, so heartbeats and small requests are always served.
 pub const UNCHECKED_BYTES: usize = 64 << 10;
 
+/// The error message for a response that does not fit.
+pub const RESPONSE_REJECTED: &str = "not enough memory for the response; retry later";
+
 /// Copies of a request while it is decoded and turned into a command.
 const REQUEST_COPIES: usize = 3;
 

@@ -26,8 +26,8 @@ impl Drop for Unsent {
     }
 }
 
-pub(super) fn exhausted() -> Refused {
-    Refused::busy("not enough memory for the response; retry later")
+fn exhausted() -> Refused {
+    Refused::busy(heap::RESPONSE_REJECTED)
 }
 
 /// Reserves memory for building a response.

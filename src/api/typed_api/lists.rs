@@ -24,8 +24,6 @@ const OVERHEAD_BYTES: usize = 128;
 /// Filters of a service whose messages are kept.
 const FILTERS_MAX: usize = 16;
 
-const NO_MEMORY: &str = "not enough memory for the response; retry later";
-
 /// The latest messages of one core.
 #[derive(Debug, Default)]
 pub struct Lists {
@@ -54,7 +52,8 @@ impl Lists {
             return Ok(known.message.clone());
         }
         // The JSON, its parsed form and the message.
-        let _room = heap::reserve(view.bytes() * 3).ok_or_else(|| Refused::busy(NO_MEMORY))?;
+        let _room = heap::reserve(view.bytes() * 3)
+            .ok_or_else(|| Refused::busy(heap::RESPONSE_REJECTED))?;
         let message = instances(&view.body(filter))?.encode_to_vec();
         // Services that nobody has registered have a new revision each time.
         if !view.is_empty() {

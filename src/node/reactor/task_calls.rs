@@ -148,7 +148,7 @@ impl Reply {
         let shared = &self.calls.0;
         // The connection makes a copy.
         if heap::reserve(said.message_bytes()).is_none() {
-            let text = "not enough memory for the response; retry later".to_owned();
+            let text = heap::RESPONSE_REJECTED.to_owned();
             said = Said::Fail { status: Status::Unavailable, text, details: Vec::new() };
         }
         shared.said_bytes.set(shared.said_bytes.get() + said.message_bytes());
