@@ -24,6 +24,7 @@ mod bad_input;
 mod boundary;
 #[path = "../process/certificates.rs"]
 mod certificates;
+mod check_config;
 mod client_queries;
 mod closed_connections;
 mod command;
@@ -43,8 +44,10 @@ mod encryption;
 mod events;
 mod every_store;
 mod ext_authz;
+mod function_mode;
 mod fuzzy_watch;
 mod graceful_stop;
+mod gray_labels;
 #[path = "../process/grpc_server.rs"]
 mod grpc_server;
 mod hand_made;
@@ -56,6 +59,7 @@ mod http_admin;
 mod http_client;
 mod http_naming;
 mod jobs;
+mod large_services;
 mod limits;
 mod limits_by_point;
 mod liveness;
@@ -75,6 +79,7 @@ mod quotas;
 mod random;
 mod restart;
 mod scheduled_backups;
+mod sdk_models;
 #[path = "../process/server.rs"]
 mod server;
 #[path = "../process/skip.rs"]
