@@ -3,6 +3,7 @@
 mod apply;
 #[cfg(any(test, feature = "sim"))]
 mod examples;
+mod preload;
 
 use crate::budget::usage::Amount;
 use crate::codec::DecodeError;
@@ -106,6 +107,7 @@ pub(super) struct Configs {
     pub removals: Vec<Removal>,
     /// Loaded history rows, not sorted yet: number, time, weight, config.
     unsorted: Vec<(u64, u64, Weight, ConfigKey)>,
+    preload: preload::Preload,
 }
 
 impl ResourceKind for Configs {
@@ -191,7 +193,9 @@ impl ResourceKind for Configs {
         for (number, at_ms, weight, key) in rows {
             self.history.add(number, at_ms, weight, &key);
         }
+        let preloaded = std::mem::take(&mut self.preload.touched);
         if cx.tables.is_ready() && cx.part == Part::Whole {
+            self.touched.extend(preloaded);
             self.touch_differences(&cx.tables);
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! Applying a command is total and deterministic: any bytes give an answer. The same bytes in the
 //! same order give the same state, answers and records, whatever the node, its clock or its
-//! settings. What readers see changes only in [`State::settle`] and [`State::loaded`]. So a batch
-//! becomes visible as a whole, and reads continue while a snapshot is loaded.
+//! settings. What readers see changes only in [`State::settle`], [`State::loaded`] and a preload.
+//! So a batch becomes visible as a whole, and reads continue while a snapshot is loaded.
 
 pub use crate::durable::configs::{Author, Change, Removal};
 pub use crate::durable::kind::Part;
@@ -74,6 +74,23 @@ impl State {
     /// changed, whose owner cores must be notified. The next call returns none of them again.
     pub fn touched_slots(&mut self) -> Arc<[u32]> {
         self.kinds.services.take_touched()
+    }
+
+    /// Call before [`State::clear`]. While it returns `true`, pass every record of the snapshot to
+    /// [`State::preload`]. It does so only if memory may not suffice for both states.
+    pub fn next_preload_pass(&mut self) -> bool {
+        self.cx.part == Part::Whole && self.kinds.configs.next_preload_pass(&self.cx.tables)
+    }
+
+    /// Replaces what readers see of one record, and frees its old content.
+    ///
+    /// # Errors
+    /// As [`State::load`].
+    pub fn preload(&mut self, record: &Record) -> Result<(), RecordError> {
+        let Record { table, key, value } = record;
+        let value = value.as_deref().unwrap_or_default();
+        let result = self.kinds.configs.preload(*table, (key, value), &self.cx.tables);
+        result.map_err(|reason| RecordError { table: *table, reason })
     }
 
     /// Removes everything, before a snapshot is loaded or the store is reopened. Readers keep the

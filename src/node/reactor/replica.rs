@@ -128,6 +128,14 @@ impl Machine for Replica {
         self.share_signing_key();
     }
 
+    fn next_preload_pass(&mut self) -> bool {
+        self.state.next_preload_pass()
+    }
+
+    fn preload(&mut self, record: Record) -> Result<(), MachineError> {
+        Ok(self.state.preload(&record)?)
+    }
+
     fn clear(&mut self) {
         self.state.clear();
     }

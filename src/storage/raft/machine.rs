@@ -63,6 +63,18 @@ pub trait Machine: 'static {
     /// readers and to the other cores.
     fn settle(&mut self);
 
+    /// Called before a snapshot is loaded. While it returns `true`, every record of the snapshot is
+    /// passed to [`Machine::preload`], so that the machine can free what the snapshot replaces.
+    fn next_preload_pass(&mut self) -> bool {
+        false
+    }
+
+    /// # Errors
+    /// As [`Machine::load`].
+    fn preload(&mut self, _record: Record) -> Result<(), MachineError> {
+        Ok(())
+    }
+
     /// Removes all state, before a snapshot is loaded.
     fn clear(&mut self);
 

@@ -1,4 +1,5 @@
 use super::*;
+use crate::budget::Budget;
 use crate::config::details::Details;
 use crate::config::gray::{Labels, Rule, RuleKind};
 use crate::config::md5::Md5;
@@ -450,6 +451,54 @@ fn loading_anew_shows_nothing_half() {
     );
     assert_eq!((bench.content("a"), bench.content("b").as_deref()), (None, Some("2")));
     assert!(!old.is_empty());
+}
+
+#[test]
+fn without_memory_for_two_states_contents_are_freed_before_others_are_loaded() {
+    let budget = Budget::new(1_000, || 0, Default::default());
+    let mut bench = Fixture::new();
+    assert!(!bench.state.next_preload_pass(), "an unlimited node loads in one step");
+    bench.state = State::new(Arc::new(Tables::new(Arc::new(budget))));
+    bench.state.tables().set_ready();
+    let mut other = Fixture::new();
+    for (data_id, old, new) in [("deleted", "1", ""), ("grows", "1", "22"), ("shrinks", "11", "2")]
+    {
+        bench.publish(data_id, old);
+        if !new.is_empty() {
+            other.publish(data_id, new);
+        }
+    }
+    bench.publish_tag("grows", "promoted", "22");
+    other.publish("new", "2");
+    bench.state.settle();
+    let records = || {
+        let disk = other.disk.clone().into_iter();
+        disk.map(|((table, key), value)| Record { table, key, value: Some(value) })
+    };
+    let visible = |bench: &Fixture| {
+        let contents = ["deleted", "grows", "shrinks", "new"].map(|data_id| bench.content(data_id));
+        let has_gray = !bench.state.tables().get(name("grows")).unwrap().grays.is_empty();
+        (contents.map(Option::unwrap_or_default).join("|"), has_gray)
+    };
+    assert!(bench.state.next_preload_pass());
+    records().for_each(|record| bench.state.preload(&record).unwrap());
+    assert!(bench.state.next_preload_pass());
+    assert_eq!(visible(&bench), ("|1|2|".into(), true));
+    records().for_each(|record| bench.state.preload(&record).unwrap());
+    assert!(!bench.state.next_preload_pass());
+    assert_eq!(visible(&bench), ("|22|2|".into(), false));
+    bench.state.clear();
+    records().for_each(|record| bench.state.load(record).unwrap());
+    assert_eq!(
+        told(&bench.state.loaded()),
+        [
+            ("deleted", true, Some(NameChange::Deleted)),
+            ("grows", true, None),
+            ("new", true, Some(NameChange::Added)),
+            ("shrinks", true, None),
+        ]
+    );
+    assert_eq!(visible(&bench), ("|22|2|2".into(), false));
 }
 
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! Loads the checkpoint into memory, at the start and after a snapshot was installed.
 
-use super::{Applied, Machine};
+use super::{Applied, Machine, MachineError};
 use crate::raft::encoding::{Totals, table};
 use crate::raft::fault::Fault;
 use crate::raft::snapshot::{Parcel, Reading};
@@ -21,7 +21,7 @@ use openraft::{Snapshot, storage};
 /// Disk errors; an invalid record; contents that differ from the checkpoint's totals.
 pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), Fault> {
     let read = |cursor, found| store.state(move |file| file.load(cursor, found));
-    take_all(read, machine).await?;
+    take_all(read, |record| machine.load(record)).await?;
     finish(machine);
     Ok(())
 }
@@ -72,7 +72,8 @@ async fn read_early<M: Machine>(
     hears: VerifiedWaiter,
 ) -> Result<Head, Fault> {
     let head = store.early(move |file| file.open(hears)).await?;
-    take_all(|cursor, found| store.early(move |file| file.load(cursor, found)), machine).await?;
+    let read = |cursor, found| store.early(move |file| file.load(cursor, found));
+    take_all(read, |record| machine.load(record)).await?;
     Ok(head)
 }
 
@@ -84,27 +85,30 @@ pub fn finish(machine: &mut impl Machine) {
 }
 
 /// Loads all records piece by piece; the next piece is read while the current one is loaded.
-async fn take_all<M: Machine, F: Future<Output = Result<Piece, Fault>>>(
+async fn take_all<F: Future<Output = Result<Piece, Fault>>>(
     read: impl Fn(Option<Cursor>, Totals) -> F,
-    machine: &mut M,
+    mut load: impl FnMut(Record) -> Result<(), MachineError>,
 ) -> Result<(), Fault> {
     let mut piece = read(None, Totals::default()).await?;
     loop {
         let (records, cursor, found) = piece;
-        let Some(cursor) = cursor else { return take_in(machine, records) };
+        let Some(cursor) = cursor else { return take_in(&mut load, records) };
         let next = read(Some(cursor), found);
         // Polled first, so that reading and loading run in parallel.
-        let (next, taken) = zip(next, async { take_in(machine, records) }).await;
+        let (next, taken) = zip(next, async { take_in(&mut load, records) }).await;
         taken?;
         piece = next?;
     }
 }
 
-fn take_in<M: Machine>(machine: &mut M, records: Vec<Record>) -> Result<(), Fault> {
+fn take_in(
+    mut load: impl FnMut(Record) -> Result<(), MachineError>,
+    records: Vec<Record>,
+) -> Result<(), Fault> {
     for record in records {
         let table = record.table;
         let key = record.key.clone();
-        machine.load(record).map_err(|why| {
+        load(record).map_err(|why| {
             let key = key.escape_ascii();
             // Its checksum is correct, so it is not damaged.
             Fault::unsupported(format_args!("cannot load record {key} of table {table:?}: {why}"))
@@ -157,6 +161,10 @@ impl<M: Machine> Applied<M> {
     #[allow(clippy::await_holding_refcell_ref)]
     async fn load_again(&self) -> Result<(), Fault> {
         let mut machine = self.machine.borrow_mut();
+        while machine.next_preload_pass() {
+            let read = |cursor, found| self.store.state(move |file| file.load(cursor, found));
+            take_all(read, |record| machine.preload(record)).await?;
+        }
         machine.clear();
         load(&self.store, &mut *machine).await
     }

@@ -1,0 +1,122 @@
+//! Replaces the visible configs one by one before a snapshot is loaded, if memory is short.
+//!
+//! Loading keeps the old state visible until the new one is complete, and shares only what is equal.
+//! After the preload, every visible config equals the snapshot's, so no content is held twice.
+//! Memory is freed before it is allocated: the first pass applies deletions and the replacements
+//! that do not grow, the second pass the others. Listeners are notified when the load completes.
+
+use super::{Configs, Touched};
+use crate::codec::DecodeError;
+use crate::config::entry::{self, Entry};
+use crate::config::table::Tables;
+use crate::durable::{Table, footprint, record};
+use crate::key::ConfigKey;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+#[derive(Debug, Default)]
+pub(super) struct Preload {
+    pass: Option<Pass>,
+    /// The visible variants that the snapshot also has; `None` is the formal one.
+    present: BTreeSet<(ConfigKey, Option<Box<str>>)>,
+    /// Configs with a variant that grows. Their deleted variants stay until it is replaced, or the
+    /// clients of a promoted gray release would read the old formal content again.
+    deferred: BTreeSet<ConfigKey>,
+    /// The configs that were replaced.
+    pub touched: Vec<Touched>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    Shrink,
+    Grow,
+}
+
+impl Configs {
+    /// Ends the current pass. Returns whether another one is needed.
+    pub fn next_preload_pass(&mut self, tables: &Tables) -> bool {
+        self.preload.pass = match self.preload.pass {
+            None => {
+                let budget = tables.budget();
+                // Below this, the old state and the largest new one fit into the buffer limit.
+                (budget.used() > budget.state_limit() / 2).then_some(Pass::Shrink)
+            }
+            Some(Pass::Shrink) => {
+                self.remove_absent(tables);
+                (!self.preload.deferred.is_empty()).then_some(Pass::Grow)
+            }
+            Some(Pass::Grow) => {
+                self.preload.deferred.clear();
+                self.remove_absent(tables);
+                None
+            }
+        };
+        if self.preload.pass.is_none() {
+            self.preload.present.clear();
+        }
+        self.preload.pass.is_some()
+    }
+
+    /// Applies a record of the snapshot, if its config is visible.
+    pub fn preload(
+        &mut self,
+        table: Table,
+        (key, value): (&[u8], &[u8]),
+        tables: &Tables,
+    ) -> Result<(), DecodeError> {
+        let (name, gray) = match table {
+            Table::Config => (record::read_config_key(key)?, None),
+            Table::Gray => record::read_gray_key(key).map(|(name, gray)| (name, Some(gray)))?,
+            _ => return Ok(()),
+        };
+        let Some(old) = self.entries.get(name).cloned() else { return Ok(()) };
+        let mut new =
+            Entry { key: old.key.clone(), formal: old.formal.clone(), grays: old.grays.clone() };
+        if let Some(gray) = gray {
+            let others = old.grays.iter().filter(|other| *other.name != *gray).cloned();
+            new.grays = others.chain([record::read_gray(gray, value)?]).collect();
+            entry::sort(&mut new.grays);
+        } else {
+            new.formal = Some(record::read_config(value)?);
+        }
+        self.preload.present.insert((old.key.clone(), gray.map(Into::into)));
+        let grows = footprint::config(&new).bytes() > footprint::config(&old).bytes();
+        if grows && self.preload.pass == Some(Pass::Shrink) {
+            self.preload.deferred.insert(new.key);
+        } else if new != *old {
+            self.replace(&old, new);
+            self.entries.publish(tables);
+        }
+        Ok(())
+    }
+
+    fn remove_absent(&mut self, tables: &Tables) {
+        let entries: Vec<_> = self.entries.iter().cloned().collect();
+        for old in entries {
+            if self.preload.deferred.contains(&old.key) {
+                continue;
+            }
+            let is_present = |gray| self.preload.present.contains(&(old.key.clone(), gray));
+            let grays = old.grays.iter().filter(|gray| is_present(Some(gray.name.clone())));
+            let new = Entry {
+                key: old.key.clone(),
+                formal: old.formal.clone().filter(|_| is_present(None)),
+                grays: grays.cloned().collect(),
+            };
+            if new.formal.is_some() != old.formal.is_some() || new.grays.len() != old.grays.len() {
+                self.replace(&old, new);
+            }
+        }
+        self.entries.publish(tables);
+    }
+
+    fn replace(&mut self, old: &Entry, new: Entry) {
+        let existed = old.formal.is_some();
+        self.preload.touched.push(Touched { key: old.key.clone(), existed, told: true });
+        if new.formal.is_none() && new.grays.is_empty() {
+            self.entries.remove(old.key.name());
+        } else {
+            self.entries.put(Arc::new(new));
+        }
+    }
+}
