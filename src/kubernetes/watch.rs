@@ -115,14 +115,14 @@ impl Watch {
         let error = format!("{error}{hint}");
         let message = format!("{kind} in namespace {namespace}: {error}");
         if self.counts.problems.set_watch_error(self.id, Some(message)) {
-            tracing::warn!(target: "nacre::kubernetes::watch", kind, namespace, %error, "Kubernetes watch failed; keeping the last state and retrying");
+            tracing::warn!(target: "nacre::kubernetes::known", kind, namespace, %error, "Kubernetes watch failed; keeping the last state and retrying");
         }
     }
 
     fn report_established(&self) {
         if self.counts.problems.set_watch_error(self.id, None) {
             let (kind, namespace) = (self.kind.name(), self.namespace.as_deref().unwrap_or("*"));
-            tracing::info!(target: "nacre::kubernetes::watch", kind, namespace, "Kubernetes watch has recovered");
+            tracing::info!(target: "nacre::kubernetes::known", kind, namespace, "Kubernetes watch has recovered");
         }
     }
 

@@ -57,7 +57,7 @@ impl<'a> Progress<'a> {
     async fn wait(&mut self, reason: impl Display) {
         if now() >= self.warn_at {
             self.warn_at = now() + WARN_EVERY;
-            tracing::warn!(target: "nacre::boot::startup", %reason, "not ready yet");
+            tracing::warn!(target: "nacre::cluster::founding", %reason, "not ready yet");
         }
         self.node.shared.members.set_alert("startup", Some(reason.to_string()));
         sleep(POLL).await;
@@ -153,7 +153,7 @@ pub async fn join(
             && cluster.peers().all(|hello| hello.address != **address)
     };
     for address in node.settings.members.iter().filter(is_stranger) {
-        tracing::warn!(target: "nacre::boot::startup", address, "a listed node is not a member; add it with `nacre cluster add`");
+        tracing::warn!(target: "nacre::boot::keeper", address, "a listed node is not a member; add it with `nacre cluster add`");
     }
     let instances = take_over(node).await;
     let node = node.clone();
@@ -214,7 +214,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
             _ if !node.is_member.get() => None,
             (Some(JoinError::Removed), _) => {
                 // An operator asked for it, so the exit code is 0.
-                tracing::error!(target: "nacre::boot::startup", "stopping: {}", JoinError::Removed);
+                tracing::error!(target: "nacre::boot::keeper", "stopping: {}", JoinError::Removed);
                 return node.shared.stop.ask(Phase::Drain);
             }
             (Some(error @ JoinError::Duplicate(_)), _) => Some(error.to_string()),
@@ -222,7 +222,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
             _ => None,
         };
         if let Some(failure) = failure {
-            tracing::error!(target: "nacre::boot::startup", "stopping: {failure}");
+            tracing::error!(target: "nacre::boot::keeper", "stopping: {failure}");
             node.shared.halt.set(failure);
             return node.shared.stop.ask(Phase::Drain);
         }
@@ -324,7 +324,7 @@ async fn take_over(node: &Node) -> Instances {
         progress.wait("waiting for the ephemeral instances of the other members").await;
     };
     if instances == Instances::Unknown && now() >= began + Duration::from_millis(TAKE_OVER_MS) {
-        tracing::warn!(target: "nacre::boot::startup", "timed out waiting for the ephemeral instances of other members");
+        tracing::warn!(target: "nacre::boot::keeper", "timed out waiting for the ephemeral instances of other members");
     }
     node.distro.serve(instances);
     node.me.serves.set(true);

@@ -159,10 +159,10 @@ impl Monitor {
             let is_logged = self.node.me.serves.get() || name != "quorum";
             match (shared.members.set_alert(name, alert.clone()) && is_logged, alert) {
                 (true, Some(message)) => {
-                    tracing::warn!(target: "nacre::boot::monitor", alert = name, "{message}")
+                    tracing::warn!(target: "nacre::boot::keeper", alert = name, "{message}")
                 }
                 (true, None) => {
-                    tracing::info!(target: "nacre::boot::monitor", alert = name, "alert resolved")
+                    tracing::info!(target: "nacre::boot::keeper", alert = name, "alert resolved")
                 }
                 (false, _) => {}
             }
@@ -248,13 +248,13 @@ impl Monitor {
             if *standing == Standing::Down && was_up && self.node.me.serves.get() {
                 self.lost.insert(*node);
                 tracing::warn!(
-                    target: "nacre::boot::monitor",
+                    target: "nacre::boot::keeper",
                     member = address,
                     "a member is unreachable"
                 );
             } else if *standing == Standing::Up && self.lost.remove(node) {
                 tracing::warn!(
-                    target: "nacre::boot::monitor",
+                    target: "nacre::boot::keeper",
                     member = address,
                     "a member is reachable again"
                 );

@@ -144,7 +144,7 @@ impl<M: Machine> Inner<M> {
             ));
         }
         tracing::info!(
-            target: "nacre::raft::group::admission",
+            target: "nacre::raft::group::members",
             member = %hex(node),
             old = recorded,
             new = address,
@@ -179,7 +179,7 @@ impl<M: Machine> Inner<M> {
         let added = Change::AddNodes(BTreeMap::from([(node, BasicNode { addr: address.clone() })]));
         self.change(raft, Change::Batch(vec![Change::RemoveNodes(abandoned), added])).await?;
         tracing::info!(
-            target: "nacre::raft::group::admission",
+            target: "nacre::raft::group::members",
             member = %hex(node),
             address,
             "added a learner"
@@ -273,7 +273,7 @@ impl<M: Machine> Inner<M> {
         self.change(raft, Change::Batch(changes)).await?;
         let ids = |nodes: BTreeSet<u64>| nodes.into_iter().map(hex).collect::<Vec<_>>().join(",");
         tracing::info!(
-            target: "nacre::raft::group::admission",
+            target: "nacre::raft::group::members",
             promoted = ids(promoted),
             removed = ids(removed),
             "changed the membership"
@@ -310,13 +310,13 @@ impl<M: Machine> Inner<M> {
         match self.change(raft, Change::AddVoterIds(BTreeSet::new())).await {
             Ok(_) => {
                 tracing::info!(
-                    target: "nacre::raft::group::admission",
+                    target: "nacre::raft::group::members",
                     "completed an interrupted membership change"
                 )
             }
             Err(error) => {
                 tracing::debug!(
-                    target: "nacre::raft::group::admission",
+                    target: "nacre::raft::group::members",
                     error,
                     "an interrupted membership change is pending"
                 )
