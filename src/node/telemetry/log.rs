@@ -1,16 +1,12 @@
-//! The log: one line at the start, warnings, and at most one line a minute for each class of
-//! refusal.
+//! The log: its filter, its format, and levels that change at run time.
 //!
 //! Each core writes its own lines to standard error, and would block if their reader is slow. That
 //! is why nothing is logged per request, unless an operator wants to know who changed what
 //! (`plugins::audit`) or what some clients do (`plugins::limits::watched`).
 
-use crate::telemetry::counter::Counter;
 use crate::telemetry::log_escape::{JsonStderr, TextFields};
-use std::fmt;
 use std::io::{self, IsTerminal};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
 use tracing_subscriber::filter::{Directive, ParseError};
 use tracing_subscriber::{EnvFilter, reload};
 
@@ -25,9 +21,6 @@ const WATCHED: &str = "nacre::watched=info";
 /// The Kubernetes client logs each failed attempt, and responses that may contain Secrets.
 const KUBE: &str = "kube_client=off,kube_runtime=off";
 
-/// Milliseconds between two log lines of the same class of refusal.
-pub const REFUSAL_SILENCE_MS: u64 = 60_000;
-
 /// Why logging was not configured.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
@@ -41,7 +34,7 @@ pub enum LogError {
     Uninitialized,
     #[error("invalid logLevel: expected OFF, ERROR, WARN, INFO, DEBUG or TRACE")]
     Level,
-    #[error("invalid logName: expected ROOT, or a name that starts with naming, config or core")]
+    #[error("invalid logName: expected ROOT, a log target of nacre, or a Nacos logger")]
     Name,
 }
 
@@ -110,6 +103,13 @@ const PARTS: &[(&str, &str)] = &[
     ("nacre::switches", "nacre::switches"),
     ("nacre::audit", "nacre::audit"),
     ("nacre::watched", "nacre::watched"),
+    ("nacre::start", "nacre::start"),
+    ("nacre::boot", "nacre::boot"),
+    ("nacre::clock", "nacre::clock"),
+    ("nacre::external_store", "nacre::external_store"),
+    ("nacre::kubernetes", "nacre::kubernetes"),
+    ("nacre::plugins", "nacre::plugins"),
+    ("nacre::panic", "nacre::panic"),
     ("nacre", "nacre"),
 ];
 
@@ -142,66 +142,9 @@ fn directive(name: &str, level: &str) -> Result<String, LogError> {
     Ok(format!("{target}={}", level.to_ascii_lowercase()))
 }
 
-/// When each class of refusal may be logged again. Shared by all cores, and mostly read.
-#[derive(Debug)]
-pub struct Refusals([AtomicU64; Counter::COUNT]);
-
-impl Default for Refusals {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
-impl Refusals {
-    pub const fn new() -> Refusals {
-        Refusals([const { AtomicU64::new(0) }; Counter::COUNT])
-    }
-
-    /// True if this class may be logged now. Then it is suppressed for [`REFUSAL_SILENCE_MS`].
-    pub fn may_speak(&self, class: Counter, tick_ms: u64) -> bool {
-        let cell = &self.0[class as usize];
-        let silent_until = cell.load(Ordering::Relaxed);
-        if tick_ms < silent_until {
-            return false;
-        }
-        let next = tick_ms + REFUSAL_SILENCE_MS;
-        // If two cores get here at once, only one logs.
-        cell.compare_exchange(silent_until, next, Ordering::Relaxed, Ordering::Relaxed).is_ok()
-    }
-}
-
-static REFUSALS: Refusals = Refusals::new();
-
-/// Logs a refusal, at most once a minute per class. The caller counts every refusal with
-/// `metrics.inc(class)`.
-pub fn refusal(class: Counter, tick_ms: u64, detail: fmt::Arguments<'_>) {
-    if REFUSALS.may_speak(class, tick_ms) {
-        let entry = class.entry();
-        let label = entry.labels.first().map_or("", |(_, value)| value);
-        tracing::warn!(
-            target: "nacre::refusal",
-            counter = entry.family,
-            class = label,
-            "{detail}; further rejections of this class are not logged for a minute"
-        );
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_class_speaks_once_a_minute() {
-        let refusals = Refusals::new();
-        let speaks = |class, tick_ms| refusals.may_speak(class, tick_ms);
-        assert!(speaks(Counter::LimitStreams, 0));
-        assert!(!speaks(Counter::LimitStreams, 0));
-        assert!(speaks(Counter::LimitAsks, 5));
-        assert!(!speaks(Counter::LimitStreams, REFUSAL_SILENCE_MS - 1));
-        assert!(speaks(Counter::LimitStreams, REFUSAL_SILENCE_MS));
-        assert!(!speaks(Counter::LimitStreams, REFUSAL_SILENCE_MS + 1));
-    }
 
     #[test]
     fn nacos_loggers_are_parts_of_ours() {
@@ -211,6 +154,7 @@ mod tests {
             ("config-dump", "OFF", Ok("nacre::http_api=off")),
             ("core-auth", "Info", Ok("nacre::auth=info")),
             ("nacre::raft", "WARN", Ok("nacre::raft=warn")),
+            ("nacre::kubernetes", "DEBUG", Ok("nacre::kubernetes=debug")),
             ("root", "ERROR", Ok("error")),
             ("hyper", "DEBUG", Err(())),
             ("namingpush", "DEBUG", Err(())),
