@@ -9,6 +9,7 @@ mod display;
 pub mod events;
 pub mod handler;
 pub mod inspect;
+mod labels;
 pub mod lists;
 pub mod offline;
 pub mod outside;

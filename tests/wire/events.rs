@@ -123,5 +123,5 @@ fn what_cannot_be_followed_is_refused_with_the_reason() {
     assert_eq!(tool(&data, &["status", "--json"]).json()["state"], "up");
     drop(followers);
     server.kill();
-    tool(&data, &["events"]).says(2, "no node runs");
+    tool(&data, &["events"]).says(2, "no node is running");
 }

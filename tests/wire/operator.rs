@@ -50,7 +50,7 @@ fn a_running_node_says_what_it_serves() {
     assert_eq!((&seen["store"]["role"], &seen["store"]["lag"]), (&json!("leader"), &json!(0)));
     assert_eq!(seen["pid"], server.pid());
     let text = tool(&data, &["status"]).fine();
-    for part in ["nacre ", "up", "1 subscriptions", "leader of term", "no limit is near"] {
+    for part in ["nacre ", "up", "1 subscriptions", "leader of term", "all limits are below"] {
         assert!(text.contains(part), "{part}: {text}");
     }
 
@@ -91,7 +91,7 @@ fn persistent_instances_count_like_others() {
     let sum: u64 = of_cores.map(|core| core["instances"].as_u64().expect("a number")).sum();
     assert_eq!(sum, 3, "{seen}");
     let text = tool(&data, &["status"]).fine();
-    assert!(text.contains("3 instances (2 persistent, 1 live by beats)"), "{text}");
+    assert!(text.contains("3 instances (2 persistent, 1 with heartbeats)"), "{text}");
     let kept = rows(&data, "services", &["--name", "kept"]);
     assert_eq!((&kept[0]["kind"], &kept[0]["instances"]), (&json!("persistent"), &json!(2)));
 }
@@ -159,7 +159,7 @@ fn the_socket_is_the_server_s_users_and_bears_strangers() {
     until("room again", || asked(&data, b"\"status\"\n").contains("\"done\""));
     client(&server).health_check().expect("the core serves on");
     server.kill();
-    tool(&data, &["status"]).says(2, "no node runs");
+    tool(&data, &["status"]).says(2, "no node is running");
     server.start_again();
     assert_eq!(status(&data)["state"], "up", "a dead node's socket is replaced");
     assert!(server.terminate().success());
@@ -194,15 +194,15 @@ fn users_are_managed_on_a_running_and_on_a_stopped_node() {
     let encoded = |byte: u8| format!("%{byte:02x}");
     let password: String = password.expect("it is printed").bytes().map(encoded).collect();
     assert_eq!(login(&server, "dev", &password), 200, "{made}");
-    user(&["add", "dev"], "x\n").says(1, "already exist");
+    user(&["add", "dev"], "x\n").says(1, "user dev already exists");
     user(&["password", "dev"], "second\n").fine();
     assert_eq!(login(&server, "dev", "second"), 200, "at once, whatever was remembered");
     assert_ne!(login(&server, "dev", &password), 200);
-    user(&["password", "nobody"], "x\n").says(1, "not exist");
+    user(&["password", "nobody"], "x\n").says(1, "user nobody does not exist");
     user(&["remove", "nacos"], "").says(1, "cannot delete admin");
     user(&["add", "gone"], "x\n").fine();
     user(&["remove", "gone"], "").fine();
-    user(&["remove", "gone"], "").says(1, "not exist");
+    user(&["remove", "gone"], "").says(1, "user gone does not exist");
     let list = user(&["list", "--json"], "").json();
     assert_eq!(list["users"][1]["roles"][0], "ROLE_ADMIN", "{list}");
     assert!(server.terminate().success());
@@ -282,7 +282,7 @@ fn who_was_told_what_and_acknowledged_it() {
     until("who has left is told of", || {
         !tool(&data, &trace).json()["gone"].as_array().expect("a list").is_empty()
     });
-    tool(&data, &["trace", "service", "nobody"]).says(1, "there is none now");
+    tool(&data, &["trace", "service", "nobody"]).says(1, "not found; 0 subscribers");
 }
 
 #[test]
@@ -314,7 +314,7 @@ fn listeners_of_a_config_and_what_they_had() {
     waiting.send(head.as_bytes());
     until("the long poll is held", || tool(&data, &trace).json()["long_polls"] == 1);
     assert_eq!(rows(&data, "configs", &["--name", "traced.yaml"])[0]["listeners"], 2);
-    tool(&data, &["trace", "config", "nothing"]).says(1, "there is none now");
+    tool(&data, &["trace", "config", "nothing"]).says(1, "not found; 0 listeners");
 }
 
 /// Exit code and message for a directory that is missing, empty, damaged, of a stopped node.

@@ -6,8 +6,8 @@
 //! they are complete and synced. So a slow or full backup disk does not affect the node, and a
 //! directory with the final name is a complete backup.
 
-use super::display;
 use super::wire::{Answered, Out, Refusal, Sink};
+use super::{display, labels};
 use nacre_node::reactor::replica::Replica;
 use nacre_storage::at_rest::{Envelope, Kms, Vault};
 use nacre_storage::raft::encoding::{Totals, table};
@@ -78,7 +78,7 @@ pub struct Family {
 /// Why the manifest of a backup is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ManifestError {
-    #[error("{MANIFEST} cannot be read: {0}")]
+    #[error("{MANIFEST} is invalid: {0}")]
     Json(#[from] serde_json::Error),
     #[error("{MANIFEST} has unsupported format {0}; supported: {FORMAT} and {ENCRYPTED_FORMAT}")]
     Format(Value),
@@ -173,7 +173,7 @@ pub async fn write(group: &Group<Replica>, out: &mut impl Out) -> Answered {
 
 /// The tool's part: writes a backup directory.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct BackupWriter {
     target: PathBuf,
     draft: PathBuf,
     file: File,
@@ -186,12 +186,12 @@ pub struct Keeper {
     is_done: bool,
 }
 
-impl Keeper {
+impl BackupWriter {
     /// Begins a backup of the node in `data`. If that directory is encrypted, the backup gets a key
     /// of its own from the same key service.
     ///
     /// # Errors
-    /// The key service is unavailable, or as [`Keeper::new`].
+    /// The key service is unavailable, or as [`BackupWriter::new`].
     pub fn for_node(data: &Path, target: &Path) -> Result<Self, Refusal> {
         let envelope = Envelope::read(&data.join(FOLDER));
         let create = |envelope: Envelope| Vault::create(&Kms::new(envelope.kms));
@@ -288,7 +288,7 @@ impl Keeper {
     }
 }
 
-impl Sink for Keeper {
+impl Sink for BackupWriter {
     fn part(&mut self, part: Value) -> io::Result<()> {
         self.head = Some(part);
         Ok(())
@@ -308,7 +308,7 @@ impl Sink for Keeper {
     }
 }
 
-impl Drop for Keeper {
+impl Drop for BackupWriter {
     fn drop(&mut self) {
         if !self.is_done {
             let _ = fs::remove_dir_all(&self.draft);
@@ -322,20 +322,19 @@ fn new_file(path: &Path) -> io::Result<File> {
 
 /// The result, as text.
 pub fn text(manifest: &Manifest, target: &Path) -> String {
-    let families = manifest.families.values();
-    let families: Vec<String> =
-        families.map(|family| format!("{} {}", family.records, family.name)).collect();
+    let count = |table: &Family| format!("{} {}", table.records, labels::table(&table.name));
+    let counts: Vec<String> = manifest.families.values().map(count).collect();
     let care = match &manifest.key {
         None => "protect this backup: it contains password hashes and the token signing key",
         Some(_) => "this backup is encrypted: restoring it requires the key service",
     };
     format!(
-        "{}: everything up to log entry {} of term {}, {}; {}\n{care}\n{}",
+        "{}: backed up everything up to log entry {} of term {}, {}\ncontents: {}\n{care}\n{}",
         target.display(),
         manifest.index,
         manifest.term,
         display::bytes(&manifest.bytes.into()),
-        families.join(", "),
+        counts.join(", "),
         elsewhere(manifest)
     )
 }

@@ -1,5 +1,6 @@
 //! `nacre inspect`: describes the files of a stopped node.
 
+use super::labels;
 use crate::local_admin::verify::{FINE, UNSEEN, WRONG};
 use nacre_storage::raft::Folder;
 use nacre_storage::raft::check::{LogLook, Look, StateLook, Thoroughness, look};
@@ -7,7 +8,6 @@ use nacre_storage::raft::encoding::table;
 use nacre_storage::raft::files::sealed::existing;
 use nacre_storage::raft::types::{LogId, Membership, term_of};
 use serde_json::{Value, json};
-use std::fmt::Write;
 use std::path::Path;
 
 /// Describes the files in a folder as text or JSON. Returns the text and an exit code.
@@ -25,11 +25,9 @@ pub fn inspect(folder: &Path, as_json: bool) -> (String, u8) {
     (plain(&told), code)
 }
 
-/// The description as indented lines, one per member.
-pub fn plain(told: &Value) -> String {
-    let mut text = String::new();
-    write_plain(&mut text, told, 0);
-    text
+/// The description as indented lines, one per field.
+pub fn plain(description: &Value) -> String {
+    lines(description).join("\n") + "\n"
 }
 
 fn describe(seen: &Look) -> Value {
@@ -97,22 +95,51 @@ fn describe_members(membership: &Membership) -> Value {
         .collect()
 }
 
-/// Appends a JSON value as indented lines.
-fn write_plain(text: &mut String, value: &Value, depth: usize) {
-    let indent = "  ".repeat(depth);
-    let lines: Vec<(String, &Value)> = match value {
-        Value::Object(fields) => fields.iter().map(|(k, v)| (k.clone(), v)).collect(),
-        Value::Array(items) => items.iter().map(|item| ("-".to_owned(), item)).collect(),
-        _ => return,
-    };
-    for (name, value) in lines {
-        let shown = match value {
-            Value::Object(_) | Value::Array(_) => String::new(),
-            Value::Null => " none".to_owned(),
-            Value::String(string) => format!(" {string}"),
-            other => format!(" {other}"),
-        };
-        let _ = writeln!(text, "{indent}{name}:{shown}");
-        write_plain(text, value, depth + 1);
+/// The lines of a JSON value, indented like YAML.
+fn lines(value: &Value) -> Vec<String> {
+    let mut all = Vec::new();
+    match value {
+        Value::Object(fields) if !fields.is_empty() => {
+            for (name, value) in fields {
+                let name = labels::field(name);
+                if is_nested(value) {
+                    all.push(format!("{name}:"));
+                    all.extend(lines(value).iter().map(|line| format!("  {line}")));
+                } else {
+                    all.push(format!("{name}: {}", lines(value).concat()));
+                }
+            }
+        }
+        Value::Array(items) if !items.is_empty() => {
+            for item in items {
+                let prefixes = std::iter::once("- ").chain(std::iter::repeat("  "));
+                all.extend(prefixes.zip(lines(item)).map(|(prefix, it)| format!("{prefix}{it}")));
+            }
+        }
+        Value::Null | Value::Object(_) | Value::Array(_) => all.push("none".to_owned()),
+        Value::String(string) => all.push(string.clone()),
+        other => all.push(other.to_string()),
+    }
+    all
+}
+
+fn is_nested(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => !fields.is_empty(),
+        Value::Array(items) => !items.is_empty(),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_and_absent_values_are_readable() {
+        let members = json!({ "members": [{ "address": "a:1", "votes": true }] });
+        assert_eq!(plain(&members), "members:\n  - address: a:1\n    voter: true\n");
+        assert_eq!(plain(&json!({ "why": null, "wrong": [] })), "reason: none\nerrors: none\n");
+        assert_eq!(plain(&json!({ "wrong": ["bad page"] })), "errors:\n  - bad page\n");
     }
 }

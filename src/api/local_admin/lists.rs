@@ -272,7 +272,7 @@ pub fn text(what: &str, parts: &[Value], done: &Value) -> String {
     let mut text =
         if rows.is_empty() { format!("no {what}\n") } else { display::table(heads, rows.iter()) };
     if let Some(next) = done["next"].as_str() {
-        let _ = writeln!(text, "there may be more: --from {next}, or a larger --limit");
+        let _ = writeln!(text, "more rows may follow: use --from {next}, or a larger --limit");
     }
     for core in done["silent_cores"].as_array().into_iter().flatten() {
         let _ = writeln!(text, "core {core} IS NOT RESPONDING: its {what} are missing");

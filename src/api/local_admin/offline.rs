@@ -25,7 +25,7 @@ use std::sync::Arc;
 pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
     let only_running = |what: &str| {
         Err(Refusal::unseen(format!(
-            "no node runs on {}: {what}; start it and retry",
+            "no node is running on {}: {what}; start it and retry",
             data.display()
         )))
     };

@@ -4,7 +4,7 @@
 //! known as committed. The result is backed up, restored into a new store, and exchanged with the
 //! old store in one step. The old store is kept.
 
-use super::backup::Keeper;
+use super::backup::BackupWriter;
 use super::wire::{Refusal, Request};
 use super::{offline, outside, restore};
 use nacre_storage::at_rest::{Envelope, Kms, Vault};
@@ -36,7 +36,7 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, Refusal> {
     let vault = kms.as_ref().zip(envelope).map(|(kms, envelope)| Vault::open_by(kms, envelope));
     let vault = vault.transpose().map_err(failed)?;
     let backup = data.join(format!("recovery-{now_ms}.backup"));
-    let mut writer = Keeper::new(&backup, backup_vault)?;
+    let mut writer = BackupWriter::new(&backup, backup_vault)?;
     let done = offline::answer(data, &Request::Backup, &mut writer)?;
     writer.finish(&done, now_ms, outside::named(data))?;
     let (manifest, key) = restore::verify(&backup, kms.as_ref())?;

@@ -1,7 +1,7 @@
 //! `nacre status`: an overview of a running node.
 
-use super::display;
 use super::handler::AdminHandler;
+use super::{display, labels};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health;
 use nacre_node::telemetry::members::{Member, Standing};
@@ -217,7 +217,7 @@ pub fn text(status: &Value) -> String {
     let uptime = display::duration(status["uptime_s"].as_u64().unwrap_or(0));
     let _ = writeln!(
         text,
-        "nacre {}: {}, {uptime}, process {}, {}",
+        "nacre {}: {}, uptime {uptime}, pid {}, memory {}",
         field("version"),
         field("state"),
         field("pid"),
@@ -229,8 +229,11 @@ pub fn text(status: &Value) -> String {
     };
     let mut lines = vec![
         vec!["data".to_owned(), field("data")],
-        vec!["listens".to_owned(), format!("http {}, grpc {}", joined("http"), joined("grpc"))],
-        vec!["logins".to_owned(), field("auth")],
+        vec![
+            "listening on".to_owned(),
+            format!("http {}, grpc {}", joined("http"), joined("grpc")),
+        ],
+        vec!["authentication".to_owned(), field("auth")],
         vec!["engine".to_owned(), engine_line(status)],
         vec!["clients".to_owned(), clients_line(status)],
         vec!["services".to_owned(), services_line(status)],
@@ -243,7 +246,7 @@ pub fn text(status: &Value) -> String {
                 field("long_polls")
             ),
         ],
-        vec!["pushes waiting".to_owned(), field("pushes_waiting")],
+        vec!["pending pushes".to_owned(), field("pushes_waiting")],
     ];
     lines.push(vec!["cluster version".to_owned(), version_line(status)]);
     lines.push(vec!["store".to_owned(), store_line(store)]);
@@ -267,13 +270,13 @@ pub fn text(status: &Value) -> String {
         .filter(|limit| limit["near"] == true)
         .collect();
     if near.is_empty() {
-        let _ = writeln!(text, "no limit is near ({NEAR_PERCENT} %)");
+        let _ = writeln!(text, "all limits are below {NEAR_PERCENT} % utilization");
     }
     for limit in near {
         let _ = writeln!(
             text,
             "NEAR ITS LIMIT {}: {} of {}",
-            display::plain(&limit["name"]),
+            labels::limit(&display::plain(&limit["name"])),
             limit["used"],
             limit["max"]
         );
@@ -316,7 +319,8 @@ fn clients_line(status: &Value) -> String {
 fn services_line(status: &Value) -> String {
     let field = |name: &str| display::plain(&status[name]);
     format!(
-        "{}, {} instances ({} persistent, {} live by beats), {} subscriptions, {} pollers",
+        "{}, {} instances ({} persistent, {} with heartbeats), {} subscriptions, \
+         {} UDP subscribers",
         field("services"),
         field("instances"),
         field("persistent"),
@@ -328,10 +332,10 @@ fn services_line(status: &Value) -> String {
 
 fn store_line(store: &Value) -> String {
     if store.is_null() {
-        return "is replaying its log".to_owned();
+        return "replaying the log".to_owned();
     }
     format!(
-        "{}, {} of term {}, applied {} ({} behind the log), {} not in the checkpoint, {} free",
+        "{}, {} of term {}, applied index {}, apply lag {}, checkpoint lag {}, {} free on disk",
         display::plain(&store["state"]),
         display::plain(&store["role"]),
         store["term"],
@@ -381,7 +385,7 @@ fn member_line(member: &Value) -> String {
 
 fn core_line(core: &Value) -> String {
     if core["answers"] != true {
-        return "DOES NOT ANSWER".to_owned();
+        return "NOT RESPONDING".to_owned();
     }
     format!(
         "{} clients, {} services, {} instances, {} subscriptions, {} listeners",

@@ -163,31 +163,32 @@ pub fn text(parts: &[Value], head: &Value) -> String {
     let field = |name: &str| display::plain(&head[name]);
     let _ = write!(
         text,
-        "{} {} of group {} in {}: ",
+        "{} {} (group {}, namespace {}): ",
         field("kind"),
         field("name"),
         field("group"),
         field("namespace")
     );
     let now = if head["exists"] != true {
-        "there is none now".to_owned()
+        "not found".to_owned()
     } else if head["kind"] == "service" {
         let (instances, healthy) = (field("instances"), field("healthy"));
         format!("revision {}, {instances} instances, {healthy} healthy", field("revision"))
     } else {
         let modified = head["modified_ms"].as_u64().map(display::time).unwrap_or_default();
-        format!("md5 {}, of {modified}", field("md5"))
+        format!("md5 {}, modified {modified}", field("md5"))
     };
-    let _ = writeln!(text, "{now}; {} told", field("subscribers"));
+    let clients = if head["kind"] == "service" { "subscribers" } else { "listeners" };
+    let _ = writeln!(text, "{now}; {} {clients}", field("subscribers"));
     if head["long_polls"].as_u64() > Some(0) {
-        let _ = writeln!(text, "{} long polls also wait for changes", head["long_polls"]);
+        let _ = writeln!(text, "{} long polls are also waiting for changes", head["long_polls"]);
     }
     for one in all(parts, "subscribers") {
         write_one(&mut text, one, head);
     }
     let gone: Vec<&Value> = all(parts, "gone").collect();
     if !gone.is_empty() {
-        text.push_str("disconnected clients (the first digits of their ids):\n");
+        text.push_str("disconnected clients (by id prefix):\n");
         for push in gone {
             let _ = write!(text, "  {}_… ", push["id_ms"]);
             write_push(&mut text, push);
@@ -196,7 +197,7 @@ pub fn text(parts: &[Value], head: &Value) -> String {
     if head["events_overwritten"].as_u64() > Some(0) {
         let _ = writeln!(
             text,
-            "older events were overwritten ({}, including those of names that share its buffer)",
+            "{} older events were overwritten in the trace buffer, which other names share",
             head["events_overwritten"]
         );
     }
@@ -213,25 +214,29 @@ fn all<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<Item = &'a Valu
 fn write_one(text: &mut String, one: &Value, head: &Value) {
     let is_service = head["kind"] == "service";
     let knows = match (is_service, &one["revision"], &one["md5"]) {
-        (true, Value::Null, _) => "has received nothing".to_owned(),
-        (true, revision, _) if *revision == head["revision"] => "has the latest".to_owned(),
+        (true, Value::Null, _) => "has received no instance list".to_owned(),
+        (true, revision, _) if *revision == head["revision"] => {
+            "has the latest revision".to_owned()
+        }
         (true, revision, _) => format!("has revision {revision}"),
-        (false, _, Value::Null) => "had none when it subscribed".to_owned(),
-        (false, _, md5) if *md5 == head["md5"] => "had the latest when it subscribed".to_owned(),
-        (false, _, md5) => format!("had {} when it subscribed", display::plain(md5)),
+        (false, _, Value::Null) => "had no content when it subscribed".to_owned(),
+        (false, _, md5) if *md5 == head["md5"] => {
+            "had the latest content when it subscribed".to_owned()
+        }
+        (false, _, md5) => format!("had md5 {} when it subscribed", display::plain(md5)),
     };
     let until = one["state_until_ms"].as_u64().map(display::time).unwrap_or_default();
     let state = match one["state"].as_str().unwrap_or_default() {
-        "subscribing" => "its subscription is pending".to_owned(),
-        "withheld" => "its user no longer has read permission".to_owned(),
-        "answered" => "nothing was pushed to it".to_owned(),
-        "settled" => "nothing is pending".to_owned(),
-        "waiting" => format!("its acknowledgement is due by {until}"),
-        _ => format!("the push is retried at {until}"),
+        "subscribing" => "subscription pending".to_owned(),
+        "withheld" => "read permission revoked".to_owned(),
+        "answered" => "no push yet".to_owned(),
+        "settled" => "no push pending".to_owned(),
+        "waiting" => format!("acknowledgement due by {until}"),
+        _ => format!("next push attempt at {until}"),
     };
     let mut more = String::new();
     if one["newer_waits"] == true {
-        more.push_str(", a newer state is pushed after that");
+        more.push_str(", a newer change is pending");
     }
     if one["too_slow"] == true {
         more.push_str(", SLOW READER: pushes are paused");
@@ -247,7 +252,8 @@ fn write_one(text: &mut String, one: &Value, head: &Value) {
 
 fn write_push(text: &mut String, push: &Value) {
     let at = push["at_ms"].as_u64().map(display::time).unwrap_or_default();
-    let _ = write!(text, "{at}  {}", display::plain(&push["what"]));
+    let what = if push["outcome"] == "answer" { "responded" } else { "pushed" };
+    let _ = write!(text, "{at}  {what}");
     if !push["revision"].is_null() {
         let _ = write!(text, " revision {}", push["revision"]);
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, Secret};
 use nacre_shards::config::table::Tables;
-use nacre_shards::durable::answer::Answer;
+use nacre_shards::durable::answer::{Answer, Refused};
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::Change;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
@@ -49,7 +49,7 @@ pub async fn change<E: Display>(
     put: impl AsyncFnOnce(Bytes) -> Result<Answer, E>,
     change: &UserChange,
 ) -> Answered {
-    let (change, done) = match change {
+    let (command, done) = match change {
         UserChange::Admin { hash } => {
             let hash = Secret(&hash.0);
             (Change::FirstAdministrator { hash }, (FIRST_ADMINISTRATOR, "made administrator"))
@@ -61,23 +61,41 @@ pub async fn change<E: Display>(
             (Change::SetPassword { name, hash: Secret(&hash.0) }, (name.as_str(), "password set"))
         }
         UserChange::Remove { name } => {
-            let is_there = tables.identities().now().user(name).is_some();
-            if !is_there {
-                return Err(Refusal::no(format!("user {name} not exist!")));
+            if !exists(tables, name) {
+                return Err(not_found(name));
             }
             (Change::DeleteUser { name }, (name.as_str(), "removed"))
         }
     };
-    check(&change)?;
-    let command = Command::Identity(change).encode();
-    match put(command).await {
+    check(&command)?;
+    match put(Command::Identity(command).encode()).await {
         Ok(Answer::Done { .. }) => Ok(json!({ "user": done.0, "done": done.1 })),
         Ok(Answer::Refused(refused)) if refused.code == Code::Conflict => Err(Refusal::no(
             "an administrator already exists; find it with `nacre user list` and reset its \
              password with `nacre user password NAME`",
         )),
-        Ok(Answer::Refused(refused)) => Err(Refusal::no(refused.text)),
+        Ok(Answer::Refused(refused)) => Err(explain(tables, change, &refused)),
         Err(error) => Err(Refusal::no(error.to_string())),
+    }
+}
+
+fn exists(tables: &Tables, name: &str) -> bool {
+    tables.identities().now().user(name).is_some()
+}
+
+fn not_found(name: &str) -> Refusal {
+    Refusal::no(format!("user {name} does not exist"))
+}
+
+/// Replaces the error texts that the HTTP API shares with Nacos.
+fn explain(tables: &Tables, change: &UserChange, refused: &Refused) -> Refusal {
+    match change {
+        _ if refused.code != Code::InvalidParam => Refusal::no(&*refused.text),
+        UserChange::Add { name, .. } if exists(tables, name) => {
+            Refusal::no(format!("user {name} already exists"))
+        }
+        UserChange::Password { name, .. } if !exists(tables, name) => not_found(name),
+        _ => Refusal::no(&*refused.text),
     }
 }
 

@@ -47,7 +47,7 @@ fn report(seen: &Look) -> (String, u8) {
         let _ = writeln!(text, "state.redb: {} bytes, {records} records", state.bytes);
     }
     if seen.findings.is_empty() {
-        let _ = writeln!(text, "fine: every checksum holds, digest {:016x}", seen.digest);
+        let _ = writeln!(text, "fine: all checksums match, digest {:016x}", seen.digest);
         return (text, FINE);
     }
     text.push_str(REMEDY);

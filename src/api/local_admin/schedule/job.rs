@@ -3,7 +3,7 @@
 use super::Schedule;
 use super::error::{BackupError, FileError};
 use super::series::{Backup, Identity, Series};
-use crate::local_admin::backup::{Keeper, Manifest};
+use crate::local_admin::backup::{BackupWriter, Manifest};
 use crate::local_admin::wire::{Refusal, Request, Sink};
 use crate::local_admin::{client, outside, restore, socket};
 use nacre_runtime::clock::wall_ms;
@@ -67,9 +67,9 @@ impl Job<'_> {
     /// Writes a backup to `target` and reads it back.
     fn copy(&self, target: &Path) -> Result<Manifest, BackupError> {
         let (data, made_ms) = (&self.schedule.data, wall_ms());
-        let mut keeper = Keeper::for_node(data, target)?;
-        let done = self.request(&Request::Backup, &mut keeper)?;
-        keeper.finish(&done, made_ms, outside::named(data))?;
+        let mut writer = BackupWriter::for_node(data, target)?;
+        let done = self.request(&Request::Backup, &mut writer)?;
+        writer.finish(&done, made_ms, outside::named(data))?;
         Ok(restore::verify(target, None)?.0)
     }
 
