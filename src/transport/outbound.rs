@@ -3,6 +3,7 @@
 mod endpoint;
 pub mod grpc;
 pub mod http;
+mod request_error;
 mod socket;
 mod trust;
 

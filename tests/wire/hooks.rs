@@ -357,7 +357,7 @@ fn a_content_must_be_what_it_is_said_to_be() {
 #[test]
 fn a_webhook_needs_an_address_of_the_web() {
     for (url, secret, expected) in [
-        ("ftp://127.0.0.1/token", SECRET, "allowed: an address such as"),
+        ("ftp://127.0.0.1/token", SECRET, "expected a URL such as"),
         ("", SECRET, "webhook.url"),
         ("http://user:c2hvcnQ@127.0.0.1:9/token", SECRET, "credentials in the URL"),
         ("http://127.0.0.1:9/token", "c2hvcnQ=", "at least 24 bytes"),

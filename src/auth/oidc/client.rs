@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::panic::isolate;
 use nacre_shards::auth::Denial;
-use nacre_transport::outbound::http::{self, Agent, Body, Proxy, Response};
+use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Response};
 use serde_json::Value;
 use std::fmt;
 use std::sync::Arc;
@@ -192,6 +192,7 @@ impl Client {
             request = request.header("authorization", format!("Basic {pair}"));
         }
         let sent = request.send_form(form).map_err(|error| {
+            let error = request_error(error);
             tracing::warn!(target: "nacre::auth", %error, "OIDC token request failed");
             Denial::NoProvider
         })?;
@@ -202,7 +203,7 @@ impl Client {
         }
         let word = answer.get("error").and_then(Value::as_str).unwrap_or_default();
         let word = &word[..word.floor_char_boundary(PROVIDER_WORD_BYTES_MAX)];
-        Err(refused(&format!("the token endpoint returned {status} {word:?}")))
+        Err(refused(&format!("the token endpoint returned HTTP status {status}, error {word:?}")))
     }
 
     /// Adds what the ID token leaves out. Many providers return names and roles only from the
@@ -235,7 +236,7 @@ impl Client {
             request = request.header("authorization", format!("Bearer {token}"));
         }
         let failed = |reason| ProviderError::Request { url: address.to_owned(), reason };
-        let answer = request.call().map_err(|error| failed(error.to_string()))?;
+        let answer = request.call().map_err(|error| failed(request_error(error).to_string()))?;
         match answer.status().as_u16() {
             200 => body(answer).map_err(failed),
             status => Err(ProviderError::Status { url: address.to_owned(), status }),
@@ -245,8 +246,13 @@ impl Client {
 
 fn body(answer: Response<Body>) -> Result<Value, String> {
     let body = http::read_body(answer, PROVIDER_ANSWER_BYTES_MAX);
-    let body = body.map_err(|error| error.to_string())?;
+    let body = body.map_err(|error| request_error(error).to_string())?;
     serde_json::from_slice(&body).map_err(|_| "the response is not JSON".to_owned())
+}
+
+fn request_error(error: http::Error) -> RequestError {
+    let timeout = Duration::from_millis(PROVIDER_TIMEOUT_MS);
+    RequestError::new(error, timeout, timeout)
 }
 
 fn refused(reason: &str) -> Denial {

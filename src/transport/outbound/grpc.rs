@@ -40,6 +40,9 @@ pub enum CallError {
     NoStatus,
     #[error("the response is not exactly one uncompressed message")]
     InvalidMessage,
+    /// For callers, which decode the message.
+    #[error("{0}")]
+    Decode(String),
 }
 
 impl From<h2::Error> for CallError {

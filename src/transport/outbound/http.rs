@@ -16,6 +16,7 @@ use ureq::unversioned::transport::{
     Buffers, ConnectionDetails, Connector, NextTimeout, RustlsConnector, TcpConnector, Transport,
 };
 
+pub use super::request_error::RequestError;
 pub use ureq::http::Response;
 pub use ureq::{Agent, Body, Error, Proxy};
 

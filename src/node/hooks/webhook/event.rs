@@ -31,9 +31,9 @@ pub struct Write<'a> {
     pub outcome: Result<&'a Decision, &'a str>,
 }
 
-/// What an event says about the config, and about the one who changed it.
+/// The fields of an event that describe the config and its author.
 #[derive(Default)]
-struct Said<'a> {
+struct ConfigChange<'a> {
     name: Option<ConfigName<'a>>,
     at_ms: u64,
     content: Option<&'a str>,
@@ -46,20 +46,20 @@ struct Said<'a> {
 pub fn of(write: &Write<'_>, settings: &Settings) -> Option<Event> {
     let command = Command::decode(write.command).ok()?;
     let is_removal = matches!(command, Command::Remove(_));
-    let said = said(&command)?;
-    let name = said.name?;
+    let change = config_change(&command)?;
+    let name = change.name?;
     let (done, why, revision) = match write.outcome {
         Ok(Decision::Done { revision }) => (true, None, Some(*revision)),
         Ok(Decision::Refused(refused)) => (false, Some(reason(refused.code, &refused.text)), None),
         Err(why) => (false, Some(why.to_owned()), None),
     };
-    let content = said.content.map(|content| cut(content, settings.content_units_max));
-    let (details, [ip, user]) = (said.details, said.source);
+    let content = change.content.map(|content| cut(content, settings.content_units_max));
+    let (details, [ip, user]) = (change.details, change.source);
     let action = action(is_removal, write.purpose);
     let payload = json!({
         "action": action,
         "rs": done,
-        "modifyTime": plain_date(said.at_ms).get(..DATE_CHARS),
+        "modifyTime": plain_date(change.at_ms).get(..DATE_CHARS),
         "errorMsg": why,
         "dataId": name.data_id,
         "group": name.group,
@@ -72,7 +72,7 @@ pub fn of(write: &Write<'_>, settings: &Settings) -> Option<Event> {
         "effect": details.effect,
         "type": details.config_type,
         "desc": details.description,
-        "tag": said.tag,
+        "tag": change.tag,
         "configTags": details.tags,
         "namespace": name.namespace,
     });
@@ -89,7 +89,7 @@ pub fn of(write: &Write<'_>, settings: &Settings) -> Option<Event> {
                 (true, false) => "nacre.config.published",
             },
             "subject": format!("{}/{}/{}", name.namespace, name.group, name.data_id),
-            "time": iso_date(said.at_ms),
+            "time": iso_date(change.at_ms),
             // Rises with every change in the cluster, whichever node sends the event.
             "sequence": revision.map(|revision| format!("{revision:020}")),
             "datacontenttype": "application/json",
@@ -99,9 +99,9 @@ pub fn of(write: &Write<'_>, settings: &Settings) -> Option<Event> {
     Some(Event { id, body: body.to_string() })
 }
 
-fn said<'a>(command: &Command<'a>) -> Option<Said<'a>> {
+fn config_change<'a>(command: &Command<'a>) -> Option<ConfigChange<'a>> {
     Some(match command {
-        Command::Publish(publish) => Said {
+        Command::Publish(publish) => ConfigChange {
             name: Some(publish.name),
             at_ms: publish.at_ms,
             content: Some(publish.content),
@@ -109,12 +109,12 @@ fn said<'a>(command: &Command<'a>) -> Option<Said<'a>> {
             details: publish.details,
             source: [publish.details.source_ip, publish.details.source_user],
         },
-        Command::Remove(remove) => Said {
+        Command::Remove(remove) => ConfigChange {
             name: Some(remove.name),
             at_ms: remove.at_ms,
             tag: remove.gray,
             source: [remove.source_ip, remove.source_user],
-            ..Said::default()
+            ..ConfigChange::default()
         },
         _ => return None,
     })

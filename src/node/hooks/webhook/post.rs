@@ -3,7 +3,7 @@
 use super::Secret;
 use super::event::Event;
 use nacre_runtime::panic;
-use nacre_transport::outbound::http::{self, Agent};
+use nacre_transport::outbound::http::{self, Agent, RequestError};
 use nacre_transport::outbound::{Endpoint, Trust, UrlError};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of a response body that are read, only so that the receiver's write does not fail.
 const RESPONSE_BYTES_MAX: u64 = 64 * 1024;
 
-const EXPECTED: &str = "allowed: an address such as https://host:port/path";
+const EXPECTED: &str = "expected a URL such as https://host:port/path";
 
 /// Why a webhook URL is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,7 +27,7 @@ pub enum AddressError {
     Scheme,
     #[error("credentials in the URL are not supported; {EXPECTED}")]
     Credentials,
-    #[error("there is no CA certificate to verify the host")]
+    #[error("no CA certificate is available to verify the host")]
     NoTrustRoots,
 }
 
@@ -44,7 +44,7 @@ pub struct Address {
 pub enum Outcome {
     Taken,
     /// The receiver failed on this event.
-    Failed(u16),
+    Failed(String),
     /// The receiver rejected this event.
     Refused(u16),
     /// The receiver is unreachable or overloaded.
@@ -87,20 +87,21 @@ impl Client {
 
     /// Makes one delivery attempt, blocking the thread.
     pub fn post(&mut self, event: &Event, headers: &[(&str, String)]) -> Outcome {
-        let result = panic::isolate("webhook", || self.send(event, headers)).unwrap_or_else(|_| {
-            *self = Self::new(&self.address);
-            // Counts as a 500, so that an event that always causes a panic is eventually dropped.
-            Ok(500)
-        });
-        match result {
+        let result = match panic::isolate("webhook", || self.send(event, headers)) {
+            Ok(result) => result,
+            Err(panicked) => {
+                *self = Self::new(&self.address);
+                // An event that always causes a panic must eventually be dropped.
+                return Outcome::Failed(panicked.to_string());
+            }
+        };
+        match result.map_err(|error| RequestError::new(error, IO_TIMEOUT, EXCHANGE_TIMEOUT)) {
             Ok(200..=299) => Outcome::Taken,
-            Ok(500) => Outcome::Failed(500),
-            Ok(status @ (429 | 502..=504)) => Outcome::Down(format!("status {status}")),
+            Ok(500) => Outcome::Failed("HTTP status 500".to_owned()),
+            Ok(status @ (429 | 502..=504)) => Outcome::Down(format!("HTTP status {status}")),
             Ok(status) => Outcome::Refused(status),
             // The receiver is up but its response is malformed, so the retries are limited.
-            Err(http::Error::Protocol(_) | http::Error::LargeResponseHeader(..)) => {
-                Outcome::Failed(500)
-            }
+            Err(error @ RequestError::Malformed(_)) => Outcome::Failed(error.to_string()),
             Err(error) => Outcome::Down(error.to_string()),
         }
     }
@@ -155,7 +156,8 @@ mod tests {
             });
             client.post(&Event { id: "1".into(), body: "x".into() }, &[])
         });
-        assert_eq!(outcome, Outcome::Failed(500));
+        let Outcome::Failed(error) = outcome else { panic!("{outcome:?}") };
+        assert!(error.starts_with("invalid HTTP response"), "{error}");
     }
 
     #[test]

@@ -48,7 +48,7 @@ pub type Waiting = VecDeque<Event>;
 impl Queue {
     pub fn new(settings: Settings) -> Arc<Self> {
         const FAMILY: &str = "nacre_webhook_events";
-        const HELP: &str = "Events for the webhook, by outcome; a failed try is repeated";
+        const HELP: &str = "Webhook events, by outcome; failed attempts are retried";
         let tally = |outcome| Tally::new(FAMILY, HELP, [("outcome", outcome)]);
         Arc::new(Self {
             settings,

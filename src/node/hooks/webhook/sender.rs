@@ -79,7 +79,7 @@ fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> b
                 queue.refused.inc();
                 return true;
             }
-            Outcome::Failed(status) => {
+            Outcome::Failed(error) => {
                 failures += 1;
                 if failures == FAILED_TRIES_MAX {
                     tracing::warn!(
@@ -87,12 +87,13 @@ fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> b
                         receiver,
                         failures,
                         id,
+                        error,
                         "webhook keeps failing on an event; dropping it"
                     );
                     queue.refused.inc();
                     return true;
                 }
-                format!("status {status}")
+                error
             }
             Outcome::Down(why) => why,
         };
