@@ -18,6 +18,7 @@ use nacre_shards::config::table::Tables;
 use nacre_shards::durable::command::Command;
 use nacre_shards::naming::switches::{BASELINES_ENTRY, SWITCH_VALUE_BYTES_MAX};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 const FORMAT: &str = "baselines-1:";
 const ENTRY_BYTES: usize = 8;
@@ -105,10 +106,10 @@ impl Baselines {
 
 /// Keeps the replicated record up to date for as long as the node runs. `propose` commits a
 /// command.
-pub async fn maintain(
+pub async fn maintain<E: Display>(
     authenticator: &Authenticator,
     tables: &Tables,
-    propose: impl AsyncFn(Bytes) -> Result<(), String>,
+    propose: impl AsyncFn(Bytes) -> Result<(), E>,
 ) {
     let mut seen = Baselines::default();
     let mut observed_epoch = None;
@@ -135,7 +136,7 @@ pub async fn maintain(
             if let Err(error) = propose(command.encode()).await {
                 tracing::debug!(
                     target: "nacre::auth",
-                    error,
+                    %error,
                     "failed to store credential baselines"
                 );
             }

@@ -3,12 +3,12 @@
 //!
 //! It is asked after the user's own permissions have allowed a request, so it can only take away.
 
+pub mod address;
 mod answers;
 mod client;
-pub mod place;
 pub mod question;
 
-pub use place::Place;
+pub use address::Address;
 pub use question::{Asker, Question, Via};
 
 use super::limits::{POLICY_QUESTIONS_AT_ONCE, POLICY_QUESTIONS_MAX};
@@ -27,7 +27,7 @@ use std::time::Duration;
 /// The settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rules {
-    pub place: Place,
+    pub address: Address,
     /// The namespaces it decides on.
     pub namespaces: Vec<String>,
     /// How long a request waits for its answer.
@@ -96,7 +96,7 @@ impl ExtAuthz {
     /// Connects with the first question.
     pub fn new(rules: Arc<Rules>) -> Self {
         Self(Rc::new(Inner {
-            client: Client::new(rules.place.clone()),
+            client: Client::new(rules.address.clone()),
             rules,
             answers: RefCell::default(),
             under_way: Cell::default(),

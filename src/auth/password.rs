@@ -26,16 +26,31 @@ const KINDS: [&[u8]; 4] =
     [b"abcdefghijklmnopqrstuvwxyz", b"ABCDEFGHIJKLMNOPQRSTUVWXYZ", b"0123456789", b"!@#$%&"];
 const RANDOM_LENGTH: usize = 8;
 
+/// Why a new password is rejected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum PasswordError {
+    /// Nacos' text.
+    #[error("password is blank")]
+    Blank,
+    #[error("password is longer than {PASSWORD_BYTES_MAX} bytes")]
+    TooLong,
+    #[error("password contains a NUL character")]
+    Nul,
+}
+
 /// Checks whether a new password is allowed.
 ///
 /// # Errors
-/// The reason, for the user.
-pub fn check(password: &str) -> Result<(), &'static str> {
+/// The password is blank, or bcrypt would truncate it.
+pub fn check(password: &str) -> Result<(), PasswordError> {
     if password.trim().is_empty() {
-        return Err("password is blank");
+        return Err(PasswordError::Blank);
     }
-    if password.len() > PASSWORD_BYTES_MAX || password.contains('\0') {
-        return Err("password is illegal, at most 72 bytes");
+    if password.len() > PASSWORD_BYTES_MAX {
+        return Err(PasswordError::TooLong);
+    }
+    if password.contains('\0') {
+        return Err(PasswordError::Nul);
     }
     Ok(())
 }
@@ -119,10 +134,10 @@ mod tests {
     #[test]
     fn long_ones_are_refused_instead_of_cut() {
         let long = "x".repeat(73);
-        assert!(hash(&long).is_none() && check(&long).is_err());
+        assert!(hash(&long).is_none() && check(&long) == Err(PasswordError::TooLong));
         let cut = hash(&long[..72]).unwrap();
         assert!(!matches(&long, Some(&cut)), "72 bytes of it are not it");
-        assert!(hash(" ").is_none() && check("a\0b").is_err());
+        assert!(hash(" ").is_none() && check("a\0b") == Err(PasswordError::Nul));
     }
 
     #[test]

@@ -38,21 +38,34 @@ pub fn is_published(text: &str) -> bool {
     PUBLISHED_KEYS.iter().any(|known| *known == text || known.as_bytes() == decoded)
 }
 
-/// Decodes a key from the settings: Base64.
+/// Why a configured signing key is rejected. Messages omit the key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum KeyError {
+    #[error("the key was published, so anyone can forge tokens with it")]
+    Published,
+    #[error("the key is not Base64")]
+    NotBase64,
+    #[error("the key is shorter than {KEY_BYTES_MIN} bytes once decoded")]
+    TooShort,
+    #[error("the key is trivial: all its bytes are the same")]
+    Trivial,
+}
+
+/// Decodes a Base64 key from the settings.
 ///
 /// # Errors
-/// Why the key is not usable, as the end of a sentence.
-pub fn key_of_setting(text: &str) -> Result<Vec<u8>, &'static str> {
+/// The key is malformed or insecure.
+pub fn key_of_setting(text: &str) -> Result<Vec<u8>, KeyError> {
     let text = text.trim();
     if is_published(text) {
-        return Err("the key was published, so anyone can forge tokens with it");
+        return Err(KeyError::Published);
     }
-    let key = SETTING.decode(text).map_err(|_| "the key is not Base64")?;
+    let key = SETTING.decode(text).map_err(|_| KeyError::NotBase64)?;
     if key.len() < KEY_BYTES_MIN {
-        return Err("the key is shorter than 32 bytes once decoded");
+        return Err(KeyError::TooShort);
     }
     if key.iter().all(|byte| *byte == key[0]) {
-        return Err("the key is trivial: all its bytes are the same");
+        return Err(KeyError::Trivial);
     }
     Ok(key)
 }

@@ -183,3 +183,25 @@ fn without_its_answer_the_configured_one_counts() {
         assert!(silent >= 1.0, "{silent}");
     }
 }
+
+#[test]
+fn the_log_distinguishes_an_error_response_from_a_timeout() {
+    for (responds, timeout_ms, expected) in [
+        (true, 30_000, ["policy service responded with an error", "gRPC status 13"]),
+        (false, 200, ["policy service is unavailable", "timed out after 200ms"]),
+    ] {
+        let port = free_port();
+        let _policy = GrpcServer::on_port(port, move |_, _| match responds {
+            true => Reply::Status(13),
+            false => Reply::Never,
+        });
+        let timeout = format!("nacre.auth.ext-authz.timeout-ms={timeout_ms}");
+        let settings = settings(port, &[&timeout]);
+        let server = Server::start_with(&settings.iter().map(String::as_str).collect::<Vec<_>>());
+        until("the failure is logged", || {
+            let path = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=shop";
+            assert_eq!(ask(&server, "GET", path).status, 503);
+            server.log().lines().any(|line| expected.iter().all(|part| line.contains(part)))
+        });
+    }
+}

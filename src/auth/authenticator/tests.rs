@@ -297,7 +297,7 @@ fn a_policy_service_is_asked_about_its_namespaces() {
     let (counter, _inbox) = worker::pair();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let rules = ext_authz::Rules {
-        place: ext_authz::Place::Unix("/nowhere/policy.sock".into()),
+        address: ext_authz::Address::Unix("/nowhere/policy.sock".into()),
         namespaces: vec!["dev".to_owned()],
         timeout: std::time::Duration::from_secs(1),
         allows_without_answer: false,

@@ -1,7 +1,7 @@
 //! One core's connection to the policy service, which multiplexes all checks. A driver task owns
 //! it while there are checks, and until it has been idle for a while.
 
-use super::place::{Place, tcp, unix};
+use super::address::{Address, tcp, unix};
 use crate::limits::{
     POLICY_ANSWER_BYTES_MAX, POLICY_IDLE_MS, POLICY_QUESTIONS_MAX, POLICY_REST_MS,
 };
@@ -28,14 +28,14 @@ use tokio::sync::oneshot;
 pub struct Client(Rc<Shared>);
 
 struct Shared {
-    place: Place,
+    address: Address,
     /// Checks that have not been sent yet.
     queue: RefCell<VecDeque<Check>>,
     is_running: Cell<bool>,
     driver: Cell<Option<Waker>>,
     received_bytes: Rc<Cell<u64>>,
-    /// A check timed out and nothing was received meanwhile, so the connection must be closed.
-    is_stalled: Cell<bool>,
+    /// Nothing was received during this timeout of a check, so the connection must be closed.
+    stalled_for: Cell<Option<Duration>>,
     /// After a connection failure, checks fail immediately until this time.
     backoff_until: Cell<Option<Instant>>,
     /// The current outage has been logged.
@@ -49,14 +49,14 @@ struct Check {
 }
 
 impl Client {
-    pub fn new(place: Place) -> Self {
+    pub fn new(address: Address) -> Self {
         Self(Rc::new(Shared {
-            place,
+            address,
             queue: RefCell::default(),
             is_running: Cell::default(),
             driver: Cell::default(),
             received_bytes: Rc::default(),
-            is_stalled: Cell::default(),
+            stalled_for: Cell::default(),
             backoff_until: Cell::default(),
             is_failing: Cell::default(),
         }))
@@ -84,7 +84,7 @@ impl Client {
         let received_before = shared.received_bytes.get();
         let response = within(timeout, response).await;
         if response.is_none() && shared.received_bytes.get() == received_before {
-            shared.is_stalled.set(shared.is_running.get());
+            shared.stalled_for.set(shared.is_running.get().then_some(timeout));
             shared.wake_driver();
         }
         response?.ok()
@@ -96,7 +96,7 @@ async fn drive(shared: Rc<Shared>) {
     loop {
         let session = async { future::or(shared.stalled(), shared.serve()).await };
         let result = isolate_future("policy", session).await;
-        shared.is_stalled.set(false);
+        shared.stalled_for.set(None);
         match result.unwrap_or_else(|panicked| Err(io::Error::other(panicked).into())) {
             Ok(()) if !shared.queue.borrow().is_empty() => continue,
             Ok(()) => {}
@@ -120,29 +120,30 @@ impl Shared {
 
     /// Fails once the connection has stalled. Also registers the driver's waker for new checks.
     async fn stalled(&self) -> Result<(), CallError> {
-        poll_fn(|cx| {
+        let timeout = poll_fn(|cx| {
             self.driver.set(Some(cx.waker().clone()));
-            if self.is_stalled.get() { Poll::Ready(()) } else { Poll::Pending }
+            self.stalled_for.get().map_or(Poll::Pending, Poll::Ready)
         })
         .await;
-        Err(io::Error::new(ErrorKind::TimedOut, "request timed out").into())
+        let message = format!("the request timed out after {timeout:?}");
+        Err(io::Error::new(ErrorKind::TimedOut, message).into())
     }
 
     async fn connect(&self) -> Result<(grpc::Client, Connection), CallError> {
         let options = Options {
-            is_tls: matches!(self.place, Place::Tcp { trust: Some(_), .. }),
-            authority: &self.place.authority(),
+            is_tls: matches!(self.address, Address::Tcp { trust: Some(_), .. }),
+            authority: &self.address.authority(),
             user_agent: "nacre",
             response_bytes_max: POLICY_ANSWER_BYTES_MAX,
             concurrent_calls: POLICY_QUESTIONS_MAX,
         };
         let counter = self.received_bytes.clone();
-        match &self.place {
-            Place::Unix(path) => {
+        match &self.address {
+            Address::Unix(path) => {
                 let socket = Socket::new(unix(path)?.into()).with_counter(counter);
                 grpc::Client::handshake(socket, options).await
             }
-            Place::Tcp { host, port, trust } => {
+            Address::Tcp { host, port, trust } => {
                 let socket = Socket::new(tcp(host, *port).await?.into()).with_counter(counter);
                 let Some(trust) = trust else {
                     return grpc::Client::handshake(socket, options).await;
@@ -213,10 +214,11 @@ impl Shared {
         let Some(response) = future::or(async { Some(call.await) }, cancelled).await else {
             return Ok(());
         };
-        let response = CheckResponse::decode(response?).map_err(io::Error::other)?;
+        let response = CheckResponse::decode(response?)
+            .map_err(|error| CallError::Decode(error.to_string()))?;
         if self.is_failing.replace(false) {
-            let address = self.place.authority();
-            tracing::warn!(target: "nacre::auth", address, "policy service is available again");
+            let address = &self.address;
+            tracing::warn!(target: "nacre::auth", %address, "policy service has recovered");
         }
         // Fails only if the caller has timed out.
         let _ = reply.send(response.allows());
@@ -224,9 +226,15 @@ impl Shared {
     }
 
     fn log_failure(&self, error: &CallError) {
-        if !self.is_failing.replace(true) {
-            let address = self.place.authority();
-            tracing::warn!(target: "nacre::auth", address, %error, "policy service is unavailable");
+        if self.is_failing.replace(true) {
+            return;
         }
+        let address = &self.address;
+        let outcome = match error {
+            CallError::Io(_) | CallError::Http2(_) | CallError::Request(_) => "is unavailable",
+            CallError::Status { .. } | CallError::HttpStatus { .. } => "responded with an error",
+            _ => "sent an invalid response",
+        };
+        tracing::warn!(target: "nacre::auth", %address, %error, "policy service {outcome}");
     }
 }

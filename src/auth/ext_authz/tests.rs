@@ -3,7 +3,7 @@ use nacre_shards::auth::Kind;
 
 fn rules() -> Arc<Rules> {
     Arc::new(Rules {
-        place: Place::Unix("/nowhere/policy.sock".into()),
+        address: Address::Unix("/nowhere/policy.sock".into()),
         namespaces: vec!["shop".to_owned(), "public".to_owned()],
         timeout: Duration::from_millis(50),
         allows_without_answer: false,

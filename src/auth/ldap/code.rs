@@ -30,7 +30,7 @@ impl From<ldap3::LdapError> for DirectoryError {
 
 impl DirectoryError {
     fn of(operation: &str, code: u32) -> Self {
-        let error = io::Error::other(format!("{operation} ended with result code {code}"));
+        let error = io::Error::other(format!("{operation} failed with result code {code}"));
         match code {
             // timeLimitExceeded (the next request would wait as long), busy, unavailable.
             3 | 51 | 52 => DirectoryError::Down(error),

@@ -131,11 +131,11 @@ fn keys_of_settings() {
         assert!(key_of_setting(&SETTING.encode(known)).is_err(), "{known}, encoded again");
     }
     for (text, why) in [
-        ("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwd", "shorter"),
-        ("not base64 at all, but quite long enough for it", "not Base64"),
-        ("AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=", "the same"),
+        ("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwd", KeyError::TooShort),
+        ("not base64 at all, but quite long enough for it", KeyError::NotBase64),
+        ("AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=", KeyError::Trivial),
     ] {
-        assert!(key_of_setting(text).unwrap_err().contains(why), "{text}");
+        assert_eq!(key_of_setting(text), Err(why), "{text}");
     }
     assert!(Signer::new(&[1; 31]).is_none());
 }

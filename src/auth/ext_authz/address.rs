@@ -3,14 +3,14 @@
 use nacre_runtime::executor::{self, Pollable};
 use nacre_transport::outbound::{Endpoint, Trust, UrlError, authority};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
-use std::io;
 use std::net::{IpAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::{fmt, io};
 
 /// A Unix socket or a TCP endpoint. TLS is required except on loopback.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum Address {
     Unix(PathBuf),
     Tcp {
         host: String,
@@ -31,20 +31,20 @@ pub enum AddressError {
     Unsupported,
     #[error("plain HTTP to {0} is not allowed: responses could be forged; {EXPECTED}")]
     Insecure(String),
-    #[error("there is no CA certificate to verify the host")]
+    #[error("no CA certificate is available to verify the host")]
     NoTrustRoots,
 }
 
-const EXPECTED: &str = "allowed: unix:/path, http://127.0.0.1:port or https://host:port";
+const EXPECTED: &str = "expected unix:/path, http://127.0.0.1:port or https://host:port";
 
-impl Place {
+impl Address {
     /// Parses an address such as `http://127.0.0.1:9191` or `unix:/run/opa.sock`. `trust` loads the
     /// trust roots, and is called only for HTTPS.
     pub fn parse(text: &str, trust: impl FnOnce() -> Option<Trust>) -> Result<Self, AddressError> {
         if let Some(path) = text.strip_prefix("unix:") {
             let path = path.strip_prefix("//").unwrap_or(path);
             return match path.starts_with('/') && SocketAddrUnix::new(path).is_ok() {
-                true => Ok(Place::Unix(path.into())),
+                true => Ok(Address::Unix(path.into())),
                 false => Err(AddressError::SocketPath),
             };
         }
@@ -57,14 +57,23 @@ impl Place {
             "https" => Some(trust().ok_or(AddressError::NoTrustRoots)?),
             _ => return Err(AddressError::Unsupported),
         };
-        Ok(Place::Tcp { host: endpoint.host, port, trust })
+        Ok(Address::Tcp { host: endpoint.host, port, trust })
     }
 
-    /// The `:authority` of calls, which is also logged.
+    /// The `:authority` of calls.
     pub fn authority(&self) -> String {
         match self {
-            Place::Unix(_) => "localhost".to_owned(),
-            Place::Tcp { host, port, .. } => authority(host, Some(*port)),
+            Address::Unix(_) => "localhost".to_owned(),
+            Address::Tcp { host, port, .. } => authority(host, Some(*port)),
+        }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Address::Unix(path) => write!(f, "unix:{}", path.display()),
+            Address::Tcp { .. } => f.write_str(&self.authority()),
         }
     }
 }
@@ -85,7 +94,7 @@ pub(super) async fn tcp(host: &str, port: u16) -> io::Result<Pollable<TcpStream>
         Ok(address) => vec![(address, port).into()],
         Err(_) => executor::resolve(name).await?,
     };
-    let mut last = io::Error::other("the host name has no address");
+    let mut last = io::Error::other("the host name does not resolve to an address");
     for address in addresses {
         match executor::connect(address).await {
             Ok(stream) => {
@@ -104,13 +113,13 @@ mod tests {
 
     #[test]
     fn plain_text_stays_on_this_machine() {
-        let read = |text: &str| Place::parse(text, || None);
-        let tcp = |host: &str, port| Ok(Place::Tcp { host: host.to_owned(), port, trust: None });
+        let read = |text: &str| Address::parse(text, || None);
+        let tcp = |host: &str, port| Ok(Address::Tcp { host: host.to_owned(), port, trust: None });
         assert_eq!(read("http://127.0.0.1:9191"), tcp("127.0.0.1", 9191));
         assert_eq!(read("http://[::1]:9191/"), tcp("::1", 9191));
         assert_eq!(read("http://localhost:1"), tcp("localhost", 1));
         for socket in ["unix:/run/opa.sock", "unix:///run/opa.sock"] {
-            assert_eq!(read(socket), Ok(Place::Unix("/run/opa.sock".into())));
+            assert_eq!(read(socket), Ok(Address::Unix("/run/opa.sock".into())));
         }
         for bad in [
             "",
