@@ -318,13 +318,13 @@ fn chosen_password(chosen: Chosen) -> Result<(Hash, Option<Password>), Refusal> 
         true => password::random(),
         false => Password(prompt::password().map_err(unseen)?),
     };
-    password::check(&password.0).map_err(Refusal::no)?;
+    password::check(&password.0).map_err(|error| Refusal::no(error.to_string()))?;
     let hash = password::hash(&password.0).ok_or_else(|| Refusal::no("password is illegal"))?;
     Ok((Hash(hash), chosen.generate.then_some(password)))
 }
 
 fn backed_up(path: &Path, directory: &Path, as_json: bool) -> Said {
-    let mut keeper = backup::Keeper::for_node(path, directory)?;
+    let mut keeper = backup::BackupWriter::for_node(path, directory)?;
     let done = ask(path, &Request::Backup, &mut keeper)?;
     let manifest = keeper.finish(&done, clock::wall_ms(), outside::named(path))?;
     let value = serde_json::to_value(&manifest).unwrap_or_default();

@@ -3,7 +3,7 @@
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
 use nacre_runtime::clock::Epoch;
-use nacre_transport::outbound::http::{self, Agent, Body, Proxy, Response};
+use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Response};
 use nacre_transport::outbound::{Endpoint, Trust};
 use serde_json::Value;
 use std::fmt;
@@ -259,8 +259,14 @@ impl Http {
                 request.query_pairs(pairs.iter().copied()).call()
             }
         };
-        let response = sent.map_err(|error| Fault::lost(format!("{}: {error}", self.base)))?;
+        let response = sent.map_err(|error| self.failed(error))?;
         self.body(response)
+    }
+
+    fn failed(&self, error: http::Error) -> Fault {
+        let total_timeout = self.agent.config().timeouts().global.unwrap_or_default();
+        let error = RequestError::new(error, CONNECT_WITHIN, total_timeout);
+        Fault::lost(format!("{}: {error}", self.base))
     }
 
     fn body(&self, response: Response<Body>) -> Result<Vec<u8>, Fault> {
@@ -268,7 +274,7 @@ impl Http {
         let body = http::read_body(response, ANSWER_BYTES_MAX);
         let body = body.map_err(|error| match error {
             http::Error::BodyExceedsLimit(_) => Fault::lost("the response is too large"),
-            error => Fault::lost(format!("{}: {error}", self.base)),
+            error => self.failed(error),
         })?;
         if status == 200 {
             return Ok(body);

@@ -2,7 +2,7 @@
 
 use super::Reader;
 use crate::settings::keys;
-use nacre_auth::ext_authz::{Place, Rules};
+use nacre_auth::ext_authz::{Address, Rules};
 use nacre_auth::limits::POLICY_NAMESPACES_MAX;
 use std::time::Duration;
 
@@ -13,15 +13,15 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
         return None;
     }
     let trust = || super::auth::trust(reader, &keys::EXT_AUTHZ_AUTHORITIES);
-    let place = match Place::parse(address.trim(), trust) {
-        Ok(place) => place,
+    let address = match Address::parse(address.trim(), trust) {
+        Ok(address) => address,
         Err(why) => {
             reader.refuse(&keys::EXT_AUTHZ, &address, origin, why.to_string());
             return None;
         }
     };
     Some(Rules {
-        place,
+        address,
         namespaces,
         timeout: Duration::from_millis(reader.whole(&keys::EXT_AUTHZ_TIMEOUT)),
         allows_without_answer: reader

@@ -1,7 +1,8 @@
 //! The list of members from an address server, as Nacos reads it: `ip:port` lines over HTTP.
 
 use crate::settings::{AddressServer, text};
-use nacre_transport::outbound::{Endpoint, UrlError, http};
+use nacre_transport::outbound::http::{self, RequestError};
+use nacre_transport::outbound::{Endpoint, UrlError};
 use std::path::Path;
 use std::time::Duration;
 use std::{fs, io, thread};
@@ -25,11 +26,11 @@ pub enum FetchError {
     #[error(transparent)]
     Url(#[from] UrlError),
     #[error(transparent)]
-    Request(#[from] http::Error),
+    Request(RequestError),
     #[error("unexpected HTTP status {0}")]
     Status(u16),
-    #[error("incomplete response: {0}")]
-    Body(http::Error),
+    #[error("failed to read the member list: {0}")]
+    Body(RequestError),
     #[error("{0}")]
     Encoding(String),
     #[error("the member list is empty")]
@@ -70,11 +71,14 @@ pub fn keep(list: &str, data: &Path) -> io::Result<()> {
 fn fetch(server: &AddressServer) -> Result<String, FetchError> {
     let request =
         http::single_use(None, TIMEOUT, TIMEOUT).get(Endpoint::parse(&server.url())?.url());
-    let response = request.header("accept", "text/plain").header("connection", "close").call()?;
+    let explain = |error| RequestError::new(error, TIMEOUT, TIMEOUT);
+    let response = request.header("accept", "text/plain").header("connection", "close").call();
+    let response = response.map_err(explain).map_err(FetchError::Request)?;
     if response.status() != 200 {
         return Err(FetchError::Status(response.status().as_u16()));
     }
-    let body = http::read_body(response, RESPONSE_BYTES_MAX).map_err(FetchError::Body)?;
+    let body = http::read_body(response, RESPONSE_BYTES_MAX);
+    let body = body.map_err(explain).map_err(FetchError::Body)?;
     let list = text::decode(&body).map_err(|error| FetchError::Encoding(error.to_string()))?.text;
     if list.trim().is_empty() { Err(FetchError::Empty) } else { Ok(list) }
 }

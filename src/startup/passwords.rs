@@ -60,8 +60,7 @@ pub fn maintain_baselines(authenticator: &Authenticator, durable: Option<&Rc<Dur
         while !durable.tables.is_ready() {
             executor::sleep(READY_POLL).await;
         }
-        let propose =
-            async |command| durable.put(command).await.map(drop).map_err(|error| error.to_string());
+        let propose = async |command| durable.put(command).await.map(drop);
         baselines::maintain(&authenticator, &durable.tables, propose).await;
     })
     .detach();

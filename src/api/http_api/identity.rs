@@ -379,7 +379,7 @@ fn unfit(change: &Change<'_>) -> Result<(), Refused> {
 }
 
 async fn hash(api: &Api, password: &str) -> Result<String, Refused> {
-    password::check(password).map_err(Refused::invalid)?;
+    password::check(password).map_err(|error| Refused::invalid(error.to_string()))?;
     let hashed = api.authenticator.hash(Password(password.to_owned())).await.map_err(of_denial)?;
     hashed.ok_or_else(|| Refused::invalid("password is illegal"))
 }
