@@ -44,7 +44,7 @@ pub fn read<M: Named>(payload: &Payload) -> Result<M, String> {
     let (kind, body) = (kind(payload), body(payload));
     let came = || format!("{kind} {}", String::from_utf8_lossy(body));
     if kind != M::NAME {
-        return Err(format!("expected {}, came {}", M::NAME, came()));
+        return Err(format!("expected {}, received {}", M::NAME, came()));
     }
     serde_json::from_slice(body).map_err(|error| format!("{error} in {}", came()))
 }

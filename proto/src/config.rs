@@ -85,7 +85,7 @@ impl<'a> Value<'a> for Option<Vec<ListenContext<'a>>> {
         read_list(scan, |scan| match form::read(scan)? {
             Some(context) => Ok(Some(context)),
             // Java accepts it and fails at its first use.
-            None => Err(scan.error("null stands where a listen context is expected")),
+            None => Err(scan.error("expected a listen context, found null")),
         })
     }
 }

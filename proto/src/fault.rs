@@ -63,9 +63,9 @@ mod tests {
 
     #[test]
     fn errors_say_what_and_where() {
-        let error = ParseError::new("a whole number was expected", 17);
-        assert_eq!(error.to_string(), "a whole number was expected, byte 17");
+        let error = ParseError::new("an integer was expected", 17);
+        assert_eq!(error.to_string(), "an integer was expected, byte 17");
         let error = error.within("port").within("instance");
-        assert_eq!(error.to_string(), "a whole number was expected in 'port', byte 17");
+        assert_eq!(error.to_string(), "an integer was expected in 'port', byte 17");
     }
 }

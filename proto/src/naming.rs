@@ -72,7 +72,7 @@ impl<'a> Value<'a> for Option<Vec<Instance<'a>>> {
         read_list(scan, |scan| match form::read(scan)? {
             Some(instance) => Ok(Some(instance)),
             // Java accepts it and fails at its first use.
-            None => Err(scan.error("null stands where an instance is expected")),
+            None => Err(scan.error("expected an instance, found null")),
         })
     }
 }

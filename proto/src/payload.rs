@@ -65,7 +65,7 @@ pub enum PayloadError {
 impl fmt::Display for PayloadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            PayloadError::CutShort => f.write_str("the payload ends too early"),
+            PayloadError::CutShort => f.write_str("the payload is truncated"),
             PayloadError::Malformed => f.write_str("the payload is malformed protobuf"),
             PayloadError::TooDeep => f.write_str("the payload is nested too deeply"),
             PayloadError::NotUtf8(member) => write!(f, "the payload's {member} is not UTF-8"),

@@ -163,7 +163,7 @@ macro_rules! requests {
                 match kind {
                     Kind::HealthCheck => one(body, |Bare| Request::HealthCheck),
                     $(Kind::$variant => one(body, Request::$variant),)*
-                    _ => Err(ParseError::new("this type has no request to read", 0)),
+                    _ => Err(ParseError::new("this type is not a request", 0)),
                 }
             }
 
@@ -407,18 +407,18 @@ mod tests {
             (
                 Kind::Instance,
                 r#"{"instance":{"port":"http"}}"#,
-                "a whole number was expected in 'port', byte 26",
+                "an integer was expected in 'port', byte 26",
             ),
             (Kind::Instance, r#"{"instance":[]}"#, "an object was expected in 'instance', byte 12"),
             (
                 Kind::BatchInstance,
                 r#"{"instances":[{},null]}"#,
-                "null stands where an instance is expected in 'instances', byte 21",
+                "expected an instance, found null in 'instances', byte 21",
             ),
             (
                 Kind::ServiceQuery,
                 r#"{"serviceName":{}}"#,
-                "an object stands where none is expected in 'serviceName', byte 15",
+                "unexpected object in 'serviceName', byte 15",
             ),
             (
                 Kind::SubscribeService,
@@ -428,7 +428,7 @@ mod tests {
             (
                 Kind::ServiceList,
                 r#"{"pageNo":3000000000}"#,
-                "a number outside of -2147483648..2147483647 in 'pageNo', byte 20",
+                "a number is out of the 32-bit range in 'pageNo', byte 20",
             ),
             (
                 Kind::NamingFuzzyWatch,

@@ -35,7 +35,7 @@ pub(crate) struct Scan<'a> {
     at: usize,
 }
 
-const CUT_SHORT: &str = "the JSON text ends too early";
+const CUT_SHORT: &str = "the JSON text is truncated";
 
 impl<'a> Scan<'a> {
     /// Starts at the first byte. Checks UTF-8 once, for everything that is borrowed later.
@@ -150,8 +150,8 @@ impl<'a> Scan<'a> {
             b't' => self.word("true").map(|()| Scalar::Bool(true)),
             b'f' => self.word("false").map(|()| Scalar::Bool(false)),
             b'n' => self.word("null").map(|()| Scalar::Null),
-            b'{' => Err(self.error("an object stands where none is expected")),
-            b'[' => Err(self.error("an array stands where none is expected")),
+            b'{' => Err(self.error("unexpected object")),
+            b'[' => Err(self.error("unexpected array")),
             _ => Err(self.error("a JSON value was expected")),
         }
     }
@@ -253,7 +253,7 @@ impl<'a> Scan<'a> {
             return Err(self.error("a malformed number"));
         }
         if at - start > NUMBER_BYTES_MAX {
-            return Err(self.error("a number of too many digits"));
+            return Err(self.error("a number has too many digits"));
         }
         self.at = at;
         Ok(&self.text[start..at])
@@ -372,9 +372,9 @@ mod tests {
             ("\"\\x41\"", "an unknown escape in a string", 1),
             ("\"\\u12g4\"", "a malformed unicode escape in a string", 1),
             ("\"\\u+123\"", "a malformed unicode escape in a string", 1),
-            ("\"\\ud800\"", "half a surrogate pair in a string", 1),
-            ("\"\\ud800\\u0041\"", "half a surrogate pair in a string", 1),
-            ("\"\\ude00\\ud83d\"", "half a surrogate pair in a string", 1),
+            ("\"\\ud800\"", "an unpaired surrogate in a string", 1),
+            ("\"\\ud800\\u0041\"", "an unpaired surrogate in a string", 1),
+            ("\"\\ude00\\ud83d\"", "an unpaired surrogate in a string", 1),
         ] {
             assert_eq!(fault(json), Some((what, at)), "{json}");
         }
@@ -398,7 +398,7 @@ mod tests {
     #[test]
     fn numbers_are_bounded() {
         assert_eq!(fault(&"1".repeat(NUMBER_BYTES_MAX)), None);
-        let error = Some(("a number of too many digits", 0));
+        let error = Some(("a number has too many digits", 0));
         assert_eq!(fault(&"1".repeat(NUMBER_BYTES_MAX + 1)), error);
     }
 }

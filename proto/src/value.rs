@@ -66,7 +66,7 @@ impl<'a> Value<'a> for Option<bool> {
 /// All integers of the requests are Java `int`; `i64` leaves room for arithmetic.
 impl<'a> Value<'a> for i64 {
     fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
-        const WHAT: &str = "a whole number was expected";
+        const WHAT: &str = "an integer was expected";
         let value = match scan.scalar()? {
             Scalar::Null => Some(0),
             Scalar::Number(number) if is_whole(number) => number.parse().ok(),
@@ -80,7 +80,7 @@ impl<'a> Value<'a> for i64 {
         };
         match value {
             Some(value) if i32::try_from(value).is_ok() => Ok(value),
-            _ => Err(scan.error("a number outside of -2147483648..2147483647")),
+            _ => Err(scan.error("a number is out of the 32-bit range")),
         }
     }
 }
@@ -126,7 +126,7 @@ where
     let mut pairs = Vec::new();
     scan.object(|scan, key| {
         if pairs.len() == LIST_ITEMS_MAX {
-            return Err(scan.error("an object of more than 65536 members"));
+            return Err(scan.error("an object has more than 65536 members"));
         }
         pairs.push((Text(key), Option::<V>::read(scan)?));
         Ok(())
@@ -146,7 +146,7 @@ pub(crate) fn read_list<'a, T>(
     let mut list = Vec::new();
     scan.array(|scan| {
         if list.len() == LIST_ITEMS_MAX {
-            return Err(scan.error("a list of more than 65536 items"));
+            return Err(scan.error("a list has more than 65536 items"));
         }
         list.extend(item(scan)?);
         Ok(())
@@ -403,6 +403,6 @@ mod tests {
         let full = |count: usize| format!("[{}0]", "0,".repeat(count - 1));
         let length = |json: &str| read::<Option<Vec<Text>>>(json).map(|list| list.unwrap().len());
         assert_eq!(length(&full(LIST_ITEMS_MAX)), Ok(LIST_ITEMS_MAX));
-        assert_eq!(length(&full(LIST_ITEMS_MAX + 1)), Err("a list of more than 65536 items"));
+        assert_eq!(length(&full(LIST_ITEMS_MAX + 1)), Err("a list has more than 65536 items"));
     }
 }

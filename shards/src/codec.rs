@@ -56,7 +56,7 @@ impl<'a> Reader<'a> {
     }
 
     pub fn u8(&mut self) -> Result<u8, DecodeError> {
-        let (first, rest) = self.0.split_first().ok_or("ends too early")?;
+        let (first, rest) = self.0.split_first().ok_or("truncated data")?;
         self.0 = rest;
         Ok(*first)
     }
@@ -67,43 +67,44 @@ impl<'a> Reader<'a> {
             let byte = self.u8()?;
             let bits = u64::from(byte & 0x7f);
             if group == NUMBER_BYTES_MAX - 1 && bits > 1 {
-                return Err("a number beyond 64 bits");
+                return Err("a number exceeds 64 bits");
             }
             value |= bits << (7 * group);
             if byte < 0x80 {
                 return Ok(value);
             }
         }
-        Err("a number beyond 64 bits")
+        Err("a number exceeds 64 bits")
     }
 
     pub fn u32(&mut self) -> Result<u32, DecodeError> {
-        u32::try_from(self.u64()?).map_err(|_| "a number beyond 32 bits")
+        u32::try_from(self.u64()?).map_err(|_| "a number exceeds 32 bits")
     }
 
     pub fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
-        let length = usize::try_from(self.u64()?).map_err(|_| "a length beyond memory")?;
+        let length =
+            usize::try_from(self.u64()?).map_err(|_| "a length exceeds the address space")?;
         self.raw(length)
     }
 
     pub fn text(&mut self) -> Result<&'a str, DecodeError> {
-        std::str::from_utf8(self.bytes()?).map_err(|_| "text that is not UTF-8")
+        std::str::from_utf8(self.bytes()?).map_err(|_| "invalid UTF-8")
     }
 
     pub fn raw(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or("ends too early")?;
+        let (taken, rest) = self.0.split_at_checked(length).ok_or("truncated data")?;
         self.0 = rest;
         Ok(taken)
     }
 
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let bytes = self.raw(N)?;
-        bytes.try_into().map_err(|_| "ends too early")
+        bytes.try_into().map_err(|_| "truncated data")
     }
 
     /// Checks that no bytes are left.
     pub fn finish(self) -> Result<(), DecodeError> {
-        if self.0.is_empty() { Ok(()) } else { Err("more bytes than expected") }
+        if self.0.is_empty() { Ok(()) } else { Err("unexpected trailing bytes") }
     }
 
     /// All remaining bytes.
@@ -137,17 +138,17 @@ mod tests {
 
     #[test]
     fn what_is_cut_or_wrong_is_an_error() {
-        assert_eq!(Reader::new(&[]).u64(), Err("ends too early"));
-        assert_eq!(Reader::new(&[0x80]).u64(), Err("ends too early"));
-        assert_eq!(Reader::new(&[0xff; 11]).u64(), Err("a number beyond 64 bits"));
+        assert_eq!(Reader::new(&[]).u64(), Err("truncated data"));
+        assert_eq!(Reader::new(&[0x80]).u64(), Err("truncated data"));
+        assert_eq!(Reader::new(&[0xff; 11]).u64(), Err("a number exceeds 64 bits"));
         let nine = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02];
-        assert_eq!(Reader::new(&nine).u64(), Err("a number beyond 64 bits"));
+        assert_eq!(Reader::new(&nine).u64(), Err("a number exceeds 64 bits"));
         assert_eq!(
             Reader::new(&[0xff, 0xff, 0xff, 0xff, 0x1f]).u32(),
-            Err("a number beyond 32 bits")
+            Err("a number exceeds 32 bits")
         );
-        assert_eq!(Reader::new(&[5, b'a']).text(), Err("ends too early"));
-        assert_eq!(Reader::new(&[1, 0xff]).text(), Err("text that is not UTF-8"));
-        assert_eq!(Reader::new(&[1]).finish(), Err("more bytes than expected"));
+        assert_eq!(Reader::new(&[5, b'a']).text(), Err("truncated data"));
+        assert_eq!(Reader::new(&[1, 0xff]).text(), Err("invalid UTF-8"));
+        assert_eq!(Reader::new(&[1]).finish(), Err("unexpected trailing bytes"));
     }
 }

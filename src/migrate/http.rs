@@ -223,7 +223,7 @@ impl Http {
             return Ok(Value::Null);
         }
         let value = serde_json::from_slice(&text).map_err(|error| {
-            Fault::lost(format!("{}{path} does not answer as Nacos does: {error}", self.base))
+            Fault::lost(format!("{}{path} returned invalid JSON: {error}", self.base))
         })?;
         opened(value)
     }
@@ -298,12 +298,13 @@ impl Http {
         let answered = self.once(Method::Post, path, &pairs, &[], None);
         let text = answered.map_err(|fault| match fault.status {
             0 => fault,
-            _ => Fault { text: format!("login of {user}: {}", fault.text), ..fault },
+            _ => Fault { text: format!("login as {user}: {}", fault.text), ..fault },
         })?;
         let answer: Value = serde_json::from_slice(&text).unwrap_or_default();
         // 3.x has an envelope in some versions.
         let token = answer["accessToken"].as_str().or(answer["data"]["accessToken"].as_str());
-        let token = token.ok_or_else(|| Fault::lost(format!("login of {user}: no token")))?;
+        let token =
+            token.ok_or_else(|| Fault::lost(format!("login as {user} returned no token")))?;
         self.token.store(Some(Arc::new(token.to_owned())));
         let ttl_s = answer["tokenTtl"].as_u64().or(answer["data"]["tokenTtl"].as_u64());
         let half_ttl_ms = ttl_s.map_or(u64::MAX, |ttl_s| ttl_s.saturating_mul(500));

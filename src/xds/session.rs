@@ -118,7 +118,7 @@ impl Session {
         let resources: usize = self.watches.iter().map(|watch| watch.entries.len()).sum();
         if resources >= RESOURCES_PER_STREAM_MAX {
             self.xds.metrics.inc(Counter::LimitXdsResources);
-            let text = format!("a stream may follow {RESOURCES_PER_STREAM_MAX} resources");
+            let text = format!("a stream may watch at most {RESOURCES_PER_STREAM_MAX} resources");
             return Err(Refusal::new(Status::ResourceExhausted, text));
         }
         let is_of_all = service.is_some();

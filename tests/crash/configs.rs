@@ -19,10 +19,10 @@ const TYPES: [&str; 4] = ["text", "yaml", "properties", "xml"];
 /// Messages of the server that say for certain that nothing was written.
 pub const FULL: &str = "The server's disk is full, nothing can be written.";
 pub const FAILED: &str = "The server's disk failed, nothing can be written.";
-pub const STOPPING: &str = "The server is stopping, please try another.";
+pub const STOPPING: &str = "The server is stopping, please try another server.";
 const LOST: &str = "Cas publish fail, server md5 may have changed.";
 /// The message for a write that was in progress when the store stopped.
-pub const UNKNOWN: &str = "The server stopped writing, it is unknown whether this was done.";
+pub const UNKNOWN: &str = "The write was interrupted, its outcome is unknown.";
 
 /// The result of a write for its client.
 #[derive(Debug, Clone, PartialEq, Eq)]

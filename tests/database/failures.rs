@@ -47,7 +47,7 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
             until("writes go on", || engine.sql("SELECT MAX(nid) FROM his_config_info") != before);
             engine.kill();
             until("writes are refused", || {
-                publish(node, "other", "x", "").text().contains("The database does not answer")
+                publish(node, "other", "x", "").text().contains("The database is unavailable")
             });
             assert_eq!(content(node, "known").as_deref(), Some("one"), "reads go on");
             let instance = "serviceName=s&ip=10.0.0.1&port=80";

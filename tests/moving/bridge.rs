@@ -78,7 +78,7 @@ fn instances_go_both_ways(old: &Server, address: &str) {
     assert_eq!(rounds["old"]["answers"], true, "{rounds}");
     until("all is equal", || bridge.status()["instances_differ"] == 0);
     let log = bridge.log();
-    assert!(!log.contains("does not answer as Nacos does"), "each answer was understood: {log}");
+    assert!(!log.contains("returned invalid JSON"), "each answer was understood: {log}");
     assert_eq!((ports(old, "known"), ports(&new, "known")), (Some(vec![]), Some(vec![])));
 }
 

@@ -104,8 +104,8 @@ fn a_check_that_cannot_be_sent_is_refused() {
     let server = Server::start();
     let name = service("wrong-check");
     for (checker, why) in [
-        ("%22HTTP%22,%22path%22:%22/a%20b%22", "no path of a URL"),
-        ("%22MYSQL%22,%22user%22:%22u%22", "has no cmd"),
+        ("%22HTTP%22,%22path%22:%22/a%20b%22", "not a valid URL path"),
+        ("%22MYSQL%22,%22user%22:%22u%22", "requires cmd"),
         ("%22LDAP%22", "JSON of a known type"),
     ] {
         let cluster = format!("serviceName={}&clusterName=DEFAULT&checkPort=80", name.name);

@@ -39,7 +39,7 @@ fn https_serves_long_texts_and_tells_plain_http() {
     assert_eq!(published.as_deref(), Some("true"));
     assert!(curl(&certificates, &server, configs, &[]) == Some(text), "all of it");
     let plain = http_get(server.http_port(), ready).expect("an answer");
-    assert!(plain.contains("400 Bad Request") && plain.contains("speaks HTTPS"), "{plain}");
+    assert!(plain.contains("400 Bad Request") && plain.contains("requires TLS"), "{plain}");
     let metrics = curl(&certificates, &server, "/nacos/actuator/prometheus", &[]);
     let metrics = metrics.expect("the metrics");
     assert!(metrics.contains("nacre_tls_handshakes_total{port=\"http\",outcome=\"refused\"} 1"));

@@ -489,6 +489,6 @@ fn a_stream_may_follow_so_many_resources() {
         (0..=RESOURCES_MAX).map(|port| format!("outbound|{port}||a")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     stream.ask(ENDPOINTS, &names);
-    assert_eq!(stream.status(), "8 a stream may follow 65536 resources");
+    assert_eq!(stream.status(), "8 a stream may watch at most 65536 resources");
     until_metric(&server, r#"nacre_limit_reached_total{limit="xds_resources"}"#, 1.0);
 }

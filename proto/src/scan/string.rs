@@ -72,7 +72,7 @@ impl<'a> Scan<'a> {
         let Some(character) = char::from_u32(first) else {
             // Java accepts half a surrogate pair and fails later when it has to write it. Refused
             // here at once.
-            let lone = || self.error("half a surrogate pair in a string");
+            let lone = || self.error("an unpaired surrogate in a string");
             let second = self.hex(self.at + 6).map_err(|_| lone())?;
             if first >= 0xdc00 || !(0xdc00..0xe000).contains(&second) {
                 return Err(lone());

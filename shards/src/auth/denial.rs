@@ -60,18 +60,14 @@ impl Denial {
             Denial::NoProvider => {
                 "The identity provider cannot be reached, please try again later."
             }
-            Denial::Starting => "The server is still reading its log, please try later.",
-            Denial::Unsigned => {
-                "No token can be signed, its key could not be stored yet, please try again later."
-            }
+            Denial::Starting => "The server is replaying its log, please try again later.",
+            Denial::Unsigned => "The token signing key is not stored yet, please try again later.",
             Denial::Forbidden => "Code: 403, Message: authorization failed!.",
             Denial::Policy => {
                 "Code: 403, Message: authorization failed! The policy service denied the request."
             }
             Denial::NoPolicy => "The policy service is unavailable, please try again later.",
-            Denial::PolicyBusy => {
-                "Too many requests wait for the policy service, please try again later."
-            }
+            Denial::PolicyBusy => "Too many pending policy service checks, please try again later.",
         }
     }
 

@@ -77,7 +77,7 @@ impl<'a> Rule<'a> {
         let kind = match reader.u8()? {
             1 => RuleKind::Beta,
             2 => RuleKind::Tag,
-            _ => return Err("a gray rule of an unknown kind"),
+            _ => return Err("unknown gray rule type"),
         };
         let priority = reader.u32()? as i32;
         Ok(Self { kind, expression: reader.text()?, priority })

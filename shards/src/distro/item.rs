@@ -210,7 +210,7 @@ pub fn read(bytes: &[u8]) -> Result<Change, DecodeError> {
         let unix_ms = reader.u64()?;
         reader.finish()?;
         if unix_ms > Registration::MS_MAX {
-            return Err("a time that no registration can have");
+            return Err("invalid registration time");
         }
         return Ok(Change::Clock { unix_ms });
     }
@@ -243,7 +243,7 @@ pub fn read(bytes: &[u8]) -> Result<Change, DecodeError> {
     let publication = match (kind, hosts.len()) {
         (PUT, 1) => Publication::One(hosts.remove(0)),
         (PUT_BATCH, _) => Publication::Batch(hosts.into()),
-        _ => return Err("an item of a kind this build does not know"),
+        _ => return Err("unknown replication item type"),
     };
     Ok(Change::Put { service, client, version, publication: Box::new(publication) })
 }

@@ -66,19 +66,17 @@ impl Uncommitted {
             Uncommitted::Full => "The server is busy writing, please try again later.",
             Uncommitted::Rejected(rejection) => rejection.message(),
             Uncommitted::TooLarge => "The data to write is too large.",
-            Uncommitted::Stopping => "The server is stopping, please try another.",
+            Uncommitted::Stopping => "The server is stopping, please try another server.",
             Uncommitted::ReadOnly => "The server's disk is full, nothing can be written.",
             Uncommitted::Latched => "The server's disk failed, nothing can be written.",
             Uncommitted::NoLeader => "The cluster has no leader, please try again later.",
-            Uncommitted::Database => "The database does not answer, nothing can be written.",
+            Uncommitted::Database => "The database is unavailable, nothing can be written.",
             Uncommitted::DatabaseReadOnly => "The database is read-only, nothing can be written.",
             Uncommitted::ClusterVersion => {
                 "This operation needs a higher cluster version: upgrade all members, and check \
                  nacre.cluster.max-version."
             }
-            Uncommitted::Unknown => {
-                "The server stopped writing, it is unknown whether this was done."
-            }
+            Uncommitted::Unknown => "The write was interrupted, its outcome is unknown.",
         }
     }
 }

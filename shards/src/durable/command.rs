@@ -188,7 +188,7 @@ impl<'a> Command<'a> {
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         if reader.u8()? != VERSION {
-            return Err("a command of a version this build does not know");
+            return Err("unsupported command version");
         }
         let opcode = reader.u8()?;
         let reader = &mut reader;
@@ -206,10 +206,10 @@ impl<'a> Command<'a> {
                 Command::SetSwitch { entry: reader.text()?, value: reader.text()? }
             }
             opcode::RAISE_VERSION => Command::RaiseVersion {
-                version: reader.u64()?.try_into().map_err(|_| "a number beyond 16 bits")?,
+                version: reader.u64()?.try_into().map_err(|_| "a number exceeds 16 bits")?,
             },
             opcode::CHECK_STATE => Command::CheckState,
-            _ => return Err("a command of a kind this build does not know"),
+            _ => return Err("unknown command type"),
         };
         reader.finish()?;
         Ok(command)

@@ -47,7 +47,7 @@ impl Operation {
             1 => Ok(Operation::Insert),
             2 => Ok(Operation::Update),
             3 => Ok(Operation::Delete),
-            _ => Err("a history row of an unknown operation"),
+            _ => Err("unknown operation in a history row"),
         }
     }
 

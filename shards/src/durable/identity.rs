@@ -120,7 +120,7 @@ impl ResourceKind for Identity {
                 self.there.permissions.insert(role, Arc::new(rows));
             }
             SIGNING_KEY => self.there.signing_key = Some(SigningKey(value.bytes()?.into())),
-            _ => return Err("an identity record of an unknown kind"),
+            _ => return Err("unknown identity record type"),
         }
         key.finish()?;
         value.finish()
@@ -163,7 +163,7 @@ impl Identity {
         match key.u8()? {
             USER => Ok((true, key.text()?)),
             ROLE => Ok((false, key.text()?)),
-            _ => Err("an identity record of another kind"),
+            _ => Err("unexpected identity record type"),
         }
     }
 
@@ -220,7 +220,7 @@ impl Rights {
             1 => Ok(Rights::Read),
             2 => Ok(Rights::Write),
             3 => Ok(Rights::Both),
-            _ => Err("rights that are not r, w or rw"),
+            _ => Err("invalid permission action: expected r, w or rw"),
         }
     }
 }

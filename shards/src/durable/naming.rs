@@ -307,7 +307,7 @@ impl Mode {
             2 => Ok(Mode::Patch),
             3 => Ok(Mode::Merge),
             4 => Ok(Mode::Without),
-            _ => Err("an edit of a kind this build does not know"),
+            _ => Err("unknown edit type"),
         }
     }
 }
@@ -347,7 +347,7 @@ pub(crate) fn read_override_values<'a>(
 ) -> Result<OverrideValues<'a>, DecodeError> {
     let flags = reader.u8()?;
     if flags & !(WEIGHT | IS_ENABLED | ENABLED | METADATA) != 0 {
-        return Err("an edit with fields this build does not know");
+        return Err("unknown fields in an edit");
     }
     let has = |bit: u8| flags & bit != 0;
     let weight = if has(WEIGHT) { Some(u64::from_le_bytes(reader.array()?)) } else { None };
@@ -462,7 +462,7 @@ impl<'a> Change<'a> {
                 service,
                 places: InstanceRefs(read_list(reader, InstanceRef::read)?),
             },
-            _ => return Err("a change of services this build does not know"),
+            _ => return Err("unknown service change type"),
         })
     }
 }

@@ -33,7 +33,7 @@ pub fn read_value(bytes: &[u8]) -> Result<Reader<'_>, DecodeError> {
     let mut reader = Reader::new(bytes);
     match reader.u8()? {
         VERSION => Ok(reader),
-        _ => Err("a record of a version this build does not know"),
+        _ => Err("unsupported record version"),
     }
 }
 
@@ -207,7 +207,7 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), 
     let mut reader = Reader::new(value);
     let version = reader.u8()?;
     if !matches!(version, VERSION | HISTORY_VERSION) {
-        return Err("a record of a version this build does not know");
+        return Err("unsupported record version");
     }
     let mut row = Row {
         operation: Operation::of(reader.u8()?)?,
@@ -229,7 +229,8 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), 
         match reader.u8()? {
             0 => (ContentLocation::After, None),
             1 => {
-                let bytes = usize::try_from(reader.u64()?).map_err(|_| "a length beyond memory")?;
+                let bytes = usize::try_from(reader.u64()?)
+                    .map_err(|_| "a length exceeds the address space")?;
                 (ContentLocation::Apart, Some(bytes))
             }
             _ => return Err("an invalid flag for the content of a history row"),
@@ -242,7 +243,7 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), 
 /// Decodes the record of a row's content.
 pub fn read_past(value: &[u8]) -> Result<&str, DecodeError> {
     let reader = read_value(value)?;
-    std::str::from_utf8(reader.rest()).map_err(|_| "text that is not UTF-8")
+    std::str::from_utf8(reader.rest()).map_err(|_| "invalid UTF-8")
 }
 
 /// The record of the revision, which counts all changes.

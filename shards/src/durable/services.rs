@@ -311,7 +311,9 @@ impl Services {
                 return full(format!("a service has at most {max} persistent instances"));
             }
             Err(_) if instances >= INSTANCES_MAX => {
-                return full(format!("there are {INSTANCES_MAX} persistent instances already"));
+                return full(format!(
+                    "the limit of {INSTANCES_MAX} persistent instances is reached"
+                ));
             }
             Err(_) => {}
         }
@@ -416,7 +418,7 @@ impl Services {
         let draft = self.draft(key);
         let is_new = draft.explicit.is_none();
         if is_new && total >= EXPLICIT_MAX {
-            return full(format!("there are {EXPLICIT_MAX} services with settings already"));
+            return full(format!("the limit of {EXPLICIT_MAX} services with settings is reached"));
         }
         cx.revision += 1;
         let explicit = Explicit { revision: cx.revision, ..explicit };
@@ -439,7 +441,7 @@ impl Services {
         }
         let Some(there) = &draft.explicit else { return cx.done() };
         if there.revision != seen {
-            let text = format!("Service {} was changed meanwhile", key.grouped());
+            let text = format!("Service {} was modified concurrently", key.grouped());
             return Answer::refused(Code::ServiceDeleteFailure, text);
         }
         draft.explicit = None;
@@ -458,7 +460,7 @@ impl Services {
     ) -> Answer {
         let metadata = match edit.metadata.map(json_object) {
             Some(None) => {
-                let why = "metadata that is no JSON object of text";
+                let why = "metadata is not a JSON object of strings";
                 return Answer::refused(Code::InvalidParam, why);
             }
             given => given.flatten(),
@@ -483,8 +485,8 @@ impl Services {
         let there = draft.overrides.len();
         if new > 0 && (total + new > OVERRIDES_MAX || there + new > OVERRIDES_PER_SERVICE_MAX) {
             return full(format!(
-                "at most {OVERRIDES_MAX} instances keep changes, {OVERRIDES_PER_SERVICE_MAX} of \
-                 one service"
+                "the limit of instance overrides is reached: {OVERRIDES_MAX} in total, \
+                 {OVERRIDES_PER_SERVICE_MAX} per service"
             ));
         }
         for (place, wanted) in all {

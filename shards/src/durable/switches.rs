@@ -71,7 +71,7 @@ impl ResourceKind for SwitchState {
         _: &mut Context,
     ) -> Result<(), DecodeError> {
         if key != KEY {
-            return Err("a global record this build does not know");
+            return Err("unknown global record");
         }
         self.read_record(value)
     }

@@ -56,19 +56,19 @@ impl fmt::Debug for Query {
 /// Why the settings of a health checker are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProbeError {
-    #[error("healthChecker of type MYSQL has no cmd, such as \"select 1\"")]
+    #[error("healthChecker of type MYSQL requires cmd, such as \"select 1\"")]
     MissingCommand,
-    #[error("user, pwd and cmd have over {PROBE_TEXT_BYTES_MAX} bytes")]
+    #[error("user, pwd and cmd exceed {PROBE_TEXT_BYTES_MAX} bytes")]
     QueryTooLong,
-    #[error("user or pwd has a character with the code 0")]
+    #[error("user or pwd contains a NUL character")]
     NulInCredentials,
-    #[error("path and headers have over {PROBE_TEXT_BYTES_MAX} bytes")]
+    #[error("path and headers exceed {PROBE_TEXT_BYTES_MAX} bytes")]
     RequestTooLong,
     #[error("headers must be name:value|…")]
     HeaderSyntax,
-    #[error("'{}' is no header", .0.escape_debug())]
+    #[error("'{}' is not a valid header", .0.escape_debug())]
     InvalidHeader(Box<str>),
-    #[error("path '{}' is no path of a URL", .0.escape_debug())]
+    #[error("path '{}' is not a valid URL path", .0.escape_debug())]
     InvalidPath(Box<str>),
 }
 

@@ -126,7 +126,7 @@ impl OwnerState {
                 let new = table.insert(address, registration, healthy, times, lived_ms, wheel);
                 let Some(at) = new else {
                     self.services.remove_idle(id);
-                    return Err(Refused::busy("Too many instances that live by beats."));
+                    return Err(Refused::busy("Too many instances that use heartbeats."));
                 };
                 at
             }
@@ -293,7 +293,7 @@ impl OwnerState {
             bytes += name.service().len() + 3;
             if bytes > LIST_BYTES_MAX {
                 let text =
-                    format!("The page exceeds {LIST_BYTES_MAX} bytes, ask for a smaller pageSize.");
+                    format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.");
                 return Err(Refused::invalid(text));
             }
             services.push(name.clone());

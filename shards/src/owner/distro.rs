@@ -62,7 +62,7 @@ impl OwnerState {
                 if distro.is_some_and(|distro| distro.ask_node(from, waiter, to, question)) {
                     return None;
                 }
-                let answer = Answer::Refused(Refused::busy("Too many calls wait for other nodes."));
+                let answer = Answer::Refused(Refused::busy("Too many pending forwarded calls."));
                 return Some(CoreReply::Opened { waiter, answer });
             }
             Request::Answered { call, answer } => {
@@ -126,7 +126,7 @@ impl OwnerState {
                 .map(|answer| Answer::Distro(Box::new(Reply::Heard { answer }))),
             false => answer.and_then(|bytes| handover::decode_answer(&bytes).ok()),
         };
-        let busy = || Refused::busy("The node of this client does not answer, please try again.");
+        let busy = || Refused::busy("This client's node is not responding, please try again.");
         let answer = answer.unwrap_or_else(|| Answer::Refused(busy()));
         let core_reply = CoreReply::Opened { waiter, answer };
         out.push(Effect::CoreReply { to: Home(from), core_reply });

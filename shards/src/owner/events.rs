@@ -209,7 +209,7 @@ impl EventRecorder {
             }
             Err(_) => {
                 self.readers_refused += 1;
-                let busy = Refused::busy("Too many readers of events, please try again later.");
+                let busy = Refused::busy("Too many event streams, please try again later.");
                 Some(CoreReply::Opened { waiter, answer: Answer::Refused(busy) })
             }
         }

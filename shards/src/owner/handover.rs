@@ -72,7 +72,7 @@ pub fn decode(bytes: &[u8]) -> Result<CheckedCall, DecodeError> {
             let register = has_host.then(|| take_host(&mut reader)).transpose()?;
             CheckedCall::Beat { service, address, register }
         }
-        _ => return Err("a call of a kind this build does not know"),
+        _ => return Err("unknown forwarded call type"),
     };
     reader.finish()?;
     Ok(order)
@@ -144,13 +144,14 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, DecodeError> {
         2 => Answer::Beaten { interval_ms: reader.u32()? },
         3 => Answer::UnknownInstance,
         4 => {
-            let reason = u16::try_from(reader.u32()?).map_err(|_| "a reason beyond 65,535")?;
+            let reason =
+                u16::try_from(reader.u32()?).map_err(|_| "a reason code exceeds 16 bits")?;
             let code = Code::of(reader.u64()? as i32).unwrap_or(Code::ServerError);
             let plain = reader.u8()? != 0;
             let text = reader.text()?.to_owned();
             Answer::Refused(Refused { plain, ..Refused::new(Reason::of(reason), code, text) })
         }
-        _ => return Err("an answer of a kind this build does not know"),
+        _ => return Err("unknown response type"),
     };
     reader.finish()?;
     Ok(answer)

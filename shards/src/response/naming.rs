@@ -101,7 +101,7 @@ pub fn service_list<'a>(count: usize, names: impl Iterator<Item = &'a str>) -> B
 
 /// The error for a page that is larger than clients can receive.
 fn list_too_long() -> Body {
-    let message = format!("The page exceeds {LIST_BYTES_MAX} bytes, ask for a smaller pageSize.");
+    let message = format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.");
     typed_error(Kind::ServiceList, Code::InvalidParam.number(), &message)
 }
 

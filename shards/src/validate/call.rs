@@ -292,7 +292,7 @@ fn settled(
         return Err(Refused::invalid(text));
     }
     if !settings.protect_threshold.is_finite() {
-        return Err(Refused::invalid("Param 'protectThreshold' is illegal, no finite number"));
+        return Err(Refused::invalid("Param 'protectThreshold' is illegal, it must be finite"));
     }
     let or = |text: String, default: &str| if is_blank(&text) { default.to_owned() } else { text };
     let settings = ServiceSettings {

@@ -52,7 +52,8 @@ impl Feeds {
             return Ok(feed);
         }
         if self.followed.borrow().len() >= SUBSCRIBED_SERVICES_MAX {
-            let text = format!("{SUBSCRIBED_SERVICES_MAX} services are subscribed to already");
+            let text =
+                format!("this core is limited to {SUBSCRIBED_SERVICES_MAX} watched services");
             return Err(Refusal::new(Status::ResourceExhausted, text));
         }
         let feed = Rc::new(Feed {

@@ -204,7 +204,7 @@ impl Peer {
 
     fn unexpected(&self, response: &Response) -> RPCError<Types> {
         let Self { node, address, .. } = self;
-        let why = format!("member {node:016x} ({address}) answered {response:?}");
+        let why = format!("unexpected response from member {node:016x} ({address}): {response:?}");
         RPCError::Network(NetworkError::from_string(why))
     }
 
@@ -231,7 +231,7 @@ impl Peer {
         match response {
             Response::Snapshot(vote) => Ok(SnapshotResponse::new(vote)),
             other => {
-                let why = format!("member {:016x} answered {other:?}", self.node);
+                let why = format!("unexpected response from member {:016x}: {other:?}", self.node);
                 Err(StreamingError::Network(NetworkError::from_string(why)))
             }
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// The answer to who speaks plain HTTP here.
 const PLAIN: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
     content-type: text/plain;charset=UTF-8\r\ncontent-length: 39\r\n\r\n\
-    this port speaks HTTPS: ask https://...";
+    this port requires TLS: use https://...";
 
 /// A connection. Reads and writes return `WouldBlock` where they would have to wait.
 #[derive(Debug)]

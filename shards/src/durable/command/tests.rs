@@ -150,13 +150,13 @@ fn what_is_cut_long_or_new_is_refused() {
         }
         let mut long = bytes.to_vec();
         long.push(0);
-        assert_eq!(Command::decode(&long), Err("more bytes than expected"));
+        assert_eq!(Command::decode(&long), Err("unexpected trailing bytes"));
         long.pop();
         long[0] = 2;
-        assert_eq!(Command::decode(&long), Err("a command of a version this build does not know"));
+        assert_eq!(Command::decode(&long), Err("unsupported command version"));
         long[0] = 1;
         long[1] = 200;
-        assert_eq!(Command::decode(&long), Err("a command of a kind this build does not know"));
+        assert_eq!(Command::decode(&long), Err("unknown command type"));
     }
 }
 

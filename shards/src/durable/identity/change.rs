@@ -148,7 +148,7 @@ impl<'a> Change<'a> {
                 }
             }
             9 => Change::OfferKey { key: reader.bytes()? },
-            _ => return Err("a change of identities this build does not know"),
+            _ => return Err("unknown identity change type"),
         })
     }
 }

@@ -141,7 +141,9 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
             let (weight, enabled, metadata) = naming::read_override_values(&mut value)?;
             let metadata = match metadata {
                 None => Pairs::default(),
-                Some(json) => json_object(json).ok_or("metadata that is no JSON object of text")?,
+                Some(json) => {
+                    json_object(json).ok_or("metadata is not a JSON object of strings")?
+                }
             };
             let over = Override {
                 ip: ip.into(),
@@ -154,7 +156,7 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
             };
             Metadata::Instance(service, over)
         }
-        _ => return Err("a metadata record of an unknown kind"),
+        _ => return Err("unknown metadata record type"),
     };
     key.finish()?;
     value.finish()?;

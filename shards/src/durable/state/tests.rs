@@ -401,23 +401,20 @@ fn records_that_cannot_be_understood_are_named() {
         let (key, value) = (Bytes::from_static(key), Some(Bytes::from_static(value)));
         state.load(Record { table, key, value }).unwrap_err().to_string()
     };
-    assert_eq!(load(Table::Config, b"", b""), "a record of Config: ends too early");
+    assert_eq!(load(Table::Config, b"", b""), "a record of Config: truncated data");
     assert_eq!(
         load(Table::Config, b"\x01a\x01g\x01n", b"\x07"),
-        "a record of Config: a record of a version this build does not know"
+        "a record of Config: unsupported record version"
     );
     assert_eq!(
         load(Table::History, b"x", b""),
         "a record of History: a history key that is not a number"
     );
-    assert_eq!(
-        load(Table::Global, b"x", b""),
-        "a record of Global: a global record this build does not know"
-    );
-    assert_eq!(load(Table::Instance, b"", b""), "a record of Instance: ends too early");
+    assert_eq!(load(Table::Global, b"x", b""), "a record of Global: unknown global record");
+    assert_eq!(load(Table::Instance, b"", b""), "a record of Instance: truncated data");
     assert_eq!(
         load(Table::Metadata, b"\x07\0\0\0", b"\x01\0"),
-        "a record of Metadata: a metadata record of an unknown kind"
+        "a record of Metadata: unknown metadata record type"
     );
 }
 

@@ -28,7 +28,7 @@ impl HomeState {
             || self.listeners.records.len() + more > LISTENERS_PER_CORE_MAX;
         if over && more > 0 {
             self.counters.configs.listeners_refused += 1;
-            return Err(over_limit("Too many configs listened to by this connection."));
+            return Err(over_limit("Too many config listeners on this connection."));
         }
         let budget = self.config_tables.budget();
         if !budget.has_watch_room(count, more) {

@@ -80,7 +80,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
         if core.0 >= self.map.cores {
-            return Err(Refused::invalid("there is no such core"));
+            return Err(Refused::invalid("invalid core number"));
         }
         let to = Owner(core);
         if !self.lanes.has_room(to, turn) {

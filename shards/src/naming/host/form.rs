@@ -26,7 +26,7 @@ impl IdForm {
             1 => Ok(IdForm::Null),
             2 => Ok(IdForm::Empty),
             3 => Ok(IdForm::Cluster),
-            _ => Err("an instance id of a form this build does not know"),
+            _ => Err("unknown instance id format"),
         }
     }
 }
@@ -76,7 +76,7 @@ impl Host {
         let weight_bits = u64::from_le_bytes(reader.array()?);
         let metadata = match reader.text()? {
             "" => Pairs::default(),
-            json => json_object(json).ok_or("metadata that is no JSON object of text")?,
+            json => json_object(json).ok_or("metadata is not a JSON object of strings")?,
         };
         let mut text = Vec::with_capacity(ip.len() + cluster.len() + id_text.len() + 64);
         for part in [ip, cluster, id_text] {
@@ -87,8 +87,8 @@ impl Host {
         metadata_json(&mut text, &metadata);
         let metadata_bytes = text.len() - before_metadata;
         special_tail(&mut text, &metadata);
-        let text = String::from_utf8(text).map_err(|_| "text that is not UTF-8")?;
-        let long = |bytes: usize| u32::try_from(bytes).map_err(|_| "a text beyond 4 GiB");
+        let text = String::from_utf8(text).map_err(|_| "invalid UTF-8")?;
+        let long = |bytes: usize| u32::try_from(bytes).map_err(|_| "a string exceeds 4 GiB");
         Ok(Self {
             port,
             ip_bytes: ip.len() as u16,

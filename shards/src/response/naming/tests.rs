@@ -150,7 +150,7 @@ fn a_page_no_client_could_receive_is_refused() {
     assert_eq!((&json["errorCode"], &json["success"]), (&json!(400), &json!(false)));
     assert_eq!(
         json["message"],
-        format!("The page exceeds {LIST_BYTES_MAX} bytes, ask for a smaller pageSize.")
+        format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.")
     );
     assert_eq!(
         json_of(&service_list(1, [key("a\"").service()].into_iter()))["serviceNames"],

@@ -216,7 +216,7 @@ fn responses(row: &Route) -> Value {
     });
     json!({
         "200": { "description": "Done", "content": content(family(row)) },
-        "400": { "description": "A parameter is missing or wrong", "content": refused },
+        "400": { "description": "A parameter is missing or invalid", "content": refused },
         "403": { "description": "Permission denied", "content": error },
         "default": { "description": "Refused", "content": refused },
     })

@@ -10,16 +10,16 @@ use std::path::Path;
 const HEAD: &str = "\
 # The paths of the HTTP API
 
-What this server answers, and what it asks of callers. Parameters and answers are in `http-api.md`
+All routes, with the permission that each requires. Parameters and responses are in `http-api.md`
 and, for programs, in `/nacos/openapi.json`.
 
 | column | meaning |
 |---|---|
-| path | `{*path}`: whatever follows, unless another row has it |
+| path | `{*path}`: any suffix that no other row matches |
 | right | to read or write what the call names, where logins are on for \
 clients (`open`), administrators (`admin`) or the console (`console`). `-`: a login to read, the \
 right to write it to write; health, state, metrics and the logins themselves need none |
-| switch | `nacos.core.api.compatibility.<switch>.enabled`; when it is off the answer is 410 |
+| switch | `nacos.core.api.compatibility.<switch>.enabled`; when it is off, the response is 410 |
 
 Generated from the route table (`table.rs`) by
 `NACRE_BLESS=1 cargo test -p nacre-api --lib paths`.
@@ -38,7 +38,7 @@ fn line(row: &Route) -> String {
         },
     );
     let answered = match (row.endpoint, row.label) {
-        (_, Label::Inner) => "410: only nodes of older versions ask".to_owned(),
+        (_, Label::Inner) => "410: used only by nodes of older versions".to_owned(),
         (Endpoint::Off(why), _) => format!("501: {why}"),
         _ => "yes".to_owned(),
     };

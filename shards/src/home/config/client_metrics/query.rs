@@ -30,7 +30,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) {
         if self.client_queries.0.len() >= CLIENT_QUERIES_MAX {
-            let text = "Too many clients are asked at once, please try again later.";
+            let text = "Too many concurrent client metrics queries, please try again later.";
             return self.clients_queried(from, waiter, Answer::Refused(Refused::busy(text)), turn);
         }
         let conns: Vec<_> = (0..self.table.slots())

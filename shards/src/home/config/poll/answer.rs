@@ -42,7 +42,7 @@ impl HomeState {
         };
         if !self.polls.has_room(poll.wants.len()) {
             self.counters.configs.polls_refused += 1;
-            return Err(Refused::busy("Too many long polls at once, please try again later."));
+            return Err(Refused::busy("Too many concurrent long polls, please try again later."));
         }
         self.config_tables.budget().admit_watches(poll.wants.len(), poll.wants.len())?;
         let deadline = turn.lived_ms + u64::from(hold_ms);
