@@ -16,9 +16,9 @@ and, for programs, in `/nacos/openapi.json`.
 | column | meaning |
 |---|---|
 | path | `{*path}`: any suffix that no other row matches |
-| right | to read or write what the call names, where logins are on for \
-clients (`open`), administrators (`admin`) or the console (`console`). `-`: a login to read, the \
-right to write it to write; health, state, metrics and the logins themselves need none |
+| right | the permission on the named resource, if authentication is enabled for \
+clients (`open`), administrators (`admin`) or the console (`console`). `-`: reading requires \
+authentication, and writing the write permission; health, state, metrics and login require neither |
 | switch | `nacos.core.api.compatibility.<switch>.enabled`; when it is off, the response is 410 |
 
 Generated from the route table (`table.rs`) by
