@@ -1,5 +1,5 @@
 use super::*;
-use crate::local_admin::backup::Keeper;
+use crate::local_admin::backup::BackupWriter;
 use crate::local_admin::wire::Sink;
 use serde_json::json;
 
@@ -38,11 +38,11 @@ impl Drop for Root {
 }
 
 fn write(target: &Path, node: &str, index: u64, made_ms: u64) -> Manifest {
-    let mut keeper = Keeper::new(target, None).unwrap();
+    let mut writer = BackupWriter::new(target, None).unwrap();
     let head = json!({"node": node, "cluster": "c", "term": 1, "index": index, "families": {}});
-    keeper.part(head).unwrap();
-    keeper.bytes(b"state").unwrap();
-    keeper.finish(&json!({"pieces": 1}), made_ms, None).unwrap()
+    writer.part(head).unwrap();
+    writer.bytes(b"state").unwrap();
+    writer.finish(&json!({"pieces": 1}), made_ms, None).unwrap()
 }
 
 /// Later versions must recognize these names, or they would never delete such backups.
