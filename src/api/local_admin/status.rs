@@ -237,15 +237,7 @@ pub fn text(status: &Value) -> String {
         vec!["engine".to_owned(), engine_line(status)],
         vec!["clients".to_owned(), clients_line(status)],
         vec!["services".to_owned(), services_line(status)],
-        vec![
-            "configs".to_owned(),
-            format!(
-                "{}, {} listeners, {} long polls",
-                field("configs"),
-                field("listeners"),
-                field("long_polls")
-            ),
-        ],
+        vec!["configs".to_owned(), configs_line(status)],
         vec!["pending pushes".to_owned(), field("pushes_waiting")],
     ];
     lines.push(vec!["cluster version".to_owned(), version_line(status)]);
@@ -328,6 +320,12 @@ fn services_line(status: &Value) -> String {
         field("subscriptions"),
         field("pollers")
     )
+}
+
+fn configs_line(status: &Value) -> String {
+    let field = |name: &str| display::plain(&status[name]);
+    let (listeners, long_polls) = (field("listeners"), field("long_polls"));
+    format!("{}, {listeners} listeners, {long_polls} long polls", field("configs"))
 }
 
 fn store_line(store: &Value) -> String {
