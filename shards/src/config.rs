@@ -3,6 +3,7 @@
 pub mod capacity;
 pub mod details;
 pub mod entry;
+pub mod function_mode;
 pub mod gray;
 pub mod md5;
 pub mod names;

@@ -5,6 +5,7 @@
 //! `\uXXXX`. Spring's `#---` separators are treated as comments: within one file the later line
 //! wins anyway, and sections for a profile are refused (`settings/refuse.rs`).
 
+pub use nacre_shards::config::function_mode::FunctionMode;
 use std::fmt;
 
 /// Largest size of a file. Nacos' own has 15 KiB; the limit keeps a start from reading, say, a disk

@@ -9,6 +9,7 @@ use crate::auth;
 use crate::budget::Budget;
 use crate::config::capacity::Capacities;
 use crate::config::entry::Entry;
+use crate::config::function_mode::{FunctionMode, Modules};
 use crate::config::names::Names;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
 use crate::naming::shared::Shared;
@@ -62,6 +63,7 @@ pub struct Tables {
     identities: auth::Shared,
     switches: switches::Shared,
     services: Shared,
+    modules: Modules,
 }
 
 impl Default for Tables {
@@ -84,7 +86,18 @@ impl Tables {
             identities: auth::Shared::default(),
             switches: switches::Shared::default(),
             services: Shared::default(),
+            modules: Modules::default(),
         }
+    }
+
+    /// Sets `nacos.functionMode`.
+    pub fn with_function_mode(self, mode: FunctionMode) -> Self {
+        Self { modules: Modules::new(mode), ..self }
+    }
+
+    /// The function modes of this node and of the other members.
+    pub fn modules(&self) -> &Modules {
+        &self.modules
     }
 
     /// The memory budget and the quotas of this node.

@@ -1,0 +1,113 @@
+//! `nacos.functionMode`: which of the two modules a node serves.
+//!
+//! The mode affects only the APIs and background work. Every node stores and replicates the data
+//! of both modules, so members may have different modes, and removing the mode restores the module.
+
+use std::sync::atomic::{AtomicU8, Ordering};
+
+/// A module that a function mode can disable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Module {
+    Naming = 1,
+    Config = 2,
+}
+
+impl Module {
+    /// The message for a request to this module on a node that does not serve it.
+    pub const fn disabled_message(self) -> &'static str {
+        match self {
+            Self::Naming => "the naming module is disabled: nacos.functionMode is config",
+            Self::Config => "the config module is disabled: nacos.functionMode is naming",
+        }
+    }
+}
+
+/// The modules that a node serves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum FunctionMode {
+    #[default]
+    All,
+    Naming,
+    Config,
+}
+
+impl FunctionMode {
+    pub const fn serves(self, module: Module) -> bool {
+        self.bits() & module as u8 != 0
+    }
+
+    /// Whether this mode serves every module that `other` serves.
+    pub const fn includes(self, other: Self) -> bool {
+        self.bits() & other.bits() == other.bits()
+    }
+
+    /// The value of `nacos.functionMode`; `None` if it is unset.
+    pub const fn name(self) -> Option<&'static str> {
+        match self {
+            Self::All => None,
+            Self::Naming => Some("naming"),
+            Self::Config => Some("config"),
+        }
+    }
+
+    /// One bit for each served [`Module`], as members report it to each other.
+    pub const fn bits(self) -> u8 {
+        match self {
+            Self::All => Module::Naming as u8 | Module::Config as u8,
+            Self::Naming => Module::Naming as u8,
+            Self::Config => Module::Config as u8,
+        }
+    }
+
+    /// The inverse of [`FunctionMode::bits`]. A mode of a later version counts as `All`.
+    pub fn from_bits(bits: u8) -> Self {
+        [Self::Naming, Self::Config].into_iter().find(|mode| mode.bits() == bits).unwrap_or_default()
+    }
+}
+
+/// The function modes of this node and of the other members.
+#[derive(Debug, Default)]
+pub struct Modules {
+    local: FunctionMode,
+    /// The union of the other members' [`FunctionMode::bits`].
+    peers: AtomicU8,
+}
+
+impl Modules {
+    pub fn new(local: FunctionMode) -> Self {
+        Self { local, peers: AtomicU8::new(0) }
+    }
+
+    /// The mode of this node.
+    pub fn local(&self) -> FunctionMode {
+        self.local
+    }
+
+    /// Records the modes of the other members.
+    pub fn set_peers(&self, modes: impl IntoIterator<Item = FunctionMode>) {
+        let bits = modes.into_iter().fold(0, |bits, mode| bits | mode.bits());
+        self.peers.store(bits, Ordering::Relaxed);
+    }
+
+    /// Whether any member serves the module. Background work is assigned to members regardless of
+    /// their modes, so each does its share as long as this holds.
+    pub fn is_active(&self, module: Module) -> bool {
+        self.local.serves(module) || self.peers.load(Ordering::Relaxed) & module as u8 != 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_module_is_active_while_any_member_serves_it() {
+        let modules = Modules::new(FunctionMode::Config);
+        assert!(modules.is_active(Module::Config) && !modules.is_active(Module::Naming));
+        modules.set_peers([FunctionMode::Config, FunctionMode::All]);
+        assert!(modules.is_active(Module::Naming));
+        modules.set_peers([FunctionMode::Config]);
+        assert!(!modules.is_active(Module::Naming));
+    }
+}
