@@ -5,6 +5,7 @@ use crate::settings::source::{Layers, Origin, Refusal};
 use keys::{Key, Shape};
 use nacre_node::hooks::Plugins;
 use nacre_runtime::engine::Kind;
+use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::health::policy::Network;
 use nacre_storage::at_rest::Kms;
 use std::net::{IpAddr, SocketAddr};
@@ -19,6 +20,7 @@ mod database;
 #[cfg(feature = "dns")]
 mod dns;
 mod ext_authz;
+mod function_mode;
 mod ignored;
 pub mod image;
 pub mod keys;
@@ -71,6 +73,8 @@ pub struct Sources {
 /// The settings of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
+    /// The modules that this node serves.
+    pub function_mode: FunctionMode,
     /// Addresses of the HTTP port.
     pub http: Vec<SocketAddr>,
     /// Addresses of the gRPC port.
@@ -230,6 +234,10 @@ pub struct ConfigSettings {
 }
 
 impl Settings {
+    pub fn serves(&self, module: Module) -> bool {
+        self.function_mode.serves(module)
+    }
+
     /// Addresses that speak gRPC.
     pub fn grpc_ports(&self) -> Vec<SocketAddr> {
         self.grpc.iter().chain(&self.xds.addresses).copied().collect()
@@ -269,17 +277,18 @@ impl Settings {
         settings.tls = tls::read(&mut reader);
         settings.xds = xds::read(&mut reader, &settings);
         #[cfg(feature = "dns")]
-        {
+        if settings.serves(Module::Naming) {
             settings.dns = dns::read(&mut reader, &settings);
         }
         #[cfg(feature = "kubernetes")]
         {
             settings.kubernetes = kubernetes::read(&mut reader, sources, &settings);
         }
-        settings.plugins = plugins::read(&mut reader, &settings.data);
+        settings.plugins = plugins::read(&mut reader, &settings);
         unsupported::what_is_not_built(&mut reader);
         unsupported::unknown_keys_of_logins(&mut reader);
         settings.warnings = ignored::what_has_no_effect(&mut reader, sources, &settings);
+        settings.warnings.extend(function_mode::warnings(&mut reader, settings.function_mode));
         settings.warnings.extend(auth::warning(&settings));
         settings.warnings.extend(oidc::warnings(&settings));
         settings.warnings.extend(database::warnings(&mut reader, settings.database.as_ref()));
@@ -348,6 +357,7 @@ impl Reader<'_> {
         let own = self.addresses(&keys::GRPC_ADDRESS, grpc_port);
         let as_http = || http.iter().map(|at| SocketAddr::new(at.ip(), grpc_port)).collect();
         Settings {
+            function_mode: function_mode::read(self),
             grpc: own.unwrap_or_else(as_http),
             console: self.console(&http, [port, grpc_port]),
             http,

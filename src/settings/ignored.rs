@@ -38,7 +38,6 @@ pub(super) fn what_has_no_effect(
         .map(|(cause, names)| format!("{cause} {}", listed(names)))
         .collect();
     warnings.extend(foreign_lines(reader, sources));
-    warnings.extend(modules(reader));
     warnings.extend(alone(reader, settings));
     warnings.extend(auth::ignored_key(reader, settings));
     warnings.extend(super::ldap::ignored_template(reader, settings));
@@ -78,13 +77,6 @@ fn foreign_lines(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
         path.display(),
         listed(lines)
     ))
-}
-
-fn modules(reader: &mut Reader<'_>) -> Option<String> {
-    let (mode, _) = reader.given(&keys::FUNCTION_MODE)?;
-    let all = ["all", "microservice"].iter().any(|word| word.eq_ignore_ascii_case(&mode));
-    let why = "ignored; naming and config always run, and no other module does";
-    (!all).then(|| format!("{}={mode}: {why}", keys::FUNCTION_MODE.name))
 }
 
 /// Whoever asked for a cluster and misspelt its list would have several nodes that do not know each

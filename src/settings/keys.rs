@@ -584,7 +584,7 @@ keys! {
         "Attempts at startup, one per second, before the previous member list is used.";
     FUNCTION_MODE = "nacos.functionMode", ["FUNCTION_MODE"],
         Shape::OneOf(&["", "all", "naming", "config", "microservice", "ai"]), "",
-        "Nacos modules to run. Ignored: naming and config always run.";
+        "Modules to serve. naming or config disables the other one and keeps its data.";
     ENCRYPTION = "nacre.config.encryption", [], Shape::Flag, "true",
         "Encrypt configs named cipher-aes-... that are published over HTTP.";
     FORMAT_CHECK = "nacos.core.config.plugin.fileformatcheck.enabled", [], Shape::Flag, "false",

@@ -1,6 +1,6 @@
 //! Settings of the connection to Kubernetes.
 
-use super::{Reader, Settings, Sources};
+use super::{Module, Reader, Settings, Sources};
 use crate::settings::keys::{self, Key};
 use nacre_kubernetes::{Access, BY_SETTINGS, Export, Import, Namespaces, Rules};
 use nacre_shards::key::DEFAULT_GROUP;
@@ -15,7 +15,10 @@ pub(super) fn read(
     sources: &Sources,
     settings: &Settings,
 ) -> Option<nacre_kubernetes::Settings> {
-    let (import, export) = (import(reader, settings), export(reader));
+    let (import, export) = match settings.serves(Module::Naming) {
+        true => (import(reader, settings), export(reader)),
+        false => (None, None),
+    };
     let resources = named(reader, &keys::KUBERNETES_RESOURCES);
     let switch = match (&import, &export, &resources) {
         (None, None, None) => return None,

@@ -1,6 +1,6 @@
 //! Reads what Nacos' plugins are set with (`wire/plugins.md` 3, 7, 8).
 
-use super::Reader;
+use super::{Module, Reader, Settings};
 use crate::settings::keys;
 use crate::settings::source::NOT_SHOWN;
 use nacre_node::hooks::Plugins;
@@ -24,13 +24,13 @@ pub(super) fn unknown_control(reader: &mut Reader<'_>) -> Option<String> {
     (!is_known).then(|| format!("{key}={name}: there is only {BUILT_IN}, and nothing is limited"))
 }
 
-pub(super) fn read(reader: &mut Reader<'_>, data: &Path) -> Plugins {
+pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Plugins {
     Plugins {
         encryption: reader.flag(&keys::ENCRYPTION),
         formats: reader.flag(&keys::FORMAT_CHECK),
         imported_types: imported_types(reader),
-        webhook: webhook(reader),
-        rules: rules(reader, data),
+        webhook: if settings.serves(Module::Config) { webhook(reader) } else { None },
+        rules: rules(reader, &settings.data),
     }
 }
 

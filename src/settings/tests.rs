@@ -398,8 +398,6 @@ fn what_is_asked_for_in_vain_is_told() {
     let line = "unsupported features are ignored: \
                 nacos.cmdb.loadDataAtStart, spring.profiles.active";
     assert_eq!(warnings(file), [line]);
-    assert!(warnings("nacos.functionMode=config")[0].contains("naming and config always run"));
-    assert!(warnings("nacos.functionMode=all").is_empty());
     let odd = warnings("nacos.core.auth.ldap.basedc=ou=a\u{A0}b");
     assert!(odd[0].contains("invisible") && odd[0].ends_with("ldap.basedc"), "{odd:?}");
     let mut sources = sources("", &[]);
@@ -565,4 +563,25 @@ fn settings_of_nacos_plugins() {
     let other = read(&format!("{CONTROL}.manager.type=ours")).unwrap();
     assert_eq!((other.plugins.rules, other.warnings.len()), (None, 1));
     assert!(other.warnings[0].contains("nothing is limited"), "{:?}", other.warnings);
+}
+
+#[test]
+fn a_function_mode_disables_the_integrations_of_the_other_module() {
+    for (value, mode) in [("NAMING", FunctionMode::Naming), ("microservice", FunctionMode::All)] {
+        let settings = read(&format!("FUNCTION_MODE={value}")).unwrap();
+        assert_eq!((settings.function_mode, settings.warnings.len()), (mode, 0), "{value}");
+    }
+    assert!(refused("nacos.functionMode=both").contains("all, naming, config"));
+    let file = "nacos.functionMode=config\nnacre.dns.port=8600\nnacre.kubernetes.enabled=true\n\
+                nacos.extension.naming.istio.enabled=true\nnacos.istio.mcp.server.enabled=true";
+    let settings = read(file).unwrap();
+    assert!(settings.dns_addresses().is_empty() && settings.xds.addresses.is_empty());
+    for key in ["dns.port", "kubernetes.enabled", "mcp.server.enabled"] {
+        let warning = format!("{key} is ignored: the naming module is disabled");
+        assert!(settings.warnings.concat().contains(&warning), "{:?}", settings.warnings);
+    }
+    let file = "nacos.functionMode=naming\nnacos.core.config.plugin.webhook.enabled=true";
+    let settings = read(file).unwrap();
+    assert!(settings.plugins.webhook.is_none());
+    assert!(settings.warnings.concat().contains("webhook.enabled is ignored: the config module"));
 }

@@ -1,7 +1,7 @@
 //! xDS, by the keys of Nacos' Istio module (`ecosystem.md` 1.1). The gRPC port always has it; the
 //! module's own port is opened if both of its switches are on.
 
-use super::{Reader, Settings};
+use super::{Module, Reader, Settings};
 use crate::settings::keys;
 use std::net::SocketAddr;
 
@@ -23,7 +23,9 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
         let why = format!("allowed: {}", keys::XDS_DOMAIN.shape.allowed());
         reader.refuse(&keys::XDS_DOMAIN, &domain, origin, why);
     }
-    let is_on = reader.flag(&keys::XDS_MODULE) && reader.flag(&keys::XDS_SERVER);
+    let is_on = settings.serves(Module::Naming)
+        && reader.flag(&keys::XDS_MODULE)
+        && reader.flag(&keys::XDS_SERVER);
     let (text, origin) = reader.text(&keys::XDS_PORT);
     let port = reader.whole(&keys::XDS_PORT) as u16;
     let mut others = settings.http.iter().chain(&settings.grpc);

@@ -12,6 +12,7 @@ use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::executor;
 use nacre_runtime::process::failure::{Failure, exit};
 use nacre_runtime::process::stop::Stop;
+use nacre_shards::config::function_mode::Module;
 use nacre_shards::distro::peers::Instances;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::history::SWEPT_MAX;
@@ -192,6 +193,9 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
     let mut clock = Clock::new(epoch);
     loop {
         executor::sleep(SWEEP_EVERY).await;
+        if !durable.tables.modules().is_active(Module::Config) {
+            continue;
+        }
         if durable.database().is_some() && !epoch.is_doubted() {
             let now_ms = clock.tick().now.unix_ms;
             let before_ms = now_ms.saturating_sub(DAY_MS * u64::from(retention_days));

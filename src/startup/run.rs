@@ -64,7 +64,7 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     let made = Stop::new(count).and_then(|stop| Ok((stop, core::channels(count)?)));
     let (stop, ports) = made.map_err(|error| failed("cannot create an eventfd", &error))?;
     let tls = tls_ports(&settings)?;
-    let tables = Arc::new(Tables::new(budget::create(&settings)));
+    let tables = Arc::new(new_tables(&settings));
     let time = clock_file::start(&settings.data);
     let (redo, limits) = (Redo::new(time.epoch, REDO), Arc::<Limits>::default());
     let key = data_key::open(&settings, &signals)?;
@@ -125,6 +125,10 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     socket::close(&settings.data);
     drop((time, key, data));
     shared.halt.failure().or(why).map_or_else(|| outcome(ended, ending), Err)
+}
+
+fn new_tables(settings: &Settings) -> Tables {
+    Tables::new(budget::create(settings)).with_function_mode(settings.function_mode)
 }
 
 fn start_metrics(

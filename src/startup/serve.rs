@@ -178,6 +178,9 @@ fn offer_typed_api(turn: &Turn, shared: &Shared) {
 /// Answers proxies, gRPC clients without one, and istiod on this core.
 #[cfg(feature = "xds")]
 fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
+    if !shared.settings.serves(nacre_shards::config::function_mode::Module::Naming) {
+        return;
+    }
     let parts = nacre_xds::Parts {
         shard_client: turn.core_state.shard_client.clone(),
         authenticator: turn.core_state.authenticator.clone(),

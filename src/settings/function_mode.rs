@@ -1,0 +1,47 @@
+//! `nacos.functionMode`, and the integrations that a disabled module takes with it.
+
+use super::Reader;
+use super::keys::{self, Key};
+use nacre_shards::config::function_mode::{FunctionMode, Module};
+
+/// The keys that enable an integration, with the module that it needs.
+const SWITCHES: [(&Key, Module); 6] = [
+    (&keys::DNS_PORT, Module::Naming),
+    (&keys::XDS_SERVER, Module::Naming),
+    (&keys::KUBERNETES, Module::Naming),
+    (&keys::KUBERNETES_AS_NACOS, Module::Naming),
+    (&keys::KUBERNETES_PUBLISH, Module::Naming),
+    (&keys::WEBHOOK, Module::Config),
+];
+
+/// Nacos' modes `microservice` and `ai` include both modules.
+pub(super) fn read(reader: &mut Reader<'_>) -> FunctionMode {
+    match reader.text(&keys::FUNCTION_MODE).0.to_ascii_lowercase().as_str() {
+        "naming" => FunctionMode::Naming,
+        "config" => FunctionMode::Config,
+        _ => FunctionMode::All,
+    }
+}
+
+/// Warnings about enabled features that do not run in this mode.
+pub(super) fn warnings(reader: &mut Reader<'_>, mode: FunctionMode) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if reader.text(&keys::FUNCTION_MODE).0.eq_ignore_ascii_case("ai") {
+        let key = keys::FUNCTION_MODE.name;
+        warnings.push(format!("{key}=ai: the AI module is not supported; naming and config run"));
+    }
+    for (key, module) in SWITCHES.into_iter().filter(|(_, module)| !mode.serves(*module)) {
+        if reader.given(key).is_some_and(|(value, _)| keys::flag(&value) != Some(false)) {
+            warnings.push(format!("{} is ignored: {}", key.name, module.disabled_message()));
+        }
+    }
+    if mode != FunctionMode::All && reader.given(&keys::KUBERNETES_RESOURCES).is_some() {
+        let (kind, module) = match mode {
+            FunctionMode::Naming => ("DynamicConfiguration", Module::Config),
+            _ => ("ServiceDiscovery", Module::Naming),
+        };
+        let (key, reason) = (keys::KUBERNETES_RESOURCES.name, module.disabled_message());
+        warnings.push(format!("{key}: {kind} resources are ignored: {reason}"));
+    }
+    warnings
+}
