@@ -1,5 +1,6 @@
 //! The command line, and the commands that do not start a node.
 
+mod check_config;
 pub mod command;
 pub mod load;
 mod manual;

@@ -2,6 +2,7 @@
 //! message.
 
 use crate::settings::source::{Layers, Origin, Refusal};
+use inventory::{Ignored, Inventory};
 use keys::{Key, Shape};
 use nacre_node::hooks::Plugins;
 use nacre_runtime::engine::Kind;
@@ -23,10 +24,12 @@ mod ext_authz;
 mod function_mode;
 mod ignored;
 pub mod image;
+pub mod inventory;
 pub mod keys;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod ldap;
+mod members;
 mod memory;
 mod oidc;
 mod placeholder;
@@ -34,6 +37,7 @@ mod plugins;
 pub mod source;
 pub mod text;
 mod tls;
+pub mod unread;
 mod unsupported;
 mod xds;
 
@@ -66,6 +70,8 @@ pub struct Sources {
     pub file: Option<(PathBuf, Vec<u8>)>,
     /// `cluster.conf` files at the places where Nacos reads them; or what the address server says.
     pub member_files: Vec<(PathBuf, String)>,
+    /// Files that Nacos would read.
+    pub unread_files: Vec<Ignored>,
     /// CPUs this process may run on.
     pub cpus: Vec<u16>,
 }
@@ -120,6 +126,7 @@ pub struct Settings {
     pub backup: Option<nacre_api::local_admin::schedule::BackupSettings>,
     /// How long a stop waits for clients to disconnect.
     pub drain_ms: u32,
+    pub inventory: Inventory,
     /// Warnings for the log.
     pub warnings: Vec<String>,
 }
@@ -287,11 +294,18 @@ impl Settings {
         settings.plugins = plugins::read(&mut reader, &settings);
         unsupported::what_is_not_built(&mut reader);
         unsupported::unknown_keys_of_logins(&mut reader);
+        settings.inventory = Inventory::new(&layers);
+        settings.inventory.ignored.extend(sources.unread_files.iter().cloned());
+        let unused_lists = cluster::unused_lists(&mut reader, sources, &settings);
+        settings.inventory.ignored.extend(unused_lists);
         settings.warnings = ignored::what_has_no_effect(&mut reader, sources, &settings);
+        #[cfg(feature = "dns")]
+        settings.warnings.extend(dns::warning(&mut reader, &settings));
         settings.warnings.extend(function_mode::warnings(&mut reader, settings.function_mode));
         settings.warnings.extend(auth::warning(&settings));
         settings.warnings.extend(oidc::warnings(&settings));
         settings.warnings.extend(database::warnings(&mut reader, settings.database.as_ref()));
+        settings.warnings.extend(ignored::inactive(&settings));
         if reader.refusals.is_empty() { Ok(settings) } else { Err(reader.refusals) }
     }
 
@@ -314,8 +328,8 @@ impl Settings {
 /// The error for a file with an invalid format.
 pub fn bad_file(path: &Path, why: &str) -> Refusal {
     Refusal {
-        key: "--config".to_owned(),
-        value: path.display().to_string(),
+        key: String::new(),
+        value: String::new(),
         origin: Origin::File { path: path.to_owned(), line: 0 },
         why: why.to_owned(),
     }
@@ -343,7 +357,7 @@ impl Reader<'_> {
             Some(path) => Some(Kms::new(path.into())),
             None if text.is_empty() => None,
             None => {
-                let why = format!("allowed: {}", keys::DATA_KMS.shape.allowed());
+                let why = keys::DATA_KMS.shape.invalid();
                 self.refuse(&keys::DATA_KMS, &text, origin, why);
                 None
             }
@@ -391,6 +405,7 @@ impl Reader<'_> {
             kubernetes: None,
             backup: backup::read(self),
             drain_ms: self.whole(&keys::DRAIN) as u32,
+            inventory: Inventory::default(),
             warnings: Vec::new(),
         }
     }
@@ -469,7 +484,7 @@ impl Reader<'_> {
             Ok(targets) => targets,
             Err(part) => {
                 let allowed = keys::PROBE_TARGETS.shape.allowed();
-                let why = format!("'{part}' is not a network; allowed: {allowed}");
+                let why = format!("invalid network '{part}'; allowed: {allowed}");
                 self.refuse(&keys::PROBE_TARGETS, &value, origin, why);
                 Vec::new()
             }
@@ -477,11 +492,15 @@ impl Reader<'_> {
     }
 
     fn config(&mut self) -> ConfigSettings {
-        let quotas = [&keys::CLUSTER_QUOTA, &keys::NAMESPACE_QUOTA, &keys::CONTENT_QUOTA];
-        let quotas = quotas.map(|key| self.whole(key) as u32);
+        let quota_keys = [&keys::CLUSTER_QUOTA, &keys::NAMESPACE_QUOTA, &keys::CONTENT_QUOTA];
+        let quotas = quota_keys.map(|key| self.whole(key) as u32);
+        let is_enforced = self.flag(&keys::CAPACITY_CHECK);
+        if !is_enforced {
+            self.layers.deactivate(&quota_keys);
+        }
         ConfigSettings {
             content_chars_max: self.whole(&keys::CONTENT) as usize,
-            quotas: self.flag(&keys::CAPACITY_CHECK).then_some(quotas),
+            quotas: is_enforced.then_some(quotas),
             grays_max: self.whole(&keys::GRAYS) as u32,
             retention_days: self.whole(&keys::RETENTION) as u32,
             history_entries_max: self.whole(&keys::HISTORY_ENTRIES) as u32,
@@ -501,7 +520,7 @@ impl Reader<'_> {
         match self.layers.value(key) {
             Ok(Some((value, origin))) if key.shape.fits(&value) => Some((value, origin)),
             Ok(Some((value, origin))) => {
-                let why = format!("allowed: {}", key.shape.allowed());
+                let why = key.shape.invalid();
                 self.refuse(key, &value, origin, why);
                 None
             }
@@ -561,7 +580,8 @@ impl Reader<'_> {
             }
         }
         if found.len() > ADDRESSES_MAX {
-            let why = format!("{} addresses; allowed: at most {ADDRESSES_MAX}", found.len());
+            let why =
+                format!("too many addresses ({}); allowed: at most {ADDRESSES_MAX}", found.len());
             self.refuse(key, &value, origin, why);
         }
         Some(found)
@@ -592,7 +612,8 @@ impl Reader<'_> {
         let path = value.trim_matches('/');
         let fine = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
         if !path.bytes().all(fine) || path.split('/').any(|part| part == "..") {
-            let why = "allowed: letters, digits, '-', '.', '_', '~' and '/'".to_owned();
+            let why =
+                "invalid path; allowed: letters, digits, '-', '.', '_', '~' and '/'".to_owned();
             self.refuse(key, &value, origin, why);
             return String::new();
         }
@@ -606,13 +627,14 @@ impl Reader<'_> {
         match cpu_list(&value) {
             Some(list) if list.iter().all(|cpu| cpus.contains(cpu)) => list,
             Some(_) => {
-                let why = format!("this process may run on CPUs {}", shown(cpus));
+                let why = format!("unavailable CPU: this process may run on CPUs {}", shown(cpus));
                 self.refuse(&keys::CORES, &value, origin, why);
                 Vec::new()
             }
             None => {
                 let Shape::Text(allowed) = keys::CORES.shape else { return Vec::new() };
-                let why = format!("allowed: {allowed}, at most {CORES_MAX}, each once");
+                let why =
+                    format!("invalid value; allowed: {allowed}, at most {CORES_MAX}, each once");
                 self.refuse(&keys::CORES, &value, origin, why);
                 Vec::new()
             }

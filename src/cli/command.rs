@@ -26,6 +26,17 @@ pub struct Command {
     #[command(subcommand)]
     pub instead: Option<Tool>,
 
+    /// Data directory (nacre.data)
+    #[arg(long, value_name = "DIRECTORY", global = true)]
+    pub data: Option<String>,
+
+    #[command(flatten)]
+    server: ServerFlags,
+}
+
+/// The flags that configure a node.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct ServerFlags {
     /// Address to listen on, or several separated by commas (server.address)
     #[arg(long, value_name = "ADDRESS")]
     pub host: Option<String>,
@@ -33,10 +44,6 @@ pub struct Command {
     /// HTTP port; gRPC listens on this + 1000 (nacos.server.main.port)
     #[arg(long, value_name = "PORT")]
     pub port: Option<String>,
-
-    /// Data directory (nacre.data)
-    #[arg(long, value_name = "DIRECTORY", global = true)]
-    pub data: Option<String>,
 
     /// CPUs to run on, one thread each, such as 0,1 or 0-3 (nacre.cores)
     #[arg(long, value_name = "CPUS")]
@@ -54,6 +61,18 @@ pub struct Command {
 /// Tools for operators.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Tool {
+    /// Validate the settings without starting a node, and show their values, their sources and what
+    /// is ignored; exit code 0: valid, 3: invalid
+    CheckConfig {
+        #[command(flatten)]
+        server: ServerFlags,
+        /// Also show default values
+        #[arg(long)]
+        all: bool,
+        /// Print JSON, including default values
+        #[arg(long)]
+        json: bool,
+    },
     #[command(flatten)]
     AboutNode(AboutNode),
     #[cfg(feature = "migrate")]
@@ -85,7 +104,10 @@ pub enum Tool {
         cores: Option<u64>,
     },
     /// Print a shell completion script
-    Completions { shell: Shell },
+    Completions {
+        /// The target shell
+        shell: Shell,
+    },
     /// Write the manual pages
     Man {
         /// Target directory; pages of the same names are replaced
@@ -159,7 +181,7 @@ pub enum AboutNode {
         #[arg(long)]
         json: bool,
     },
-    /// Check every page and checksum of a stopped node's files; exit code 0: intact, 1: damaged,
+    /// Check every page and checksum of a stopped node's files; exit code 0: intact, 1: corrupt,
     /// 2: cannot be checked
     Verify,
 }
@@ -167,11 +189,11 @@ pub enum AboutNode {
 /// The lists.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Inspect {
-    /// Services, with their instances and subscribers (running node)
+    /// List services, with their instances and subscribers (running node)
     Services(Rows),
-    /// Connected clients (running node)
+    /// List connected clients (running node)
     Clients(Rows),
-    /// Configs
+    /// List configs
     Configs(Rows),
 }
 
@@ -195,19 +217,25 @@ pub struct Rows {
 /// Whose notifications to show.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Trace {
-    /// Notifications of a service's subscribers
+    /// Show the notifications to a service's subscribers
     Service {
+        /// Service name
         name: String,
+        /// Group of the service
         #[arg(long, default_value = "DEFAULT_GROUP")]
         group: String,
+        /// Namespace ID
         #[arg(long, default_value = "public")]
         namespace: String,
     },
-    /// Notifications of a config's listeners
+    /// Show the notifications to a config's listeners
     Config {
+        /// Data ID of the config
         data_id: String,
+        /// Group of the config
         #[arg(long, default_value = "DEFAULT_GROUP")]
         group: String,
+        /// Namespace ID
         #[arg(long, default_value = "public")]
         namespace: String,
     },
@@ -221,18 +249,23 @@ pub enum User {
     Admin(Chosen),
     /// Add a user without permissions
     Add {
+        /// User name
         name: String,
         #[command(flatten)]
         chosen: Chosen,
     },
     /// Set a user's password
     Password {
+        /// User name
         name: String,
         #[command(flatten)]
         chosen: Chosen,
     },
     /// Remove a user and its roles; administrators cannot be removed
-    Remove { name: String },
+    Remove {
+        /// User name
+        name: String,
+    },
     /// List all users and their roles
     List {
         /// Print JSON
@@ -256,25 +289,25 @@ pub enum Cluster {
     /// Allow a node to join. Start it afterwards with an empty data directory, and a member list
     /// that contains itself and a member
     Add {
-        /// Its host and HTTP port
+        /// Host and HTTP port of the new node
         address: String,
     },
-    /// Replace a member by a new node, which is started as after `add`. The old member is removed
-    /// when the new one has the data
+    /// Replace a member with a new node, which is started as after `add`. The old member is removed
+    /// when the new node has caught up
     Replace {
-        /// Host and HTTP port of the member that leaves
+        /// Host and HTTP port of the member to remove
         member: String,
-        /// Host and HTTP port of the new one
+        /// Host and HTTP port of the new node
         address: String,
     },
-    /// Remove a member or cancel an `add` or `replace`; rejected if the others would have no quorum
+    /// Remove a member or cancel an `add` or `replace`; rejected if quorum would be lost
     Remove {
-        /// Its host and HTTP port, or its id
+        /// Host and HTTP port of the member, or its ID
         address: String,
     },
-    /// Make a member the leader
+    /// Transfer leadership to a member
     TransferLeader {
-        /// Its host and HTTP port
+        /// Host and HTTP port of the member
         address: String,
     },
     /// After permanent quorum loss, make a stopped member the first member of a new cluster, with
@@ -291,18 +324,27 @@ pub struct Chosen {
 }
 
 impl Command {
+    /// The flags of the node that is started or checked.
+    pub fn server(&self) -> &ServerFlags {
+        match &self.instead {
+            Some(Tool::CheckConfig { server, .. }) => server,
+            _ => &self.server,
+        }
+    }
+
     /// Key, value and flag as typed. `-D` comes first, so that a dedicated flag overrides it.
     pub fn flags(&self) -> Vec<(String, String, String)> {
-        let mut flags: Vec<_> = self
+        let server = self.server();
+        let mut flags: Vec<_> = server
             .define
             .iter()
             .map(|(key, value)| (key.clone(), value.clone(), format!("-D {key}")))
             .collect();
         for (value, key, text) in [
-            (&self.host, &keys::ADDRESS, "--host"),
-            (&self.port, &keys::PORT, "--port"),
+            (&server.host, &keys::ADDRESS, "--host"),
+            (&server.port, &keys::PORT, "--port"),
             (&self.data, &keys::DATA, "--data"),
-            (&self.cores, &keys::CORES, "--cores"),
+            (&server.cores, &keys::CORES, "--cores"),
         ] {
             if let Some(value) = value {
                 flags.push((key.name.to_owned(), value.clone(), text.to_owned()));
@@ -356,6 +398,8 @@ Examples:
       Run on two cores, with a custom data directory.
   nacre --config /opt/nacos/conf/application.properties
       Use the settings of an existing Nacos. Unsupported settings are reported.
+  nacre check-config --config /opt/nacos/conf/application.properties
+      Show the effective and the ignored settings, without starting a node.
   nacre status --data /var/lib/nacre
       Show that node's status. inspect, trace, user and backup find the node in the same way.
   NACOS_SERVER_MAIN_PORT=8849 nacre -D nacre.log=info
@@ -366,9 +410,8 @@ const SOURCES: &str = "
 In the environment, write a key as it is or in upper case with underscores for dots and dashes:
 nacos.server.main.port is NACOS_SERVER_MAIN_PORT. Values may contain ${NAME:default}.
 Files are UTF-8 or UTF-16; other lines are decoded as ISO-8859-1, with a warning.
-Other Nacos keys are ignored. Unknown keys, and keys that enable an unsupported feature, cause a
-warning. An unknown key under nacos.core.auth. aborts startup, because authentication may depend
-on it.
+Every ignored setting is logged at startup and listed by nacre check-config. An unknown key under
+nacos.core.auth. aborts startup, because authentication may depend on it.
 ";
 
 const EXIT_CODES: &str = "
@@ -381,7 +424,7 @@ Exit codes:
   5  the data directory is unusable or in use by another process
   6  cannot listen on an address
 
-Exit codes of the tools (status, inspect, trace, events, user, backup, restore, verify, tuning):
+Exit codes of the subcommands:
   0  success, or healthy
   1  negative result: damage was found, the node needs attention, or the user already exists
   2  the command could not run: missing directory, no running node, directory in use by another

@@ -3,7 +3,7 @@
 use crate::cli::command::Command;
 use crate::settings::source::Refusal;
 use crate::settings::text::read_bounded;
-use crate::settings::{self, Settings, Sources, image, text};
+use crate::settings::{self, Settings, Sources, image, text, unread};
 use crate::startup::{address_server, host};
 use nacre_runtime::process::failure::{Failure, exit};
 use std::io;
@@ -48,8 +48,13 @@ pub fn settings_to_serve(
         );
         Failure::new(exit::SETTINGS, text)
     })?;
-    sources.member_files = vec![(url.clone().into(), list.clone())];
+    let files =
+        std::mem::replace(&mut sources.member_files, vec![(url.clone().into(), list.clone())]);
     let mut settings = Settings::read(&sources).map_err(refused)?;
+    let ignored = |(path, _): &(PathBuf, _)| {
+        format!("{} is ignored: the address server takes precedence", path.display())
+    };
+    settings.warnings.extend(files.iter().map(ignored));
     if is_old {
         let text = format!("{url} is unavailable; using the member list of the previous start");
         settings.warnings.push(text);
@@ -67,7 +72,7 @@ fn read(
     let data = Settings::data_directory(&sources).map_err(refused)?;
     let mut directories = vec![data.join("conf")];
     directories.extend(image::conf(&sources.environment));
-    let file = match &command.config {
+    let file = match &command.server().config {
         Some(named) => Some(named.clone()),
         None => directories.iter().map(|conf| conf.join(DEFAULT_FILE)).find(|path| path.exists()),
     };
@@ -77,6 +82,11 @@ fn read(
         directories.extend(path.parent().map(Path::to_owned));
         sources.file = Some((path, bytes));
     }
+    let file = sources.file.as_ref().map(|(path, _)| path.as_path());
+    // Without any file, the working directory may be the home of a Nacos installation.
+    let working = file.is_none().then(|| PathBuf::from("conf"));
+    let searched: Vec<_> = directories.iter().cloned().chain(working).collect();
+    sources.unread_files = unread::files(&searched, file);
     let unread = match member_files(directories) {
         Ok(files) => {
             sources.member_files = files;
@@ -92,7 +102,7 @@ fn read(
         }
         settings.warnings.push(failure.text);
     }
-    if command.config.is_none() && settings.data != data {
+    if command.server().config.is_none() && settings.data != data {
         let text = format!(
             "nacre.data = \"{}\": a file inside the data directory {} cannot move it; specify \
              the file with --config, or the directory with --data",
@@ -135,7 +145,7 @@ fn member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, Fai
             },
             Err(error) if absent(error.kind()) => {}
             Err(error) => {
-                let text = format!("{} cannot be read: {error}", path.display());
+                let text = format!("failed to read {}: {error}", path.display());
                 return Err(Failure::new(exit::SETTINGS, text));
             }
         }

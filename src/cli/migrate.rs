@@ -130,8 +130,11 @@ pub struct Servers {
 /// What happens to things that the new server has with other content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Conflict {
+    /// Write nothing
     Abort,
+    /// Keep the new server's version
     Skip,
+    /// Replace it with the old server's version
     Overwrite,
 }
 

@@ -4,7 +4,7 @@
 use crate::cli::command::{
     AboutNode, Chosen, Cluster, Command, Inspect, Kubernetes, Rows, Tool, Trace, User,
 };
-use crate::cli::{load, manual, prompt};
+use crate::cli::{check_config, load, manual, prompt};
 use crate::startup::data::DataDirectory;
 use nacre_api::local_admin::wire::{
     Hash, Listing, MemberChange, Refusal, Request, Sink, Traced, UserChange, Watched,
@@ -44,6 +44,9 @@ pub fn run(
     environment: Vec<(String, String)>,
 ) -> Result<ExitCode, Failure> {
     let said = match instead {
+        Tool::CheckConfig { all, json, .. } => {
+            Ok((check_config::run(command, environment, *json, *all)?, FINE))
+        }
         Tool::Tuning { clients, cores } => {
             let aim = tuning::Aim { clients: *clients, cores: *cores };
             let (page, settled) = tuning::page(&tuning::Facts::of_this_host(), &aim);
@@ -319,7 +322,7 @@ fn chosen_password(chosen: Chosen) -> Result<(Hash, Option<Password>), Refusal> 
         false => Password(prompt::password().map_err(unseen)?),
     };
     password::check(&password.0).map_err(Refusal::no)?;
-    let hash = password::hash(&password.0).ok_or_else(|| Refusal::no("password is illegal"))?;
+    let hash = password::hash(&password.0).ok_or_else(|| Refusal::no("invalid password"))?;
     Ok((Hash(hash), chosen.generate.then_some(password)))
 }
 

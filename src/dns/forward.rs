@@ -1,8 +1,8 @@
 //! Asks other servers for names outside the zone.
 
 use super::answer_writer::{Answer, NO_UPSTREAM};
-use super::limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX, UPSTREAM_PATIENCE};
-use super::message::{self, Query};
+use super::limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX};
+use super::message::{self, Code, Query};
 use super::{Dns, Over, tcp};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::{Pollable, connect, within};
@@ -25,12 +25,17 @@ pub async fn answer(
         let bytes = u16::from_be_bytes([query[at], query[at + 1]]).min(DATAGRAM_BYTES_MAX as u16);
         asked[at..at + 2].copy_from_slice(&bytes.to_be_bytes());
     }
-    for upstream in &dns.settings.upstreams {
+    let (upstreams, timeout) = (&dns.settings.upstreams, dns.settings.upstream_timeout);
+    for (index, upstream) in upstreams.iter().enumerate() {
         let answered = match over {
-            Over::Udp => within(UPSTREAM_PATIENCE, over_udp(*upstream, &asked, out)).await,
-            Over::Tcp => within(UPSTREAM_PATIENCE, over_tcp(*upstream, &asked, out)).await,
+            Over::Udp => within(timeout, over_udp(*upstream, &asked, out)).await,
+            Over::Tcp => within(timeout, over_tcp(*upstream, &asked, out)).await,
         };
         if let Some(Ok(length)) = answered {
+            let has_failed = [Code::Failed as u8, Code::Refused as u8].contains(&(out[3] & 0x0f));
+            if has_failed && index + 1 < upstreams.len() {
+                continue;
+            }
             out[..2].copy_from_slice(&query[..2]);
             dns.metrics.inc(Counter::DnsForwarded);
             return length;
@@ -40,7 +45,7 @@ pub async fn answer(
     let Ok(query) = message::read(query) else { return 0 };
     let length = out.len();
     let mut answer = Answer::to(&query, out, length.min(PLAIN_BYTES_MAX));
-    answer.offers_recursion(true).reason(NO_UPSTREAM).code(message::Code::Failed).end()
+    answer.offers_recursion(true).reason(NO_UPSTREAM).code(Code::Failed).end()
 }
 
 /// Whether this answers what was asked.

@@ -29,6 +29,7 @@ use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 use zone::Meaning;
 pub use zone::{Label, Zone};
 
@@ -44,6 +45,10 @@ pub struct Settings {
     pub namespaces: Option<Vec<String>>,
     /// Who is asked for names outside the zone.
     pub upstreams: Vec<SocketAddr>,
+    /// How long each upstream server may take.
+    pub upstream_timeout: Duration,
+    /// The TTL of service records; `None`: it depends on how recently the service changed.
+    pub ttl_s: Option<u32>,
     /// This node's address, for the zone's NS record.
     pub own_ip: IpAddr,
 }

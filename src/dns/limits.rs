@@ -40,8 +40,8 @@ pub const WAITING_MAX: usize = 1_024;
 /// How long a query waits for a state.
 pub const PATIENCE: Duration = Duration::from_secs(2);
 
-/// How long another server may take before the next one is asked.
-pub const UPSTREAM_PATIENCE: Duration = Duration::from_secs(2);
+/// The default timeout of an upstream server, after which the next one is queried.
+pub const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Servers that other names are asked from.
 pub const UPSTREAMS_MAX: usize = 3;

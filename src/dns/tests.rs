@@ -21,6 +21,8 @@ fn settings() -> Settings {
         networks: vec![Network::parse("10.0.0.0/8").unwrap()],
         namespaces: None,
         upstreams: Vec::new(),
+        upstream_timeout: crate::limits::UPSTREAM_TIMEOUT,
+        ttl_s: None,
         own_ip: HERE,
     }
 }

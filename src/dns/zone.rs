@@ -2,8 +2,8 @@
 //!
 //! | Labels before the zone | Meaning |
 //! |---|---|
-//! | `service` | a service in `DEFAULT_GROUP` and the namespace `public` |
-//! | `service.group` | a service in `public` |
+//! | `service` | a service in the default group and namespace |
+//! | `service.group` | a service in the default namespace |
 //! | `service.group.namespace` | a service |
 //! | `_any._tcp.` or `_any._udp.` before these | the same, for SRV records alone (RFC 2782) |
 //! | four numbers up to 255 | an IPv4 address, as SRV records name them |
@@ -14,6 +14,7 @@
 
 use super::message::{Name, labels};
 use nacre_shards::naming::labels::{LABEL_BYTES_MAX, label_byte};
+use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 const DEFAULT_GROUP: &[u8] = b"default-group";
@@ -24,6 +25,8 @@ const PUBLIC: &[u8] = b"public";
 pub struct Zone {
     /// In wire format and lower case.
     wire: Box<[u8]>,
+    /// The group and the namespace of names that specify none.
+    defaults: [Cow<'static, [u8]>; 2],
 }
 
 /// What a name stands for.
@@ -122,7 +125,16 @@ impl Zone {
         }
         wire.push(0);
         // Room for an address before it.
-        (wire.len() <= 128).then(|| Self { wire: wire.into() })
+        let defaults = [DEFAULT_GROUP, PUBLIC].map(Cow::Borrowed);
+        (wire.len() <= 128).then(|| Self { wire: wire.into(), defaults })
+    }
+
+    /// Sets the group and the namespace of names that specify none.
+    #[must_use]
+    pub fn with_defaults(self, group: &str, namespace: &str) -> Self {
+        let group = group.bytes().take(LABEL_BYTES_MAX).map(label_byte).collect();
+        let namespace = namespace.bytes().take(LABEL_BYTES_MAX).collect();
+        Self { defaults: [Cow::Owned(group), Cow::Owned(namespace)], ..self }
     }
 
     pub fn wire(&self) -> &[u8] {
@@ -162,8 +174,8 @@ impl Zone {
                 let [service, group, namespace] = [0, 1, 2].map(|at| labels.get(at).copied());
                 let parts = [
                     service.unwrap_or_default(),
-                    group.unwrap_or(DEFAULT_GROUP),
-                    namespace.unwrap_or(PUBLIC),
+                    group.unwrap_or(&self.defaults[0]),
+                    namespace.unwrap_or(&self.defaults[1]),
                 ];
                 Meaning::Service(Service {
                     label: Label::of(parts, labels.len() as u8),

@@ -166,6 +166,9 @@ impl Dns {
 
     /// A tenth of the time since the service changed: what changes often is kept shortly.
     fn ttl_s(&self, records: &Records) -> u32 {
+        if let Some(ttl_s) = self.settings.ttl_s {
+            return ttl_s;
+        }
         let age_ms = self.epoch.unix_ms().saturating_sub(records.changed_ms);
         u32::try_from(age_ms / 10_000).unwrap_or(TTL_MAX_S).clamp(TTL_MIN_S, TTL_MAX_S)
     }

@@ -59,11 +59,6 @@ impl PartialEq for AuthSettings {
 impl Eq for AuthSettings {}
 
 impl AuthSettings {
-    /// Whether anybody has to log in.
-    pub fn is_on(&self) -> bool {
-        self.clients || self.admin || self.console
-    }
-
     /// The policy for the cores. `kept` is this node's copy of the replicated key.
     pub fn policy(&self, kept: Option<Vec<u8>>) -> Policy {
         let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
@@ -120,7 +115,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         directory: (kind == Kind::Ldap).then(|| ldap::read(reader)),
         oidc: if kind == Kind::Oidc { oidc::read(reader) } else { None },
         ext_authz: super::ext_authz::read(reader).map(Arc::new),
-        signer: signer(reader, clients || admin || console),
+        signer: signer(reader),
         key_in_file: is_of_file(reader),
     }
 }
@@ -145,8 +140,7 @@ fn kind(reader: &mut Reader<'_>) -> Kind {
         "ldap" => Kind::Ldap,
         "oidc" => Kind::Oidc,
         _ => {
-            let why = "users of other systems are not built yet; allowed: nacos, ldap, oidc, or \
-                       nothing";
+            let why = "unsupported authentication provider; allowed: nacos, ldap or oidc";
             reader.refuse(&keys::AUTH_TYPE, &name, origin, why.to_owned());
             Kind::Nobody
         }
@@ -170,7 +164,7 @@ pub(super) fn trust(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
     match trust {
         Ok(trust) => Some(trust),
         Err(why) => {
-            let why = format!("{why}; allowed: a PEM file of authorities' certificates");
+            let why = format!("{why}; allowed: a PEM file with CA certificates");
             reader.refuse(key, &file, origin, why);
             None
         }
@@ -183,39 +177,40 @@ fn is_of_file(reader: &mut Reader<'_>) -> bool {
     !matches!(origin, Some(Origin::Environment { .. } | Origin::Flag { .. }))
 }
 
-/// Reads only the signing key, from a properties file that was changed while the node runs. `is_on`
-/// says whether anybody has to log in.
+/// Reads only the signing key, from a properties file that was changed while the node runs.
 ///
 /// # Errors
 /// The key is invalid, or the file cannot be read.
 pub fn key_of_file(
     path: &Path,
     environment: Vec<(String, String)>,
-    is_on: bool,
 ) -> Result<Option<Signer>, String> {
     let bytes = read_bounded(path).map_err(|error| format!("{}: {error}", path.display()))?;
     let mut layers = Layers::default();
     layers.add_file(path, &bytes).map_err(|why| format!("{}: {why}", path.display()))?;
     layers.add_environment(&environment);
     let mut reader = Reader { layers: &layers, refusals: Vec::new() };
-    let signer = signer(&mut reader, is_on);
+    if let Some((_, origin)) = reader.given(&keys::TOKEN_KEY).filter(|(it, _)| is_published(it)) {
+        return Err(format!("the key in {origin} was published and is never used"));
+    }
+    let signer = signer(&mut reader);
     match reader.refusals.first() {
         Some(refusal) => Err(refusal.to_string()),
         None => Ok(signer),
     }
 }
 
-fn signer(reader: &mut Reader<'_>, is_on: bool) -> Option<Signer> {
+fn signer(reader: &mut Reader<'_>) -> Option<Signer> {
     let (value, origin) = reader.given(&keys::TOKEN_KEY)?;
-    if value.trim().is_empty() || (!is_on && came_with_nacos(&value, &origin)) {
+    if came_with_nacos(&value, &origin) {
         return None;
     }
     match token::key_of_setting(&value) {
         Ok(key) => Signer::new(&key),
         Err(why) => {
             let why = format!(
-                "{why}; allowed: Base64 of at least 32 random bytes, as openssl rand -base64 48 \
-                 writes them, or nothing: then a key is made at the first start"
+                "{why}; allowed: Base64 of at least 32 random bytes (openssl rand -base64 48), or \
+                 an empty value to use a generated key"
             );
             // The value is a secret or was meant to be one.
             reader.refuse(&keys::TOKEN_KEY, NOT_SHOWN, origin, why);
@@ -224,19 +219,26 @@ fn signer(reader: &mut Reader<'_>, is_on: bool) -> Option<Signer> {
     }
 }
 
-/// Whether a signing key is one that the properties files and images of Nacos up to 2.2.0 came
-/// with, so that people have it without knowing. On the command line somebody chose it.
-fn came_with_nacos(value: &str, origin: &Origin) -> bool {
-    !matches!(origin, Origin::Flag { .. }) && token::is_published(value)
+/// Whether a signing key is publicly known. Docker keeps the quotes of an env file, and one image
+/// writes `${NACOS_AUTH_TOKEN:-KEY}`, whose default begins with the dash.
+pub(super) fn is_published(value: &str) -> bool {
+    token::is_published(value.trim_matches(['"', '\'']).trim_start_matches('-'))
 }
 
-/// The warning that such a key is not used, because nobody has to log in.
-pub(super) fn ignored_key(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
+/// Whether a signing key was inherited from the example files of Nacos or its images. The generated
+/// key replaces it. A published key on the command line is a deliberate choice, and an error.
+fn came_with_nacos(value: &str, origin: &Origin) -> bool {
+    !matches!(origin, Origin::Flag { .. }) && is_published(value)
+}
+
+/// The warning that such a key is not used.
+pub(super) fn ignored_key(reader: &mut Reader<'_>) -> Option<String> {
     let (value, origin) = reader.given(&keys::TOKEN_KEY)?;
-    (!settings.auth.is_on() && came_with_nacos(&value, &origin)).then(|| {
+    came_with_nacos(&value, &origin).then(|| {
         format!(
-            "{}: not used, for the key in {origin} was published; replace or remove it before \
-             logins are switched on",
+            "{} is ignored: the key in {origin} was published, so anyone could forge tokens with \
+             it; using a generated key, which all nodes share and keep across restarts. Remove \
+             the setting, or set a secret key (openssl rand -base64 48) on every node",
             keys::TOKEN_KEY.name
         )
     })
@@ -246,7 +248,8 @@ pub(super) fn ignored_key(reader: &mut Reader<'_>, settings: &Settings) -> Optio
 pub(super) fn warning(settings: &Settings) -> Option<String> {
     let address = beyond(settings).filter(|_| !settings.auth.clients)?;
     Some(format!(
-        "nacos.core.auth.enabled=false: whoever reaches {} may read and change everything",
+        "nacos.core.auth.enabled=false: authentication is disabled; any client that can \
+         connect to {} can read and modify all data",
         address.ip()
     ))
 }

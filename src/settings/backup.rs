@@ -10,5 +10,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<BackupSettings> {
     let directory = reader.text(&keys::BACKUP_DIRECTORY).0;
     let interval = Duration::from_secs(reader.whole(&keys::BACKUP_INTERVAL));
     let keep = reader.whole(&keys::BACKUP_KEEP) as usize;
+    if directory.is_empty() {
+        reader.layers.deactivate(&[&keys::BACKUP_INTERVAL, &keys::BACKUP_KEEP]);
+    }
     (!directory.is_empty()).then(|| BackupSettings { directory: directory.into(), interval, keep })
 }

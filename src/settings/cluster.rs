@@ -1,10 +1,10 @@
 //! Settings of a cluster: its members, which of them this node is, and the secret they share.
 
-use super::{Reader, Settings, Sources, resolve};
+use super::inventory::{Ignored, Reason};
+use super::{Reader, Settings, Sources, members, resolve};
 use crate::settings::keys;
 use crate::settings::source::{NOT_SHOWN, Origin, Refusal};
-use crate::settings::text::read_bounded;
-use crate::settings::text::{self, is_unseen};
+use crate::settings::text::{self, read_bounded};
 use nacre_node::cluster::Secret;
 use nacre_node::cluster::bootstrap::Policy;
 use nacre_node::cluster::limits::{MEMBERS_MAX, PORT_OFFSET};
@@ -14,8 +14,11 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The port of a member whose address has none.
-const MEMBER_PORT: u16 = 8_848;
+/// The name of a member list file in messages.
+const LIST_FILE: &str = "cluster.conf";
+
+/// Length at which an invalid list is truncated in messages.
+const LIST_CHARS_SHOWN: usize = 200;
 
 /// The settings of a node that has others beside it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,7 +88,7 @@ pub(super) fn read(
     if reader.flag(&keys::STANDALONE) {
         return None;
     }
-    let (members, key, origin) = members(reader, sources, settings)?;
+    let (members, key, origin) = member_list(reader, sources, settings)?;
     if members.len() < 2 {
         return None;
     }
@@ -94,7 +97,10 @@ pub(super) fn read(
         reader.push(Refusal { key: key.to_owned(), value, origin: origin.clone(), why });
     };
     if members.len() > MEMBERS_MAX {
-        refuse(reader, format!("{} members; allowed: at most {MEMBERS_MAX}", members.len()));
+        refuse(
+            reader,
+            format!("too many members ({}); allowed: at most {MEMBERS_MAX}", members.len()),
+        );
         return None;
     }
     let own = own(reader, &members, settings);
@@ -155,44 +161,51 @@ fn timing(reader: &mut Reader<'_>) -> Timing {
 }
 
 /// The members, the key that lists them, and where it is set.
-fn members(
+fn member_list(
     reader: &mut Reader<'_>,
     sources: &Sources,
     settings: &Settings,
 ) -> Option<(BTreeSet<String>, &'static str, Origin)> {
-    if settings.address_server.is_none()
-        && let Some((value, origin)) = reader.given(&keys::MEMBERS)
-    {
-        let parts = value.split([',', ' ', ';']).flat_map(member);
-        let found: BTreeSet<String> = parts.collect();
-        if !found.is_empty() {
-            return Some((found, keys::MEMBERS.name, origin));
+    let given = settings.address_server.is_none().then(|| reader.given(&keys::MEMBERS)).flatten();
+    let given = given.map(|(text, origin)| (text, keys::MEMBERS.name, origin));
+    let files = sources.member_files.iter().map(|(path, text)| {
+        (text.clone(), LIST_FILE, Origin::File { path: path.clone(), line: 0 })
+    });
+    for (text, key, origin) in given.into_iter().chain(files) {
+        match members::parse(&text) {
+            Ok(found) if found.is_empty() => {}
+            Ok(found) => return Some((found, key, origin)),
+            Err(error) => {
+                let value = text.trim().chars().take(LIST_CHARS_SHOWN).collect();
+                reader.push(Refusal { key: key.to_owned(), value, origin, why: error.to_string() });
+                return None;
+            }
         }
     }
-    sources.member_files.iter().find_map(|(path, text)| {
-        let lines = text.split(['\n', '\r']).flat_map(|line| {
-            let line = line.split('#').next().unwrap_or_default();
-            line.split(',').flat_map(member).collect::<Vec<_>>()
-        });
-        let found: BTreeSet<String> = lines.collect();
-        let origin = Origin::File { path: path.clone(), line: 1 };
-        (!found.is_empty()).then_some((found, "cluster.conf", origin))
-    })
+    None
 }
 
-/// A member written as `ip[:port][?metadata]` (`ops.md` 4), with its port.
-fn member(text: &str) -> Option<String> {
-    let text = text.split('?').next()?.trim_matches(is_unseen);
-    if text.is_empty() {
-        return None;
-    }
-    let has_port = match text.rsplit_once(':') {
-        Some((host, port)) => {
-            port.parse::<u16>().is_ok() && (!host.contains(':') || host.ends_with(']'))
-        }
-        None => false,
+/// The member list files that differ from the list in use.
+pub(super) fn unused_lists(
+    reader: &mut Reader<'_>,
+    sources: &Sources,
+    settings: &Settings,
+) -> Vec<Ignored> {
+    let (used, reason) = match reader.flag(&keys::STANDALONE) {
+        true => (None, "nacos.standalone is true"),
+        false => (member_list(reader, sources, settings), "another member list takes precedence"),
     };
-    Some(if has_port { text.to_owned() } else { format!("{text}:{MEMBER_PORT}") })
+    let is_used = |list: BTreeSet<String>| {
+        list.is_empty() || used.as_ref().is_some_and(|(members, ..)| *members == list)
+    };
+    let files = sources.member_files.iter();
+    let unused = files.filter(|(_, text)| !members::parse(text).is_ok_and(is_used));
+    let ignored = unused.map(|(path, _)| Ignored {
+        name: LIST_FILE.to_owned(),
+        origin: Origin::File { path: path.clone(), line: 0 },
+        reason: Reason::UnreadFile(reason),
+    });
+    ignored.collect()
 }
 
 /// Which of the members this node is.

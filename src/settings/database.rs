@@ -37,7 +37,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<DatabaseSettings> {
         match target(reader, platform, keys) {
             Some(found) => targets.extend(found),
             None => {
-                let why = format!("it needs {}, the JDBC URL of the database", keys[0].name);
+                let why = format!("missing database URL: set {}", keys[0].name);
                 reader.refuse(&keys::DATASOURCE, platform.name(), origin.clone(), why);
             }
         }
@@ -64,7 +64,7 @@ pub(super) fn warnings(
     };
     let mut warnings = Vec::new();
     for [url, ..] in SERVERS.into_iter().skip(used) {
-        if matches!(reader.layers.value(url), Ok(Some((value, _))) if !value.is_empty()) {
+        if matches!(reader.layers.peek(url), Ok(Some((value, _))) if !value.is_empty()) {
             warnings.push(format!("{} is ignored: {reason}", url.name));
         }
     }
@@ -84,8 +84,7 @@ fn platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
         let found = [Platform::MySql, Platform::PostgreSql].into_iter().find(|of| is(of.name()));
         wanted = found.map(|platform| (platform, origin.clone()));
         if wanted.is_none() && !["derby", "embedded"].into_iter().any(is) {
-            let why = "this external store is not built, and its configs would seem gone; allowed: \
-                       nothing, derby, embedded, mysql or postgresql";
+            let why = "unsupported database; allowed: mysql, postgresql, embedded or derby";
             reader.refuse(key, &value, origin, why.to_owned());
         }
     }

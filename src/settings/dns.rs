@@ -1,48 +1,105 @@
 //! Settings of DNS.
 
-use super::{Reader, Settings};
+use super::{Reader, Settings, resolve};
 use crate::settings::keys::{self, Key};
 use nacre_dns::Zone;
-use nacre_dns::limits::UPSTREAMS_MAX;
+use nacre_dns::limits::{UPSTREAM_TIMEOUT, UPSTREAMS_MAX};
 use nacre_shards::health::policy::Network;
 use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 /// The port of DNS servers that are named without one.
 const UPSTREAM_PORT: u16 = 53;
 
-/// Reads the settings. `None` if there is no port.
+/// Defaults that `nacos.naming.dns.enabled` and `.forward-enabled` select, as in Nacos.
+const NACOS_TTL_S: u32 = 60;
+const NACOS_FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The networks that may query if DNS is enabled as in Nacos, which has no such list. Public
+/// addresses are excluded, because their queries may be forged for an amplification attack.
+const PRIVATE_NETWORKS: [&str; 5] =
+    ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
+
+/// Reads the settings. `None` if DNS is disabled.
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre_dns::Settings> {
-    let (value, origin) = reader.given(&keys::DNS_PORT)?;
-    let port = reader.whole(&keys::DNS_PORT) as u16;
-    let listen: Vec<_> = settings.http.iter().map(|at| SocketAddr::new(at.ip(), port)).collect();
+    let as_nacos = reader.flag(&keys::DNS_AS_NACOS);
+    let listen = listen(reader, settings, as_nacos)?;
+    let mut networks = list(reader, &keys::DNS_NETWORKS, Network::parse);
+    if as_nacos && networks.is_empty() {
+        networks.extend(PRIVATE_NETWORKS.into_iter().filter_map(Network::parse));
+    }
+    let ttl_s = reader.given(&keys::DNS_TTL).and_then(|(value, _)| value.parse().ok());
+    let timeout_ms = reader.given(&keys::DNS_FORWARD_TIMEOUT).and_then(|(ms, _)| ms.parse().ok());
+    let timeout = match reader.flag(&keys::DNS_FORWARD) {
+        true => NACOS_FORWARD_TIMEOUT,
+        false => UPSTREAM_TIMEOUT,
+    };
+    Some(nacre_dns::Settings {
+        zone: zone(reader)?,
+        networks,
+        namespaces: namespaces(reader, settings, as_nacos),
+        ttl_s: ttl_s.or(as_nacos.then_some(NACOS_TTL_S)),
+        upstreams: upstreams(reader, &listen),
+        upstream_timeout: timeout_ms.map_or(timeout, Duration::from_millis),
+        own_ip: own_ip(reader, &listen),
+        listen,
+    })
+}
+
+/// The warning that Nacos' keys expose a namespace which otherwise requires authentication.
+pub(super) fn warning(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
+    let dns = settings.dns.as_ref().filter(|_| has_access_control(settings))?;
+    let address = dns.listen.iter().find(|address| !address.ip().is_loopback())?;
+    let is_implicit =
+        reader.flag(&keys::DNS_AS_NACOS) && reader.given(&keys::DNS_NETWORKS).is_none();
+    let namespaces = dns.namespaces.as_deref().unwrap_or_default().join(", ");
+    is_implicit.then(|| {
+        format!(
+            "DNS on {address} has no authentication: any host in a private network can resolve \
+             the services of {namespaces}; restrict it with nacre.dns.networks"
+        )
+    })
+}
+
+fn has_access_control(settings: &Settings) -> bool {
+    settings.auth.clients || settings.auth.ext_authz.is_some()
+}
+
+fn listen(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> Option<Vec<SocketAddr>> {
+    let (key, default_hosts) = match reader.given(&keys::DNS_PORT) {
+        Some(_) => (&keys::DNS_PORT, settings.http.iter().map(SocketAddr::ip).collect()),
+        None if as_nacos => (&keys::DNS_NACOS_PORT, vec![IpAddr::from(Ipv4Addr::LOCALHOST)]),
+        None => return None,
+    };
+    let port = reader.whole(key) as u16;
     let console = settings.console.iter().flat_map(|console| &console.addresses);
     let peers = settings.cluster.iter().flat_map(|cluster| &cluster.listen);
     let mut others = settings.http.iter().chain(&settings.grpc).chain(console).chain(peers);
     if others.any(|other| other.port() == port) {
+        let (value, origin) = reader.text(key);
         let why = "conflicts with another port of this node; allowed: any other port".to_owned();
-        reader.refuse(&keys::DNS_PORT, &value, origin, why);
+        reader.refuse(key, &value, origin, why);
         return None;
     }
-    Some(nacre_dns::Settings {
-        zone: zone(reader)?,
-        networks: list(reader, &keys::DNS_NETWORKS, Network::parse),
-        namespaces: namespaces(reader, settings),
-        upstreams: upstreams(reader, &listen),
-        own_ip: own_ip(reader, &listen),
-        listen,
-    })
+    let defaults = || default_hosts.into_iter().map(|ip| SocketAddr::new(ip, port)).collect();
+    Some(reader.addresses(&keys::DNS_ADDRESS, port).unwrap_or_else(defaults))
 }
 
 fn zone(reader: &mut Reader<'_>) -> Option<Zone> {
     let (value, origin) = reader.text(&keys::DNS_ZONE);
     let zone = Zone::parse(&value);
     if zone.is_none() {
-        let why = "allowed: labels of letters, digits and hyphens, separated by dots, such as \
-                   nacos.example.com; 126 characters at most";
+        let why = "invalid domain; allowed: labels of letters, digits and hyphens, separated by \
+                   dots, such as nacos.example.com; at most 126 characters";
         reader.refuse(&keys::DNS_ZONE, &value, origin, why.to_owned());
     }
-    zone
+    let (namespace, origin) = reader.text(&keys::DNS_NAMESPACE);
+    if namespace.len() > LABEL_BYTES_MAX {
+        let why = format!("too long; allowed: at most {LABEL_BYTES_MAX} characters");
+        reader.refuse(&keys::DNS_NAMESPACE, &namespace, origin, why);
+    }
+    Some(zone?.with_defaults(&reader.text(&keys::DNS_GROUP).0, &namespace))
 }
 
 /// The parts of a list; a wrong one is refused.
@@ -61,13 +118,17 @@ fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>)
 
 /// DNS has no logins. So where clients must log in, or a policy service decides, it serves what is
 /// listed and nothing else.
-fn namespaces(reader: &mut Reader<'_>, settings: &Settings) -> Option<Vec<String>> {
+fn namespaces(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> Option<Vec<String>> {
     let fits = |name: &str| name.len() <= LABEL_BYTES_MAX;
-    let listed = list(reader, &keys::DNS_NAMESPACES, |name| fits(name).then(|| name.to_owned()));
+    let mut listed =
+        list(reader, &keys::DNS_NAMESPACES, |name| fits(name).then(|| name.to_owned()));
+    if as_nacos && listed.is_empty() {
+        listed.push(reader.text(&keys::DNS_NAMESPACE).0);
+    }
     if !listed.is_empty() {
         return Some(listed);
     }
-    if (settings.auth.clients || settings.auth.ext_authz.is_some())
+    if has_access_control(settings)
         && let Some((value, origin)) = reader.given(&keys::DNS_PORT)
     {
         let why = "access control is enabled, but DNS has no authentication: list the namespaces \
@@ -82,7 +143,26 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
         let ip = part.parse().map(|ip: IpAddr| SocketAddr::new(ip, UPSTREAM_PORT));
         ip.or_else(|_| part.parse()).ok()
     };
-    let upstreams = list(reader, &keys::DNS_UPSTREAM, read);
+    let read_host = |part: &str| {
+        read(part).or_else(|| {
+            let (host, port) = match part.rsplit_once(':').filter(|_| !part.ends_with(']')) {
+                Some((host, port)) => (host, port.parse().ok()?),
+                None => (part, UPSTREAM_PORT),
+            };
+            Some(SocketAddr::new(*resolve(host).first()?, port))
+        })
+    };
+    let mut key = &keys::DNS_UPSTREAM;
+    let mut upstreams = list(reader, key, read);
+    if reader.flag(&keys::DNS_FORWARD) {
+        key = &keys::DNS_FORWARD_SERVERS;
+        upstreams.extend(list(reader, key, read_host));
+        if upstreams.is_empty() && reader.given(key).is_none() {
+            let (value, origin) = reader.text(&keys::DNS_FORWARD);
+            let why = format!("missing upstream servers: set {}", key.name);
+            reader.refuse(&keys::DNS_FORWARD, &value, origin, why);
+        }
+    }
     let is_own = |at: &SocketAddr| {
         let own = |own: &SocketAddr| {
             own.ip() == at.ip() || own.ip().is_unspecified() && at.ip().is_loopback()
@@ -92,12 +172,12 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
     let why = match upstreams.len() {
         _ if upstreams.iter().any(is_own) => "the upstream server is this node itself".to_owned(),
         count if count > UPSTREAMS_MAX => {
-            format!("{count} servers; allowed: at most {UPSTREAMS_MAX}")
+            format!("too many servers ({count}); allowed: at most {UPSTREAMS_MAX}")
         }
         _ => return upstreams,
     };
-    let (value, origin) = reader.text(&keys::DNS_UPSTREAM);
-    reader.refuse(&keys::DNS_UPSTREAM, &value, origin, why);
+    let (value, origin) = reader.text(key);
+    reader.refuse(key, &value, origin, why);
     Vec::new()
 }
 

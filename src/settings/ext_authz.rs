@@ -41,13 +41,15 @@ fn namespaces(reader: &mut Reader<'_>, is_nowhere: bool) -> Vec<String> {
     let names: Vec<String> = names.map(str::to_owned).collect();
     let why = match (is_nowhere, names.len()) {
         (true, 0) => return names,
-        (true, _) => format!("nobody decides on them; {} is missing", keys::EXT_AUTHZ.name),
-        (false, 0) => "name the namespaces that the policy service decides on".to_owned(),
+        (true, _) => format!("missing authorization service: set {}", keys::EXT_AUTHZ.name),
+        (false, 0) => {
+            "missing value: list the namespaces that require external authorization".to_owned()
+        }
         (false, count) if count > POLICY_NAMESPACES_MAX => {
-            format!("{count} namespaces; allowed: {POLICY_NAMESPACES_MAX}")
+            format!("too many namespaces ({count}); allowed: at most {POLICY_NAMESPACES_MAX}")
         }
         (false, _) if names.iter().any(|name| name.contains('*')) => {
-            "a * stands for nothing here; allowed: whole names of namespaces".to_owned()
+            "wildcards are not supported; allowed: namespace IDs".to_owned()
         }
         (false, _) => return names,
     };

@@ -5,8 +5,9 @@ use super::keys::{self, Key};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 
 /// The keys that enable an integration, with the module that it needs.
-const SWITCHES: [(&Key, Module); 6] = [
+const SWITCHES: [(&Key, Module); 7] = [
     (&keys::DNS_PORT, Module::Naming),
+    (&keys::DNS_AS_NACOS, Module::Naming),
     (&keys::XDS_SERVER, Module::Naming),
     (&keys::KUBERNETES, Module::Naming),
     (&keys::KUBERNETES_AS_NACOS, Module::Naming),

@@ -1,8 +1,11 @@
 //! Warnings about settings that have no effect, or a different one than expected.
 
 use super::{Reader, Settings, Sources, auth, plugins};
-use crate::settings::keys;
+use crate::settings::inventory::{Ignored, Reason};
+use crate::settings::keys::Known;
 use crate::settings::text::visible;
+use crate::settings::{image, keys};
+use std::collections::BTreeMap;
 
 /// Largest number of names or lines listed in one warning.
 const LISTED_MAX: usize = 20;
@@ -29,8 +32,11 @@ pub(super) fn what_has_no_effect(
             "values contain invisible characters, such as no-break spaces:",
             layers.unseen().into_iter().map(str::to_owned).collect(),
         ),
-        ("JVM options are ignored (pass -D to nacre itself): -Dnacos... in", of_java(sources)),
-        ("YAML files are ignored (use application.properties):", of_spring(sources, settings)),
+        ("JVM options are ignored (pass -D to nacre itself):", of_java(sources)),
+        (
+            "a trailing backslash makes a setting part of the previous value: line",
+            layers.continued.iter().map(usize::to_string).collect(),
+        ),
     ];
     let mut warnings: Vec<String> = causes
         .into_iter()
@@ -38,11 +44,52 @@ pub(super) fn what_has_no_effect(
         .map(|(cause, names)| format!("{cause} {}", listed(names)))
         .collect();
     warnings.extend(foreign_lines(reader, sources));
+    warnings.extend(settings.inventory.ignored.iter().filter_map(conflict_or_file));
     warnings.extend(alone(reader, settings));
-    warnings.extend(auth::ignored_key(reader, settings));
+    warnings.extend(mode_outside_image(sources, settings));
+    warnings.extend(auth::ignored_key(reader));
     warnings.extend(super::ldap::ignored_template(reader, settings));
     warnings.extend(plugins::unknown_control(reader));
     warnings
+}
+
+/// One warning for each disabled feature whose keys are set, except for keys that an earlier
+/// warning reports.
+pub(super) fn inactive(settings: &Settings) -> Vec<String> {
+    let mut by_feature = BTreeMap::<_, Vec<_>>::new();
+    for Ignored { name, reason, .. } in &settings.inventory.ignored {
+        if let Reason::Inactive { requires, is_default: false } = reason
+            && let Known::Used { key, .. } = keys::known(name)
+        {
+            let reported = format!("{} is ignored", key.name);
+            if !settings.warnings.iter().any(|warning| warning.starts_with(&reported)) {
+                by_feature.entry(*requires).or_default().push(visible(name));
+            }
+        }
+    }
+    let warning = |(requires, names)| {
+        format!("inactive settings are ignored: {} (requires {requires})", listed(names))
+    };
+    by_feature.into_iter().map(warning).collect()
+}
+
+fn conflict_or_file(Ignored { name, origin, reason }: &Ignored) -> Option<String> {
+    match reason {
+        Reason::Overridden { by, conflicts: true } => {
+            Some(format!("{} is set more than once: {by} overrides {origin}", visible(name)))
+        }
+        Reason::UnreadFile(_) => Some(format!("{origin} is ignored: {reason}")),
+        _ => None,
+    }
+}
+
+fn mode_outside_image(sources: &Sources, settings: &Settings) -> Option<String> {
+    let (_, mode) = sources.environment.iter().find(|(name, _)| name == image::MODE)?;
+    let opposite = if settings.cluster.is_some() { "standalone" } else { "cluster" };
+    (mode == opposite && image::conf(&sources.environment).is_none()).then(|| {
+        let (variable, home, key) = (image::MODE, image::HOME, keys::STANDALONE.name);
+        format!("{variable}={mode} is ignored: it applies only if {home} is set; use {key}")
+    })
 }
 
 fn listed(mut names: Vec<String>) -> String {
@@ -52,20 +99,22 @@ fn listed(mut names: Vec<String>) -> String {
     names.join(", ") + &more
 }
 
-/// Environment variables with options for a Java process, as container images and scripts set them.
+/// The keys in environment variables with options for a Java process, without their values.
 fn of_java(sources: &Sources) -> Vec<String> {
-    let of_java = sources.environment.iter().filter(|(_, value)| value.contains("-Dnacos."));
-    of_java.map(|(name, _)| visible(name)).collect()
-}
-
-/// YAML files that Spring would read in addition to the properties file.
-fn of_spring(sources: &Sources, settings: &Settings) -> Vec<String> {
-    let conf = settings.data.join("conf");
-    let file = sources.file.as_ref().map(|(path, _)| path.as_path());
-    let directory = file.and_then(|path| path.parent()).unwrap_or(&conf);
-    let names = ["application.yml", "application.yaml"];
-    let paths = names.map(|name| directory.join(name)).into_iter().filter(|path| path.is_file());
-    paths.map(|path| path.display().to_string()).collect()
+    let mut found = Vec::new();
+    for (variable, value) in &sources.environment {
+        let is_java = variable.contains("JAVA") || variable.contains("JVM");
+        for word in value.split_whitespace().map(|word| word.trim_start_matches(['"', '\''])) {
+            let Some(option) = word.strip_prefix("-D").or(word.strip_prefix("--")) else {
+                continue;
+            };
+            let name = option.split('=').next().unwrap_or_default();
+            if word.starts_with("-Dnacos.") || (is_java && keys::known(name) != Known::Unknown) {
+                found.push(format!("{} in {}", visible(name), visible(variable)));
+            }
+        }
+    }
+    found
 }
 
 fn foreign_lines(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
@@ -79,12 +128,14 @@ fn foreign_lines(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
     ))
 }
 
-/// Whoever asked for a cluster and misspelt its list would have several nodes that do not know each
-/// other.
+/// A mistake in the member list must not silently start several independent nodes.
 fn alone(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
-    let (value, origin) = reader.given(&keys::STANDALONE)?;
-    let is_alone = keys::flag(&value) == Some(false) && settings.cluster.is_none();
+    if settings.cluster.is_some() || reader.flag(&keys::STANDALONE) {
+        return None;
+    }
+    let (_, origin) = reader.given(&keys::MEMBERS).or_else(|| reader.given(&keys::STANDALONE))?;
     let list = keys::MEMBERS.name;
-    is_alone
-        .then(|| format!("running standalone: {origin} requests a cluster, but {list} is empty"))
+    Some(format!(
+        "running standalone: {origin} requests a cluster, but {list} has fewer than two members"
+    ))
 }

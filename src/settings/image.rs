@@ -28,29 +28,67 @@ pub fn standalone(mode: &str) -> &str {
     }
 }
 
-/// The settings of the database that Nacos' image takes from variables: variable, key and value.
+/// The database settings that Nacos' images take from variables: variable, key and value.
 ///
-/// The address has four variables. Kubernetes sets the first two by itself for a service named
-/// mysql, so the name of the database decides.
-pub fn database(environment: &[(String, String)]) -> Vec<(&'static str, &'static str, String)> {
+/// Kubernetes itself sets the host and the port for a service named mysql, so a URL is built only
+/// if the name of the database is set.
+pub fn database(environment: &[(String, String)]) -> Vec<(String, &'static str, String)> {
     let of = |name: &str| {
         let found = environment.iter().find(|(known, value)| known == name && !value.is_empty());
         found.map(|(_, value)| value.as_str())
     };
-    let host = "MYSQL_SERVICE_HOST";
-    let url = of(host).zip(of("MYSQL_SERVICE_DB_NAME")).map(|(address, database)| {
-        let port = of("MYSQL_SERVICE_PORT").unwrap_or("3306");
-        let parameters = of("MYSQL_SERVICE_DB_PARAM").unwrap_or_default();
+    // Images before 1.2 use the longer prefix.
+    let is_old = of("MYSQL_MASTER_SERVICE_DB_NAME").is_some();
+    let mysql = |suffix: &str| match is_old {
+        true => format!("MYSQL_MASTER_SERVICE_{suffix}"),
+        false => format!("MYSQL_SERVICE_{suffix}"),
+    };
+    let url = of(&mysql("HOST")).zip(of(&mysql("DB_NAME"))).map(|(address, database)| {
+        let port = of(&mysql("PORT")).unwrap_or("3306");
+        let ssl = of("MYSQL_SSL_ENABLE").map(|value| format!("useSSL={value}"));
+        let parameters = of("MYSQL_SERVICE_DB_PARAM").into_iter().chain(ssl.as_deref());
+        let parameters = parameters.collect::<Vec<_>>().join("&");
         let url = format!("jdbc:mysql://{address}:{port}/{database}?{parameters}");
-        (host, keys::DB_URL.name, url)
+        (mysql("HOST"), keys::DB_URL.name, url)
     });
     let others = [
-        ("MYSQL_DATABASE_NUM", keys::DB_NUM.name),
-        ("MYSQL_SERVICE_USER", keys::DB_USER.name),
-        ("MYSQL_SERVICE_PASSWORD", keys::DB_PASSWORD.name),
+        ("MYSQL_DATABASE_NUM".to_owned(), keys::DB_NUM.name),
+        (mysql("USER"), keys::DB_USER.name),
+        (mysql("PASSWORD"), keys::DB_PASSWORD.name),
+        ("PGSQL_URL".to_owned(), keys::DB_URL.name),
+        ("PGSQL_USERNAME".to_owned(), keys::DB_USER.name),
+        ("PGSQL_PASSWORD".to_owned(), keys::DB_PASSWORD.name),
     ];
-    let others = others.into_iter().filter_map(|(name, key)| Some((name, key, of(name)?.into())));
+    let others = others.into_iter().filter_map(|(name, key)| {
+        let value = of(&name)?.to_owned();
+        Some((name, key, value))
+    });
     url.into_iter().chain(others).collect()
+}
+
+/// Whether a variable that is not a key configures Nacos or its images. `has_url`: [`database`]
+/// has used the parts of the database URL.
+pub fn is_for_nacos(name: &str, value: &str, has_url: bool) -> bool {
+    const PREFIXES: [&str; 12] = [
+        "DB_POOL_",
+        "IGNORED_INTERFACES",
+        "JVM_",
+        "METRICS_EXPORT_",
+        "MYSQL_SLAVE_SERVICE_",
+        "NACOS_",
+        "PREFERRED_NETWORKS",
+        "PREFER_HOST_MODE",
+        "PROM_METRICS_ENABLE",
+        "SERVER_SSL_",
+        "TOMCAT_ACCESSLOG_",
+        "USE_ONLY_SITE_INTERFACES",
+    ];
+    let is_service_link = name.starts_with("NACOS_")
+        && (value.contains("tcp://")
+            || ["_SERVICE_HOST", "_SERVICE_PORT", "_PORT_"].iter().any(|it| name.contains(it)));
+    let is_url_part = !has_url && name.starts_with("MYSQL_SERVICE_DB_");
+    let has_prefix = PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    is_url_part || name.starts_with("SPRING_") || (has_prefix && !is_service_link)
 }
 
 #[cfg(test)]
@@ -71,6 +109,6 @@ mod tests {
         assert_eq!(all.as_deref(), Some("jdbc:mysql://db:3307/nacos?useSSL=true"));
         assert_eq!(url(&[host, ("MYSQL_SERVICE_PORT", "3306")]), None, "set by Kubernetes");
         let user = [("MYSQL_SERVICE_USER".to_owned(), "me".to_owned())];
-        assert_eq!(database(&user), [("MYSQL_SERVICE_USER", "db.user.0", "me".to_owned())]);
+        assert_eq!(database(&user), [("MYSQL_SERVICE_USER".into(), "db.user.0", "me".to_owned())]);
     }
 }

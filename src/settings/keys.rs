@@ -43,6 +43,11 @@ impl Shape {
         }
     }
 
+    /// The error message for a value that does not fit.
+    pub fn invalid(self) -> String {
+        format!("invalid value; allowed: {}", self.allowed())
+    }
+
     /// Whether a value has this type and range.
     pub fn fits(self, value: &str) -> bool {
         match self {
@@ -278,13 +283,14 @@ keys! {
     TOKEN_KEY = "nacos.core.auth.plugin.nacos.token.secret.key",
         ["nacos.core.auth.default.token.secret.key", "NACOS_AUTH_TOKEN"],
         Shape::Text("Base64 of at least 32 bytes"), "",
-        "Token signing key. If unset, a key is generated at the first start and stored.";
+        "Token signing key. If unset or publicly known, a generated key is used on all nodes.";
     TOKEN_TTL = "nacos.core.auth.plugin.nacos.token.expire.seconds",
         ["nacos.core.auth.default.token.expire.seconds", "NACOS_AUTH_TOKEN_EXPIRE_SECONDS"],
         Shape::Whole { min: 1, max: 31_536_000, unit: "seconds" }, "18000",
         "Token lifetime.";
     TOKEN_CACHE = "nacos.core.auth.plugin.nacos.token.cache.enable",
-        ["nacos.core.auth.default.token.cache.enable"], Shape::Flag, "false",
+        ["nacos.core.auth.default.token.cache.enable", "NACOS_AUTH_TOKEN_CACHE_ENABLE"],
+        Shape::Flag, "false",
         "Return the same token for a user's logins until a tenth of its lifetime remains.";
     PARAM_CHECK = "nacos.core.param.check.enabled", [], Shape::Flag, "true",
         "Validate names, addresses and metadata in requests.";
@@ -365,8 +371,8 @@ keys! {
     HTTP_CONNECTIONS = "nacre.http.connection.max", [], count(16, 1_048_576), "16384",
         "Maximum number of HTTP connections per core. Further connections are closed.";
     DNS_PORT = "nacre.dns.port", [], count(1, 65_535), "",
-        "DNS port (UDP and TCP) on the HTTP port's addresses. DNS is disabled if unset.";
-    DNS_ZONE = "nacre.dns.zone", [], Shape::Text("a domain"), "nacos",
+        "Enables DNS on this port (UDP and TCP), by default on the HTTP port's addresses.";
+    DNS_ZONE = "nacre.dns.zone", ["nacos.naming.dns.domain-suffix"], Shape::Text("a domain"), "nacos",
         "DNS zone of services, as in service.group.namespace.nacos.";
     DNS_NETWORKS = "nacre.dns.networks", [],
         Shape::Text("networks like 10.0.0.0/8, separated by commas"), "",
@@ -377,6 +383,27 @@ keys! {
     DNS_UPSTREAM = "nacre.dns.upstream", [],
         Shape::Text("IP addresses, with a port if it is not 53, separated by commas"), "",
         "Upstream DNS servers for names outside the zone. Such queries are refused if unset.";
+    DNS_AS_NACOS = "nacos.naming.dns.enabled", [], Shape::Flag, "false",
+        "Enable DNS as in Nacos: on 127.0.0.1:5353, for one namespace, with a TTL of 60 s.";
+    DNS_NACOS_PORT = "nacos.naming.dns.port", [], count(1, 65_535), "5353",
+        "DNS port if nacos.naming.dns.enabled is true and nacre.dns.port is unset.";
+    DNS_ADDRESS = "nacos.naming.dns.bind-address", [],
+        Shape::Text("local IP addresses or host names, separated by commas"), "",
+        "Addresses of the DNS port.";
+    DNS_NAMESPACE = "nacos.naming.dns.namespace", [], Shape::Text("a namespace ID"), "public",
+        "Namespace of DNS names that specify none.";
+    DNS_GROUP = "nacos.naming.dns.default-group", [], Shape::Text("a group"), "DEFAULT_GROUP",
+        "Group of DNS names that specify none.";
+    DNS_TTL = "nacos.naming.dns.ttl", [],
+        Shape::Whole { min: 0, max: i32::MAX as u64, unit: "seconds" }, "",
+        "Fixed TTL of service records. Default: 60 with nacos.naming.dns.enabled, else adaptive.";
+    DNS_FORWARD = "nacos.naming.dns.forward-enabled", [], Shape::Flag, "false",
+        "Forward queries outside the zone to nacos.naming.dns.forward-servers.";
+    DNS_FORWARD_SERVERS = "nacos.naming.dns.forward-servers", [],
+        Shape::Text("hosts, with a port if it is not 53, separated by commas"), "",
+        "Upstream DNS servers, in addition to nacre.dns.upstream; at most 3 in total.";
+    DNS_FORWARD_TIMEOUT = "nacos.naming.dns.forward-timeout-ms", [], ms(100, 60_000), "",
+        "Timeout of each upstream DNS server. Default: 3000 with forward-enabled, else 2000.";
     KUBERNETES = "nacre.kubernetes.enabled", [], Shape::Flag, "false",
         "Import the services of a Kubernetes cluster.";
     KUBERNETES_AS_NACOS = "nacos.k8s.sync.enabled", [], Shape::Flag, "false",
@@ -496,7 +523,8 @@ keys! {
     PROFILE = "spring.config.activate.on-profile", ["spring.profiles"],
         Shape::Text("names of profiles"), "",
         "Spring profile of a file section. Not supported: a file that contains it is rejected.";
-    TLS = "nacos.remote.server.rpc.tls.enableTls", [], Shape::Flag, "false",
+    TLS = "nacos.remote.server.rpc.tls.enableTls", ["nacos.remote.server.rpc.tls.enable"],
+        Shape::Flag, "false",
         "Enable TLS on the gRPC port. `nacre tls` creates test certificates.";
     TLS_CHAIN = "nacos.remote.server.rpc.tls.certChainFile", [], Shape::Text("a PEM file"), "",
         "Certificate chain of the gRPC port. Reloaded when the file changes.";
@@ -505,10 +533,11 @@ keys! {
     TLS_PASSWORD = "nacos.remote.server.rpc.tls.certPrivateKeyPassword", [],
         Shape::Text("a password"), "",
         "Password of the gRPC port's private key, if it is encrypted.";
-    TLS_MUTUAL = "nacos.remote.server.rpc.tls.mutualAuthEnable", [], Shape::Flag, "false",
+    TLS_MUTUAL = "nacos.remote.server.rpc.tls.mutualAuthEnable",
+        ["nacos.remote.server.rpc.tls.mutualAuth"], Shape::Flag, "false",
         "Require client certificates (mTLS) on the gRPC port.";
-    TLS_TRUST = "nacos.remote.server.rpc.tls.trustCollectionCertFile", [],
-        Shape::Text("a PEM file"), "",
+    TLS_TRUST = "nacos.remote.server.rpc.tls.trustCollectionCertFile",
+        ["nacos.remote.server.rpc.tls.trustCollectionChainPath"], Shape::Text("a PEM file"), "",
         "CA certificates for verifying gRPC clients.";
     TLS_TRUST_ALL = "nacos.remote.server.rpc.tls.trustAll", [], Shape::Flag, "false",
         "Accept any gRPC client certificate without verifying its issuer.";
@@ -694,6 +723,13 @@ pub fn known(name: &str) -> Known {
     Known::Unknown
 }
 
+/// The name of a key without effect, or its prefix if it belongs to a library such as Tomcat.
+pub fn summarized(name: &str) -> String {
+    let mut libraries = FAMILIES.iter().filter(|family| !family.starts_with("nacos."));
+    let prefix = libraries.find(|family| name.starts_with(**family));
+    prefix.map_or_else(|| name.to_owned(), |prefix| format!("{prefix}*"))
+}
+
 /// Whether an unknown name was probably meant to configure authentication: it begins with
 /// `nacos.core.auth.`, or is a misspelling of such a key.
 pub fn is_of_logins(name: &str) -> bool {
@@ -711,7 +747,8 @@ pub fn is_misspelt_variable(name: &str) -> bool {
 /// The part of a name that is compared: without separators and invisible characters, in lower case.
 fn relaxed(name: &str) -> String {
     name.chars()
-        .filter(|character| !matches!(character, '.' | '-' | '_') && !is_unseen(*character))
+        .filter(|character| !matches!(character, '.' | '-' | '_' | '[' | ']'))
+        .filter(|character| !is_unseen(*character))
         .map(|character| character.to_ascii_lowercase())
         .collect()
 }

@@ -57,7 +57,7 @@ fn export(reader: &mut Reader<'_>) -> Option<Export> {
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let has_ends = !owner.starts_with('-') && !owner.ends_with('-');
     if !(1..=LABEL_BYTES_MAX).contains(&owner.len()) || !owner.bytes().all(fits) || !has_ends {
-        let why = format!("allowed: {}", keys::KUBERNETES_OWNER.shape.allowed());
+        let why = keys::KUBERNETES_OWNER.shape.invalid();
         reader.refuse(&keys::KUBERNETES_OWNER, &owner, origin, why);
     }
     Some(Export { namespaces, owner })

@@ -36,8 +36,8 @@ fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
     let listed = urls.split(|it: char| it == ',' || it.is_whitespace()).filter(|it| !it.is_empty());
     let servers: Option<Vec<_>> = listed.map(Server::parse).collect();
     servers.filter(|servers| servers.is_empty() == urls.is_empty()).unwrap_or_else(|| {
-        let why = "allowed: URLs such as ldap://localhost:389 or ldaps://localhost:636, separated \
-                   by spaces or commas";
+        let why = "invalid URL; allowed: URLs such as ldap://localhost:389 or \
+                   ldaps://localhost:636, separated by spaces or commas";
         reader.refuse(key, &urls, origin, why.to_owned());
         Vec::new()
     })
@@ -47,7 +47,7 @@ fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
 fn attribute(reader: &mut Reader<'_>) -> String {
     let (name, origin) = reader.text(&keys::LDAP_ATTRIBUTE);
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.;".contains(&byte)) {
-        let why = "allowed: the name of an attribute, such as uid or sAMAccountName";
+        let why = "invalid value; allowed: an attribute name, such as uid or sAMAccountName";
         reader.refuse(&keys::LDAP_ATTRIBUTE, &name, origin, why.to_owned());
     }
     name

@@ -32,7 +32,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> MemorySettings {
 fn parsed<T: Default>(reader: &mut Reader<'_>, key: &Key, parse: impl Fn(&str) -> Option<T>) -> T {
     let (value, origin) = reader.text(key);
     parse(value.trim()).unwrap_or_else(|| {
-        reader.refuse(key, &value, origin, format!("allowed: {}", key.shape.allowed()));
+        reader.refuse(key, &value, origin, key.shape.invalid());
         T::default()
     })
 }

@@ -28,7 +28,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rules> {
     let client_id = reader.text(&keys::OIDC_CLIENT).0;
     if client_id.is_empty() {
         let origin = reader.text(&keys::OIDC_CLIENT).1;
-        let why = "the provider's name for this server is needed".to_owned();
+        let why =
+            "missing value: OIDC requires the client ID registered at the provider".to_owned();
         reader.refuse(&keys::OIDC_CLIENT, "", origin, why);
     }
     let redirect_uri = match reader.text(&keys::OIDC_REDIRECT).0.as_str() {
@@ -75,7 +76,7 @@ fn address(
     if is_http && !text.contains(['?', '#', '@']) && is_good(&text) {
         return Some(text);
     }
-    reader.refuse(key, &text, origin, format!("allowed: {}", key.shape.allowed()));
+    reader.refuse(key, &text, origin, key.shape.invalid());
     None
 }
 
@@ -89,7 +90,7 @@ fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
     match found.filter(|found| !found.is_empty()) {
         Some(found) => found,
         None => {
-            let why = format!("allowed: {}", keys::OIDC_ALGORITHMS.shape.allowed());
+            let why = keys::OIDC_ALGORITHMS.shape.invalid();
             reader.refuse(&keys::OIDC_ALGORITHMS, &text, origin, why);
             Vec::new()
         }
@@ -107,13 +108,12 @@ pub(super) fn warnings(settings: &Settings) -> Vec<String> {
         let host = issuer.host;
         let key = keys::OIDC_ISSUER.name;
         warnings.push(format!(
-            "{key} is no https address: whoever is on the way to {host} can log in as anybody"
+            "{key} does not use HTTPS: an attacker on the network path to {host} can forge logins"
         ));
     }
     if rules.redirect_uri.is_empty() {
         let key = keys::OIDC_REDIRECT.name;
-        warnings
-            .push(format!("{key} is not set: nobody can log in to the console by the provider"));
+        warnings.push(format!("{key} is not set: console login through OIDC is disabled"));
     }
     warnings
 }

@@ -21,7 +21,8 @@ pub(super) fn unknown_control(reader: &mut Reader<'_>) -> Option<String> {
     let (name, _) = reader.given(&keys::CONTROL)?;
     let is_known = name.is_empty() || name.eq_ignore_ascii_case(BUILT_IN);
     let key = keys::CONTROL.name;
-    (!is_known).then(|| format!("{key}={name}: there is only {BUILT_IN}, and nothing is limited"))
+    let reason = "unsupported plugin, so rate limiting is disabled";
+    (!is_known).then(|| format!("{key}={name} is ignored: {reason}; allowed: {BUILT_IN}"))
 }
 
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Plugins {
@@ -46,7 +47,7 @@ fn imported_types(reader: &mut Reader<'_>) -> Option<Vec<String>> {
     };
     let types: Vec<_> = value.split(',').map(meant).filter(|name| !name.is_empty()).collect();
     if let Some(unknown) = types.iter().find(|name| !TYPES.contains(&name.as_str())) {
-        let why = format!("'{unknown}' is no type; allowed: {}", TYPES.join(", "));
+        let why = format!("invalid config type '{unknown}'; allowed: {}", TYPES.join(", "));
         reader.refuse(&keys::WHITELIST_TYPES, &value, origin, why);
     }
     Some(types)
@@ -69,7 +70,7 @@ fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     let (secret, origin) = reader.text(&keys::WEBHOOK_SECRET);
     let signed = Secret::parse(&secret);
     if !secret.is_empty() && signed.is_none() {
-        let why = format!("allowed: {}", keys::WEBHOOK_SECRET.shape.allowed());
+        let why = keys::WEBHOOK_SECRET.shape.invalid();
         reader.refuse(&keys::WEBHOOK_SECRET, NOT_SHOWN, origin, why);
     }
     let is_nacos = reader.text(&keys::WEBHOOK_FORMAT).0.eq_ignore_ascii_case("nacos");

@@ -31,7 +31,7 @@ pub enum Origin {
 impl fmt::Display for Origin {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Origin::Default => write!(out, "the default"),
+            Origin::Default => write!(out, "default"),
             Origin::File { path, line: 0 } => write!(out, "{}", path.display()),
             Origin::File { path, line } => write!(out, "{} line {line}", path.display()),
             Origin::Environment { name } => write!(out, "environment variable {name}"),
@@ -43,6 +43,7 @@ impl fmt::Display for Origin {
 /// An error in the settings: the key, its value, where it was set, and what is allowed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
+    /// Empty if the whole file is invalid.
     pub key: String,
     pub value: String,
     pub origin: Origin,
@@ -51,6 +52,9 @@ pub struct Refusal {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.key.is_empty() {
+            return write!(out, "failed to load the settings file {}: {}", self.origin, self.why);
+        }
         let (key, value) = (visible(&self.key), visible(&self.value));
         write!(out, "{key} = \"{value}\" ({}): {}", self.origin, self.why)
     }
@@ -60,13 +64,22 @@ impl fmt::Display for Refusal {
 pub const NOT_SHOWN: &str = "(not shown)";
 
 /// A value as the operator wrote it, with unresolved placeholders.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Given {
     pub raw: String,
     pub origin: Origin,
     /// The precedence: a later source wins; within one source, the key's own name wins over its
     /// older names.
     weight: (u8, isize),
+}
+
+/// One line of the file, environment variable or flag.
+#[derive(Debug)]
+pub struct Assignment {
+    /// The name as written.
+    pub name: String,
+    pub known: Known,
+    pub given: Given,
 }
 
 const FILE: u8 = 1;
@@ -77,10 +90,11 @@ const FLAG: u8 = 3;
 #[derive(Debug, Default)]
 pub struct Layers {
     given: HashMap<&'static str, Given>,
+    assignments: Vec<Assignment>,
+    /// Keys whose value a feature has read.
+    active: RefCell<HashSet<&'static str>>,
     /// For placeholders: all names as written, known or not.
     names: HashMap<String, (u8, String)>,
-    /// Names that placeholders have used.
-    asked: RefCell<HashSet<String>>,
     unknown: BTreeMap<String, Given>,
     /// Keys of features that are not built. They matter only if their value enables the feature.
     lacking: BTreeMap<&'static str, (Shape, Given)>,
@@ -88,6 +102,8 @@ pub struct Layers {
     pub doubtful: BTreeSet<String>,
     /// Lines of the file that were read as ISO-8859-1 and contain an entry.
     pub foreign: BTreeSet<usize>,
+    /// Lines of the file that look like an entry, but continue the value of the previous line.
+    pub continued: Vec<usize>,
 }
 
 impl Layers {
@@ -98,7 +114,14 @@ impl Layers {
     pub fn add_file(&mut self, path: &Path, bytes: &[u8]) -> Result<(), String> {
         let text = text::decode(bytes)?;
         let lines = properties::parse(&text.text).map_err(|bad| bad.to_string())?;
+        let normalized = text.text.replace("\r\n", "\n");
+        let physical: Vec<_> = normalized.split(['\n', '\r']).collect();
         for line in lines {
+            let is_entry = |number: &usize| {
+                let name = physical.get(number - 1).and_then(|text| text.split_once('='));
+                name.is_some_and(|(name, _)| keys::known(name.trim()) != Known::Unknown)
+            };
+            self.continued.extend((line.number + 1..=line.last).filter(is_entry));
             if !matches!(keys::known(&line.key), Known::Tolerated(_)) {
                 let own = |number: &&usize| (line.number..=line.last).contains(*number);
                 self.foreign.extend(text.foreign.iter().filter(own));
@@ -113,8 +136,11 @@ impl Layers {
     /// variables for placeholders.
     pub fn add_environment(&mut self, variables: &[(String, String)]) {
         let is_image = image::conf(variables).is_some();
-        for (name, key, value) in image::database(variables) {
-            self.add(ENVIRONMENT, key, value, Origin::Environment { name: name.to_owned() });
+        let database = image::database(variables);
+        let has_url = database.iter().any(|(_, key, _)| *key == keys::DB_URL.name);
+        let mapped: Vec<_> = database.iter().map(|(name, ..)| name.clone()).collect();
+        for (name, key, value) in database {
+            self.add(ENVIRONMENT, key, value, Origin::Environment { name });
         }
         for (name, value) in variables {
             if is_image && name == image::MODE {
@@ -123,10 +149,13 @@ impl Layers {
                 self.add(ENVIRONMENT, keys::STANDALONE.name, value, origin);
             }
             let is_dotted = name.starts_with("nacos.") || name.starts_with("nacre.");
-            let counts = matches!(keys::known(name), Known::Used { .. } | Known::Lacking(..));
-            if is_dotted || counts || is_misspelt(name) {
-                let origin = Origin::Environment { name: name.clone() };
+            let origin = Origin::Environment { name: name.clone() };
+            if is_dotted || keys::known(name) != Known::Unknown || is_misspelt(name) {
                 self.add(ENVIRONMENT, name, value.clone(), origin);
+            } else if !mapped.contains(name) && image::is_for_nacos(name, value, has_url) {
+                let given = Given { raw: value.clone(), origin, weight: (ENVIRONMENT, 0) };
+                let known = Known::Tolerated(None);
+                self.assignments.push(Assignment { name: name.clone(), known, given });
             }
             self.names.insert(name.clone(), (ENVIRONMENT, value.clone()));
         }
@@ -140,9 +169,10 @@ impl Layers {
 
     fn add(&mut self, source: u8, name: &str, raw: String, origin: Origin) {
         let mut given = Given { raw: raw.clone(), origin, weight: (source, 0) };
-        match keys::known(name) {
+        let known = keys::known(name);
+        match known {
             Known::Unknown => {
-                self.unknown.insert(name.to_owned(), given);
+                self.unknown.insert(name.to_owned(), given.clone());
             }
             // A value with a placeholder is not checked, because nothing uses it yet.
             Known::Tolerated(Some(shape)) => {
@@ -153,31 +183,67 @@ impl Layers {
             }
             Known::Tolerated(None) => {}
             Known::Lacking(name, shape) => {
-                self.lacking.insert(name, (shape, given));
+                self.lacking.insert(name, (shape, given.clone()));
             }
             Known::Used { key, rank } => {
-                given.weight = (source, -rank);
+                // Images declare variables with empty values, such as `MEMBER_LIST`. These must not
+                // hide another variable for the same key.
+                let is_unset = source == ENVIRONMENT && ["", "\"\""].contains(&raw.trim());
+                given.weight = (source, if is_unset { isize::MIN } else { -rank });
                 match self.given.get(key.name) {
                     Some(older) if older.weight > given.weight => {}
                     _ => {
-                        self.given.insert(key.name, given);
+                        self.given.insert(key.name, given.clone());
                     }
                 }
             }
         }
+        self.assignments.push(Assignment { name: name.to_owned(), known, given });
         let newer = self.names.get(name).is_none_or(|(older, _)| *older <= source);
         if newer {
             self.names.insert(name.to_owned(), (source, raw));
         }
     }
 
-    /// Unknown names, except those that a placeholder of a used value refers to.
-    pub fn unknown(&self) -> Vec<(&str, &Given)> {
+    /// The names that placeholders in the values of known keys refer to.
+    fn referenced(&self) -> HashSet<String> {
+        let asked = RefCell::new(HashSet::new());
+        let find = |name: &str| {
+            let (name, value) = self.find(name)?;
+            asked.borrow_mut().insert(name.to_owned());
+            Some(value.to_owned())
+        };
         for given in self.given.values() {
             // An error is reported when the value is read.
-            _ = self.resolve(&given.raw);
+            _ = placeholder::resolve(&given.raw, &find);
         }
-        let asked = self.asked.borrow();
+        asked.into_inner()
+    }
+
+    /// All assignments, except those that have an effect through a placeholder.
+    pub fn assignments(&self) -> Vec<&Assignment> {
+        let referenced = self.referenced();
+        self.assignments.iter().filter(|it| !referenced.contains(&it.name)).collect()
+    }
+
+    /// The value that takes precedence over `given`, if there is one.
+    pub fn overriding(&self, key: &Key, given: &Given) -> Option<&Given> {
+        self.given.get(key.name).filter(|winner| *winner != given)
+    }
+
+    /// Whether a feature has read the key with [`Layers::value`].
+    pub fn is_active(&self, key: &Key) -> bool {
+        self.active.borrow().contains(key.name)
+    }
+
+    /// Records that keys were validated, but have no effect.
+    pub fn deactivate(&self, keys: &[&Key]) {
+        self.active.borrow_mut().retain(|name| keys.iter().all(|key| key.name != *name));
+    }
+
+    /// Unknown names, except those that a placeholder of a used value refers to.
+    pub fn unknown(&self) -> Vec<(&str, &Given)> {
+        let asked = self.referenced();
         let unknown = self.unknown.iter().filter(|(name, _)| !asked.contains(*name));
         unknown.map(|(name, given)| (name.as_str(), given)).collect()
     }
@@ -210,6 +276,15 @@ impl Layers {
     /// # Errors
     /// A placeholder cannot be resolved.
     pub fn value(&self, key: &Key) -> Result<Option<(String, Origin)>, Refusal> {
+        self.active.borrow_mut().insert(key.name);
+        self.peek(key)
+    }
+
+    /// As [`Layers::value`], without marking the key as active.
+    ///
+    /// # Errors
+    /// A placeholder cannot be resolved.
+    pub fn peek(&self, key: &Key) -> Result<Option<(String, Origin)>, Refusal> {
         let Some(given) = self.given.get(key.name) else { return Ok(None) };
         let value = self.resolve(&given.raw).map_err(|why| Refusal {
             key: key.name.to_owned(),
@@ -220,15 +295,16 @@ impl Layers {
         Ok((!value.is_empty()).then(|| (value, given.origin.clone())))
     }
 
-    fn resolve(&self, raw: &str) -> Result<String, String> {
-        let resolved = placeholder::resolve(raw, &|name| self.find(name))?;
+    pub(super) fn resolve(&self, raw: &str) -> Result<String, String> {
+        let find = |name: &str| self.find(name).map(|(_, value)| value.to_owned());
+        let resolved = placeholder::resolve(raw, &find)?;
         let value = resolved.trim_matches(is_unseen);
         Ok(if value == "\"\"" { String::new() } else { value.to_owned() })
     }
 
-    /// The value for the name in a placeholder: of the same name, or of its form as an environment
-    /// variable.
-    fn find(&self, name: &str) -> Option<String> {
+    /// The name and value that a placeholder refers to: the same name, or its form as an
+    /// environment variable.
+    fn find(&self, name: &str) -> Option<(&str, &str)> {
         let upper = || {
             let form: String = name
                 .chars()
@@ -238,8 +314,7 @@ impl Layers {
             upper.or_else(|| self.names.get_key_value(&form))
         };
         let (name, (_, value)) = self.names.get_key_value(name).or_else(upper)?;
-        self.asked.borrow_mut().insert(name.clone());
-        Some(value.clone())
+        Some((name, value))
     }
 }
 

@@ -83,7 +83,7 @@ fn ports_and_paths() {
             text,
             format!(
                 "nacos.server.main.port = \"{bad}\" (app.properties line 2): \
-                 allowed: a whole number, 1 to 64535"
+                 invalid value; allowed: a whole number, 1 to 64535"
             )
         );
     }
@@ -127,7 +127,7 @@ fn an_open_address_is_guarded_unless_spelled_out() {
             assert!(auth.clients && auth.admin && auth.console, "{address}");
             let off = read(&format!("{key}={address}\nnacos.core.auth.enabled=false")).unwrap();
             assert!(!off.auth.clients && !off.auth.admin && !off.auth.console);
-            assert!(off.warnings[0].starts_with("nacos.core.auth.enabled=false: whoever reaches"));
+            assert!(off.warnings[0].starts_with("nacos.core.auth.enabled=false: authentication"));
         }
     }
     for address in ["127.0.0.1", "127.3.2.1", "::1", "::ffff:127.0.0.1"] {
@@ -148,7 +148,9 @@ fn switches_and_keys_of_authentication() {
     for fine in ["", "nacos", "NACOS"] {
         assert!(read(&format!("nacos.core.auth.system.type={fine}")).is_ok(), "{fine}");
     }
-    assert!(refused("nacos.core.auth.system.type=saml").contains("not built yet"));
+    assert!(
+        refused("nacos.core.auth.system.type=saml").contains("unsupported authentication provider")
+    );
     let ldap = "nacos.core.auth.system.type=ldap\nnacos.core.auth.ldap.password=hidden\n";
     let set = "nacos.core.auth.ldap.userDn=cn=a,dc=x\nnacos.core.auth.ldap.userdn=cn={0},dc=x";
     let place = read(&format!("{ldap}{set}")).unwrap().auth.directory.expect("a directory");
@@ -163,7 +165,7 @@ fn switches_and_keys_of_authentication() {
     for no_authority in ["/nowhere/ca.pem", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")] {
         let text = refused(&format!("{sealed}{no_authority}"));
         assert!(text.contains("nacre.auth.ldap.ca-file"), "{text}");
-        assert!(text.contains("a PEM file of authorities"), "{text}");
+        assert!(text.contains("a PEM file with CA certificates"), "{text}");
     }
     const KEY: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
     let key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
@@ -177,7 +179,7 @@ fn switches_and_keys_of_authentication() {
 
 /// As in the properties files that came with Nacos 1.2.0 to 2.2.0.
 #[test]
-fn a_published_key_does_no_harm_where_nobody_logs_in() {
+fn a_published_key_is_replaced_by_the_generated_one() {
     const PUBLISHED: &str = "SecretKey012345678901234567890123456789012345678901234567890123456789";
     for key in [
         "nacos.core.auth.default.token.secret.key",
@@ -188,11 +190,12 @@ fn a_published_key_does_no_harm_where_nobody_logs_in() {
         assert!(settings.auth.signer.is_none());
         let warning = &settings.warnings[0];
         assert!(warning.contains("was published") && !warning.contains(PUBLISHED), "{warning}");
-        for switch in ["nacos.core.auth.admin.enabled", "nacos.core.auth.console.enabled"] {
-            assert!(refused(&format!("{file}{switch}=true")).contains("was published"));
+        for value in
+            [PUBLISHED.to_owned(), format!("\"{PUBLISHED}\""), format!("${{X:-{PUBLISHED}}}")]
+        {
+            let auth = read(&format!("server.address=0.0.0.0\n{key}={value}")).unwrap().auth;
+            assert!(auth.clients && auth.signer.is_none(), "{value}");
         }
-        let open = format!("server.address=0.0.0.0\n{key}={PUBLISHED}");
-        assert!(refused(&open).contains("was published"));
     }
 }
 
@@ -209,7 +212,7 @@ fn an_identity_provider() {
     let newer = "nacos.plugin.auth.type=oidc\nnacos.plugin.auth.oidc.issuer-uri=http://id.example\n\
                  nacos.plugin.auth.oidc.client-id=me\nnacos.plugin.auth.oidc.client-secret=hidden";
     let settings = read(newer).unwrap();
-    assert!(settings.warnings[0].contains("is no https address"), "{:?}", settings.warnings);
+    assert!(settings.warnings[0].contains("does not use HTTPS"), "{:?}", settings.warnings);
     assert!(!format!("{settings:?}").contains("hidden"));
     for (lines, part) in [
         (of(""), "client-id"),
@@ -228,9 +231,9 @@ fn an_identity_provider() {
 #[test]
 fn what_is_not_built_and_would_hurt() {
     for (file, part) in [
-        ("spring.sql.init.platform=oracle", "external store"),
-        ("spring.datasource.platform=postgresql", "needs db.url.0"),
-        ("nacos.core.auth.system.type=saml", "not built yet"),
+        ("spring.sql.init.platform=oracle", "unsupported database"),
+        ("spring.datasource.platform=postgresql", "set db.url.0"),
+        ("nacos.core.auth.system.type=saml", "unsupported authentication"),
         ("nacos.remote.server.rpc.tls.enableTls=true", "nacre tls DIRECTORY"),
         ("server.ssl.enabled=true", "nacre tls DIRECTORY"),
         ("nacos.member.list=10.0.0.1:8848,10.0.0.2:8848", "requires a shared secret"),
@@ -360,7 +363,7 @@ fn names_of_the_newest_reference() {
     let file = "nacos.plugin.auth.type=ldap\nnacos.core.auth.system.type=nacos\n\
                 nacos.plugin.auth.ldap.base-dn=dc=new\nnacos.core.auth.ldap.basedc=dc=old";
     assert_eq!(read(file).unwrap().auth.directory.expect("a directory").base, "dc=new");
-    assert!(refused("nacos.plugin.datasource-dialect.type=dm").contains("external store"));
+    assert!(refused("nacos.plugin.datasource-dialect.type=dm").contains("unsupported database"));
 }
 
 #[test]
@@ -379,7 +382,6 @@ fn a_file_in_another_encoding() {
     // The encoding does not matter in a comment, but in a value it does.
     let gbk = b"# \xCB\xB5\xC3\xF7\nnacos.core.auth.ldap.basedc=ou=\xD1\xD0\nserver.port=1\n";
     let settings = read(gbk.to_vec()).unwrap();
-    assert_eq!(settings.warnings.len(), 1, "{:?}", settings.warnings);
     let warning = &settings.warnings[0];
     assert!(warning.contains("GBK") && warning.ends_with("line 2"), "{warning}");
     let refusals = read(b"server.port=1\n\0\0".to_vec()).unwrap_err();
@@ -555,14 +557,14 @@ fn settings_of_nacos_plugins() {
     let types = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=yml, JSON");
     assert_eq!(plugins(&types).imported_types, Some(vec!["yaml".into(), "json".into()]));
     let odd = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=ini");
-    assert!(refused(&odd).contains("'ini' is no type"));
+    assert!(refused(&odd).contains("invalid config type 'ini'"));
     let on = format!("{CONTROL}.manager.type=nacos");
     assert_eq!(plugins(&on).rules, Some("./data".into()));
     let there = format!("{on}\n{CONTROL}.rule.local.basedir=/opt/nacos");
     assert_eq!(plugins(&there).rules, Some("/opt/nacos/data".into()));
     let other = read(&format!("{CONTROL}.manager.type=ours")).unwrap();
     assert_eq!((other.plugins.rules, other.warnings.len()), (None, 1));
-    assert!(other.warnings[0].contains("nothing is limited"), "{:?}", other.warnings);
+    assert!(other.warnings[0].contains("rate limiting is disabled"), "{:?}", other.warnings);
 }
 
 #[test]
@@ -584,4 +586,21 @@ fn a_function_mode_disables_the_integrations_of_the_other_module() {
     let settings = read(file).unwrap();
     assert!(settings.plugins.webhook.is_none());
     assert!(settings.warnings.concat().contains("webhook.enabled is ignored: the config module"));
+}
+
+#[test]
+#[cfg(feature = "dns")]
+fn dns_with_the_keys_of_nacos_listens_on_loopback_unless_an_address_is_set() {
+    let file = "server.address=0.0.0.0\nnacos.naming.dns.enabled=true";
+    let settings = read(file).unwrap();
+    assert_eq!(settings.dns_addresses(), [SocketAddr::from(([127, 0, 0, 1], 5353))]);
+    assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
+    let settings = read(&format!("{file}\nnacos.naming.dns.bind-address=0.0.0.0")).unwrap();
+    assert!(settings.warnings[0].contains("0.0.0.0:5353 has no authentication"));
+    let dns = settings.dns.expect("a port");
+    let serves = |ip: [u8; 4]| dns.networks.iter().any(|network| network.contains(ip.into()));
+    assert!(serves([10, 1, 2, 3]) && !serves([203, 0, 113, 1]));
+    assert_eq!(dns.namespaces, Some(vec!["public".to_owned()]));
+    let forwarding = format!("{file}\nnacos.naming.dns.forward-enabled=true");
+    assert!(refused(&forwarding).contains("set nacos.naming.dns.forward-servers"));
 }

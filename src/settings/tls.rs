@@ -3,6 +3,7 @@
 use super::Reader;
 use crate::settings::certificates::{Certificates, Hidden, Own, Trusted, Wanted};
 use crate::settings::keys::{self, Key};
+use crate::settings::source::NOT_SHOWN;
 use std::path::PathBuf;
 
 /// `None`: the port speaks in the clear.
@@ -36,6 +37,9 @@ fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
         true if reader.flag(&keys::TLS_TRUST_ALL) => Wanted::Any,
         true => Wanted::Needed,
     };
+    if clients != Wanted::Needed {
+        reader.layers.deactivate(&[&keys::TLS_TRUST]);
+    }
     let certificates = Certificates {
         carries: "h2",
         own: Own::Files { chain, key, password: hidden(reader, &keys::TLS_PASSWORD) },
@@ -56,6 +60,7 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
     let own = [&keys::HTTPS_CHAIN, &keys::HTTPS_KEY].map(|key| path(reader, key));
     let (own, key) = match (own, path(reader, &keys::HTTPS_STORE)) {
         ([Some(chain), Some(key)], _) => {
+            reader.layers.deactivate(&[&keys::HTTPS_STORE]);
             (Own::Files { chain, key, password: Hidden::default() }, &keys::HTTPS_CHAIN)
         }
         ([None, None], Some(path)) => {
@@ -87,6 +92,10 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
     let trusted = path(reader, &keys::HTTPS_TRUST)
         .map(Trusted::File)
         .or_else(|| store.map(|path| Trusted::Store { path, password }));
+    if clients == Wanted::None {
+        let unused = [&keys::HTTPS_TRUST, &keys::HTTPS_TRUST_STORE, &keys::HTTPS_TRUST_PASSWORD];
+        reader.layers.deactivate(&unused);
+    }
     let certificates = Certificates {
         carries: "http/1.1",
         own,
@@ -135,8 +144,14 @@ fn hidden(reader: &mut Reader<'_>, key: &Key) -> Hidden {
 /// A file as Spring names them; `None` if there is no name.
 fn path(reader: &mut Reader<'_>, key: &Key) -> Option<PathBuf> {
     let (value, origin) = reader.given(key)?;
+    if value.contains("-----BEGIN") {
+        let why = "inline PEM is not supported; save it to a file and set the path".to_owned();
+        reader.refuse(key, NOT_SHOWN, origin, why);
+        return None;
+    }
     if value.starts_with("classpath:") {
-        let why = "classpath: resources are not supported; allowed: a file".to_owned();
+        let why =
+            "classpath: resources are not supported; extract the file and set its path".to_owned();
         reader.refuse(key, &value, origin, why);
         return None;
     }

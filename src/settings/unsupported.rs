@@ -21,8 +21,7 @@ pub(super) fn other_formats(path: &Path) -> Result<(), Vec<Refusal>> {
     if !path.extension().and_then(|ending| ending.to_str()).is_some_and(is_yaml) {
         return Ok(());
     }
-    let why =
-        "YAML is not supported; allowed: a properties file, with lines such as server.port=8848";
+    let why = "YAML is not supported; convert it to properties, such as server.port=8848";
     Err(vec![bad_file(path, why)])
 }
 
@@ -56,7 +55,7 @@ fn missing_features(reader: &mut Reader<'_>) {
         &keys::KUBERNETES_RESOURCES,
     ];
     let features: [(&str, bool, &[&Key]); 4] = [
-        ("dns", cfg!(feature = "dns"), &[&keys::DNS_PORT]),
+        ("dns", cfg!(feature = "dns"), &[&keys::DNS_PORT, &keys::DNS_AS_NACOS]),
         ("kubernetes", cfg!(feature = "kubernetes"), &kubernetes),
         ("sql", cfg!(feature = "sql"), &[&keys::DB_URL]),
         ("xds", cfg!(feature = "xds"), &[&keys::XDS_SERVER]),

@@ -20,7 +20,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
         !label.is_empty() && label.bytes().all(fits)
     };
     if !domain.split('.').all(is_label) {
-        let why = format!("allowed: {}", keys::XDS_DOMAIN.shape.allowed());
+        let why = keys::XDS_DOMAIN.shape.invalid();
         reader.refuse(&keys::XDS_DOMAIN, &domain, origin, why);
     }
     let is_on = settings.serves(Module::Naming)
@@ -32,6 +32,9 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
     if is_on && others.any(|at| at.port() == port) {
         let why = "conflicts with another port of this node; allowed: any other port".to_owned();
         reader.refuse(&keys::XDS_PORT, &text, origin, why);
+    }
+    if !is_on {
+        reader.layers.deactivate(&[&keys::XDS_MODULE, &keys::XDS_SERVER, &keys::XDS_PORT]);
     }
     let hosts = settings.grpc.iter().filter(|_| is_on);
     let addresses = hosts.map(|at| SocketAddr::new(at.ip(), port)).collect();

@@ -228,6 +228,14 @@ impl Database {
                 %server,
                 "the database is read-only; writes are rejected, reads continue"
             ),
+            Health::Away(why) | Health::Unusable(why) if !self.is_loaded.get() => {
+                add(&self.counters.lost);
+                tracing::warn!(
+                    target: "nacre::external_store::client",
+                    error = %why,
+                    "the database is unavailable; the node is not ready until it has been read"
+                );
+            }
             Health::Away(why) | Health::Unusable(why) => {
                 add(&self.counters.lost);
                 tracing::warn!(

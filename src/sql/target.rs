@@ -83,6 +83,10 @@ pub struct Target {
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Connection modes of the MySQL and MariaDB drivers. All mean the same here: the first writable
+/// host is used.
+const MULTI_HOST_MODES: [&str; 4] = ["loadbalance:", "replication:", "sequential:", "failover:"];
+
 /// Parameters that set how the Java client works inside, or what is always so here.
 const WITHOUT_EFFECT: &[&str] = &[
     "allowLoadLocalInfile",
@@ -142,7 +146,8 @@ fn affects_security(name: &str, value: &str) -> bool {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { platform, host, port, database, .. } = self;
-        write!(f, "{} at {host}:{port}, database {database}", platform.name())
+        let address = nacre_transport::outbound::authority(host, Some(*port));
+        write!(f, "{} at {address}, database {database}", platform.name())
     }
 }
 
@@ -183,15 +188,20 @@ impl Target {
     ) -> Result<Vec<Self>, UrlError> {
         let (own, example) = match platform {
             Platform::MySql => (
-                &["jdbc:mysql://", "jdbc:mariadb://"][..],
+                &["jdbc:mysql:", "jdbc:mariadb:"][..],
                 "jdbc:mysql://127.0.0.1:3306/nacos?connectTimeout=1000",
             ),
             Platform::PostgreSql => {
-                (&["jdbc:postgresql://"][..], "jdbc:postgresql://127.0.0.1:5432/nacos")
+                (&["jdbc:postgresql:"][..], "jdbc:postgresql://127.0.0.1:5432/nacos")
             }
         };
 
-        let rest = own.iter().find_map(|scheme| url.strip_prefix(scheme));
+        let (scheme, rest) = url.split_once("//").ok_or(UrlError::Scheme { example })?;
+        let mode = own.iter().find_map(|driver| scheme.strip_prefix(driver));
+        let is_valid = |mode: &str| {
+            mode.is_empty() || (platform == Platform::MySql && MULTI_HOST_MODES.contains(&mode))
+        };
+        let rest = mode.is_some_and(is_valid).then_some(rest);
         let rest = rest.ok_or(UrlError::Scheme { example })?;
         let (place, parameters) = rest.split_once('?').unwrap_or((rest, ""));
         if place.contains('@') || place.to_ascii_lowercase().contains("password=") {
@@ -232,7 +242,7 @@ impl Target {
                 .ok_or_else(|| UrlError::Host { host: host.to_owned(), example })?;
             Ok(Self { host, port: port.unwrap_or(platform.port()), ..target.clone() })
         };
-        hosts.split(',').map(with_host).collect()
+        split_hosts(hosts).map(with_host).collect()
     }
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), UrlError> {
@@ -298,7 +308,37 @@ fn set_time(
     Ok(())
 }
 
+/// Splits at the commas outside of parentheses.
+fn split_hosts(hosts: &str) -> impl Iterator<Item = &str> {
+    let mut is_inside = false;
+    hosts.split(move |character| {
+        is_inside = character == '(' || (is_inside && character != ')');
+        character == ',' && !is_inside
+    })
+}
+
+/// Converts `(host=h)(port=1)` or `(host=h,port=1)` to `h:1`. `None` for any other property,
+/// because it may concern security.
+fn authority_of_properties(properties: &str) -> Option<String> {
+    let (mut host, mut port) = (None, None);
+    for property in properties.split(['(', ')', ',']).filter(|part| !part.trim().is_empty()) {
+        let (name, value) = property.split_once('=')?;
+        match (name.trim().to_ascii_lowercase().as_str(), value.trim()) {
+            ("host", value) => host = Some(value),
+            ("port", value) => port = Some(value.parse().ok()?),
+            ("type", _) | ("protocol", "tcp") => {}
+            _ => return None,
+        }
+    }
+    Some(nacre_transport::outbound::authority(host?, port))
+}
+
 fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
+    let properties = text.strip_prefix("address=").unwrap_or(text);
+    let text = match properties.starts_with('(') {
+        true => &authority_of_properties(properties)?,
+        false => text,
+    };
     let endpoint = nacre_transport::outbound::Endpoint::parse(&format!("jdbc://{text}")).ok()?;
     let is_valid = !endpoint.has_credentials && endpoint.port != Some(0) && !text.ends_with(':');
     is_valid.then_some((endpoint.host, endpoint.port))
@@ -356,6 +396,24 @@ mod tests {
         assert_eq!(target.encryption, Encryption::Proven(Proof::Authority));
         assert_eq!(target.authorities, Some("/etc/a b.pem".into()));
         assert!(!format!("{target:?} {target}").contains("secret"));
+    }
+
+    #[test]
+    fn host_forms_of_the_mysql_drivers() {
+        for url in [
+            "jdbc:mysql:loadbalance://a,[::1]:1/n",
+            "jdbc:mariadb:sequential://a:3306,[::1]:1/n",
+            "jdbc:mysql:replication://address=(type=master)(host=a),address=(host=::1)(port=1)/n",
+            "jdbc:mysql://(host=a,port=3306),(port=1,host=[::1])/n",
+        ] {
+            let targets = parse(Platform::MySql, url).unwrap();
+            let shown: Vec<_> = targets.iter().map(ToString::to_string).collect();
+            assert_eq!(shown, ["mysql at a:3306, database n", "mysql at [::1]:1, database n"]);
+        }
+        for hosts in ["address=(host=a)(sslMode=REQUIRED)", "address=(port=1)", "(host=a,port=x)"] {
+            let error = parse(Platform::MySql, &format!("jdbc:mysql://{hosts}/n")).unwrap_err();
+            assert!(error.contains("invalid host or port"), "{error}");
+        }
     }
 
     #[test]

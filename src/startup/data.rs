@@ -1,6 +1,10 @@
 //! The data directory, and the lock that keeps other processes out of it.
 
 use nacre_api::local_admin::restore::LOCK_FILE;
+use nacre_storage::raft::FOLDER;
+use rustix::fs::{Access, AtFlags, CWD};
+use rustix::io::Errno;
+use rustix::process::{getegid, geteuid};
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
 use std::os::fd::AsRawFd;
@@ -29,16 +33,32 @@ pub struct DataDirectory {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unusable(pub String);
 
+impl Unusable {
+    fn new(path: &Path, what: &str, error: &io::Error) -> Self {
+        let shown = path.display();
+        let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
+        let remedy = match error.kind() {
+            io::ErrorKind::PermissionDenied => format!(
+                "this process runs as uid {uid}: run `mkdir -p {shown} && chown -R {uid}:{gid} \
+                 {shown}` as root (for a bind mount, on the host directory), set \
+                 securityContext.fsGroup: {gid} in Kubernetes, or "
+            ),
+            io::ErrorKind::ReadOnlyFilesystem => "mount a writable volume there, or ".to_owned(),
+            _ => String::new(),
+        };
+        Self(format!(
+            "data directory {shown}: {what}: {error}; {remedy}choose another directory with --data"
+        ))
+    }
+}
+
 impl DataDirectory {
     /// Creates the directory if it is missing, and locks it.
     ///
     /// # Errors
     /// It cannot be created or written, or another process holds the lock; the error names its id.
     pub fn open(path: &Path) -> Result<DataDirectory, Unusable> {
-        let unusable = |what: &str, error: io::Error| {
-            let shown = path.display();
-            Unusable(format!("data directory {shown}: {what}: {error}; choose another with --data"))
-        };
+        let unusable = |what: &str, error: io::Error| Unusable::new(path, what, &error);
         DirBuilder::new()
             .recursive(true)
             .mode(DIRECTORY_MODE)
@@ -64,6 +84,24 @@ impl DataDirectory {
         write_holder(&lock, &std::process::id().to_string())
             .map_err(|error| unusable("cannot be written", error))?;
         Ok(DataDirectory { path, lock, was_killed })
+    }
+
+    /// Checks the directory and the store's files, which another user may have created.
+    ///
+    /// # Errors
+    /// The first one that this process cannot read and write.
+    pub fn check_writable(&self) -> Result<(), Unusable> {
+        let store = self.path.join(FOLDER);
+        let files = std::fs::read_dir(&store).into_iter().flatten().flatten().map(|it| it.path());
+        for path in [self.path.clone(), store].into_iter().chain(files) {
+            let access = Access::READ_OK | Access::WRITE_OK;
+            let checked = rustix::fs::accessat(CWD, &path, access, AtFlags::EACCESS);
+            if let Err(errno @ (Errno::ACCESS | Errno::ROFS)) = checked {
+                let what = format!("{} cannot be written", path.display());
+                return Err(Unusable::new(&self.path, &what, &errno.into()));
+            }
+        }
+        Ok(())
     }
 
     /// The absolute path of the directory.
@@ -176,6 +214,16 @@ mod tests {
             drop(held);
         }
         assert_eq!(read().len(), HOLDER_WIDTH + 1, "a start writes over what is there");
+    }
+
+    #[test]
+    fn a_permission_error_names_the_user_and_the_remedy() {
+        let error = io::ErrorKind::PermissionDenied.into();
+        let Unusable(text) = Unusable::new(Path::new("/d"), "cannot be written", &error);
+        let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
+        for part in [format!("chown -R {uid}:{gid} /d"), format!("fsGroup: {gid}")] {
+            assert!(text.contains(&part), "{text}");
+        }
     }
 
     #[test]

@@ -15,7 +15,8 @@ impl DnsSockets {
             nacre_dns::sockets::check_free(*address).map_err(|error| {
                 let text = format!("cannot listen on the DNS port {address}: {error}");
                 let exit = nacre_runtime::process::failure::exit::ADDRESS;
-                Failure::new(exit, format!("{text}; choose another nacre.dns.port"))
+                let hint = "choose another nacre.dns.port or nacos.naming.dns.port";
+                Failure::new(exit, format!("{text}; {hint}"))
             })
         })
     }

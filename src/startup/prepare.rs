@@ -35,6 +35,7 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
         return Err(Failure::new(exit::MACHINE, lines.join("\n")));
     }
     let data = DataDirectory::open(&settings.data)
+        .and_then(|data| data.check_writable().map(|()| data))
         .map_err(|unusable| Failure::new(exit::DATA, unusable.0))?;
     if let Some(list) = &settings.listed {
         address_server::keep(list, &settings.data).map_err(|error| {
@@ -53,6 +54,14 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
     })?;
     for warning in settings.warnings.iter().chain(&verdict.warnings).chain(&left_out) {
         tracing::warn!(target: "nacre::start", "{warning}");
+    }
+    let ignored = settings.inventory.not_applicable();
+    if !ignored.is_empty() {
+        tracing::info!(
+            target: "nacre::start",
+            settings = ignored.join(", "),
+            "ignoring settings that apply only to Nacos; `nacre check-config` lists them"
+        );
     }
     Ok(Ready { settings, data, signals, console })
 }

@@ -48,8 +48,6 @@ pub struct KeyFiles {
     tables: Arc<Tables>,
     /// The properties file if it may contain the key, and its stamp when it was last read.
     properties: Option<(PathBuf, Option<Stamp>)>,
-    /// Whether anybody has to log in.
-    is_on: bool,
     /// The path of this node's copy, and the key in it.
     own: PathBuf,
     texts: SmallFileCipher,
@@ -74,8 +72,8 @@ impl KeyFiles {
         });
         let written = kept(&settings.data, &texts).map(|key| SigningKey(key.into()));
         let own = settings.data.join(FILE);
-        let (is_on, clock) = (settings.auth.is_on(), Clock::new(epoch));
-        Self { keys, tables, properties, is_on, own, texts, written, clock, next_ms: 0 }
+        let clock = Clock::new(epoch);
+        Self { keys, tables, properties, own, texts, written, clock, next_ms: 0 }
     }
 
     /// Checks the files if [`LOOK_EVERY`] has passed.
@@ -97,7 +95,7 @@ impl KeyFiles {
             return;
         }
         *known = now;
-        match settings::key_of_file(path, source::environment(), self.is_on) {
+        match settings::key_of_file(path, source::environment()) {
             Ok(Some(signer)) => {
                 let token = |signer: &nacre_auth::token::Signer| signer.issue(&"".into(), 0);
                 if self.keys.named().is_none_or(|known| token(&known) != token(&signer)) {

@@ -1,0 +1,211 @@
+//! `nacre check-config`, and that no setting or settings file is ignored silently.
+
+use crate::auth::{logged_in, post};
+use crate::auth_attacks::{ADMINISTRATOR, HS256, forged};
+use crate::certificates::Certificates;
+use crate::http_client::Http;
+use crate::server::{Directory, Server, binary, free_port};
+use crate::support::until;
+use serde_json::Value;
+use std::fs;
+use std::process::{Command, Output};
+
+const TOKEN_KEY: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
+
+/// The key in the env files of nacos-docker, and its decoded bytes.
+const PUBLISHED: &str = "VGhpc0lzTXlDdXN0b21TZWNyZXRLZXkwMTIzNDU2Nzg=";
+const PUBLISHED_BYTES: &[u8] = b"ThisIsMyCustomSecretKey012345678";
+
+const CLUSTER_SECRET: (&str, &str) = ("NACRE_CLUSTER_SECRET", "a secret of the cluster");
+
+/// A directory with the layout of the container image.
+struct Home(Directory);
+
+impl Home {
+    fn new(files: &[(&str, &str)]) -> Self {
+        let home = Directory::new("check-config");
+        for (name, text) in files {
+            let path = home.path().join(name);
+            fs::create_dir_all(path.parent().expect("a parent")).expect("create the directory");
+            fs::write(path, text).expect("write the file");
+        }
+        Self(home)
+    }
+
+    fn with_properties(text: &str) -> Self {
+        Self::new(&[("conf/application.properties", text)])
+    }
+
+    fn run(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Output {
+        let mut command = Command::new(binary());
+        command.current_dir(self.0.path()).env_clear().env("NACRE_HOME", self.0.path());
+        command.args(arguments).envs(environment.iter().copied()).output().expect("run nacre")
+    }
+
+    fn report(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Value {
+        let output = self.run(&[&["check-config", "--json"], arguments].concat(), environment);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        serde_json::from_slice(&output.stdout).expect("JSON")
+    }
+}
+
+/// Asserts that a list of the report has an entry whose fields contain all these parts.
+fn assert_lists(report: &Value, list: &str, parts: &[&str]) {
+    let mut entries = report[list].as_array().expect("a list").iter().map(Value::to_string);
+    let found = entries.any(|entry| parts.iter().all(|part| entry.contains(part)));
+    assert!(found, "{list} lacks {parts:?}: {:#}", report[list]);
+}
+
+#[test]
+fn the_report_has_values_and_sources_but_no_secrets_and_writes_nothing() {
+    let home = Home::with_properties(
+        "server.port=1000\nspring.sql.init.platform=mysql\ndb.url[0]=jdbc:mysql://[::1]/n\n\
+         db.password.0=SECRET\nmy.key=SECRET\ndb.url.1=jdbc:mysql://u:SECRET@h/n\n\
+         nacos.core.auth.server.identity.value=SECRET\n",
+    );
+    let environment = [("DB_USER_0", "me"), ("JAVA_OPT", "-Xmx1g -Ddb.password=SECRET")];
+    let report = home.report(&["--port", "2000"], &environment);
+    assert_eq!(report["node"]["grpc"], "127.0.0.1:3000 (plaintext)");
+    assert_eq!(report["node"]["storage"], "mysql at [::1]:3306, database n");
+    assert_lists(&report, "settings", &["nacos.server.main.port", "2000", "--port"]);
+    assert_lists(&report, "settings", &["db.user.0", "me", "environment variable DB_USER_0"]);
+    assert_lists(&report, "settings", &["db.password.0", "(not shown)", "properties line 4"]);
+    assert_lists(&report, "settings", &["nacre.stop.drain-ms", "10000", "default"]);
+    assert_lists(&report, "ignored", &["server.port", "overridden by --port", "line 1"]);
+    assert_lists(&report, "ignored", &["my.key", "unknown key"]);
+    assert_lists(&report, "ignored", &["identity.value", "only to Nacos"]);
+    assert_lists(&report, "warnings", &["db.password in JAVA_OPT"]);
+    let text = home.run(&["check-config"], &environment).stdout;
+    let text = String::from_utf8_lossy(&text);
+    assert!(text.contains("db.user.0 = me  [environment variable DB_USER_0]"), "{text}");
+    assert!(!format!("{text}{report}").contains("SECRET"), "{text}{report}");
+    assert!(!home.0.path().join("data").exists());
+}
+
+#[test]
+fn invalid_settings_fail_as_they_do_at_startup() {
+    let home = Home::new(&[]);
+    for (arguments, part) in [
+        (["--port", "x"], "invalid value"),
+        (["--config", "absent"], "failed to load the settings file absent"),
+        (["-D", "nacos.functionMode=both"], "naming, config"),
+        (["-D", "nacos.member.list=a:1|b:1"], "invalid member 'a:1|b:1'"),
+    ] {
+        let start = home.run(&arguments, &[]);
+        let check = home.run(&[&["check-config", "--json"], &arguments[..]].concat(), &[]);
+        assert_eq!((start.status.code(), check.status.code()), (Some(3), Some(3)), "{part}");
+        assert_eq!(start.stderr, check.stderr);
+        let report: Value = serde_json::from_slice(&check.stdout).expect("JSON");
+        assert_eq!(report["valid"], false);
+        assert_lists(&report, "errors", &[part]);
+    }
+}
+
+#[test]
+fn settings_without_effect_cause_warnings() {
+    for (properties, warning) in [
+        ("db.url.0=jdbc:mysql://h/n", "db.url.0 is ignored: spring.sql.init.platform"),
+        ("db.url.4=jdbc:mysql://h/n", "unknown keys are ignored: db.url.4"),
+        ("nacos.remote.server.rpc.tls.certChainFile=c", "requires nacos.remote.server.rpc.tls."),
+        ("nacos.remote.server.rpc.tls.on=true", "unknown keys"),
+        ("nacos.core.auth.ldap.url=ldap://h", "requires nacos.core.auth.system.type=ldap"),
+        ("nacos.istio.mcp.server.enabled=true", "requires nacos.extension.naming.istio.enabled"),
+        ("nacos.naming.dns.port=53", "requires nacos.naming.dns.enabled=true"),
+        ("nacre.backup.keep=3", "requires nacre.backup.directory"),
+        ("nacos.standalone=true\nnacos.member.list=a,b", "requires nacos.standalone=false"),
+        ("nacos.member.list=a", "fewer than two members"),
+        ("server.port=1\r\nnacos.server.main.port=2", "server.port is set more than once"),
+        ("nacre.http.hosts=a\\\nnacos.core.auth.enabled=true", "previous value: line 2"),
+    ] {
+        assert_lists(&Home::with_properties(properties).report(&[], &[]), "warnings", &[warning]);
+    }
+}
+
+#[test]
+fn files_that_only_nacos_reads_cause_warnings() {
+    let unread = [
+        "conf/application.properties",
+        "conf/application-prod.properties",
+        "conf/application.yml",
+        "conf/cluster.conf",
+        "init.d/custom.properties",
+        "plugins/datasource.jar",
+    ];
+    let mut files = unread.map(|name| (name, "a,b")).to_vec();
+    files.push(("data/conf/application.properties", "nacos.standalone=true"));
+    let report = Home::new(&files).report(&[], &[]);
+    for name in unread {
+        assert_lists(&report, "warnings", &[&format!("{name} is ignored")]);
+    }
+    assert_eq!(report["warnings"].as_array().map(Vec::len), Some(unread.len()));
+}
+
+#[test]
+fn the_tls_keys_of_nacos_guide_take_effect() {
+    let certificates = Certificates::make();
+    let [chain, key, ca] = ["server", "server-key", "authority"].map(|it| certificates.path(it));
+    let lines = [
+        "enable=true".to_owned(),
+        "mutualAuth=true".to_owned(),
+        format!("certChainFile={chain}"),
+        format!("certPrivateKey={key}"),
+        format!("trustCollectionChainPath={ca}"),
+    ];
+    let properties = lines.map(|line| format!("nacos.remote.server.rpc.tls.{line}\n")).concat();
+    let report = Home::with_properties(&properties).report(&[], &[]);
+    assert_eq!(report["node"]["grpc"], "127.0.0.1:9848 (TLS)");
+    assert_lists(&report, "settings", &["mutualAuthEnable", "true"]);
+    assert_lists(&report, "settings", &["trustCollectionCertFile", &ca]);
+    assert_eq!(report["ignored"], Value::Array(Vec::new()));
+}
+
+#[test]
+fn the_variables_of_nacos_images_are_used_or_reported() {
+    let environment = [
+        ("NACOS_SERVERS", "127.0.0.1:8848\n127.0.0.2:8848\n127.0.0.3:8848\n"),
+        ("MEMBER_LIST", ""),
+        ("NACOS_AUTH_TOKEN", PUBLISHED),
+        ("PREFER_HOST_MODE", "hostname"),
+        CLUSTER_SECRET,
+    ];
+    let report = Home::new(&[]).report(&["--host", "127.0.0.2"], &environment);
+    assert_eq!(report["node"]["cluster"], "127.0.0.1:8848, 127.0.0.2:8848, 127.0.0.3:8848");
+    assert_lists(&report, "ignored", &["NACOS_AUTH_TOKEN", "publicly known"]);
+    assert_lists(&report, "ignored", &["PREFER_HOST_MODE"]);
+}
+
+#[test]
+fn a_cluster_replaces_a_published_key_with_one_that_all_nodes_share_and_keep() {
+    let ports = [(); 3].map(|()| free_port());
+    let members = ports.map(|port| format!("127.0.0.1:{port}")).join("\\n");
+    let home = Home::with_properties(&format!(
+        "nacos.core.auth.enabled=true\n{TOKEN_KEY}={PUBLISHED}\nnacos.member.list={members}\n\
+         nacre.cluster.secret={}\nnacos.naming.data.warmup=true",
+        CLUSTER_SECRET.1
+    ));
+    let file = home.0.path().join("conf/application.properties");
+    let arguments = ["--config", file.to_str().expect("a UTF-8 path")];
+    let mut nodes = ports.map(|port| Server::begin_on(port, &arguments));
+    nodes.iter_mut().for_each(Server::wait);
+    let created = post(&nodes[0], "/nacos/v3/auth/user/admin", "password=first-secret", "");
+    assert_eq!(created.status, 200, "{}", created.text());
+    let token = logged_in(&nodes[0], "nacos", "first-secret");
+    let status = |node: &Server, token: &str| {
+        let (path, header) = ("/nacos/v1/ns/instance/list?serviceName=s", "accessToken");
+        Http::connect(node).ask_with("GET", path, &format!("{header}: {token}\r\n"), b"").status
+    };
+    let check = |nodes: &[Server]| {
+        for node in nodes {
+            until("the token is accepted", || status(node, &token) == 200);
+            assert_eq!(status(node, &forged(HS256, ADMINISTRATOR, PUBLISHED_BYTES)), 403);
+        }
+    };
+    check(&nodes);
+    let log = nodes[0].log();
+    assert!(log.contains("was published") && !log.contains(PUBLISHED), "{log}");
+    assert!(log.contains("nacos.naming.data.warmup"), "{log}");
+    nodes.iter_mut().for_each(Server::kill);
+    nodes.iter_mut().for_each(Server::begin_again);
+    nodes.iter_mut().for_each(Server::wait);
+    check(&nodes);
+}

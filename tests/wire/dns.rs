@@ -436,3 +436,42 @@ fn a_restart_never_says_that_a_service_is_gone() {
     });
     node.server.wait();
 }
+
+#[test]
+fn the_keys_of_nacos_select_the_port_the_names_and_the_ttl() {
+    let dns = SocketAddr::from(([127, 0, 0, 1], free_port()));
+    let port = format!("port={}", dns.port());
+    let settings =
+        ["enabled=true", &port, "domain-suffix=svc", "namespace=Dev", "default-group=A_B"];
+    let flags = settings.map(|setting| format!("-Dnacos.naming.dns.{setting}"));
+    let node = Node { server: Server::start_with(&flags.each_ref().map(String::as_str)), dns };
+    node.register("orders", "ip=10.0.0.1&namespaceId=Dev&groupName=A_B");
+    node.register("orders", "ip=10.0.0.2&namespaceId=Dev&groupName=shop");
+    node.register("orders", "ip=10.0.0.3");
+    until("the default group", || node.ask("orders.svc", A).hosts() == [1]);
+    until("an explicit group", || node.ask("orders.shop.svc", A).hosts() == [2]);
+    assert_eq!(node.ask("orders.svc", A).records[0].2, 60, "the TTL");
+    assert_eq!(node.ask("orders.default-group.public.svc", A).code, REFUSED);
+}
+
+/// An upstream server that responds to every query with this code.
+fn upstream(code: u8) -> SocketAddr {
+    let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
+    let address = socket.local_addr().expect("its address");
+    std::thread::spawn(move || {
+        let mut bytes = [0; 512];
+        while let Ok((length, client)) = socket.recv_from(&mut bytes) {
+            (bytes[2], bytes[3]) = (0x81, code);
+            socket.send_to(&bytes[..length], client).expect("respond");
+        }
+    });
+    address
+}
+
+#[test]
+fn a_failing_upstream_server_is_skipped() {
+    let servers = [SERVFAIL, REFUSED, NXDOMAIN].map(|code| upstream(code).to_string()).join(",");
+    let servers = format!("-Dnacos.naming.dns.forward-servers={servers}");
+    let node = Node::start(&["-Dnacos.naming.dns.forward-enabled=true", &servers]);
+    assert_eq!(node.ask("a.example", A).code, NXDOMAIN);
+}

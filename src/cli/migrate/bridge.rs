@@ -36,14 +36,14 @@ pub struct BridgeCommand {
     pub source: String,
     #[command(flatten)]
     pub servers: Servers,
-    /// Where configs and persistent instances are copied; ephemeral instances always go both ways
+    /// Sync direction of configs and persistent instances; ephemeral instances sync both ways
     /// [default: two-way, or instances-only if both servers use one database]
     #[arg(long, value_enum)]
     pub mode: Option<ModeFlag>,
-    /// What to do with a conflict
+    /// Action on a conflict
     #[arg(long, value_enum, default_value_t = OnConflict::Report, ignore_case = true)]
     pub conflict: OnConflict,
-    /// Deletions in a minute beyond which all deletions wait for `nacre bridge-resolve`
+    /// Maximum deletions per minute; if exceeded, deletions pause until `nacre bridge-resolve`
     #[arg(long, value_name = "COUNT", default_value_t = DELETIONS_MAX)]
     pub max_deletions: usize,
     /// Namespaces to include that were never created, separated by commas; Nacos 3.x lists none
@@ -82,7 +82,7 @@ pub enum ModeFlag {
 /// The values of `--conflict`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OnConflict {
-    /// List it and write nothing
+    /// Report the conflict and write nothing
     Report,
     /// The old server wins; with `--mode to-old`, the new one
     Overwrite,
@@ -97,10 +97,10 @@ pub struct ResolveCommand {
     /// The server whose version is copied to the other; if the item is absent there, it is deleted
     #[arg(long, value_enum, requires = "selection")]
     pub keep: Option<Keep>,
-    /// Ids of conflicts
+    /// Conflict IDs
     #[arg(value_name = "ID", group = "selection", requires = "keep")]
     pub ids: Vec<String>,
-    /// All listed conflicts
+    /// Resolve all listed conflicts
     #[arg(long, group = "selection", requires = "keep")]
     pub all: bool,
 }
@@ -108,7 +108,9 @@ pub struct ResolveCommand {
 /// The values of `--keep`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Keep {
+    /// The old server
     Old,
+    /// The new server
     New,
 }
 

@@ -4,7 +4,9 @@
 use super::{Limits, Point, Rule};
 use nacre_runtime::executor::now;
 use nacre_storage::raft::files::replace;
-use serde::Deserialize;
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -51,16 +53,16 @@ struct PointFile {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct PointRule {
-    #[serde(default = "none")]
+    #[serde(default = "none", deserialize_with = "integer")]
     max_count: i64,
-    period: Option<String>,
+    period: Option<Value>,
     monitor_type: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ConnectionFile {
-    #[serde(default = "none")]
+    #[serde(default = "none", deserialize_with = "integer")]
     count_limit: i64,
     monitor_ip_list: Option<Vec<String>>,
 }
@@ -137,6 +139,23 @@ pub fn put(directory: &Path, limits: &Limits, place: Place, text: &str) -> Resul
 /// No limit.
 fn none() -> i64 {
     -1
+}
+
+/// Reads an integer as Jackson does: also from a string, and from a float, which is truncated.
+/// `null` and `""` are errors, because Jackson's 0 would reject all traffic.
+fn integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
+    let value = Value::deserialize(deserializer)?;
+    let number = match &value {
+        Value::Number(number) => number.as_i64().or(number.as_f64().map(|float| float as i64)),
+        Value::String(text) => text.trim().parse().ok(),
+        _ => None,
+    };
+    number.ok_or_else(|| D::Error::custom(format!("invalid limit {value}: expected an integer")))
+}
+
+/// Parses a rule. As with Jackson, the last of several members with the same name applies.
+fn parse<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
+    serde_json::from_value(serde_json::from_str(text.trim_start_matches('\u{FEFF}'))?)
 }
 
 impl Files {
@@ -224,14 +243,19 @@ fn point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
     if text.is_empty() {
         return Ok(None);
     }
-    let file: PointFile = serde_json::from_str(text)?;
+    let file: PointFile = parse(text)?;
     let Some(rule) = file.point_rule else { return Ok(None) };
-    let period = rule.period.as_deref().unwrap_or("SECONDS");
-    let period_ms = match &*period.to_ascii_uppercase() {
-        "SECONDS" => 1_000,
-        "MINUTES" => 60_000,
-        "HOURS" => 3_600_000,
-        _ => return Err(RuleError::Period(period.to_owned())),
+    let period = match rule.period {
+        Some(Value::String(name)) => name,
+        Some(other) => other.to_string(),
+        None => "SECONDS".to_owned(),
+    };
+    // Jackson also accepts the ordinals of Java's `TimeUnit`.
+    let period_ms = match &*period.trim().to_ascii_uppercase() {
+        "SECONDS" | "3" => 1_000,
+        "MINUTES" | "4" => 60_000,
+        "HOURS" | "5" => 3_600_000,
+        _ => return Err(RuleError::Period(period)),
     };
     let intercepts = match rule.monitor_type.as_deref().unwrap_or_default() {
         word if word.eq_ignore_ascii_case("intercept") => true,
@@ -246,7 +270,7 @@ fn connection_rule(text: &str) -> Result<Connections, RuleError> {
     if text.is_empty() {
         return Ok(Connections { max: none(), watched: Vec::new(), unknown: Vec::new() });
     }
-    let file: ConnectionFile = serde_json::from_str(text)?;
+    let file: ConnectionFile = parse(text)?;
     let (mut watched, mut unknown) = (Vec::new(), Vec::new());
     for text in file.monitor_ip_list.unwrap_or_default() {
         match text.trim().parse::<IpAddr>() {
@@ -294,6 +318,22 @@ mod tests {
             assert_eq!(connection_rule(text).unwrap(), expected, "{text}");
         }
         assert!(connection_rule(r#"{"monitorIpList":"1.2.3.4"}"#).is_err());
+    }
+
+    #[test]
+    fn numbers_are_coerced_as_by_jackson() {
+        let rule =
+            |max: &str| point_rule(&format!(r#"{{"pointRule":{{"maxCount":{max},"period":4}}}}"#));
+        for max in ["20", "20.0", "20.9", "2e1", r#""20""#, r#"" +20 ""#, r#"1,"maxCount":20"#] {
+            let expected = Rule { max: 20, period_ms: 60_000, intercepts: false };
+            assert_eq!(rule(max).unwrap(), Some(expected), "{max}");
+            let connections = format!("\u{FEFF}{{\"countLimit\":{max}}}");
+            let connections = connections.replace("maxCount", "countLimit");
+            assert_eq!(connection_rule(&connections).unwrap().max, 20, "{max}");
+        }
+        for max in ["null", r#""""#, r#""many""#, "true"] {
+            assert!(rule(max).unwrap_err().to_string().contains("expected an integer"), "{max}");
+        }
     }
 
     #[test]

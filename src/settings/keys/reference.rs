@@ -5,7 +5,6 @@ use super::{DAY_MS, Shape, count, ms};
 /// Accepted keys that have no effect yet, with the type their value must have later. A value of
 /// another type causes a warning, not an error.
 pub const TOLERATED: &[(&str, Shape)] = &[
-    ("nacos.home", Shape::Text("a directory")),
     ("nacos.inetutils.prefer-hostname-over-ip", Shape::Flag),
     ("nacos.preferHostnameOverIp", Shape::Flag),
     ("nacos.inetutils.preferred-networks", Shape::Text("networks")),
@@ -70,7 +69,9 @@ pub const TOLERATED: &[(&str, Shape)] = &[
     ("nacos.naming.distro.taskDispatchThreadCount", count(0, 1_000_000)),
     ("security.basic.enabled", Shape::Flag),
     ("server.max-http-request-header-size", Shape::Text("a size")),
-    ("useAddressServer", Shape::Flag),
+    ("nacos.remote.server.rpc.tls.sslProvider", Shape::Text("a name")),
+    ("nacos.remote.server.rpc.tls.sslContextRefresher", Shape::Text("a name")),
+    ("nacos.remote.server.rpc.protocol.negotiator.type", Shape::Text("a name")),
     ("server.ssl.key-store-type", Shape::Text("a name")),
     ("server.ssl.key-store-provider", Shape::Text("a name")),
     ("server.ssl.key-password", Shape::Text("a password")),
@@ -96,7 +97,11 @@ pub const LACKING: &[(&str, Shape)] = &[
     ("nacos.core.namespace.validation.enabled", Shape::Flag),
     ("nacos.plugin.control.rule.external.storage", Shape::Text("a name")),
     ("nacos.custom.environment.enabled", Shape::Flag),
-    // Spring's settings that name further sources.
+    ("useAddressServer", Shape::Flag),
+    ("spring.datasource.url", Shape::Text("a JDBC URL")),
+    // Settings that name further sources.
+    ("nacos.home", Shape::Text("a directory")),
+    ("spring.config.name", Shape::Text("names")),
     ("spring.application.json", Shape::Text("JSON")),
     ("spring.config.additional-location", Shape::Text("files")),
     ("spring.config.import", Shape::Text("files")),
@@ -107,7 +112,7 @@ pub const LACKING: &[(&str, Shape)] = &[
 
 /// Prefixes of keys that belong to modules which are not built.
 pub const FAMILIES: &[&str] = &[
-    "db.",
+    "db.pool.",
     "logging.",
     "management.",
     "nacos.ai.",
@@ -129,7 +134,6 @@ pub const FAMILIES: &[&str] = &[
     "nacos.plugin.",
     "nacos.remote.peer.",
     "nacos.remote.server.grpc.cluster.",
-    "nacos.remote.server.rpc.",
     "remote.executor.",
     "server.compression.",
     "server.error.",

@@ -6,30 +6,42 @@ use rustls::server::VerifierBuilderError;
 /// Why a TLS configuration cannot be built.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    #[error("no certificate; expected: -----BEGIN CERTIFICATE-----")]
+    #[error(
+        "no certificate found: expected -----BEGIN CERTIFICATE-----; convert other formats with \
+         openssl x509 or openssl pkcs7 -print_certs"
+    )]
     NoCertificate,
-    #[error("a certificate is damaged: {0}")]
+    #[error("malformed PEM certificate: {0}")]
     DamagedCertificate(pem::Error),
-    #[error("invalid certificate: {0}")]
-    InvalidCertificate(rustls::Error),
+    #[error("malformed X.509 certificate; inspect it with openssl x509 -text")]
+    InvalidCertificate,
     #[error("invalid CA certificate: {0}")]
     InvalidCa(rustls::Error),
     #[error("no usable CA certificate: {0}")]
     NoUsableCa(#[from] VerifierBuilderError),
-    #[error("no private key: {0}; expected: -----BEGIN PRIVATE KEY-----")]
+    #[error("no private key found: {0}; expected -----BEGIN PRIVATE KEY-----")]
     NoKey(pem::Error),
-    #[error("a damaged private key: {0}")]
+    #[error("malformed private key: {0}")]
     DamagedKey(String),
     #[error(
-        "legacy encrypted PEM keys are not supported; convert the key with openssl pkcs8 -topk8 \
-         -in OLD -out NEW"
+        "the private key is encrypted with an unsupported legacy algorithm, such as DES, 3DES or \
+         RC2; convert it with openssl pkcs8 -topk8 -v2 aes-256-cbc -in OLD -out NEW (for DES and \
+         RC2, add -provider legacy -provider default)"
     )]
     LegacyKey,
     #[error("the private key is encrypted, but no password is configured")]
     NoPassword,
-    #[error("wrong password, or a damaged private key: {0}")]
+    #[error("wrong password, or a corrupt private key: {0}")]
     KeyDecryption(pkcs8::Error),
-    #[error("the private key does not match the first certificate")]
+    #[error(
+        "unsupported type or size of the private key; create a key and certificate with RSA of \
+         2048 to 4096 bits, ECDSA with the named curve P-256 or P-384, or Ed25519"
+    )]
+    UnsupportedKey,
+    #[error(
+        "the private key does not match the first certificate; the server's certificate must \
+         precede those of its CAs"
+    )]
     KeyMismatch,
     #[error(
         "JKS stores are not supported; convert the file to PKCS #12 with keytool -importkeystore \
@@ -38,7 +50,7 @@ pub enum ConfigError {
     JksStore,
     #[error("not a PKCS #12 store")]
     NotPkcs12,
-    #[error("wrong password, or a damaged PKCS #12 store: {0}")]
+    #[error("wrong password, or a corrupt PKCS #12 store: {0}")]
     StoreDecryption(p12_keystore::error::Error),
     #[error("the key store contains no private key")]
     NoKeyInStore,

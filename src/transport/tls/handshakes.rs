@@ -10,6 +10,9 @@ use std::time::Instant;
 /// fill the disk.
 const WARN_EVERY_MS: u64 = 10_000;
 
+const VERSION_1: &str = "X.509 version 1 client certificates are not supported; reissue the \
+                         certificate with an extension, such as extendedKeyUsage=clientAuth";
+
 /// The counts of one port; clones are the same.
 #[derive(Debug, Clone)]
 pub struct Handshakes {
@@ -55,6 +58,11 @@ impl Handshakes {
         if now_ms >= silent_until_ms.load(Ordering::Relaxed) {
             silent_until_ms.store(now_ms + WARN_EVERY_MS, Ordering::Relaxed);
             let port = self.port;
+            // rustls reports this error of webpki only by its name.
+            let why = match why.to_string() {
+                text if text.contains("UnsupportedCertVersion") => VERSION_1.to_owned(),
+                text => text,
+            };
             tracing::warn!(target: "nacre::tls::handshakes", %peer, %port, error = %why, total = count, "TLS handshake failed");
         }
     }

@@ -4,9 +4,14 @@ use super::ConfigError;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
-use pkcs8::EncryptedPrivateKeyInfoRef;
+use pkcs8::der::asn1::AnyRef;
+use pkcs8::der::{Decode, Encode, Tag, TagNumber};
+use pkcs8::{EncryptedPrivateKeyInfoRef, PrivateKeyInfoRef, pkcs5};
+use rustls::RootCertStore;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::sign::CertifiedKey;
 
 /// How a key store begins that only Java reads.
 const JAVA_ONLY: [u8; 4] = [0xFE, 0xED, 0xFE, 0xED];
@@ -58,6 +63,47 @@ impl Identity {
         let key = PrivatePkcs8KeyDer::from(entry.key().as_der().to_vec());
         Ok(Self { chain: chain.collect(), key: key.into() })
     }
+
+    /// Loads the key and checks that it matches the certificate. Unlike rustls' own check, this
+    /// accepts X.509 version 1, which OpenSSL before 3.2 issues by default.
+    pub(super) fn certified_key(
+        self,
+        provider: &CryptoProvider,
+    ) -> Result<CertifiedKey, ConfigError> {
+        // The parser of trust anchors is the only one in rustls that reads version 1.
+        let mut parsed = RootCertStore::empty();
+        let first = self.chain.first().ok_or(ConfigError::NoCertificate)?;
+        parsed.add(first.clone()).map_err(|_| ConfigError::InvalidCertificate)?;
+        let public = &parsed.roots[0].subject_public_key_info;
+        let completed = with_public_key(&self.key, public);
+        let load = |key| provider.key_provider.load_private_key(key).ok();
+        let key = load(self.key).or_else(|| load(completed?)).ok_or(ConfigError::UnsupportedKey)?;
+        // The anchor lacks the outer SEQUENCE of the SubjectPublicKeyInfo.
+        if key.public_key().is_some_and(|own| !own.ends_with(public)) {
+            return Err(ConfigError::KeyMismatch);
+        }
+        Ok(CertifiedKey::new(self.chain, key))
+    }
+}
+
+/// Adds the certificate's public key to an EC private key (RFC 5915). Java omits it, and ring
+/// requires it and verifies that the two match.
+fn with_public_key(key: &PrivateKeyDer<'_>, public: &[u8]) -> Option<PrivateKeyDer<'static>> {
+    let info = PrivateKeyInfoRef::try_from(key.secret_der()).ok()?;
+    let fields = Vec::<AnyRef<'_>>::from_der(info.private_key.as_bytes()).ok()?;
+    let [version, secret, ..] = fields[..] else { return None };
+    let public = AnyRef::new(Tag::Sequence, public).ok()?.to_der().ok()?;
+    let point = Vec::<AnyRef<'_>>::from_der(&public).ok()?.get(1)?.to_der().ok()?;
+    let tag = Tag::ContextSpecific { constructed: true, number: TagNumber(1) };
+    let sec1 = [version, secret, AnyRef::new(tag, &point).ok()?].to_der().ok()?;
+    Some(PrivateKeyDer::Sec1(sec1.into()))
+}
+
+/// Undoes what copying does to PEM text, and Java tolerates: indentation and lost line breaks.
+fn normalized(pem: &[u8]) -> String {
+    let text = String::from_utf8_lossy(pem).replace("-----BEGIN", "\n-----BEGIN");
+    let text = text.replace("-----END", "\n-----END").replace("X509 CERTIFICATE", "CERTIFICATE");
+    text.split(['\n', '\r']).map(str::trim).collect::<Vec<_>>().join("\n")
 }
 
 /// The certificates of a PEM file, or the one of a DER file.
@@ -65,7 +111,8 @@ impl Identity {
 /// # Errors
 /// There is none, or one is damaged.
 pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(bytes).collect();
+    let found: Result<Vec<_>, _> =
+        CertificateDer::pem_slice_iter(normalized(bytes).as_bytes()).collect();
     match found.map_err(ConfigError::DamagedCertificate)? {
         found if !found.is_empty() => Ok(found),
         _ if bytes.first() == Some(&DER) => Ok(vec![CertificateDer::from(bytes.to_vec())]),
@@ -107,21 +154,38 @@ fn open(store: &[u8], password: &str) -> Result<KeyStore, ConfigError> {
 
 fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, ConfigError> {
     if bytes.first() == Some(&DER) {
-        return PrivateKeyDer::try_from(bytes.to_vec()).map_err(damaged_key);
+        return match PrivateKeyDer::try_from(bytes.to_vec()) {
+            Ok(key) => Ok(key),
+            Err(_) => decrypted(bytes, password),
+        };
     }
-    let text = String::from_utf8_lossy(bytes);
+    let text = normalized(bytes);
     if text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(ConfigError::LegacyKey);
     }
-    let Some(sealed) = section(&text, "ENCRYPTED PRIVATE KEY") else {
-        return PrivateKeyDer::from_pem_slice(bytes).map_err(ConfigError::NoKey);
-    };
+    match section(&text, "ENCRYPTED PRIVATE KEY") {
+        Some(der) => decrypted(&der.ok_or_else(|| damaged_key("invalid Base64"))?, password),
+        None => PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(ConfigError::NoKey),
+    }
+}
+
+fn decrypted(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, ConfigError> {
+    let encrypted = EncryptedPrivateKeyInfoRef::try_from(der).map_err(|error| {
+        // The parser fails on an algorithm that it does not know, although the structure is valid.
+        match Vec::<AnyRef<'_>>::from_der(der) {
+            Ok(fields) if fields.len() == 2 => ConfigError::LegacyKey,
+            _ => damaged_key(error),
+        }
+    })?;
     if password.is_empty() {
         return Err(ConfigError::NoPassword);
     }
-    let sealed = sealed.ok_or_else(|| damaged_key("invalid Base64"))?;
-    let sealed = EncryptedPrivateKeyInfoRef::try_from(&sealed[..]).map_err(damaged_key)?;
-    let key = sealed.decrypt(password).map_err(ConfigError::KeyDecryption)?;
+    let key = encrypted.decrypt(password).map_err(|error| match error {
+        pkcs8::Error::EncryptedPrivateKey(
+            pkcs5::Error::NoPbes1CryptSupport | pkcs5::Error::UnsupportedAlgorithm { .. },
+        ) => ConfigError::LegacyKey,
+        error => ConfigError::KeyDecryption(error),
+    })?;
     Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
 }
 

@@ -8,6 +8,7 @@ use rustls::crypto::{
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::sign::SingleCertAndKey;
 use rustls::{
     DigitallySignedStruct, DistinguishedName, Error, RootCertStore, ServerConfig, SignatureScheme,
     SupportedCipherSuite, SupportedProtocolVersion, version,
@@ -57,13 +58,9 @@ impl Rules<'_> {
             Clients::Asked(trusted) => verifier(trusted, &provider, true)?,
             Clients::Needed(trusted) => verifier(trusted, &provider, false)?,
         };
-        let mut config = builder
-            .with_client_cert_verifier(verifier)
-            .with_single_cert(self.identity.chain, self.identity.key)
-            .map_err(|error| match error {
-                Error::InconsistentKeys(_) => ConfigError::KeyMismatch,
-                error => ConfigError::InvalidCertificate(error),
-            })?;
+        let resolver = SingleCertAndKey::from(self.identity.certified_key(&provider)?);
+        let mut config =
+            builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(resolver));
         config.alpn_protocols = vec![self.carries.as_bytes().to_vec()];
         // Clients that come back after a restart of theirs save the signature.
         config.ticketer = ring::Ticketer::new()?;

@@ -18,7 +18,8 @@ fn private_keys_as_openssl_writes_them() {
         (sealed, "wrong", "wrong password"),
         (include_bytes!("testdata/old-sealed-key.pem"), "secret", "openssl pkcs8 -topk8"),
         (b"hello", "", "-----BEGIN PRIVATE KEY-----"),
-        (b"-----BEGIN ENCRYPTED PRIVATE KEY-----\n?\n-----END", "x", "damaged"),
+        (b"-----BEGIN ENCRYPTED PRIVATE KEY-----\n?\n-----END", "x", "malformed"),
+        (include_bytes!("testdata/3des-key.pem"), "secret", "openssl pkcs8 -topk8"),
     ] {
         let refused = key(bytes, password).expect_err(why);
         assert!(refused.contains(why), "{refused}");
@@ -54,4 +55,26 @@ fn trusted_certificates() {
     assert_eq!(trusted.expect("a certificate"), java.chain);
     assert_eq!(certificates(&java.chain[0]).expect("as DER"), java.chain);
     assert!(matches!(certificates(KEY), Err(ConfigError::NoCertificate)));
+}
+
+fn load(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConfigError> {
+    let identity = Identity::of_files(certificates(certificate)?, key, "")?;
+    identity.certified_key(&rustls::crypto::ring::default_provider())
+}
+
+#[test]
+fn a_version_1_certificate_is_served_and_matched_with_its_key() {
+    let certificate = include_str!("testdata/version-1.pem");
+    load(certificate.as_bytes(), KEY).expect("version 1");
+    load(certificate.replace('\n', "\r\n    ").as_bytes(), KEY).expect("indented");
+    let other = rcgen::KeyPair::generate().expect("a key").serialize_pem();
+    let mismatch = load(certificate.as_bytes(), other.as_bytes());
+    assert!(matches!(mismatch, Err(ConfigError::KeyMismatch)));
+}
+
+#[test]
+fn an_ec_key_of_keytool_is_loaded_although_it_lacks_the_public_key() {
+    let identity = Identity::of_store(include_bytes!("testdata/java.p12"), "changeit", "");
+    let provider = rustls::crypto::ring::default_provider();
+    identity.expect("a key").certified_key(&provider).expect("a usable key");
 }

@@ -1,0 +1,100 @@
+//! `nacre check-config`: loads the settings as a start does, and reports them. Writes no file.
+
+use crate::cli::command::Command;
+use crate::cli::load;
+use crate::settings::Settings;
+use crate::settings::inventory::{Effective, Ignored};
+use crate::settings::source::Origin;
+use crate::settings::text::visible;
+use nacre_runtime::process::failure::Failure;
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+
+/// The report. `all` adds the defaults to the text; JSON always includes them.
+///
+/// # Errors
+/// The settings are invalid. With `as_json`, the errors are also printed to standard output.
+pub fn run(
+    command: &Command,
+    environment: Vec<(String, String)>,
+    as_json: bool,
+    all: bool,
+) -> Result<String, Failure> {
+    let settings = load::settings_to_serve(command, environment).inspect_err(|failure| {
+        if as_json {
+            let errors: Vec<_> = failure.text.lines().collect();
+            println!("{:#}", json!({ "valid": false, "errors": errors }));
+        }
+    })?;
+    Ok(if as_json { format!("{:#}\n", json(&settings)) } else { text(&settings, all) })
+}
+
+/// The results that depend on several keys.
+fn summary(settings: &Settings) -> [(&'static str, String); 9] {
+    let listener = |addresses: &[SocketAddr], has_tls: bool| {
+        let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
+        format!("{} ({})", addresses.join(", "), if has_tls { "TLS" } else { "plaintext" })
+    };
+    let or = |parts: Vec<String>, otherwise: &str| match parts.is_empty() {
+        true => otherwise.to_owned(),
+        false => parts.join(", "),
+    };
+    let auth = &settings.auth;
+    let guarded = [("clients", auth.clients), ("admin API", auth.admin), ("console", auth.console)];
+    let guarded = guarded.iter().filter(|(_, is_on)| *is_on).map(|(name, _)| (*name).to_owned());
+    let databases = settings.database.iter().flat_map(|database| &database.targets);
+    let members = settings.cluster.iter().flat_map(|cluster| cluster.members.clone());
+    let file = settings.file.iter().map(|path| path.display().to_string());
+    [
+        ("file", or(file.collect(), "none")),
+        ("data", settings.data.display().to_string()),
+        ("modules", settings.function_mode.name().unwrap_or("naming, config").to_owned()),
+        ("http", listener(&settings.http, settings.tls.http.is_some())),
+        ("grpc", listener(&settings.grpc, settings.tls.grpc.is_some())),
+        ("dns", or(settings.dns_addresses().iter().map(ToString::to_string).collect(), "disabled")),
+        ("authentication", or(guarded.collect(), "disabled")),
+        ("storage", or(databases.map(ToString::to_string).collect(), "embedded")),
+        ("cluster", or(members.collect(), "standalone")),
+    ]
+}
+
+fn text(settings: &Settings, all: bool) -> String {
+    let inventory = &settings.inventory;
+    let summary = summary(settings).map(|(name, value)| format!("{name:<15} {value}"));
+    let effective = inventory.effective.iter().filter(|it| all || it.origin != Origin::Default);
+    let effective =
+        effective.map(|Effective { key, value, origin }| format!("{key} = {value}  [{origin}]"));
+    let ignored = inventory.ignored.iter();
+    let ignored =
+        ignored.map(|Ignored { name, origin, reason }| format!("{name}: {reason}  [{origin}]"));
+    let sections = [
+        ("Node", summary.to_vec()),
+        ("Effective settings", effective.collect()),
+        ("Ignored", ignored.collect()),
+        ("Warnings", settings.warnings.clone()),
+    ];
+    let mut text = String::new();
+    for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
+        text += &format!("{title}:\n");
+        text.extend(lines.iter().map(|line| format!("  {}\n", visible(line))));
+        text.push('\n');
+    }
+    text + "The settings are valid.\n"
+}
+
+fn json(settings: &Settings) -> Value {
+    let node = summary(settings).into_iter().map(|(name, value)| (name.to_owned(), value.into()));
+    let effective = settings.inventory.effective.iter().map(|Effective { key, value, origin }| {
+        json!({ "key": key, "value": value, "source": origin.to_string() })
+    });
+    let ignored = settings.inventory.ignored.iter().map(|Ignored { name, origin, reason }| {
+        json!({ "name": name, "reason": reason.to_string(), "source": origin.to_string() })
+    });
+    json!({
+        "valid": true,
+        "node": Value::Object(node.collect()),
+        "settings": effective.collect::<Value>(),
+        "ignored": ignored.collect::<Value>(),
+        "warnings": settings.warnings,
+    })
+}

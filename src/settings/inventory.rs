@@ -1,0 +1,182 @@
+//! Accounts for every setting: its effective value and source, or the reason why it is ignored.
+
+use super::keys::{self, Key, Known};
+use super::source::{Assignment, Layers, NOT_SHOWN, Origin};
+use std::fmt;
+
+/// What a key needs in order to have an effect, by a part of its name. The first match applies.
+const PREREQUISITES: &[(&str, &str)] = &[
+    ("tls.trust", "nacos.remote.server.rpc.tls.enableTls=true and .mutualAuthEnable=true"),
+    ("rpc.tls.", "nacos.remote.server.rpc.tls.enableTls=true"),
+    ("server.ssl.trust", "HTTPS with server.ssl.client-auth=want or need"),
+    ("server.ssl.key-", "HTTPS with a key store instead of server.ssl.certificate"),
+    ("server.ssl.", "HTTPS"),
+    (".ca-file", "a TLS connection to that service"),
+    (".ldap.", "nacos.core.auth.system.type=ldap"),
+    (".oidc.", "nacos.core.auth.system.type=oidc"),
+    (".ext-authz.", "nacre.auth.ext-authz.address"),
+    ("istio.", "nacos.extension.naming.istio.enabled and nacos.istio.mcp.server.enabled"),
+    ("dns.forward-", "DNS with nacos.naming.dns.forward-enabled=true"),
+    ("nacos.naming.dns.port", "nacos.naming.dns.enabled=true, without nacre.dns.port"),
+    (".dns.", "nacre.dns.port or nacos.naming.dns.enabled=true, and the naming module"),
+    ("nacre.kubernetes.", "the Kubernetes import or export"),
+    ("webhook.", "nacos.core.config.plugin.webhook.enabled=true, and the config module"),
+    (".whitelist.", "nacos.core.config.plugin.whitelist.enabled=true"),
+    ("nacos.plugin.control.", "nacos.plugin.control.manager.type=nacos"),
+    ("nacre.backup.", "nacre.backup.directory"),
+    ("db.", "spring.sql.init.platform=mysql or postgresql, and an index below db.num"),
+    ("nacre.database.", "an external database"),
+    (".compatible.mode", "an external database"),
+    ("address.server.", "nacos.core.member.lookup.type=address-server"),
+    (".address-server.", "nacos.core.member.lookup.type=address-server"),
+    ("nacos.member.list", "nacos.standalone=false, and no address server"),
+    ("nacre.cluster.secret", "a cluster, in which the secret file takes precedence"),
+    ("nacre.cluster.", "a cluster"),
+    ("nacre.raft.", "a cluster"),
+    ("nacos.inetutils.", "a cluster"),
+    (".unreachable-retention", "a cluster"),
+    ("default", "isCapacityLimitCheck=true"),
+];
+
+/// The effective and the ignored settings. Contains no secret.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Inventory {
+    /// In the order of the key table, including defaults.
+    pub effective: Vec<Effective>,
+    /// In the order of the sources.
+    pub ignored: Vec<Ignored>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Effective {
+    pub key: &'static str,
+    pub value: String,
+    pub origin: Origin,
+}
+
+/// A setting or file without effect. Its value is not recorded, because it may be a secret.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ignored {
+    /// The key as written, or the name of a file.
+    pub name: String,
+    pub origin: Origin,
+    pub reason: Reason,
+}
+
+/// Why a setting or file has no effect.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reason {
+    Unknown,
+    /// It enables a feature of Nacos that is not supported.
+    Unsupported,
+    /// It tunes a part of Nacos that has no equivalent, such as Tomcat.
+    NotApplicable,
+    /// Its feature is disabled. `is_default`: the value would change nothing anyway.
+    Inactive {
+        requires: &'static str,
+        is_default: bool,
+    },
+    Empty,
+    /// `conflicts`: the same file or environment also sets a different value.
+    Overridden {
+        by: Origin,
+        conflicts: bool,
+    },
+    /// A value that is never accepted.
+    PublishedKey,
+    UnreadFile(&'static str),
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unknown => out.write_str("unknown key"),
+            Self::Unsupported => out.write_str("unsupported feature"),
+            Self::NotApplicable => out.write_str("applies only to Nacos"),
+            Self::Inactive { requires, .. } => write!(out, "requires {requires}"),
+            Self::Empty => out.write_str("empty value; the default applies"),
+            Self::Overridden { by, .. } => write!(out, "overridden by {by}"),
+            Self::PublishedKey => out.write_str("publicly known key; a generated key is used"),
+            Self::UnreadFile(reason) => out.write_str(reason),
+        }
+    }
+}
+
+impl Inventory {
+    /// Call it after all features have read their keys: a key that none has read is inactive.
+    pub(super) fn new(layers: &Layers) -> Self {
+        let active = keys::USED.iter().filter(|key| layers.is_active(key));
+        let effective = active.filter_map(|key| effective(layers, key)).collect();
+        let ignored = layers.assignments().into_iter().filter_map(|assignment| {
+            let reason = reason(layers, assignment)?;
+            let (name, origin) = (assignment.name.clone(), assignment.given.origin.clone());
+            Some(Ignored { name, origin, reason })
+        });
+        Self { effective, ignored: ignored.collect() }
+    }
+
+    /// The names that only apply to Nacos. Keys of Spring and Tomcat are grouped by prefix.
+    pub fn not_applicable(&self) -> Vec<String> {
+        let ignored = self.ignored.iter().filter(|it| it.reason == Reason::NotApplicable);
+        let mut names: Vec<_> = ignored.map(|it| keys::summarized(&it.name)).collect();
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+}
+
+fn effective(layers: &Layers, key: &Key) -> Option<Effective> {
+    let given = layers.peek(key).ok().flatten().filter(|(value, _)| !is_published(key, value));
+    let (value, origin) = match given {
+        Some((value, origin)) if is_sensitive(key, &value) => (NOT_SHOWN.to_owned(), origin),
+        Some(given) => given,
+        None if key.default.is_empty() => return None,
+        None => (key.default.to_owned(), Origin::Default),
+    };
+    Some(Effective { key: key.name, value, origin })
+}
+
+/// Whether a value is a secret, or a URL that may contain one.
+fn is_sensitive(key: &Key, value: &str) -> bool {
+    let lower = value.to_ascii_lowercase();
+    let markers = ["@", "password", "pwd=", "secret", "token"];
+    key.is_secret()
+        || (lower.contains("://") && markers.iter().any(|marker| lower.contains(marker)))
+}
+
+fn is_published(key: &Key, value: &str) -> bool {
+    key.name == keys::TOKEN_KEY.name && super::auth::is_published(value)
+}
+
+/// `None` if the assignment has an effect.
+fn reason(layers: &Layers, assignment: &Assignment) -> Option<Reason> {
+    let value = layers.resolve(&assignment.given.raw).unwrap_or_default();
+    let key = match assignment.known {
+        Known::Used { key, .. } => key,
+        Known::Unknown => return Some(Reason::Unknown),
+        Known::Lacking(name, _) if layers.lacking().contains(&name) => {
+            return Some(Reason::Unsupported);
+        }
+        Known::Lacking(..) | Known::Tolerated(_) => return Some(Reason::NotApplicable),
+    };
+    if let Some(winner) = layers.overriding(key, &assignment.given) {
+        let differs = !value.is_empty() && layers.resolve(&winner.raw).is_ok_and(|it| it != value);
+        let conflicts = differs
+            && matches!(
+                (&winner.origin, &assignment.given.origin),
+                (Origin::File { .. }, Origin::File { .. })
+                    | (Origin::Environment { .. }, Origin::Environment { .. })
+            );
+        return Some(Reason::Overridden { by: winner.origin.clone(), conflicts });
+    }
+    if !layers.is_active(key) {
+        let found = PREREQUISITES.iter().find(|(part, _)| key.name.contains(part));
+        let requires = found.map_or("a feature that is disabled", |(_, requires)| requires);
+        let is_default = value.is_empty() || value.eq_ignore_ascii_case(key.default);
+        return Some(Reason::Inactive { requires, is_default });
+    }
+    if is_published(key, &value) {
+        return Some(Reason::PublishedKey);
+    }
+    value.is_empty().then_some(Reason::Empty)
+}

@@ -1,0 +1,73 @@
+//! Parses member lists: `nacos.member.list`, `cluster.conf` and the address server's response.
+
+use super::text::{is_unseen, visible};
+use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
+
+/// The port of a member whose address has none.
+const DEFAULT_PORT: u16 = 8_848;
+
+/// An entry of a member list is not an address.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "invalid member '{0}'; allowed: HOST or HOST:PORT, separated by commas, spaces or line breaks"
+)]
+pub struct MemberError(String);
+
+/// The members as `host:port`. Entries are `host[:port][?metadata]`, and `#` starts a comment.
+///
+/// # Errors
+/// The first invalid entry. Skipping it could split the cluster.
+pub fn parse(text: &str) -> Result<BTreeSet<String>, MemberError> {
+    let lines = text.split(['\n', '\r']).filter_map(|line| line.split('#').next());
+    // Docker keeps the quotes of a value in an env file.
+    let is_separator = |character| is_unseen(character) || ",;，；\"'".contains(character);
+    let entries = lines.flat_map(|line| line.split(is_separator));
+    entries.filter(|entry| !entry.is_empty()).map(member).collect()
+}
+
+fn member(entry: &str) -> Result<String, MemberError> {
+    let address = entry.split('?').next().unwrap_or_default();
+    let is_port = |port: &str| port.parse::<u16>().is_ok_and(|port| port > 0);
+    match address.rsplit_once(':') {
+        Some((host, port)) if is_host(host) && is_port(port) => Ok(address.to_owned()),
+        _ if is_host(address) || is_ipv6(address) => Ok(format!("{address}:{DEFAULT_PORT}")),
+        _ => Err(MemberError(visible(entry))),
+    }
+}
+
+fn is_host(host: &str) -> bool {
+    match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        Some(address) => is_ipv6(address),
+        None => {
+            host.starts_with(|first: char| first.is_ascii_alphanumeric())
+                && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+        }
+    }
+}
+
+fn is_ipv6(address: &str) -> bool {
+    address.split('%').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_usual_separator_splits_the_list() {
+        let expected = ["[::1]:2", "a:1", "b_c.d:8848"].map(str::to_owned).into();
+        for separator in [",", " ", ";", "\n", "\r\n", "\t", ", ", "，", "\u{A0}", " # note\n"] {
+            let list = ["a:1?raft_port=7", "b_c.d", "[::1]:2"].join(separator);
+            assert_eq!(parse(&list).as_ref(), Ok(&expected), "{separator:?}");
+            assert_eq!(parse(&format!("\"{list}\"\n")).as_ref(), Ok(&expected), "{separator:?}");
+        }
+    }
+
+    #[test]
+    fn an_entry_that_is_no_address_is_an_error() {
+        for list in ["a:1|b:1", "a:88x", "a:0", "http://a:1", "a:1\\nb:1", "- a:1", "[a:1,b:1]"] {
+            assert!(parse(list).is_err(), "{list}");
+        }
+    }
+}

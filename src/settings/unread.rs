@@ -1,0 +1,66 @@
+//! Finds the files that Nacos would read in the settings directories, and this server does not.
+
+use super::inventory::{Ignored, Reason};
+use super::source::Origin;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const OTHER_FORMAT: &str = "only the properties format is supported";
+const OTHER_FILE: &str = "only one properties file is read; merge them, or select it with --config";
+const PLUGIN: &str = "Java plugins are not supported";
+
+/// The files in and next to the `conf` directories, except `read`, the properties file in use.
+pub fn files(directories: &[PathBuf], read: Option<&Path>) -> Vec<Ignored> {
+    let mut seen: BTreeSet<_> =
+        read.and_then(|path| path.canonicalize().ok()).into_iter().collect();
+    let mut ignored = Vec::new();
+    for path in directories.iter().flat_map(|directory| candidates(directory)) {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        if let Some(reason) = reason(&name)
+            && path.is_file()
+            && path.canonicalize().is_ok_and(|path| seen.insert(path))
+        {
+            ignored.push(Ignored { name, origin: Origin::File { path, line: 0 }, reason });
+        }
+    }
+    ignored
+}
+
+fn candidates(directory: &Path) -> Vec<PathBuf> {
+    let is_jar = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "jar");
+    let is_current = directory.as_os_str().is_empty();
+    let mut paths = entries(if is_current { Path::new(".") } else { directory });
+    paths.retain(|path| !is_jar(path));
+    if let Some(home) = directory.parent().filter(|_| directory.ends_with("conf")) {
+        // The Nacos images before 2.2 read `init.d/custom.properties`.
+        paths.extend(entries(&home.join("init.d")));
+        paths.extend(entries(&home.join("plugins")).into_iter().filter(is_jar));
+    }
+    paths
+}
+
+fn entries(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
+    paths.sort_unstable();
+    paths
+}
+
+fn reason(name: &str) -> Option<Reason> {
+    // Windows editors hide the extension that they append.
+    let name = name.strip_suffix(".txt").unwrap_or(name).to_ascii_lowercase();
+    let (stem, extension) = name.rsplit_once('.')?;
+    let is_spring =
+        ["application", "bootstrap", "custom"].contains(&stem) || stem.starts_with("application-");
+    Some(match extension {
+        "properties" if is_spring => Reason::UnreadFile(OTHER_FILE),
+        "yml" | "yaml" | "xml" if is_spring => Reason::UnreadFile(OTHER_FORMAT),
+        "jar" => Reason::UnreadFile(PLUGIN),
+        "xml" if stem == "nacos-logback" => Reason::NotApplicable,
+        "conf" if stem == "console-guide" || stem.starts_with("announcement") => {
+            Reason::NotApplicable
+        }
+        _ => return None,
+    })
+}
