@@ -35,7 +35,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ),
     ("Config hooks", &["nacos.core.config.plugin.", "nacre.webhook."]),
     ("Rate limiting", &["nacos.plugin.control."]),
-    ("DNS", &["nacre.dns."]),
+    ("DNS", &["nacre.dns.", "nacos.naming.dns."]),
     ("Service mesh", &["nacos.istio.", "nacos.extension.naming.istio."]),
     ("Kubernetes", &["nacre.kubernetes.", "nacos.k8s."]),
 ];
