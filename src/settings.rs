@@ -1,7 +1,7 @@
 //! All settings of a node, with their types and checks. An invalid value stops the start with a
 //! message.
 
-use crate::settings::source::{Layers, Origin, Refusal};
+use crate::settings::source::{Layers, NOT_SHOWN, Origin, Refusal};
 use inventory::{Ignored, Inventory};
 use keys::{Key, Shape};
 use nacre_node::hooks::Plugins;
@@ -550,6 +550,7 @@ impl Reader<'_> {
     }
 
     fn refuse(&mut self, key: &Key, value: &str, origin: Origin, why: String) {
+        let value = if key.is_sensitive(value) { NOT_SHOWN } else { value };
         self.push(Refusal { key: key.name.to_owned(), value: value.to_owned(), origin, why });
     }
 

@@ -2,7 +2,7 @@
 
 use super::Reader;
 use crate::settings::keys::{self, Key};
-use crate::settings::source::{NOT_SHOWN, Origin};
+use crate::settings::source::Origin;
 use nacre_sql::target::{Password, Platform, Target};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -108,9 +108,7 @@ fn target(
     let targets =
         Target::parse(platform, &url, &user, &password).map_err(|error| error.to_string());
     Some(targets.unwrap_or_else(|why| {
-        // Some URLs have a password in them.
-        let is_secret = url.contains('@') || url.to_ascii_lowercase().contains("password");
-        reader.refuse(url_key, if is_secret { NOT_SHOWN } else { &url }, origin, why);
+        reader.refuse(url_key, &url, origin, why);
         Vec::new()
     }))
 }

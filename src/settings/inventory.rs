@@ -128,20 +128,12 @@ impl Inventory {
 fn effective(layers: &Layers, key: &Key) -> Option<Effective> {
     let given = layers.peek(key).ok().flatten().filter(|(value, _)| !is_published(key, value));
     let (value, origin) = match given {
-        Some((value, origin)) if is_sensitive(key, &value) => (NOT_SHOWN.to_owned(), origin),
+        Some((value, origin)) if key.is_sensitive(&value) => (NOT_SHOWN.to_owned(), origin),
         Some(given) => given,
         None if key.default.is_empty() => return None,
         None => (key.default.to_owned(), Origin::Default),
     };
     Some(Effective { key: key.name, value, origin })
-}
-
-/// Whether a value is a secret, or a URL that may contain one.
-fn is_sensitive(key: &Key, value: &str) -> bool {
-    let lower = value.to_ascii_lowercase();
-    let markers = ["@", "password", "pwd=", "secret", "token"];
-    key.is_secret()
-        || (lower.contains("://") && markers.iter().any(|marker| lower.contains(marker)))
 }
 
 fn is_published(key: &Key, value: &str) -> bool {

@@ -89,8 +89,8 @@ pub struct Key {
 }
 
 impl Key {
-    /// Whether its value is a secret and never shown.
-    pub fn is_secret(&self) -> bool {
+    /// Whether a value must not be shown: it is a secret, or a URL that may contain one.
+    pub fn is_sensitive(&self, value: &str) -> bool {
         const SECRETS: &[&str] = &[
             TOKEN_KEY.name,
             OIDC_SECRET.name,
@@ -106,7 +106,11 @@ impl Key {
             WEBHOOK_URL.name,
             WEBHOOK_SECRET.name,
         ];
+        let value = value.to_ascii_lowercase();
+        let markers = ["@", "password", "pwd=", "secret", "token"];
+        let is_url = self.name.starts_with("db.url") || value.contains("://");
         SECRETS.contains(&self.name)
+            || (is_url && markers.iter().any(|marker| value.contains(marker)))
     }
 }
 

@@ -288,7 +288,11 @@ impl Layers {
         let Some(given) = self.given.get(key.name) else { return Ok(None) };
         let value = self.resolve(&given.raw).map_err(|why| Refusal {
             key: key.name.to_owned(),
-            value: if key.is_secret() { NOT_SHOWN.to_owned() } else { given.raw.clone() },
+            value: if key.is_sensitive(&given.raw) {
+                NOT_SHOWN.to_owned()
+            } else {
+                given.raw.clone()
+            },
             origin: given.origin.clone(),
             why,
         })?;

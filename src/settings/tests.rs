@@ -540,7 +540,7 @@ fn dns_has_a_port_of_its_own_and_no_logins() {
         ("nacre.dns.port=53\nnacre.dns.networks=10.0.0.0/8,here", "'here'"),
         ("nacre.dns.port=53\nnacre.dns.upstream=dns.example", "'dns.example'"),
         ("nacre.dns.port=53\nnacre.dns.upstream=127.0.0.1", "this node itself"),
-        ("nacre.dns.port=53\nnacre.dns.upstream=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4", "4 servers"),
+        ("nacre.dns.port=53\nnacre.dns.upstream=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4", "at most 3"),
     ] {
         assert!(refused(more).contains(expected), "{}", refused(more));
     }

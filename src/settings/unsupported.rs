@@ -64,9 +64,8 @@ fn missing_features(reader: &mut Reader<'_>) {
         for key in switches {
             let given = reader.given(key).filter(|(value, _)| !value.is_empty());
             if let Some((value, origin)) = given.filter(|(it, _)| keys::flag(it) != Some(false)) {
-                let shown = if *key == &keys::DB_URL { NOT_SHOWN } else { &value };
                 let why = format!("this build lacks the Cargo feature '{feature}'");
-                reader.refuse(key, shown, origin, why);
+                reader.refuse(key, &value, origin, why);
             }
         }
     }

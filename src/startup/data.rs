@@ -33,17 +33,28 @@ pub struct DataDirectory {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unusable(pub String);
 
+/// Who opens the directory, which decides the remedy for a permission error.
+#[derive(Clone, Copy)]
+enum Opener {
+    Node,
+    /// Must not be advised to take the directory from the node's user.
+    Tool,
+}
+
 impl Unusable {
-    fn new(path: &Path, what: &str, error: &io::Error) -> Self {
+    fn new(opener: Opener, path: &Path, what: &str, error: &io::Error) -> Self {
         let shown = path.display();
         let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
-        let remedy = match error.kind() {
-            io::ErrorKind::PermissionDenied => format!(
+        let remedy = match (error.kind(), opener) {
+            (io::ErrorKind::PermissionDenied, Opener::Node) => format!(
                 "this process runs as uid {uid}: run `mkdir -p {shown} && chown -R {uid}:{gid} \
                  {shown}` as root (for a bind mount, on the host directory), set \
                  securityContext.fsGroup: {gid} in Kubernetes, or "
             ),
-            io::ErrorKind::ReadOnlyFilesystem => "mount a writable volume there, or ".to_owned(),
+            (io::ErrorKind::PermissionDenied, Opener::Tool) => {
+                "run the command as the node's user, or ".to_owned()
+            }
+            (io::ErrorKind::ReadOnlyFilesystem, _) => "mount a writable volume, or ".to_owned(),
             _ => String::new(),
         };
         Self(format!(
@@ -58,7 +69,21 @@ impl DataDirectory {
     /// # Errors
     /// It cannot be created or written, or another process holds the lock; the error names its id.
     pub fn open(path: &Path) -> Result<DataDirectory, Unusable> {
-        let unusable = |what: &str, error: io::Error| Unusable::new(path, what, &error);
+        Self::open_as(Opener::Tool, path)
+    }
+
+    /// As [`DataDirectory::open`], for a node that will write all files in it.
+    ///
+    /// # Errors
+    /// As for [`DataDirectory::open`], or the store's files are not writable.
+    pub fn open_to_serve(path: &Path) -> Result<DataDirectory, Unusable> {
+        let data = Self::open_as(Opener::Node, path)?;
+        data.check_writable()?;
+        Ok(data)
+    }
+
+    fn open_as(opener: Opener, path: &Path) -> Result<DataDirectory, Unusable> {
+        let unusable = |what: &str, error: io::Error| Unusable::new(opener, path, what, &error);
         DirBuilder::new()
             .recursive(true)
             .mode(DIRECTORY_MODE)
@@ -87,10 +112,7 @@ impl DataDirectory {
     }
 
     /// Checks the directory and the store's files, which another user may have created.
-    ///
-    /// # Errors
-    /// The first one that this process cannot read and write.
-    pub fn check_writable(&self) -> Result<(), Unusable> {
+    fn check_writable(&self) -> Result<(), Unusable> {
         let store = self.path.join(FOLDER);
         let files = std::fs::read_dir(&store).into_iter().flatten().flatten().map(|it| it.path());
         for path in [self.path.clone(), store].into_iter().chain(files) {
@@ -98,7 +120,7 @@ impl DataDirectory {
             let checked = rustix::fs::accessat(CWD, &path, access, AtFlags::EACCESS);
             if let Err(errno @ (Errno::ACCESS | Errno::ROFS)) = checked {
                 let what = format!("{} cannot be written", path.display());
-                return Err(Unusable::new(&self.path, &what, &errno.into()));
+                return Err(Unusable::new(Opener::Node, &self.path, &what, &errno.into()));
             }
         }
         Ok(())
@@ -219,7 +241,8 @@ mod tests {
     #[test]
     fn a_permission_error_names_the_user_and_the_remedy() {
         let error = io::ErrorKind::PermissionDenied.into();
-        let Unusable(text) = Unusable::new(Path::new("/d"), "cannot be written", &error);
+        let Unusable(text) =
+            Unusable::new(Opener::Node, Path::new("/d"), "cannot be written", &error);
         let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
         for part in [format!("chown -R {uid}:{gid} /d"), format!("fsGroup: {gid}")] {
             assert!(text.contains(&part), "{text}");

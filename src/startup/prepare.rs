@@ -34,8 +34,7 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
         let lines: Vec<_> = verdict.lacks.iter().map(ToString::to_string).collect();
         return Err(Failure::new(exit::MACHINE, lines.join("\n")));
     }
-    let data = DataDirectory::open(&settings.data)
-        .and_then(|data| data.check_writable().map(|()| data))
+    let data = DataDirectory::open_to_serve(&settings.data)
         .map_err(|unusable| Failure::new(exit::DATA, unusable.0))?;
     if let Some(list) = &settings.listed {
         address_server::keep(list, &settings.data).map_err(|error| {
