@@ -424,7 +424,7 @@ Exit codes:
   5  the data directory is unusable or in use by another process
   6  cannot listen on an address
 
-Exit codes of the subcommands:
+Exit codes of the tools (all subcommands):
   0  success, or healthy
   1  negative result: damage was found, the node needs attention, or the user already exists
   2  the command could not run: missing directory, no running node, directory in use by another
