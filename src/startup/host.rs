@@ -1,5 +1,6 @@
 //! Facts about the machine. [`crate::startup::host_check`] judges them.
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fs;
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd};
@@ -29,19 +30,19 @@ impl Host {
     /// to the hard ones. That needs no privilege, and lower limits would only cause connections to
     /// be refused.
     pub fn ask() -> Host {
-        raise(libc::RLIMIT_NOFILE);
-        raise(libc::RLIMIT_MEMLOCK);
+        raise(Resource::Nofile);
+        raise(Resource::Memlock);
         let status = fs::read_to_string("/proc/thread-self/status").unwrap_or_default();
         Host {
             kernel: first_line("/proc/sys/kernel/osrelease"),
             ring: make_ring(),
             io_uring_disabled: first_line("/proc/sys/kernel/io_uring_disabled").parse().ok(),
             seccomp: field(&status, "Seccomp:").is_some_and(|mode| mode != "0"),
-            memlock_bytes: limit(libc::RLIMIT_MEMLOCK).0,
+            memlock_bytes: limit(Resource::Memlock).0,
             ipc_lock: field(&status, "CapEff:")
                 .and_then(|bits| u64::from_str_radix(bits, 16).ok())
                 .is_some_and(|bits| bits & (1 << CAP_IPC_LOCK) != 0),
-            nofile: limit(libc::RLIMIT_NOFILE).0,
+            nofile: limit(Resource::Nofile).0,
         }
     }
 }
@@ -60,10 +61,11 @@ pub fn cpus() -> Vec<u16> {
         return vec![0];
     }
     let member = |cpu: &u16| {
-        // SAFETY: `cpu` is below CPU_SETSIZE, so the bit lies within `set`.
+        // SAFETY: `cpu` is below the number of bits in `set`.
         unsafe { libc::CPU_ISSET(usize::from(*cpu), &set) }
     };
-    (0..libc::CPU_SETSIZE as u16).filter(member).collect()
+    // Not CPU_SETSIZE: for musl the libc crate defines it as 128, although the set has 1024 bits.
+    (0..(bytes * 8) as u16).filter(member).collect()
 }
 
 /// The parameter of `io_uring_setup`. We set `flags`; the kernel fills in the rest.
@@ -103,20 +105,15 @@ fn make_ring() -> Result<(), i32> {
 }
 
 /// Soft and hard limit.
-fn limit(resource: libc::__rlimit_resource_t) -> (u64, u64) {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` is a valid, writable rlimit for the duration of the call.
-    let done = unsafe { libc::getrlimit(resource, &mut limit) };
-    if done == 0 { (limit.rlim_cur, limit.rlim_max) } else { (u64::MAX, u64::MAX) }
+fn limit(resource: Resource) -> (u64, u64) {
+    let limit = getrlimit(resource);
+    (limit.current.unwrap_or(u64::MAX), limit.maximum.unwrap_or(u64::MAX))
 }
 
-fn raise(resource: libc::__rlimit_resource_t) {
-    let (soft, hard) = limit(resource);
-    if soft < hard {
-        let raised = libc::rlimit { rlim_cur: hard, rlim_max: hard };
-        // SAFETY: the kernel only reads `raised`. If it refuses, the old limit stays and is judged.
-        unsafe { libc::setrlimit(resource, &raised) };
-    }
+fn raise(resource: Resource) {
+    let maximum = getrlimit(resource).maximum;
+    // If the kernel refuses, the old limit stays and the host check reports it.
+    let _ = setrlimit(resource, Rlimit { current: maximum, maximum });
 }
 
 fn first_line(path: &str) -> String {
@@ -139,7 +136,7 @@ mod tests {
         let host = Host::ask();
         assert!(host.kernel.starts_with(|first: char| first.is_ascii_digit()), "{host:?}");
         assert!(host.nofile > 0 && host.memlock_bytes > 0, "{host:?}");
-        let (soft, hard) = limit(libc::RLIMIT_NOFILE);
+        let (soft, hard) = limit(Resource::Nofile);
         assert_eq!(soft, hard);
     }
 

@@ -1,5 +1,6 @@
 //! Why an engine could not start, and what to do about it.
 
+use rustix::process::Resource;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
@@ -31,10 +32,10 @@ impl EngineError {
             Some(libc::ENOSYS) => Self::Absent,
             Some(libc::EINVAL) => Self::TooOld { what: "DEFER_TASKRUN rings (Linux 6.1)" },
             Some(libc::ENOMEM) => {
-                Self::LockedMemory { limit_bytes: super::sys::limit_of(libc::RLIMIT_MEMLOCK) }
+                Self::LockedMemory { limit_bytes: super::sys::limit_of(Resource::Memlock) }
             }
             Some(libc::EMFILE | libc::ENFILE) => {
-                Self::Files { limit: super::sys::limit_of(libc::RLIMIT_NOFILE) }
+                Self::Files { limit: super::sys::limit_of(Resource::Nofile) }
             }
             _ => Self::Kernel { what: "set up an io_uring", source },
         }

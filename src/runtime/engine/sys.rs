@@ -1,13 +1,12 @@
 //! System calls without a safe wrapper in another crate.
 
+use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 
 /// The soft limit of a resource; `u64::MAX` when unlimited.
-pub(super) fn limit_of(resource: libc::__rlimit_resource_t) -> u64 {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` is a valid, writable rlimit for the duration of the call.
-    if unsafe { libc::getrlimit(resource, &mut limit) } == 0 { limit.rlim_cur } else { u64::MAX }
+pub(super) fn limit_of(resource: Resource) -> u64 {
+    getrlimit(resource).current.unwrap_or(u64::MAX)
 }
 
 /// A non-blocking eventfd, which other cores write to wake this one.

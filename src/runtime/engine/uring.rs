@@ -21,6 +21,7 @@ use super::limits::{
 use super::{Config, EngineError, Handler, Progress, Sends, Socket, listen, sys};
 use op::{Op, Tag};
 use ring::{Ring, Wakes};
+use rustix::process::Resource;
 use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, MaybeUninit};
 use std::os::fd::AsFd;
@@ -54,7 +55,7 @@ impl Engine {
     ///
     /// Errors: what the host does not offer, with the remedy.
     pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
-        let files = sys::limit_of(libc::RLIMIT_NOFILE);
+        let files = sys::limit_of(Resource::Nofile);
         let most = config.ring_slots.unwrap_or(RING_SLOTS_MAX).min(RING_SLOTS_MAX);
         let wanted = config.connections_max.saturating_add(TURN_AWAY_SLOTS);
         let ring_slots = most.min(wanted).min(u32::try_from(files).unwrap_or(u32::MAX));

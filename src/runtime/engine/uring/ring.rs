@@ -11,6 +11,7 @@ use crate::engine::table::Socket;
 use crate::engine::{listen, sys};
 use io_uring::types::{CancelBuilder, SubmitArgs, Timespec};
 use io_uring::{EnterFlags, IoUring, cqueue, squeue};
+use rustix::process::Resource;
 use std::collections::VecDeque;
 use std::io;
 use std::mem::{ManuallyDrop, MaybeUninit};
@@ -79,7 +80,7 @@ impl Ring {
         let failed = |what| move |source| EngineError::Kernel { what, source };
         let submitter = uring.submitter();
         submitter.register_files_sparse(slots).map_err(|source| match source.raw_os_error() {
-            Some(libc::EMFILE) => EngineError::Files { limit: sys::limit_of(libc::RLIMIT_NOFILE) },
+            Some(libc::EMFILE) => EngineError::Files { limit: sys::limit_of(Resource::Nofile) },
             _ => EngineError::Kernel { what: "register a table of sockets", source },
         })?;
         let buffers = ReceiveBuffers::new(receive_buffers, receive_buffer_bytes)
