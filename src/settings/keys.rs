@@ -311,6 +311,14 @@ keys! {
         "Dedicated xDS and MCP port. Both protocols are also served on the gRPC port.";
     XDS_DOMAIN = "nacos.istio.domain.suffix", [], Shape::Text("a domain such as nacos"), "nacos",
         "Domain suffix of service names in xDS and MCP.";
+    XDS_NETWORKS = "nacre.xds.anonymous.networks", [],
+        Shape::Text("networks like 10.0.0.0/8, separated by commas"), "",
+        "Networks whose xDS clients, such as istiod, may read nacre.xds.anonymous.namespaces \
+         without credentials.";
+    XDS_NAMESPACES = "nacre.xds.anonymous.namespaces", [],
+        Shape::Text("namespace ids without wildcards, separated by commas"), "",
+        "Namespaces whose services xDS clients in nacre.xds.anonymous.networks may read without \
+         credentials.";
     CONNECTIONS = "nacre.connection.max", [], count(1, 16_777_216), "1000000",
         "Maximum number of gRPC connections per node. Further connections are closed.";
     IDLE = "nacre.connection.idle-ms", [], ms(1_000, DAY_MS), "20000",

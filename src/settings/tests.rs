@@ -518,6 +518,21 @@ fn xds_has_a_port_of_its_own_if_both_switches_are_on() {
 }
 
 #[test]
+fn anonymous_xds_access_requires_networks_and_namespaces() {
+    let (networks, namespaces) = ("nacre.xds.anonymous.networks", "nacre.xds.anonymous.namespaces");
+    let xds = read(&format!("{networks}=10.0.0.0/8, ::1\n{namespaces}=dev")).unwrap().xds;
+    assert_eq!((xds.networks.len(), xds.namespaces), (2, vec!["dev".to_owned()]));
+    for (text, expected) in [
+        (format!("{networks}=10.0.0.0/8"), format!("requires {namespaces}")),
+        (format!("{namespaces}=dev"), format!("requires {networks}")),
+        (format!("{networks}=istiod\n{namespaces}=dev"), "invalid entry 'istiod'".to_owned()),
+        (format!("{networks}=::1\n{namespaces}=*"), "invalid entry '*'".to_owned()),
+    ] {
+        assert!(refused(&text).contains(&expected), "{}", refused(&text));
+    }
+}
+
+#[test]
 #[cfg(feature = "dns")]
 fn dns_has_a_port_of_its_own_and_no_logins() {
     assert_eq!(read("nacre.dns.zone=a").unwrap().dns, None);

@@ -2,7 +2,8 @@
 //! module's own port is opened if both of its switches are on.
 
 use super::{Reader, Settings};
-use crate::settings::keys;
+use crate::settings::keys::{self, Key};
+use nacre_shards::health::policy::Network;
 use std::net::SocketAddr;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,6 +12,9 @@ pub struct XdsSettings {
     pub addresses: Vec<SocketAddr>,
     /// What the names of hosts end with.
     pub domain: String,
+    /// Streams without credentials from these networks may read `namespaces`.
+    pub networks: Vec<Network>,
+    pub namespaces: Vec<String>,
 }
 
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings {
@@ -33,5 +37,33 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
     }
     let hosts = settings.grpc.iter().filter(|_| is_on);
     let addresses = hosts.map(|at| SocketAddr::new(at.ip(), port)).collect();
-    XdsSettings { addresses, domain }
+    let (networks_key, namespaces_key) = (&keys::XDS_NETWORKS, &keys::XDS_NAMESPACES);
+    let namespace = |id: &str| (!id.contains('*')).then(|| id.to_owned());
+    let networks = paired_list(reader, networks_key, namespaces_key, Network::parse);
+    let namespaces = paired_list(reader, namespaces_key, networks_key, namespace);
+    XdsSettings { addresses, domain, networks, namespaces }
+}
+
+/// Reads a comma-separated list that is valid only together with the key `required`.
+fn paired_list<T>(
+    reader: &mut Reader<'_>,
+    key: &Key,
+    required: &Key,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Vec<T> {
+    let (value, origin) = reader.text(key);
+    let is_alone = entries(&reader.text(required).0).next().is_none();
+    let parsed: Result<Vec<T>, &str> =
+        entries(&value).map(|entry| parse(entry).ok_or(entry)).collect();
+    let reason = match parsed {
+        Ok(list) if list.is_empty() || !is_alone => return list,
+        Ok(_) => format!("requires {}; allowed: both keys, or neither", required.name),
+        Err(entry) => format!("invalid entry '{entry}'; allowed: {}", key.shape.allowed()),
+    };
+    reader.refuse(key, &value, origin, reason);
+    Vec::new()
+}
+
+fn entries(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|entry| !entry.is_empty())
 }

@@ -178,12 +178,14 @@ fn offer_typed_api(turn: &Turn, shared: &Shared) {
 /// Answers proxies, gRPC clients without one, and istiod on this core.
 #[cfg(feature = "xds")]
 fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
+    let xds = &shared.settings.xds;
     let parts = nacre_xds::Parts {
+        anonymous: nacre_xds::AnonymousAccess::new(&xds.networks, &xds.namespaces),
         shard_client: turn.core_state.shard_client.clone(),
         authenticator: turn.core_state.authenticator.clone(),
         tables: Arc::clone(&shared.tables),
         cores: shared.settings.cores.len() as u16,
-        domain: &shared.settings.xds.domain,
+        domain: &xds.domain,
         metrics: shared.metrics.core(core),
         redo: shared.redo.clone(),
     };

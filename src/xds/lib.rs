@@ -8,6 +8,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+mod anonymous;
 mod bodies;
 mod cluster_names;
 mod endpoints;
@@ -29,6 +30,7 @@ mod signal;
 mod watch;
 mod wire;
 
+pub use anonymous::AnonymousAccess;
 use bodies::Bodies;
 use futures_lite::future;
 use limits::RIGHTS_EVERY;
@@ -114,6 +116,7 @@ const METHODS: &[(&str, Protocol, Option<&str>)] = &[
 pub struct Parts<'a> {
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
+    pub anonymous: AnonymousAccess,
     /// The configs, as all cores read them.
     pub tables: Arc<Tables>,
     /// Of the node.
@@ -132,6 +135,7 @@ pub struct Xds {
     bodies: Bodies,
     names: Names,
     authenticator: Authenticator,
+    anonymous: AnonymousAccess,
     metrics: metrics::Core,
     redo: Redo,
     streams: Cell<u64>,
@@ -152,7 +156,11 @@ impl Handler for Xds {
             let Call { message, mut inbox, metadata, peer, client, .. } = call;
             let _open = Open::new(&xds);
             let served = async {
-                let reader = Reader::new(&xds.authenticator, metadata, peer).await?;
+                // The metadata contains only credentials.
+                let reader = match xds.anonymous.namespaces(peer).filter(|_| metadata.is_empty()) {
+                    Some(listed) => Reader::anonymous(&xds.authenticator, peer, listed).await?,
+                    None => Reader::new(&xds.authenticator, metadata, peer).await?,
+                };
                 let mut session = Session::new(Rc::clone(&xds), (protocol, only), reader);
                 session.asked(&message)?;
                 session.serve(&mut inbox, &client).await
@@ -190,7 +198,7 @@ impl Drop for Open<'_> {
 impl Xds {
     pub fn new(parts: Parts<'_>) -> Rc<Self> {
         let Parts { shard_client, authenticator, tables, cores, domain, .. } = parts;
-        let Parts { metrics, redo, .. } = parts;
+        let Parts { anonymous, metrics, redo, .. } = parts;
         let names = Names::new(domain);
         Rc::new(Self {
             services: Services::new(shard_client.clone(), names.clone()),
@@ -199,6 +207,7 @@ impl Xds {
             bodies: Bodies::default(),
             names,
             authenticator,
+            anonymous,
             metrics,
             redo,
             streams: Cell::new(0),

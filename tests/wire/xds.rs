@@ -409,6 +409,40 @@ fn a_stream_needs_a_login_and_shows_what_its_user_may_read() {
     assert_eq!(endpoints(&told.1).into_keys().collect::<Vec<_>>(), [of("prod")]);
 }
 
+#[test]
+fn listed_networks_read_listed_namespaces_without_credentials() {
+    let start = |network: &str| {
+        let networks = format!("nacre.xds.anonymous.networks={network}");
+        Town::guarded_with(&["-D", &networks, "-D", "nacre.xds.anonymous.namespaces=dev"])
+    };
+    let subscribe = |town: &Town, credentials: &[(&str, &str)]| {
+        let mut stream = Stream::<DiscoveryResponse>::open_as(&town.server, WHOLE, credentials);
+        stream.ask(CLUSTERS, &[]);
+        stream
+    };
+    let town = start("127.0.0.0/8");
+    assert_eq!(town.send("PUT", UNCHECKED, "", &town.admin).text(), "ok");
+    for namespace in ["dev", "prod"] {
+        let instance = format!("namespaceId={namespace}&serviceName=orders&ip=127.0.0.1&port=80");
+        town.must("POST", "/nacos/v3/client/ns/instance", &format!("{instance}&ephemeral=false"));
+    }
+    let name = |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
+    let mut anonymous = subscribe(&town, &[]);
+    assert_eq!(clusters(&anonymous.next()), [name("dev")]);
+    anonymous.ask(ENDPOINTS, &[&name("prod"), &name("dev")]);
+    assert_eq!(endpoints(&anonymous.next()).into_keys().collect::<Vec<_>>(), [name("dev")]);
+
+    // Credentials are verified as usual, and the grant applies to no other API.
+    let prod = town.user("prod", "prod:*:*", "r");
+    assert_eq!(clusters(&subscribe(&town, &[("accesstoken", &prod)]).next()), [name("prod")]);
+    assert!(subscribe(&town, &[("accesstoken", "invalid")]).status().starts_with("16 "));
+    let list = "/nacos/v1/ns/instance/list?namespaceId=dev&serviceName=orders";
+    assert_eq!(town.send("GET", list, "", "").status, 403);
+
+    let unlisted = start("192.0.2.0/24");
+    assert!(subscribe(&unlisted, &[]).status().starts_with("16 "));
+}
+
 /// Where the routes of a response lead, in order.
 fn targets(response: &DiscoveryResponse) -> Vec<String> {
     let any = &response.resources[0];

@@ -21,6 +21,8 @@ pub struct Reader {
     epoch: u64,
     /// What the policy service has allowed when the stream began.
     reach: Reach,
+    /// The only namespaces that an anonymous reader may read.
+    namespaces: Option<Rc<[String]>>,
 }
 
 impl Reader {
@@ -31,11 +33,32 @@ impl Reader {
         metadata: Metadata,
         peer: IpAddr,
     ) -> Result<Self, Refusal> {
+        Self::open(authenticator, metadata, peer, None).await
+    }
+
+    /// A reader that needs no credentials and is limited to these namespaces.
+    ///
+    /// # Errors
+    /// The external authorization service denies the stream.
+    pub async fn anonymous(
+        authenticator: &Authenticator,
+        peer: IpAddr,
+        namespaces: Rc<[String]>,
+    ) -> Result<Self, Refusal> {
+        Self::open(authenticator, Metadata::new(), peer, Some(namespaces)).await
+    }
+
+    async fn open(
+        authenticator: &Authenticator,
+        metadata: Metadata,
+        peer: IpAddr,
+        namespaces: Option<Rc<[String]>>,
+    ) -> Result<Self, Refusal> {
         let authenticator = authenticator.clone();
-        let reach = Reach::default();
-        let mut reader = Self { authenticator, metadata, peer, user: None, epoch: 0, reach };
+        let (user, reach) = (None, Reach::default());
+        let mut reader = Self { authenticator, metadata, peer, user, epoch: 0, reach, namespaces };
         let mut claims = None;
-        if reader.authenticator.guards(Scope::Clients) {
+        if reader.namespaces.is_none() && reader.authenticator.guards(Scope::Clients) {
             reader.epoch = reader.authenticator.identities().now().epoch();
             claims = Some(reader.identify().await?);
             reader.user = claims.as_ref().map(|claims| claims.user.clone());
@@ -95,6 +118,12 @@ impl Reader {
 
     pub fn may_read(&self, resource: &Resource<'_>) -> bool {
         let may = |user: &Subject| self.authenticator.decide(user, Action::Read, resource).is_ok();
-        self.reach.allows(Action::Read, resource) && self.user.as_ref().is_none_or(may)
+        let is_listed = |listed: &[String]| match resource {
+            Resource::Item { namespace, .. } => listed.iter().any(|name| name == namespace),
+            Resource::Named(_) => false,
+        };
+        self.reach.allows(Action::Read, resource)
+            && self.user.as_ref().is_none_or(may)
+            && self.namespaces.as_deref().is_none_or(is_listed)
     }
 }

@@ -1,0 +1,25 @@
+//! Read access for clients that cannot authenticate. istiod sends neither credentials nor a client
+//! certificate to a config source.
+
+use nacre_shards::health::policy::Network;
+use std::net::IpAddr;
+use std::rc::Rc;
+
+/// The namespaces that streams without credentials may read, and the networks they may come from.
+pub struct AnonymousAccess {
+    networks: Vec<Network>,
+    namespaces: Rc<[String]>,
+}
+
+impl AnonymousAccess {
+    pub fn new(networks: &[Network], namespaces: &[String]) -> Self {
+        Self { networks: networks.to_vec(), namespaces: namespaces.into() }
+    }
+
+    /// `None` unless the peer is in a listed network. Loopback is not implied, because a sidecar
+    /// proxy forwards every client from a loopback address.
+    pub(crate) fn namespaces(&self, peer: IpAddr) -> Option<Rc<[String]>> {
+        let is_listed = self.networks.iter().any(|network| network.contains(peer.to_canonical()));
+        is_listed.then(|| Rc::clone(&self.namespaces))
+    }
+}
