@@ -322,7 +322,7 @@ fn chosen_password(chosen: Chosen) -> Result<(Hash, Option<Password>), Refusal> 
         false => Password(prompt::password().map_err(unseen)?),
     };
     password::check(&password.0).map_err(Refusal::no)?;
-    let hash = password::hash(&password.0).ok_or_else(|| Refusal::no("invalid password"))?;
+    let hash = password::hash(&password.0).ok_or_else(|| Refusal::no("password is illegal"))?;
     Ok((Hash(hash), chosen.generate.then_some(password)))
 }
 
