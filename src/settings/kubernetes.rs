@@ -1,6 +1,6 @@
 //! Settings of the connection to Kubernetes.
 
-use super::{Reader, Settings, Sources};
+use super::{Module, Reader, Settings, Sources};
 use crate::settings::keys::{self, Key};
 use nacre_kubernetes::{Access, BY_SETTINGS, Export, Import, Namespaces, Rules};
 use nacre_shards::key::DEFAULT_GROUP;
@@ -15,7 +15,10 @@ pub(super) fn read(
     sources: &Sources,
     settings: &Settings,
 ) -> Option<nacre_kubernetes::Settings> {
-    let (import, export) = (import(reader, settings), export(reader));
+    let (import, export) = match settings.serves(Module::Naming) {
+        true => (import(reader, settings), export(reader)),
+        false => (None, None),
+    };
     let resources = named(reader, &keys::KUBERNETES_RESOURCES);
     let switch = match (&import, &export, &resources) {
         (None, None, None) => return None,
@@ -54,7 +57,7 @@ fn export(reader: &mut Reader<'_>) -> Option<Export> {
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let has_ends = !owner.starts_with('-') && !owner.ends_with('-');
     if !(1..=LABEL_BYTES_MAX).contains(&owner.len()) || !owner.bytes().all(fits) || !has_ends {
-        let why = format!("allowed: {}", keys::KUBERNETES_OWNER.shape.allowed());
+        let why = keys::KUBERNETES_OWNER.shape.invalid();
         reader.refuse(&keys::KUBERNETES_OWNER, &owner, origin, why);
     }
     Some(Export { namespaces, owner })

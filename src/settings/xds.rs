@@ -1,8 +1,9 @@
 //! xDS, by the keys of Nacos' Istio module (`ecosystem.md` 1.1). The gRPC port always has it; the
 //! module's own port is opened if both of its switches are on.
 
-use super::{Reader, Settings};
-use crate::settings::keys;
+use super::{Module, Reader, Settings};
+use crate::settings::keys::{self, Key};
+use nacre_shards::health::policy::Network;
 use std::net::SocketAddr;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,6 +12,9 @@ pub struct XdsSettings {
     pub addresses: Vec<SocketAddr>,
     /// What the names of hosts end with.
     pub domain: String,
+    /// Streams without credentials from these networks may read `namespaces`.
+    pub networks: Vec<Network>,
+    pub namespaces: Vec<String>,
 }
 
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings {
@@ -20,10 +24,12 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
         !label.is_empty() && label.bytes().all(fits)
     };
     if !domain.split('.').all(is_label) {
-        let why = format!("allowed: {}", keys::XDS_DOMAIN.shape.allowed());
+        let why = keys::XDS_DOMAIN.shape.invalid();
         reader.refuse(&keys::XDS_DOMAIN, &domain, origin, why);
     }
-    let is_on = reader.flag(&keys::XDS_MODULE) && reader.flag(&keys::XDS_SERVER);
+    let is_on = settings.serves(Module::Naming)
+        && reader.flag(&keys::XDS_MODULE)
+        && reader.flag(&keys::XDS_SERVER);
     let (text, origin) = reader.text(&keys::XDS_PORT);
     let port = reader.whole(&keys::XDS_PORT) as u16;
     let mut others = settings.http.iter().chain(&settings.grpc);
@@ -31,7 +37,38 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
         let why = "conflicts with another port of this node; allowed: any other port".to_owned();
         reader.refuse(&keys::XDS_PORT, &text, origin, why);
     }
+    if !is_on {
+        reader.layers.deactivate(&[&keys::XDS_MODULE, &keys::XDS_SERVER, &keys::XDS_PORT]);
+    }
     let hosts = settings.grpc.iter().filter(|_| is_on);
     let addresses = hosts.map(|at| SocketAddr::new(at.ip(), port)).collect();
-    XdsSettings { addresses, domain }
+    let (networks_key, namespaces_key) = (&keys::XDS_NETWORKS, &keys::XDS_NAMESPACES);
+    let namespace = |id: &str| (!id.contains('*')).then(|| id.to_owned());
+    let networks = paired_list(reader, networks_key, namespaces_key, Network::parse);
+    let namespaces = paired_list(reader, namespaces_key, networks_key, namespace);
+    XdsSettings { addresses, domain, networks, namespaces }
+}
+
+/// Reads a comma-separated list that is valid only together with the key `required`.
+fn paired_list<T>(
+    reader: &mut Reader<'_>,
+    key: &Key,
+    required: &Key,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Vec<T> {
+    let (value, origin) = reader.text(key);
+    let is_alone = entries(&reader.text(required).0).next().is_none();
+    let parsed: Result<Vec<T>, &str> =
+        entries(&value).map(|entry| parse(entry).ok_or(entry)).collect();
+    let reason = match parsed {
+        Ok(list) if list.is_empty() || !is_alone => return list,
+        Ok(_) => format!("requires {}; allowed: both keys, or neither", required.name),
+        Err(entry) => format!("invalid entry '{entry}'; allowed: {}", key.shape.allowed()),
+    };
+    reader.refuse(key, &value, origin, reason);
+    Vec::new()
+}
+
+fn entries(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|entry| !entry.is_empty())
 }

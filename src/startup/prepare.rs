@@ -34,7 +34,7 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
         let lines: Vec<_> = verdict.lacks.iter().map(ToString::to_string).collect();
         return Err(Failure::new(exit::MACHINE, lines.join("\n")));
     }
-    let data = DataDirectory::open(&settings.data)
+    let data = DataDirectory::open_to_serve(&settings.data)
         .map_err(|unusable| Failure::new(exit::DATA, unusable.0))?;
     if let Some(list) = &settings.listed {
         address_server::keep(list, &settings.data).map_err(|error| {
@@ -53,6 +53,14 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
     })?;
     for warning in settings.warnings.iter().chain(&verdict.warnings).chain(&left_out) {
         tracing::warn!(target: "nacre::start", "{warning}");
+    }
+    let ignored = settings.inventory.not_applicable();
+    if !ignored.is_empty() {
+        tracing::info!(
+            target: "nacre::start",
+            settings = ignored.join(", "),
+            "ignoring settings that apply only to Nacos; `nacre check-config` lists them"
+        );
     }
     Ok(Ready { settings, data, signals, console })
 }
