@@ -7,4 +7,5 @@ mod manual;
 #[cfg(feature = "migrate")]
 mod migrate;
 pub mod offline;
+mod ownership;
 mod prompt;

@@ -4,8 +4,8 @@
 use crate::cli::command::{
     AboutNode, Chosen, Cluster, Command, Inspect, Kubernetes, Rows, Tool, Trace, User,
 };
+use crate::cli::ownership::LockedDirectory;
 use crate::cli::{check_config, load, manual, prompt};
-use crate::startup::data::DataDirectory;
 use nacre_api::local_admin::wire::{
     Hash, Listing, MemberChange, Refusal, Request, Sink, Traced, UserChange, Watched,
 };
@@ -198,8 +198,8 @@ fn shown(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> String 
 }
 
 /// Locks the data directory, so that no node can change the files while they are read.
-fn locked(path: &Path) -> Result<DataDirectory, Refusal> {
-    DataDirectory::open(path).map_err(|unusable| Refusal::unseen(unusable.0))
+fn locked(path: &Path) -> Result<LockedDirectory, Refusal> {
+    LockedDirectory::open(path).map_err(|unusable| Refusal::unseen(unusable.0))
 }
 
 /// Sends a request to the node that runs on the directory. If there is none, answers it from the

@@ -89,8 +89,8 @@ pub struct Database {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadyError {
     #[error(
-        "the database is unusable: {reason}; it must have Nacos' schema, which nacre's mysql.sql \
-         or postgresql.sql creates in an empty database"
+        "the database is unusable: {reason}; check the user and password, and that it has Nacos' \
+         schema, which nacre's mysql.sql or postgresql.sql creates in an empty database"
     )]
     Unusable { reason: String },
     #[error("failed to connect to the database within {} s: {reason}", timeout.as_secs())]

@@ -156,3 +156,31 @@ fn a_stopped_node_is_backed_up_from_its_files_and_damage_is_seen() {
     assert_eq!(all.len(), 30);
     restore(&backup, &restored).says(1, "it contains raft");
 }
+
+#[test]
+fn a_store_that_root_restores_or_recovers_belongs_to_the_owner_of_the_directory() {
+    use std::os::unix::fs::{MetadataExt, chown, symlink};
+    const OWNER: u32 = 65_532;
+    if !rustix::process::geteuid().is_root() {
+        return crate::skip::skipped("only root can change the owner of a file");
+    }
+    let (server, scratch) = (Server::start(), scratch("owner"));
+    let [backup, target, outside] = ["backup", "data", "outside"].map(|it| scratch.path().join(it));
+    let backup = backup.to_str().expect("text");
+    tool(&data(&server), &["backup", backup]).fine();
+    fs::create_dir(&target).expect("create the directory");
+    fs::write(&outside, "").expect("write the file");
+    chown(&target, Some(OWNER), Some(OWNER)).expect("change the owner");
+    let owner = |path: &Path| fs::metadata(path).expect("the file exists").uid();
+    let assert_owned = || {
+        for name in ["nacre.lock", "raft", "raft/state.redb", "raft/log.wal"] {
+            assert_eq!(owner(&target.join(name)), OWNER, "{name}");
+        }
+    };
+    tool(&target, &["restore", backup]).fine();
+    assert_owned();
+    symlink(&outside, target.join("raft.link")).expect("create the link");
+    tool(&target, &["cluster", "recover"]).fine();
+    assert_owned();
+    assert_eq!(owner(&outside), 0);
+}

@@ -64,7 +64,8 @@ impl FirstError {
             Fault::Full(format!("{shown}: failed to {what}: {error}; free disk space"))
         } else {
             Fault::Latched(format!(
-                "{shown}: failed to {what}: {error}; check the disk, then restart nacre"
+                "{shown}: failed to {what}: {error}; check the disk, then restart nacre. If that \
+                 fails too, run `nacre verify`"
             ))
         }
     }

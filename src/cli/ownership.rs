@@ -1,0 +1,87 @@
+//! Gives the files that root creates in a data directory to the directory's owner.
+//!
+//! The node runs as that owner, and could not open a store that root has restored or recovered.
+
+use crate::startup::data::{DataDirectory, Unusable};
+use rustix::fs::{Dir, FileType, Gid, Mode, OFlags, Uid, fchown, fstat, open, openat};
+use rustix::io::{Errno, Result};
+use rustix::process::geteuid;
+use std::ffi::CStr;
+use std::io::Write;
+use std::os::fd::OwnedFd;
+use std::path::Path;
+
+/// The commands create only entries with these prefixes. Others, such as `conf`, keep their owner.
+const PREFIXES: [&str; 3] = ["raft", "recovery-", nacre_api::local_admin::restore::LOCK_FILE];
+
+/// The store and backups have no subdirectories.
+const DEPTH_MAX: usize = 2;
+
+/// A data directory that a command has locked. Its files are assigned before it is unlocked.
+pub struct LockedDirectory(DataDirectory);
+
+impl LockedDirectory {
+    /// # Errors
+    /// As [`DataDirectory::open`].
+    pub fn open(path: &Path) -> std::result::Result<Self, Unusable> {
+        DataDirectory::open(path).map(Self)
+    }
+
+    pub fn path(&self) -> &Path {
+        self.0.path()
+    }
+}
+
+impl Drop for LockedDirectory {
+    fn drop(&mut self) {
+        if let Err(error) = assign_to_owner(self.path()) {
+            let path = self.path().display();
+            // There is nowhere else to report a closed standard error.
+            let _ = writeln!(
+                std::io::stderr(),
+                "warning: failed to assign new files to the owner of {path}: {error}; run \
+                 `chown -R --reference={path} {path}` before you start the node"
+            );
+        }
+    }
+}
+
+/// Does nothing unless root runs the command on another user's directory.
+fn assign_to_owner(data: &Path) -> Result<()> {
+    let directory = open(data, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+    let status = fstat(&directory)?;
+    let owner = (Uid::from_raw(status.st_uid), Gid::from_raw(status.st_gid));
+    if !geteuid().is_root() || owner.0.is_root() {
+        return Ok(());
+    }
+    assign_entries(&directory, owner, 1)
+}
+
+fn assign_entries(directory: &OwnedFd, owner: (Uid, Gid), depth: usize) -> Result<()> {
+    for entry in Dir::read_from(directory)? {
+        let entry = entry?;
+        let name = entry.file_name().to_bytes();
+        let is_ours = PREFIXES.iter().any(|prefix| name.starts_with(prefix.as_bytes()));
+        if is_ours || (depth > 1 && name != b"." && name != b"..") {
+            assign(directory, entry.file_name(), owner, depth)?;
+        }
+    }
+    Ok(())
+}
+
+/// The owner can create links in the directory, so none is followed and no linked file is changed.
+fn assign(parent: &OwnedFd, name: &CStr, owner: (Uid, Gid), depth: usize) -> Result<()> {
+    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = match openat(parent, name, flags, Mode::empty()) {
+        // A symbolic link or a socket.
+        Err(Errno::LOOP | Errno::NXIO) => return Ok(()),
+        opened => opened?,
+    };
+    let status = fstat(&file)?;
+    match FileType::from_raw_mode(status.st_mode) {
+        FileType::Directory if depth < DEPTH_MAX => assign_entries(&file, owner, depth + 1)?,
+        FileType::RegularFile if status.st_nlink == 1 => {}
+        _ => return Ok(()),
+    }
+    if status.st_uid == 0 { fchown(&file, Some(owner.0), Some(owner.1)) } else { Ok(()) }
+}
