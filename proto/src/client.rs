@@ -39,16 +39,6 @@ pub fn body(payload: &Payload) -> &[u8] {
     payload.body.as_ref().map_or(&[], |any| &any.value)
 }
 
-/// Reads a payload of a known type. The error contains the payload that was received instead.
-pub fn read<M: Named>(payload: &Payload) -> Result<M, String> {
-    let (kind, body) = (kind(payload), body(payload));
-    let came = || format!("{kind} {}", String::from_utf8_lossy(body));
-    if kind != M::NAME {
-        return Err(format!("expected {}, received {}", M::NAME, came()));
-    }
-    serde_json::from_slice(body).map_err(|error| format!("{error} in {}", came()))
-}
-
 /// A map of text to text, such as `metadata` and `labels`.
 pub type Map = BTreeMap<String, String>;
 

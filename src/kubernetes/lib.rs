@@ -41,7 +41,7 @@ mod world;
 
 pub use access::{Access, AccessError};
 pub use counts::Counts;
-pub use namespaces::Namespaces;
+pub use namespaces::{Namespaces, NamespacesError};
 pub use publication::{BY_SETTINGS, Rules};
 pub use start::start;
 

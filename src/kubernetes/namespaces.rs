@@ -19,14 +19,27 @@ enum Others {
     All(String),
 }
 
+/// Why a list of namespaces is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum NamespacesError {
+    #[error("invalid namespace '{0}'")]
+    Namespace(String),
+    #[error("invalid mapping '{0}'")]
+    Mapping(String),
+    #[error("'{0}' is listed twice")]
+    Duplicate(String),
+    #[error("{0} namespaces; allowed: {NAMESPACES_MAX}, or * for all")]
+    TooMany(usize),
+}
+
 const OTHERS: &str = "*";
 
 impl Namespaces {
     /// Reads a list. An empty one means all, each with its own name.
     ///
     /// # Errors
-    /// What is wrong with it.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    /// An entry is invalid or repeated, or there are too many.
+    pub fn parse(text: &str) -> Result<Self, NamespacesError> {
         let mut all = Self { named: BTreeMap::new(), others: Others::None };
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
             let (from, to) = part.split_once('=').unwrap_or((part, part));
@@ -41,21 +54,20 @@ impl Namespaces {
             };
             let is_label = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
             if to.is_empty() || (to != OTHERS && !to.bytes().all(is_label)) {
-                return Err(format!("invalid namespace '{to}'"));
+                return Err(NamespacesError::Namespace(to.to_owned()));
             }
             if from != OTHERS && (from.is_empty() || !from.bytes().all(is_label) || to == OTHERS) {
-                return Err(format!("invalid mapping '{part}'"));
+                return Err(NamespacesError::Mapping(part.to_owned()));
             }
             if is_twice {
-                return Err(format!("'{from}' is listed twice"));
+                return Err(NamespacesError::Duplicate(from.to_owned()));
             }
         }
         if all.named.is_empty() && all.others == Others::None {
             all.others = Others::Same;
         }
         if all.others == Others::None && all.named.len() > NAMESPACES_MAX {
-            let count = all.named.len();
-            return Err(format!("{count} namespaces; allowed: {NAMESPACES_MAX}, or * for all"));
+            return Err(NamespacesError::TooMany(all.named.len()));
         }
         Ok(all)
     }
@@ -122,7 +134,7 @@ mod tests {
             ("*,*=b", "'*' is listed twice"),
             (&many.join(","), "17 namespaces; allowed: 16"),
         ] {
-            let refused = Namespaces::parse(text).unwrap_err();
+            let refused = Namespaces::parse(text).unwrap_err().to_string();
             assert!(refused.contains(why), "{text}: {refused}");
         }
     }

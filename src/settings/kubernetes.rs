@@ -79,7 +79,7 @@ fn namespaces<T>(
     then: impl FnOnce(Namespaces) -> Result<T, String>,
 ) -> Option<T> {
     let (text, origin) = reader.text(key);
-    let read = Namespaces::parse(&text).and_then(then);
+    let read = Namespaces::parse(&text).map_err(|error| error.to_string()).and_then(then);
     let refused = |why| {
         let why = format!("{why}; allowed: {}", key.shape.allowed());
         reader.refuse(key, &text, origin, why);
