@@ -62,7 +62,10 @@ impl FunctionMode {
 
     /// The inverse of [`FunctionMode::bits`]. A mode of a later version counts as `All`.
     pub fn from_bits(bits: u8) -> Self {
-        [Self::Naming, Self::Config].into_iter().find(|mode| mode.bits() == bits).unwrap_or_default()
+        [Self::Naming, Self::Config]
+            .into_iter()
+            .find(|mode| mode.bits() == bits)
+            .unwrap_or_default()
     }
 }
 
