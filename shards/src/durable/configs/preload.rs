@@ -1,6 +1,6 @@
 //! Replaces the visible configs one by one before a snapshot is loaded, if memory is short.
 //!
-//! Loading keeps the old state visible until the new one is complete, and shares only what is equal.
+//! Loading keeps the old state visible until the new one is complete, and shares what is equal.
 //! After the preload, every visible config equals the snapshot's, so no content is held twice.
 //! Memory is freed before it is allocated: the first pass applies deletions and the replacements
 //! that do not grow, the second pass the others. Listeners are notified when the load completes.
