@@ -3,6 +3,7 @@
 
 pub mod call;
 pub mod config;
+pub mod gray;
 pub mod naming;
 pub mod poll;
 pub mod read;

@@ -33,7 +33,10 @@ pub struct Browser<'a> {
 /// The page at a path, for a port whose paths begin with `context_path`; `None` if it has none
 /// there.
 pub fn page(path: &str, context_path: &str, browser: Browser<'_>) -> Option<Reply> {
-    if path == "/" && !context_path.is_empty() || path == context_path && !path.is_empty() {
+    if path == "/" && !context_path.is_empty() {
+        return Some(moved(&format!("{}/", context_path.trim_start_matches('/'))));
+    }
+    if path == context_path && !path.is_empty() {
         let folder = context_path.rsplit('/').next().unwrap_or_default();
         return Some(moved(&format!("{folder}/")));
     }
@@ -104,6 +107,7 @@ mod tests {
         for (path, context_path, to) in [
             ("/", "/nacos", "nacos/"),
             ("/nacos", "/nacos", "nacos/"),
+            ("/", "/a/b", "a/b/"),
             ("/a/b", "/a/b", "b/"),
             ("/nacos/next", "/nacos", "./"),
             ("/nacos/next/", "/nacos", "../"),

@@ -16,6 +16,7 @@ mod describe;
 mod domains;
 mod encoding;
 mod facts;
+mod function_mode;
 mod identity;
 mod input;
 mod instance;
@@ -25,6 +26,7 @@ mod namespace;
 mod node;
 mod operator;
 pub mod ops;
+mod plugin;
 mod points;
 mod response;
 mod rights;
@@ -56,6 +58,7 @@ use nacre_node::telemetry::metrics;
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
 use nacre_shards::auth::{Action, Resource};
+use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::durable::naming::Mode;
@@ -168,6 +171,7 @@ pub enum Endpoint {
     Cluster(cluster::Op),
     Loader(loader::Op),
     Ops(ops::Op),
+    Plugin(plugin::Op),
     Switches,
     SetSwitch,
     Login,
@@ -301,7 +305,10 @@ impl Api {
         let reply = match self.routes.find(&head.method, path) {
             Found::Route(route) => {
                 number = number_of(route);
-                let reply = self.serve(route, ends, &head, body).await;
+                let reply = match function_mode::disabled_module(self.function_mode(), route) {
+                    Some(module) => Box::pin(function_mode::reject(route, module)).await,
+                    None => self.serve(route, ends, &head, body).await,
+                };
                 memory::within_budget(reply, &head.method, route)
             }
             Found::OtherMethods(rows, at) => self.other_method(&head.method, path, rows, &at),
@@ -312,6 +319,10 @@ impl Api {
         let took_us = epoch.elapsed_us().saturating_sub(begun_us);
         counted.path(number, head.method.as_str(), reply.status().as_u16(), took_us);
         reply
+    }
+
+    fn function_mode(&self) -> FunctionMode {
+        self.tables.modules().local()
     }
 
     /// The console's page at this path, if there is one and the pages are on.
@@ -462,8 +473,7 @@ impl Api {
     async fn call_rarer(&self, endpoint: Endpoint, input: &Input<'_>) -> Result<Reply, Refused> {
         match endpoint {
             Endpoint::Health(probe, shape) => Ok(node::health(&self.facts, probe, shape)),
-            Endpoint::State => Ok(node::state(&self.facts, &self.authenticator)),
-            Endpoint::BareState => Ok(node::bare_state(&self.facts, &self.authenticator)),
+            Endpoint::State | Endpoint::BareState => Ok(node::state(self, endpoint)),
             Endpoint::Metrics => Ok(node::metrics(&self.facts, input)),
             Endpoint::ServerList => address::own(self, input).await,
             Endpoint::ProductList => address::list(self, input).await,
@@ -512,6 +522,7 @@ impl Api {
             Endpoint::Cluster(op) => cluster::answer(self, op, input),
             Endpoint::Loader(op) => loader::answer(self, op, input).await,
             Endpoint::Ops(op) => ops::answer(self, op, input).await,
+            Endpoint::Plugin(op) => plugin::answer(self, op, input).await,
             Endpoint::Switches => operator::switches(self, input),
             Endpoint::SetSwitch => operator::set_switch(self, input).await,
             Endpoint::Login => identity::login(self, input).await,

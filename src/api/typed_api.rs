@@ -22,6 +22,7 @@ use futures_lite::future;
 pub use lists::Lists;
 use nacre_auth::{Authenticator, Scope};
 use nacre_node::audit::{is_on as is_audited, scope};
+use nacre_node::grpc_api::is_service_enabled;
 use nacre_node::hooks::Plugins;
 use nacre_node::rate_limit::{Limits, Point};
 use nacre_node::reactor::read_barrier::ReadBarrier;
@@ -134,7 +135,9 @@ type Outcome<T> = Result<T, Refusal>;
 impl Handler for TypedApi {
     fn method(&self, path: &[u8]) -> Option<Method> {
         let at = METHODS.iter().position(|(known, ..)| known.as_bytes() == path)?;
-        Some(Method { id: FIRST + at as u8, kind: METHODS[at].2 })
+        let (path, _, kind) = METHODS[at];
+        let mode = self.tables.modules().local();
+        is_service_enabled(mode, &path[1..]).then_some(Method { id: FIRST + at as u8, kind })
     }
 
     fn answer_directly(

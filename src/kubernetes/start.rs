@@ -17,6 +17,7 @@ use super::turn::LeaderTerm;
 use super::watch::Watch;
 use super::watch_event::WatchEvent;
 use super::{CoreSide, Export, Settings, SyncContext, runtime};
+use nacre_shards::config::function_mode::Module;
 use nacre_shards::key::DEFAULT_GROUP;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -35,6 +36,7 @@ pub fn start(settings: &Settings, context: &SyncContext) -> io::Result<CoreSide>
     let connection = Arc::new(Connection::new(settings.access.clone(), context.epoch));
     let api = Api { runtime: runtime.handle().clone(), connection };
     let mut starter = Starter { api, context, turn, core_ends: Vec::new(), watches: Vec::new() };
+    let mode = context.tables.modules().local();
     if let Some(of) = &settings.import {
         let scopes = scopes(&[Kind::Service, Kind::Slice], &of.rules.namespaces.scopes());
         starter.import(of.rules.clone(), scopes, &of.selector, None)?;
@@ -42,7 +44,7 @@ pub fn start(settings: &Settings, context: &SyncContext) -> io::Result<CoreSide>
     if let Some(of) = &settings.export {
         starter.export(of)?;
     }
-    if let Some(namespaces) = &settings.resources {
+    if let Some(namespaces) = settings.resources.as_ref().filter(|_| mode.serves(Module::Naming)) {
         let kinds = [Kind::Service, Kind::Slice, Kind::Discovery];
         let rules = Rules {
             mark: BY_DISCOVERY,
@@ -58,6 +60,8 @@ pub fn start(settings: &Settings, context: &SyncContext) -> io::Result<CoreSide>
             problems: Vec::new(),
         };
         starter.import(rules, scopes(&kinds, &namespaces.scopes()), "", Some(discovered))?;
+    }
+    if let Some(namespaces) = settings.resources.as_ref().filter(|_| mode.serves(Module::Config)) {
         starter.sync(namespaces)?;
     }
     let (watches, counts) = (starter.watches, context.counts.clone());

@@ -352,10 +352,10 @@ impl Side {
         };
         let mut pairs = self.named(name).to_vec();
         pairs.push(("content", &config.content));
+        // Sent even if empty, because a server keeps the current values of absent ones.
+        pairs.extend([("appName", config.app_name.as_str()), (tags, config.tags.as_str())]);
         for (key, value) in [
             ("type", &config.kind),
-            ("appName", &config.app_name),
-            (tags, &config.tags),
             ("desc", &config.description),
             ("use", &config.usage),
             ("effect", &config.effect),

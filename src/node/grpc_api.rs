@@ -8,3 +8,14 @@ pub(crate) mod route;
 pub(crate) mod standard;
 pub(crate) mod stream;
 pub mod unary;
+
+use nacre_shards::config::function_mode::{FunctionMode, Module};
+
+/// Whether a mode has a service of the typed API. `name` starts with the service's package.
+pub fn is_service_enabled(mode: FunctionMode, name: &str) -> bool {
+    match mode.disabled() {
+        Some(Module::Naming) => !name.starts_with("nacre.naming."),
+        Some(Module::Config) => !name.starts_with("nacre.config."),
+        None => true,
+    }
+}

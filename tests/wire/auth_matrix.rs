@@ -159,7 +159,7 @@ fn is_named(path: &str) -> bool {
         "/ns/ops/",
         "/ai/",
         "/copilot/",
-        "/console/plugin/",
+        "/console/plugin",
         "/console/nacre/limits",
         "/v1/as/",
         "/v1/cmdb/",

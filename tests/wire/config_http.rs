@@ -388,3 +388,26 @@ fn ten_mib_are_taken_and_not_one_character_more() {
     http.send(head.as_bytes());
     assert_eq!(http.answer().expect("an answer").status, 413);
 }
+
+#[test]
+fn a_publish_keeps_absent_tags_and_application_and_clears_empty_ones() {
+    let server = shared_server();
+    let config = "/nacos/v3/admin/cs/config?dataId=attributes&groupName=G";
+    let attributes = || {
+        let detail = must(&server, "GET", config).json();
+        ["appName", "configTags", "desc"]
+            .map(|key| detail["data"][key].as_str().unwrap().to_owned())
+    };
+    must(&server, "POST", &format!("{config}&content=1&appName=shop&configTags=a,b&desc=about"));
+    must(&server, "POST", &format!("{config}&content=2"));
+    assert_eq!(attributes(), ["shop", "a,b", ""]);
+    let request = json!({"dataId": "attributes", "group": "G", "content": "3"});
+    let client = client_as(&server, Profile::module("config"));
+    assert_eq!(outcome(&call(&client, "ConfigPublishRequest", &request)).1, 200);
+    assert_eq!(attributes(), ["shop", "a,b", ""]);
+    must(&server, "POST", &format!("{config}&content=4&appName="));
+    assert_eq!(attributes(), ["", "a,b", ""]);
+    let metadata = "/nacos/v3/admin/cs/config/metadata?dataId=attributes&groupName=G";
+    must(&server, "PUT", &format!("{metadata}&configTags="));
+    assert_eq!(attributes(), ["", "", ""]);
+}

@@ -1,0 +1,154 @@
+//! `nacos.functionMode` removes a module from every API and stops its background work, and keeps
+//! its data.
+
+use crate::http_client::{Http, ask, must};
+use crate::port::Port;
+use crate::server::Server;
+use crate::support::*;
+use nacre_api::http_api::rows;
+use nacre_client::messages::Messages;
+use nacre_client::{ClientError, Profile};
+use nacre_proto::request::{Kind, Module};
+use nacre_proto::standard::health::{HealthListRequest, HealthListResponse};
+use nacre_proto::standard::reflection::{
+    MessageRequest, MessageResponse, ServerReflectionRequest, ServerReflectionResponse,
+};
+use serde_json::json;
+use std::time::Duration;
+
+const CONFIG: &str = "/nacos/v1/cs/configs?dataId=kept&group=g";
+const NAMING_SERVICE: &str = "nacre.naming.v1.NamingService";
+const CONFIG_SERVICE: &str = "nacre.config.v1.ConfigService";
+
+fn start(mode: &str) -> Server {
+    Server::start_with(&["-D", &format!("nacos.functionMode={mode}")])
+}
+
+fn restart(server: &mut Server, mode: &str) {
+    server.kill();
+    server.leave_out("nacos.functionMode");
+    server.add_arguments(&["-D", &format!("nacos.functionMode={mode}")]);
+    server.start_again();
+}
+
+/// Routes of a module that have neither `/ns/` nor `/cs/` in their path.
+fn other_routes(disabled: &str) -> &'static [&'static str] {
+    match disabled {
+        "naming" => &[
+            "/prometheus",
+            "/v3/console/nacre/health",
+            "/v3/console/nacre/changes",
+            "/v3/console/nacre/troubles",
+            "/v3/console/nacre/instances",
+        ],
+        _ => &["/v3/console/nacre/review", "/v3/console/nacre/compare"],
+    }
+}
+
+#[test]
+fn the_http_api_and_its_description_lack_the_other_module() {
+    for (mode, disabled, part, kept) in
+        [("naming", "config", "/cs/", "/ns/"), ("config", "naming", "/ns/", "/cs/")]
+    {
+        let server = start(mode);
+        let state = must(&server, "GET", "/nacos/v3/admin/core/state").json();
+        assert_eq!(state["data"]["function_mode"], mode);
+        let document = must(&server, "GET", "/nacos/openapi.json").json();
+        let mut http = Http::connect(&server);
+        let mut rejected = 0;
+        for route in rows() {
+            let is_described = document["paths"].get(route.path).is_some();
+            if route.path.contains(kept) {
+                assert!(is_described, "{}", route.path);
+            } else if route.path.contains(part) || other_routes(disabled).contains(&route.path) {
+                assert!(!is_described, "{}", route.path);
+                let response = http.ask(methods(route.verb)[0], &route.path_with("/nacos"));
+                assert_eq!(response.status, 501, "{}: {response:?}", route.path);
+                let reason = format!("the {disabled} module is disabled");
+                assert!(response.text().contains(&reason), "{}: {response:?}", route.path);
+                rejected += 1;
+            }
+        }
+        assert!(rejected > 70, "{rejected}");
+        must(&server, "GET", "/nacos/v3/admin/core/namespace/list");
+    }
+}
+
+#[test]
+fn grpc_has_no_handlers_for_the_other_module() {
+    for (mode, disabled) in [("naming", Module::Config), ("config", Module::Naming)] {
+        let server = start(mode);
+        let client = client_as(&server, Profile::module(mode));
+        for kind in Kind::ALL.into_iter().filter(|kind| kind.has_request()) {
+            let (_, _, code, text) = outcome(&call(&client, kind.name(), &json!({})));
+            assert_eq!(code == 302, kind.module() == disabled, "{}: {text}", kind.name());
+        }
+    }
+}
+
+#[test]
+fn the_typed_api_with_its_health_and_reflection_lacks_the_other_module() {
+    for (mode, present, absent) in
+        [("naming", NAMING_SERVICE, CONFIG_SERVICE), ("config", CONFIG_SERVICE, NAMING_SERVICE)]
+    {
+        let server = start(mode);
+        let client = stranger(&server);
+        for path in nacre_api::typed_api::paths().filter(|path| path.contains(absent)) {
+            let error = client.call_bytes(path, vec![0; 5]).unwrap_err();
+            assert!(matches!(error, ClientError::Grpc { status: 12, .. }), "{path}: {error}");
+        }
+        let path = "/grpc.health.v1.Health/List";
+        let mut health = Messages::open(server.grpc_address(), path, &[], WAIT).unwrap();
+        health.send(&HealthListRequest {}).unwrap();
+        health.end().unwrap();
+        let HealthListResponse { statuses } = health.next(WAIT).unwrap();
+        assert!(statuses.contains_key(present) && !statuses.contains_key(absent), "{statuses:?}");
+
+        let path = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
+        let mut stream: Messages<ServerReflectionResponse> =
+            Messages::open(server.grpc_address(), path, &[], WAIT).unwrap();
+        let mut reflect = |request| {
+            let message_request = Some(request);
+            stream.send(&ServerReflectionRequest { host: String::new(), message_request }).unwrap();
+            stream.next(WAIT).unwrap().message_response.unwrap()
+        };
+        let services = format!("{:?}", reflect(MessageRequest::ListServices(String::new())));
+        assert!(services.contains(present) && !services.contains(absent), "{services}");
+        let symbol = reflect(MessageRequest::FileContainingSymbol(absent.to_owned()));
+        assert!(matches!(symbol, MessageResponse::ErrorResponse(_)), "{symbol:?}");
+    }
+}
+
+#[test]
+fn the_data_of_a_disabled_module_is_kept_and_is_not_probed() {
+    let mut port = Port::open();
+    let mut server = start("all");
+    let pace = "entry=tcpHealthParams&value=%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
+    must(&server, "PUT", &format!("/nacos/v1/ns/operator/switches?{pace}"));
+    must(&server, "POST", &format!("{CONFIG}&content=one"));
+    let instance =
+        format!("/nacos/v1/ns/instance?serviceName=kept&ip=127.0.0.1&port={}", port.number());
+    must(&server, "POST", &format!("{instance}&ephemeral=false"));
+    let found = |server: &Server| {
+        let found = must(server, "GET", "/nacos/v3/console/nacre/find?text=kept").json();
+        ["configs", "services"].map(|kind| found["data"][kind].as_array().unwrap().len())
+    };
+
+    restart(&mut server, "naming");
+    assert_eq!(ask(&server, "DELETE", CONFIG).status, 501);
+    until("the service is found", || found(&server) == [0, 1]);
+
+    restart(&mut server, "config");
+    port.set_open(false);
+    assert_eq!(must(&server, "GET", CONFIG).text(), "one");
+    assert_eq!(found(&server), [1, 0]);
+    // The first probe would be due within 5 s.
+    std::thread::sleep(Duration::from_secs(6));
+    assert_eq!(metric(&server, r#"nacre_health_probes_total{outcome="failed"}"#), 0.0);
+
+    restart(&mut server, "all");
+    until("the instance is probed again", || {
+        must(&server, "GET", &instance).json()["healthy"] == false
+    });
+    until_metric(&server, r#"nacre_health_probes_total{outcome="failed"}"#, 1.0);
+}

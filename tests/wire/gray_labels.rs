@@ -1,0 +1,181 @@
+//! Named gray releases with label rules (`config.md` 8).
+
+use crate::http_client::{Answer, Http, ask, must};
+use crate::server::{Directory, Server};
+use crate::support::*;
+use crate::tool::{data, scratch, tool};
+use nacre_client::{Client, Profile};
+use nacre_shards::config::entry::encoded;
+use serde_json::{Value, json};
+
+const GRAY: &str = "/nacos/v3/admin/cs/config/gray?groupName=g";
+
+fn publish_formal(server: &Server, data_id: &str) {
+    let target = "/nacos/v3/admin/cs/config?groupName=g&content=formal&type=yaml";
+    must(server, "POST", &format!("{target}&dataId={data_id}"));
+}
+
+/// Publishes a release whose content is its name.
+fn publish(server: &Server, data_id: &str, name: &str, rule: &str, priority: i32) -> Answer {
+    let rule = format!("grayVersion=1.1.0&grayRuleExp={}&grayPriority={priority}", encoded(rule));
+    ask(server, "POST", &format!("{GRAY}&dataId={data_id}&grayName={name}&content={name}&{rule}"))
+}
+
+fn labelled(server: &Server, labels: &[(&str, &str)]) -> Client {
+    let mut profile = Profile::module("config");
+    profile.labels.extend(labels.iter().map(|(key, value)| (key.to_string(), value.to_string())));
+    client_as(server, profile)
+}
+
+fn query(client: &Client, data_id: &str) -> Value {
+    call(client, "ConfigQueryRequest", &json!({"dataId": data_id, "group": "g"})).json().unwrap()
+}
+
+/// Listens, and returns whether the client's copy is outdated.
+fn listen(client: &Client, data_id: &str, md5: &Value) -> bool {
+    let context = json!({"dataId": data_id, "group": "g", "md5": md5});
+    let request = json!({"listen": true, "configListenContexts": [context]});
+    call(client, "ConfigBatchListenRequest", &request).json().unwrap()["changedConfigs"]
+        != json!([])
+}
+
+fn wait_notified(client: &Client) {
+    let kind = "ConfigChangeNotifyRequest";
+    client.wait_push(WAIT, kind, |push| push.kind == kind).unwrap();
+}
+
+#[test]
+fn a_release_reaches_the_listeners_whose_labels_match() {
+    let (server, id) = (shared_server(), "gray-listeners");
+    let north = labelled(&server, &[("app_zone", "north")]);
+    // Only labels with the prefix are the application's.
+    let south = labelled(&server, &[("app_zone", "south"), ("zone", "north")]);
+    publish_formal(&server, id);
+    let formal = query(&north, id)["md5"].clone();
+    assert!(!listen(&north, id, &formal));
+
+    assert_eq!(publish(&server, id, "north", "zone=north", 0).json()["data"], true);
+    wait_notified(&north);
+    assert!(listen(&north, id, &formal) && !listen(&south, id, &formal));
+    let gray = query(&north, id);
+    let shown = ["content", "contentType", "beta", "tag"].map(|key| gray[key].clone());
+    assert_eq!(shown, [json!("north"), json!("yaml"), json!(false), Value::Null]);
+    assert!(!listen(&north, id, &gray["md5"]));
+
+    // A new rule with the same content moves the release to other clients.
+    assert_eq!(publish(&server, id, "north", "zone=south", 0).status, 200);
+    wait_notified(&south);
+    assert_eq!(query(&south, id)["content"], "north");
+    assert_eq!(query(&north, id)["content"], "formal");
+
+    must(&server, "DELETE", &format!("{GRAY}&dataId={id}&grayName=north"));
+    wait_notified(&south);
+    assert_eq!(query(&south, id)["content"], "formal");
+    let history = format!("/nacos/v3/admin/cs/history/list?groupName=g&dataId={id}");
+    let history = must(&server, "GET", &history).json();
+    let rows = history["data"]["pageItems"].as_array().unwrap();
+    assert_eq!(rows.iter().filter(|row| row["publishType"] == "gray").count(), 3, "{history}");
+}
+
+#[test]
+fn the_matching_release_with_the_highest_priority_wins() {
+    let (server, id) = (shared_server(), "gray-priorities");
+    publish_formal(&server, id);
+    for (name, rule, priority) in [
+        ("low", "zone=north,south", -5),
+        ("b", "zone=north && tier=web || AppName=shop", 1),
+        ("a", "canary=true", 1),
+        ("local", "ClientIp=127.0.0.1 && Vipserver-Tag=t", 9),
+    ] {
+        assert_eq!(publish(&server, id, name, rule, priority).status, 200);
+    }
+    let cases: [(&[(&str, &str)], &str); 6] = [
+        (&[], "formal"),
+        (&[("app_zone", "north")], "low"),
+        (&[("app_zone", "north"), ("app_tier", "web")], "b"),
+        (&[("AppName", "shop")], "b"),
+        (&[("app_AppName", "shop")], "formal"),
+        (&[("AppName", "shop"), ("app_canary", "true")], "a"),
+    ];
+    for (labels, expected) in cases {
+        assert_eq!(query(&labelled(&server, labels), id)["content"], expected, "{labels:?}");
+    }
+    let target = format!("/nacos/v1/cs/configs?group=g&dataId={id}");
+    assert_eq!(must(&server, "GET", &target).text(), "formal");
+    let tagged = Http::connect(&server).ask_with("GET", &target, "Vipserver-Tag: t\r\n", b"");
+    assert_eq!((tagged.text(), tagged.header("tag")), ("local", None));
+}
+
+#[test]
+fn invalid_requests_get_the_codes_of_nacos() {
+    let server = shared_server();
+    let long_name = format!("grayName={}&grayVersion=1.0.0&grayRuleExp=a%3Db", "n".repeat(129));
+    let long_rule = format!("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3D{}", "b".repeat(65_534));
+    for (form, code, text) in [
+        ("grayVersion=1.0.0&grayRuleExp=a%3Db", 10_000, "grayName"),
+        ("grayName=n&grayVersion=1.0.0", 10_000, "grayRuleExp"),
+        ("grayName=n&grayRuleExp=a%3Db", 10_000, "grayVersion"),
+        ("grayName=a+b&grayVersion=1.0.0&grayRuleExp=a%3Db", 20_002, "grayName"),
+        (&long_name, 20_002, "grayName"),
+        (&long_rule, 20_011, "longer than"),
+        ("grayName=n&grayVersion=2.0.0&grayRuleExp=a%3Db", 20_012, "tagv2 1.1.0"),
+        ("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3Db&grayType=x", 20_012, "grayType"),
+        ("grayName=n&grayVersion=1.0.0&grayRuleExp=a", 20_011, "key=value"),
+        ("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3Db%26%26c%3Dd", 20_011, "1.1.0"),
+        ("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3Db&grayMatchRuleExp=a", 20_011, "key=value"),
+    ] {
+        let target = format!("{GRAY}&dataId=gray-invalid&content=x");
+        let lines = "content-type: application/x-www-form-urlencoded\r\n";
+        let response = Http::connect(&server).ask_with("POST", &target, lines, form.as_bytes());
+        assert_eq!((response.status, &response.json()["code"]), (400, &json!(code)), "{text}");
+        assert!(response.text().contains(text), "{response:?}");
+    }
+    let absent = ask(&server, "GET", &format!("{GRAY}&dataId=gray-invalid&grayName=n"));
+    assert_eq!((absent.status, &absent.json()["code"]), (404, &json!(20_004)));
+}
+
+#[test]
+fn releases_are_limited_and_are_removed_by_their_exact_name() {
+    let server = Server::start_with(&["-D", "nacos.config.gray.version.max.count=2"]);
+    must(&server, "POST", "/nacos/v1/cs/configs?dataId=d&group=g&content=tagged&tag=t");
+    let name = "longer_than_the_limit_for_a_tag";
+    assert_eq!(publish(&server, "d", name, "a=1", 0).status, 200);
+    assert_eq!(publish(&server, "d", "third", "a=1", 0).json()["code"], 20_010);
+    assert_eq!(publish(&server, "d", name, "a=2", 0).status, 200);
+    for name in ["t", name] {
+        must(&server, "DELETE", &format!("{GRAY}&dataId=d&grayName={name}"));
+    }
+    must(&server, "GET", &format!("{GRAY}&dataId=d&grayName=tag_t"));
+    assert_eq!(publish(&server, "d", "third", "a=1", 0).status, 200);
+}
+
+#[test]
+fn a_release_survives_a_restart_and_a_restore() {
+    let mut server = Server::start();
+    assert_eq!(publish(&server, "d", "north", "zone=north||a=b", 3).status, 200);
+    let directory = scratch("gray");
+    let backup = directory.path().join("backup");
+    tool(&data(&server), &["backup", backup.to_str().unwrap()]).fine();
+    server.kill();
+    server.start_again();
+    let home = Directory::new("gray-restored");
+    tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).fine();
+    for server in [server, Server::start_in(home, &[], &[])] {
+        let found = must(&server, "GET", &format!("{GRAY}&dataId=d&grayName=north")).json();
+        let rule: Value =
+            serde_json::from_str(found["data"]["grayRule"].as_str().unwrap()).unwrap();
+        let expected =
+            json!({"type": "tagv2", "version": "1.1.0", "expr": "zone=north||a=b", "priority": 3});
+        assert_eq!(rule, expected);
+        assert_eq!(query(&labelled(&server, &[("app_a", "b")]), "d")["content"], "north");
+    }
+}
+
+#[test]
+fn label_rules_require_cluster_version_2() {
+    let server = Server::start_with(&["-D", "nacre.cluster.max-version=1"]);
+    let rejected = publish(&server, "d", "north", "zone=north", 0);
+    assert!(rejected.status == 503 && rejected.text().contains("version"), "{rejected:?}");
+    let beta = "dataId=d&grayName=ips&content=x&grayType=beta&grayVersion=1.0.0&grayRuleExp=::1";
+    must(&server, "POST", &format!("{GRAY}&{beta}"));
+}

@@ -1,6 +1,7 @@
 //! The HTTP port: health, state, metrics, and a 404 with a helpful message (`http-api.md` 4.3, 5,
 //! 7.1, 8).
 
+use crate::http_client::ask;
 use crate::server::{Server, http_get};
 use crate::support::*;
 use nacre_client::instance;
@@ -151,4 +152,12 @@ fn the_grpc_port_answers_a_plain_health_check() {
     let answer = peer.answer(1, WAIT).unwrap();
     assert_eq!(answer.header(":status"), Some("200"));
     assert!(!answer.data.is_empty());
+}
+
+#[test]
+fn the_root_redirects_to_a_context_path_of_several_segments() {
+    let server = Server::start_with(&["-D", "server.servlet.contextPath=/infra/nacos"]);
+    let redirect = ask(&server, "GET", "/");
+    assert_eq!((redirect.status, redirect.header("location")), (302, Some("infra/nacos/")));
+    assert_eq!(ask(&server, "GET", "/infra/nacos/").status, 200);
 }

@@ -230,8 +230,6 @@ fn what_is_off_or_not_there_says_so() {
         ("GET", "/v3/client/ai/prompt?promptKey=p", "the AI registry"),
         ("POST", "/v3/client/ai/agents/endpoints", "the AI registry"),
         ("GET", "/v3/console/ai/skills/list", "the AI registry"),
-        ("GET", "/v3/admin/core/plugin/list", "plugin management"),
-        ("GET", "/v3/console/plugin/list", "plugin management"),
     ] {
         let answer = ask(&server, method, &format!("/nacos{path}"));
         assert_eq!(answer.status, 501, "{path}: {answer:?}");

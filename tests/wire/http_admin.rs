@@ -209,3 +209,31 @@ fn who_has_the_newest_state() {
         assert!(ask(&server, "GET", &format!("/v3/console/{path}")).status >= 400, "{path}");
     }
 }
+
+#[test]
+fn plugins_are_listed_with_their_state_and_cannot_be_changed() {
+    let server =
+        Server::start_with(&["-D", "nacos.core.config.plugin.fileformatcheck.enabled=true"]);
+    for base in ["/nacos/v3/admin/core/plugin", "/nacos/v3/console/plugin"] {
+        let list = must(&server, "GET", &format!("{base}/list")).json();
+        let enabled = list["data"].as_array().unwrap().iter().filter(|row| row["enabled"] == true);
+        let ids: Vec<_> = enabled.map(|row| row["pluginId"].as_str().unwrap()).collect();
+        assert_eq!(ids, ["auth:nacos", "config-change:fileformatcheck", "encryption:aes"]);
+        for (plugin_type, count) in [("auth", 3), ("unknown", 0)] {
+            let list = must(&server, "GET", &format!("{base}/list?pluginType={plugin_type}"));
+            assert_eq!(list.json()["data"].as_array().unwrap().len(), count);
+        }
+        let ldap = "pluginType=auth&pluginName=ldap";
+        let members = must(&server, "GET", &format!("{base}/availability?{ldap}")).json();
+        assert_eq!(members["data"][server.address()], false);
+        must(&server, "PUT", &format!("{base}/status?{ldap}&enabled=false"));
+        for (target, status, text) in [
+            (format!("status?{ldap}&enabled=true"), 400, "set nacos.core.auth.system.type"),
+            (format!("config?{ldap}&config=%7B%7D"), 400, "does not support configuration"),
+            ("status?pluginType=auth&pluginName=x&enabled=true".to_owned(), 404, "auth:x"),
+        ] {
+            let response = ask(&server, "PUT", &format!("{base}/{target}"));
+            assert!(response.status == status && response.text().contains(text), "{response:?}");
+        }
+    }
+}

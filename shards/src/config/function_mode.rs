@@ -37,6 +37,15 @@ impl FunctionMode {
         self.bits() & module as u8 != 0
     }
 
+    /// The module that this mode leaves out.
+    pub const fn disabled(self) -> Option<Module> {
+        match self {
+            Self::All => None,
+            Self::Naming => Some(Module::Config),
+            Self::Config => Some(Module::Naming),
+        }
+    }
+
     /// Whether this mode serves every module that `other` serves.
     pub const fn includes(self, other: Self) -> bool {
         self.bits() & other.bits() == other.bits()
@@ -62,7 +71,10 @@ impl FunctionMode {
 
     /// The inverse of [`FunctionMode::bits`]. A mode of a later version counts as `All`.
     pub fn from_bits(bits: u8) -> Self {
-        [Self::Naming, Self::Config].into_iter().find(|mode| mode.bits() == bits).unwrap_or_default()
+        [Self::Naming, Self::Config]
+            .into_iter()
+            .find(|mode| mode.bits() == bits)
+            .unwrap_or_default()
     }
 }
 

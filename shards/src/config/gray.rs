@@ -1,6 +1,9 @@
 //! Gray variants: the rules that decide which clients receive them (`config.md` 8).
 
+mod expression;
+
 use crate::codec::{DecodeError, Reader, Writer};
+pub use expression::ExpressionError;
 
 /// Prefix of the name of a gray variant that was published for a tag; the tag follows.
 pub const TAG_PREFIX: &str = "tag_";
@@ -8,10 +11,16 @@ pub const TAG_PREFIX: &str = "tag_";
 /// Name of the gray variant that is published with `betaIps`.
 pub const BETA: &str = "beta";
 
-/// `version` of both built-in rules in their JSON.
-pub const RULE_VERSION: &str = "1.0.0";
+/// `type` of the rules with label expressions.
+pub const LABEL_RULE_TYPE: &str = "tagv2";
 
-/// What a rule compares.
+/// The label that tag rules compare.
+const TAG_LABEL: &str = "Vipserver-Tag";
+
+/// SDKs add this prefix to the connection labels that the application sets.
+const APP_LABEL_PREFIX: &str = "app_";
+
+/// What a rule compares. The numbers are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum RuleKind {
@@ -19,22 +28,63 @@ pub enum RuleKind {
     Beta = 1,
     /// The client's `Vipserver-Tag` equals the expression.
     Tag = 2,
+    /// One label of the client has one of the listed values.
+    SingleLabel = 3,
+    /// Several such conditions, joined by `&&` and `||`.
+    MultiLabel = 4,
 }
 
 impl RuleKind {
+    const ALL: [Self; 4] = [Self::Beta, Self::Tag, Self::SingleLabel, Self::MultiLabel];
+
+    /// The kind with this `type` and `version`.
+    pub fn from_name(name: &str, version: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.name() == name && kind.version() == version)
+    }
+
     /// `type` of the rule's JSON.
     pub const fn name(self) -> &'static str {
         match self {
             RuleKind::Beta => "beta",
             RuleKind::Tag => "tag",
+            RuleKind::SingleLabel | RuleKind::MultiLabel => LABEL_RULE_TYPE,
         }
     }
 
-    /// The priority of rules that clients create. The highest is tried first.
+    /// `version` of the rule's JSON.
+    pub const fn version(self) -> &'static str {
+        match self {
+            RuleKind::Beta | RuleKind::Tag | RuleKind::SingleLabel => "1.0.0",
+            RuleKind::MultiLabel => "1.1.0",
+        }
+    }
+
+    /// The first [cluster version](crate::durable::version) whose members can store the rule.
+    pub const fn cluster_version(self) -> u16 {
+        match self {
+            RuleKind::Beta | RuleKind::Tag => 1,
+            RuleKind::SingleLabel | RuleKind::MultiLabel => 2,
+        }
+    }
+
+    /// Checks the syntax of an expression.
+    ///
+    /// # Errors
+    /// It is an invalid label expression. Beta and tag rules accept any text.
+    pub fn validate(self, expression: &str) -> Result<(), ExpressionError> {
+        match self {
+            RuleKind::Beta | RuleKind::Tag => Ok(()),
+            RuleKind::SingleLabel => expression::validate_single(expression),
+            RuleKind::MultiLabel => expression::validate(expression),
+        }
+    }
+
+    /// The priority of a rule that specifies none. The highest is tried first.
     pub const fn priority(self) -> i32 {
         match self {
             RuleKind::Beta => i32::MAX,
             RuleKind::Tag => i32::MAX - 1,
+            RuleKind::SingleLabel | RuleKind::MultiLabel => 0,
         }
     }
 }
@@ -54,6 +104,39 @@ pub struct Labels<'a> {
     pub client_ip: &'a str,
     /// Label `Vipserver-Tag`; never blank.
     pub tag: Option<&'a str>,
+    /// `None` for HTTP and the typed API.
+    pub connection: Option<ConnectionLabels<'a>>,
+}
+
+/// What an SDK sent when it set up its connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ConnectionLabels<'a> {
+    pub app_name: &'a str,
+    pub client_version: &'a str,
+    pub labels: &'a [(Box<str>, Box<str>)],
+}
+
+impl<'a> Labels<'a> {
+    /// The labels of a client that has no connection setup.
+    pub fn new(client_ip: &'a str, tag: Option<&'a str>) -> Self {
+        Self { client_ip, tag, connection: None }
+    }
+
+    /// The value of a label. An application cannot override those that the server derives.
+    fn get(&self, key: &str) -> Option<&'a str> {
+        match key {
+            "ClientIp" => Some(self.client_ip),
+            "AppName" => Some(self.connection?.app_name),
+            "ClientVersion" => Some(self.connection?.client_version),
+            TAG_LABEL if self.tag.is_some() => self.tag,
+            _ => {
+                let mut labels = self.connection?.labels.iter();
+                let found =
+                    labels.find(|(name, _)| name.strip_prefix(APP_LABEL_PREFIX) == Some(key));
+                found.map(|(_, value)| &**value).filter(|value| !value.trim().is_empty())
+            }
+        }
+    }
 }
 
 impl Rule<'_> {
@@ -61,7 +144,10 @@ impl Rule<'_> {
     pub fn matches(&self, labels: Labels<'_>) -> bool {
         match self.kind {
             RuleKind::Beta => self.expression.split(',').any(|ip| ip == labels.client_ip),
-            RuleKind::Tag => labels.tag == Some(self.expression),
+            RuleKind::Tag => labels.get(TAG_LABEL) == Some(self.expression),
+            RuleKind::SingleLabel | RuleKind::MultiLabel => {
+                expression::matches(self.expression, |key| labels.get(key))
+            }
         }
     }
 }
@@ -74,11 +160,9 @@ impl<'a> Rule<'a> {
     }
 
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
-        let kind = match reader.u8()? {
-            1 => RuleKind::Beta,
-            2 => RuleKind::Tag,
-            _ => return Err("a gray rule of an unknown kind"),
-        };
+        let number = reader.u8()?;
+        let kind = RuleKind::ALL.into_iter().find(|kind| *kind as u8 == number);
+        let kind = kind.ok_or("a gray rule of an unknown kind")?;
         let priority = reader.u32()? as i32;
         Ok(Self { kind, expression: reader.text()?, priority })
     }
@@ -92,7 +176,7 @@ mod tests {
     fn rules_match_as_the_reference_does() {
         let beta = |expression| Rule { kind: RuleKind::Beta, expression, priority: 0 };
         let tag = |expression| Rule { kind: RuleKind::Tag, expression, priority: 0 };
-        let me = Labels { client_ip: "10.0.0.1", tag: Some("t1") };
+        let me = Labels::new("10.0.0.1", Some("t1"));
         let table = [
             (beta("10.0.0.1"), true),
             (beta("10.0.0.2,10.0.0.1"), true),
@@ -105,6 +189,21 @@ mod tests {
         for (rule, expected) in table {
             assert_eq!(rule.matches(me), expected, "{rule:?}");
         }
-        assert!(!tag("").matches(Labels { client_ip: "", tag: None }));
+        assert!(!tag("").matches(Labels::new("", None)));
+    }
+
+    /// Fixtures of the stored format: kind, priority, expression.
+    #[test]
+    fn label_rules_keep_their_encoding() {
+        for (kind, bytes) in [
+            (RuleKind::SingleLabel, b"\x03\x07\x03a=b"),
+            (RuleKind::MultiLabel, b"\x04\x07\x03a=b"),
+        ] {
+            let rule = Rule { kind, expression: "a=b", priority: 7 };
+            let mut writer = Writer::with_capacity(8);
+            rule.write(&mut writer);
+            assert_eq!(writer.finish(), bytes);
+            assert_eq!(Rule::read(&mut Reader::new(bytes)), Ok(rule));
+        }
     }
 }

@@ -6,9 +6,11 @@
 //! the number of gray variants) are checked when the command is applied.
 
 use crate::config::details::{Details, config_type};
+use crate::config::entry::Variant;
 use crate::config::gray::{BETA, Rule, RuleKind, TAG_PREFIX};
 use crate::config::md5::Md5;
 use crate::config::rules::Rules;
+use crate::config::table::Tables;
 use crate::durable::command::{Command, GrayDraft, Publish, Remove};
 use crate::key::{ConfigName, PUBLIC};
 use crate::limits::{FUZZY_PATTERN_BYTES_MAX, GRAY_EXPRESSION_BYTES_MAX};
@@ -112,9 +114,15 @@ pub enum FuzzyOp {
     Cancel(Box<str>),
 }
 
-/// Turns a `ConfigPublishRequest` into the command to propose.
+/// Turns a `ConfigPublishRequest` into the command to propose. `named` makes it a named gray
+/// release.
+///
+/// As in Nacos, a formal config keeps its application name and its tags unless the request has
+/// them; an empty value clears them. They are copied from this node's `tables`.
 pub fn publish(
     request: &ConfigPublishRequest<'_>,
+    named: Option<GrayDraft<'_>>,
+    tables: &Tables,
     rules: &Rules,
     asker: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
@@ -147,6 +155,11 @@ pub fn publish(
         let rule = Rule { kind, expression, priority: kind.priority() };
         GrayDraft { name, rule }
     });
+    let gray = named.or(gray);
+    let entry = tables.get(name);
+    let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
+    let current = formal.map(Variant::details).unwrap_or_default();
+    let is_inherited = |key| gray.is_none() && request.addition.get(key).is_none();
     let text = |key| member(key).unwrap_or("");
     let publish = Publish {
         at_ms: asker.now.unix_ms,
@@ -156,10 +169,10 @@ pub fn publish(
         cas_md5: request.cas_md5.as_deref().filter(|md5| !is_blank(md5)).unwrap_or(""),
         md5: Md5::of(content),
         details: Details {
-            config_type: config_type(member("type")),
+            config_type: config_type(member("type").or(named.map(|_| current.config_type))),
             encrypted_data_key: text("encryptedDataKey"),
-            app_name: text("appName"),
-            tags: text("config_tags"),
+            app_name: if is_inherited("appName") { current.app_name } else { text("appName") },
+            tags: if is_inherited("config_tags") { current.tags } else { text("config_tags") },
             description: text("desc"),
             usage: text("use"),
             effect: text("effect"),
@@ -183,15 +196,31 @@ pub fn remove(
     check_handled(parts)?;
     let tag = request.tag.as_deref().filter(|tag| !is_blank(tag));
     check_tag(tag)?;
+    Ok(remove_command(name, tag.unwrap_or(""), rules, asker))
+}
+
+/// Turns the removal of a named gray release, whose name is the request's `tag`, into the command
+/// to propose.
+pub fn remove_gray(
+    request: &ConfigRemoveRequest<'_>,
+    rules: &Rules,
+    asker: Caller<'_>,
+) -> Result<Bytes, Refused> {
+    let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
+    let gray = super::gray::name(request.tag.as_deref().unwrap_or(""))?;
+    Ok(remove_command(named(parts, rules)?, gray, rules, asker))
+}
+
+fn remove_command(name: ConfigName<'_>, gray: &str, rules: &Rules, asker: Caller<'_>) -> Bytes {
     let remove = Remove {
         at_ms: asker.now.unix_ms,
         limits: rules.limits(),
         name,
-        gray: tag.unwrap_or(""),
+        gray,
         source_user: asker.user,
         source_ip: asker.client_ip,
     };
-    Ok(Command::Remove(remove).encode())
+    Command::Remove(remove).encode()
 }
 
 /// Validates a `ConfigQueryRequest`.
@@ -273,7 +302,7 @@ pub fn fuzzy(
 }
 
 /// Limits the client's text that an error message repeats.
-fn shortened(text: &str) -> &str {
+pub(super) fn shortened(text: &str) -> &str {
     const CHARS_MAX: usize = 128;
     text.char_indices().nth(CHARS_MAX).map_or(text, |(end, _)| &text[..end])
 }
@@ -311,7 +340,7 @@ fn check_handled([data_id, group, _]: [Part<'_>; 3]) -> Result<(), ValidationErr
 }
 
 /// Whether the text consists of letters and digits of the Basic Multilingual Plane, and `_ - . :`.
-fn is_legal(text: &str) -> bool {
+pub(super) fn is_legal(text: &str) -> bool {
     let letter = |char: char| char.is_alphanumeric() && u32::from(char) <= 0xffff;
     text.chars().all(|char| letter(char) || matches!(char, '_' | '-' | '.' | ':'))
 }

@@ -66,7 +66,7 @@ pub fn find(tables: &Tables, rules: &Rules, question: &ReadParams<'_>) -> Result
     let Some(entry) = entry(tables, rules, question.parts)? else {
         return Ok(if asked.is_some() { Found::NoSuchTag } else { Found::Nothing });
     };
-    let labels = Labels { client_ip: question.client_ip, tag: asked.or(label) };
+    let labels = Labels::new(question.client_ip, asked.or(label));
     let gray = entry.grays.iter().position(|gray| gray.rule().matches(labels));
     Ok(match gray {
         Some(at) => Found::Gray(entry, at),

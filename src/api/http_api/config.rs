@@ -64,6 +64,10 @@ pub enum Op {
     RemoveIds,
     Beta,
     StopBeta,
+    /// A named gray release.
+    Gray,
+    PublishGray,
+    RemoveGray,
     /// One page; patterns match partially unless `search=accurate`.
     List,
     Export,
@@ -105,7 +109,7 @@ pub enum Op {
 impl Op {
     /// Whether the request body contains config contents.
     pub fn has_content(self) -> bool {
-        matches!(self, Op::Post | Op::Publish | Op::Import | Op::Review)
+        matches!(self, Op::Post | Op::Publish | Op::PublishGray | Op::Import | Op::Review)
     }
 }
 
@@ -149,6 +153,8 @@ fn reads_configs(op: Op) -> bool {
         | Op::Detail
         | Op::Catalog
         | Op::Beta
+        | Op::Gray
+        | Op::RemoveGray
         | Op::List
         | Op::Export
         | Op::Clone
@@ -171,6 +177,7 @@ fn reads_configs(op: Op) -> bool {
         | Op::Publish
         | Op::Remove
         | Op::StopBeta
+        | Op::PublishGray
         | Op::SetCapacity
         | Op::Poll
         | Op::ConfigListeners
@@ -221,6 +228,9 @@ async fn answered_rarer(api: &Api, op: Op, input: &Input<'_>) -> Answered {
         Op::RemoveIds => search::remove_ids(api, input).await,
         Op::Beta => gray::beta(api, input),
         Op::StopBeta => gray::stop_beta(api, input).await,
+        Op::Gray => gray::query(api, input),
+        Op::PublishGray => gray::publish(api, input).await,
+        Op::RemoveGray => gray::remove(api, input).await,
         Op::List => search::list(api, input, input.get("search") == Some("accurate")).await,
         Op::Export => transfer::export(api, input, Form::New).await,
         Op::Import => transfer::import(api, input).await,

@@ -13,7 +13,7 @@ mod troubles;
 use super::client::subscribers;
 use super::config::own_listeners;
 use super::input::Input;
-use super::{Api, Outcome, Refused, instance, response, strange};
+use super::{Api, Outcome, Refused, instance, plugin, response, strange};
 pub(super) use delivery::{Followed, everywhere};
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::durable::naming::Mode;
@@ -88,6 +88,7 @@ async fn own(api: &Api, question: &Question) -> Result<Value, Refused> {
         }
         Question::Listeners(of) => Ok(own_listeners(api, of).await?.into()),
         Question::Rules => Ok(rules::own(api)),
+        Question::Plugins => Ok(plugin::states(api)),
         Question::PutRule { point, text } => Ok(rules::put_own(api, point.as_deref(), text).await),
     }
 }

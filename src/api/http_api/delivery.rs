@@ -38,9 +38,9 @@ pub(super) async fn of_config(api: &Api, key: ConfigKey) -> Outcome {
 /// Whether a client has what it is given: its beta, the text of its tag, or that of everybody.
 fn has_newest(entry: Option<&Entry>, client: &SubscriberTrace) -> bool {
     let Some(entry) = entry else { return client.has.is_none() };
-    let given = entry.seen_by(Labels { client_ip: &client.ip, tag: None });
-    // Its tag is not in the trace.
-    let mut tagged = entry.grays.iter().filter(|gray| gray.rule().kind == RuleKind::Tag);
+    let given = entry.seen_by(Labels::new(&client.ip, None));
+    // Its tag and its labels are not in the trace.
+    let mut tagged = entry.grays.iter().filter(|gray| gray.rule().kind != RuleKind::Beta);
     client.has == given.map(|given| given.md5)
         || tagged.any(|gray| client.has == Some(gray.variant.md5))
 }

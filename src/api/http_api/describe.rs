@@ -6,10 +6,13 @@
 //! that may be too long for a URL, `%name` a file, `{}` a JSON body. A test omits each required
 //! parameter and checks that the server refuses the request.
 
-use super::Endpoint::{self, Client, Cluster, Config, ConsoleApi, Loader, Namespace, Ops};
+use super::Endpoint::{self, Client, Cluster, Config, ConsoleApi, Loader, Namespace, Ops, Plugin};
+use super::function_mode::disabled_module;
 use super::route::{Route, Verb, Version};
 use super::single_sign_on::Op as SignOn;
-use super::{Api, Reply, client, cluster, config, console_api, loader, namespace, ops, table};
+use super::{
+    Api, Reply, client, cluster, config, console_api, loader, namespace, ops, plugin, table,
+};
 use bytes::Bytes;
 use nacre_transport::http1::{StatusCode, reply};
 use std::sync::OnceLock;
@@ -28,10 +31,14 @@ const CONFIG_V2: &str = "dataId! group! namespaceId";
 const CONFIG_V3: &str = "dataId! groupName! namespaceId";
 const DETAILS: &str = "tag appName type desc use effect schema encryptedDataKey";
 
-/// The OpenAPI document, generated once per process, because the context path does not change.
+/// The OpenAPI document, generated once per process, because the settings do not change.
 pub(super) fn answer(api: &Api) -> Reply {
     static DOCUMENT: OnceLock<Bytes> = OnceLock::new();
-    let make = || document::document(table::ROWS, &api.facts.context_path).to_string().into();
+    let make = || {
+        let is_enabled = |route: &&Route| disabled_module(api.function_mode(), route).is_none();
+        let routes: Vec<Route> = table::ROWS.iter().filter(is_enabled).copied().collect();
+        document::document(&routes, &api.facts.context_path).to_string().into()
+    };
     reply::json(StatusCode::OK, DOCUMENT.get_or_init(make).clone())
 }
 
@@ -180,6 +187,7 @@ fn words(route: &Route) -> Words {
         Cluster(op) => of_cluster(op, version),
         Loader(op) => of_loader(op),
         Ops(op) => of_ops(op, route),
+        Plugin(op) => of_plugin(op),
         _ => of_identity(route),
     }
 }
@@ -218,6 +226,8 @@ fn of_config(op: config::Op, version: Version) -> Words {
         Op::Metadata => (name, "desc configTags"),
         Op::RemoveIds => ("ids!", ""),
         Op::Detail | Op::Catalog | Op::Beta | Op::StopBeta => (name, ""),
+        Op::Gray | Op::RemoveGray => (name, "grayName!"),
+        Op::PublishGray => (name, GRAY_PUBLISH),
         Op::List if version == Version::V2 => (
             "dataId! group! pageNo:i pageSize:i",
             "config_detail appName tenant config_tags search",
@@ -265,6 +275,18 @@ const CONFIG_V2_PUBLISH: &str =
     "dataId! group! namespaceId &content! srcUser configTags @betaIps @casMd5";
 const CONFIG_V3_PUBLISH: &str =
     "dataId! groupName! namespaceId &content! srcUser configTags @betaIps @casMd5";
+const GRAY_PUBLISH: &str = "&content! grayName! grayRuleExp! grayVersion! grayMatchRuleExp \
+                            grayType grayPriority:i type appName srcUser encryptedDataKey @casMd5";
+
+fn of_plugin(op: plugin::Op) -> Words {
+    const PLUGIN: &str = "pluginType! pluginName!";
+    match op {
+        plugin::Op::List => ("pluginType", ""),
+        plugin::Op::Detail | plugin::Op::Availability => (PLUGIN, ""),
+        plugin::Op::SetStatus => (PLUGIN, "enabled!:b"),
+        plugin::Op::SetConfig => (PLUGIN, "config!"),
+    }
+}
 
 fn of_namespace(op: namespace::Op, version: Version) -> Words {
     use namespace::Op;

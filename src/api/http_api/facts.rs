@@ -64,5 +64,6 @@ pub struct Facts {
     pub limits: Arc<Limits>,
     /// Set once the replicated log is open.
     pub cluster_id: OnceLock<ClusterId>,
-    pub has_database: bool,
+    /// The platform of the external database, if there is one.
+    pub database: Option<&'static str>,
 }

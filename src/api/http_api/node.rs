@@ -3,10 +3,10 @@
 use super::input::Input;
 use super::response;
 use super::route::Version;
-use super::{Api, Facts};
+use super::{Api, Endpoint, Facts};
 use super::{Outcome, Reply, client};
 use bytes::Bytes;
-use nacre_auth::Authenticator;
+use nacre_auth::Policy;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::exposition::{self, Format, Page};
 use nacre_node::telemetry::health::{self, Probe, Shape, State};
@@ -25,37 +25,41 @@ pub(super) fn metrics(facts: &Facts, input: &Input<'_>) -> Reply {
     reply::with_type(StatusCode::OK, format.content_type(), text)
 }
 
-pub(super) fn state(facts: &Facts, authenticator: &Authenticator) -> Reply {
-    response::result(state_map(facts, authenticator).as_bytes())
+pub(super) fn state(api: &Api, endpoint: Endpoint) -> Reply {
+    match endpoint {
+        Endpoint::BareState => reply::json(StatusCode::OK, state_map(api)),
+        _ => response::result(state_map(api).as_bytes()),
+    }
 }
 
-pub(super) fn bare_state(facts: &Facts, authenticator: &Authenticator) -> Reply {
-    reply::json(StatusCode::OK, state_map(facts, authenticator))
-}
-
-/// All values are strings or null, as in Nacos.
-fn state_map(facts: &Facts, authenticator: &Authenticator) -> String {
-    let policy = authenticator.policy();
-    let lacks_administrator = || !authenticator.identities().now().has_administrator();
-    let first = policy.guards_any() && policy.has_local_users() && lacks_administrator();
-    let users = match &policy.oidc {
+/// The value of `nacos.core.auth.system.type`.
+pub(super) fn auth_provider(policy: &Policy) -> &'static str {
+    match &policy.oidc {
         Some(_) => "oidc",
         None if policy.directory.is_some() => "ldap",
         None => "nacos",
-    };
+    }
+}
+
+/// All values are strings or null, as in Nacos.
+fn state_map(api: &Api) -> String {
+    let Api { facts, authenticator, .. } = api;
+    let policy = authenticator.policy();
+    let lacks_administrator = || !authenticator.identities().now().has_administrator();
+    let first = policy.guards_any() && policy.has_local_users() && lacks_administrator();
     let mut state = serde_json::json!({
         "startup_mode": if facts.members.now().is_empty() { "standalone" } else { "cluster" },
-        "function_mode": null,
+        "function_mode": api.function_mode().name(),
         "version": env!("CARGO_PKG_VERSION"),
         "server_port": facts.ports.http.to_string(),
         "auth_enabled": policy.clients.to_string(),
-        "auth_system_type": users,
+        "auth_system_type": auth_provider(policy),
         "auth_admin_request": first.to_string(),
         "login_page_enabled": policy.console.to_string(),
         "console_ui_enabled": facts.pages.to_string(),
         // Not in Nacos. The id is null during startup.
         "cluster_id": facts.cluster_id.get(),
-        "external_database": facts.has_database.to_string(),
+        "external_database": facts.database.is_some().to_string(),
     });
     if let Some(oidc) = &policy.oidc {
         // For the console's page of logins.

@@ -257,7 +257,7 @@ fn naming<'a>(route: &Route, input: &'a Input<'_>) -> Resource<'a> {
 
 /// Routes whose resource has a fixed name.
 fn named(route: &Route) -> Option<&'static str> {
-    const NAMED: [(&str, &str); 25] = [
+    const NAMED: [(&str, &str); 26] = [
         ("/v1/auth/permissions", "console/permissions"),
         ("/v3/auth/permission", "console/permissions"),
         ("/v1/auth/roles", "console/roles"),
@@ -268,6 +268,7 @@ fn named(route: &Route) -> Option<&'static str> {
         ("/v2/console/namespace", "console/namespaces"),
         ("/v3/console/core/namespace", "console/namespaces"),
         ("/v3/console/core/cluster", "/v1/core/cluster"),
+        ("/v3/console/plugin", "console/plugins"),
         ("/v3/console/nacre/limits", "/v3/console/nacre/limits"),
         ("/v3/admin/core/namespace", "/v3/admin/core/namespace"),
         ("/v1/cs/ops", "/v1/cs/ops"),
@@ -288,7 +289,7 @@ fn named(route: &Route) -> Option<&'static str> {
     if let Some((_, name)) = found {
         return Some(name);
     }
-    const WHOLE: [&str; 12] = [
+    const WHOLE: [&str; 11] = [
         "/v1/core/",
         "/v2/core/",
         "/v2/ns/client",
@@ -297,7 +298,6 @@ fn named(route: &Route) -> Option<&'static str> {
         "/v3/console/ai/",
         "/v3/client/ai/",
         "/v3/console/copilot/",
-        "/v3/console/plugin/",
         "/v1/as/",
         "/v1/cmdb/",
         "/v0/",

@@ -2,7 +2,7 @@
 //! endpoint.
 
 use super::Endpoint::{
-    self, Client, Cluster, Config, ConsoleApi, Loader, Namespace as Space, Off, Ops,
+    self, Client, Cluster, Config, ConsoleApi, Loader, Namespace as Space, Off, Ops, Plugin,
 };
 use super::client::Op as Who;
 use super::cluster::Op as Node;
@@ -11,6 +11,7 @@ use super::console_api::Op as Seen;
 use super::loader::Op as Load;
 use super::namespace::Op as NamespaceOp;
 use super::ops::Op as Do;
+use super::plugin::Op as PluginOp;
 use super::route::{Access, Action, Label, PRODUCT_LIST, Route, Scope, Verb};
 use super::single_sign_on::Op as SignOn;
 use super::targets::Whose;
@@ -48,12 +49,12 @@ const STRICT: Shape = Shape::StrictEnvelope;
 /// is never reached.
 const NODES: Endpoint = Off("this version does not support requests between nodes over HTTP");
 const AI: Endpoint = Off("the AI registry is disabled");
-const PLUGINS: Endpoint = Off("plugin management is disabled");
 
 const EVERYBODYS: Endpoint = Endpoint::Targets(Whose::Everybody);
 const NAMESPACE_TARGETS: &str = "/prometheus/namespaceId/{namespaceId}";
 const SERVICE_TARGETS: &str = "/prometheus/namespaceId/{namespaceId}/service/{serviceName}";
 const CONNECTIONS: &str = "/v3/console/nacre/limits/connections";
+const PLUGIN_AVAILABILITY: Endpoint = Plugin(PluginOp::Availability);
 const V3_METADATA: &str = "/v3/admin/ns/instance/metadata/batch";
 
 /// All routes, grouped by module.
@@ -244,6 +245,9 @@ pub static ROWS: &[Route] = &[
     row(Delete, "/v3/admin/cs/config/batch", Unlabelled, WRITE_ADMIN, Config(Op::RemoveIds)),
     row(Get, "/v3/admin/cs/config/beta", Unlabelled, READ_ADMIN, Config(Op::Beta)),
     row(Delete, "/v3/admin/cs/config/beta", Unlabelled, WRITE_ADMIN, Config(Op::StopBeta)),
+    row(Get, "/v3/admin/cs/config/gray", Unlabelled, READ_ADMIN, Config(Op::Gray)),
+    row(Post, "/v3/admin/cs/config/gray", Unlabelled, WRITE_ADMIN, Config(Op::PublishGray)),
+    row(Delete, "/v3/admin/cs/config/gray", Unlabelled, WRITE_ADMIN, Config(Op::RemoveGray)),
     row(Post, "/v3/admin/cs/config/clone", Unlabelled, WRITE_CONSOLE, Config(Op::Clone)),
     row(Get, "/v3/admin/cs/config/export", Unlabelled, READ_ADMIN, Config(Op::Export)),
     row(Post, "/v3/admin/cs/config/import", Unlabelled, WRITE_ADMIN, Config(Op::Import)),
@@ -501,8 +505,16 @@ pub static ROWS: &[Route] = &[
     row(Any, "/v3/console/ai/{*path}", Unlabelled, WRITE_CONSOLE, AI),
     row(Any, "/v3/console/copilot/{*path}", Unlabelled, WRITE_CONSOLE, AI),
     // Plugin management, in Nacos since 3.2.
-    row(Any, "/v3/admin/core/plugin/{*path}", Unlabelled, WRITE_ADMIN, PLUGINS),
-    row(Any, "/v3/console/plugin/{*path}", Unlabelled, WRITE_CONSOLE, PLUGINS),
+    row(Get, "/v3/admin/core/plugin/list", Unlabelled, READ_ADMIN, Plugin(PluginOp::List)),
+    row(Get, "/v3/admin/core/plugin/detail", Unlabelled, READ_ADMIN, Plugin(PluginOp::Detail)),
+    row(Get, "/v3/admin/core/plugin/availability", Unlabelled, READ_ADMIN, PLUGIN_AVAILABILITY),
+    row(Put, "/v3/admin/core/plugin/status", Unlabelled, WRITE_ADMIN, Plugin(PluginOp::SetStatus)),
+    row(Put, "/v3/admin/core/plugin/config", Unlabelled, WRITE_ADMIN, Plugin(PluginOp::SetConfig)),
+    row(Get, "/v3/console/plugin/list", Unlabelled, READ_CONSOLE, Plugin(PluginOp::List)),
+    row(Get, "/v3/console/plugin", Unlabelled, READ_CONSOLE, Plugin(PluginOp::Detail)),
+    row(Get, "/v3/console/plugin/availability", Unlabelled, READ_CONSOLE, PLUGIN_AVAILABILITY),
+    row(Put, "/v3/console/plugin/status", Unlabelled, WRITE_CONSOLE, Plugin(PluginOp::SetStatus)),
+    row(Put, "/v3/console/plugin/config", Unlabelled, WRITE_CONSOLE, Plugin(PluginOp::SetConfig)),
 ];
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use nacre_proto::typed::events::{
 };
 use nacre_proto::typed::naming::{Instance, Service};
 use nacre_shards::auth::resource::{of_config, of_service};
+use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::key::{ConfigName, PUBLIC};
 use nacre_shards::message::answer::Reason;
 use nacre_shards::message::event;
@@ -32,9 +33,10 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
         Reason::Invalid => Refusal::invalid("resume", refused.text),
         _ => refused.into(),
     })?;
+    let mode = api.tables.modules().local();
     let mut batch = Batch { events: Vec::new(), is_lost: false };
     loop {
-        let seen = batch.events.iter().filter(|event| may_see(&reader, event));
+        let seen = batch.events.iter().filter(|event| may_see(&reader, mode, event));
         let response = WatchEventsResponse {
             events: seen.map(|event| message_of(event)).collect(),
             resume: events.resume(),
@@ -69,10 +71,14 @@ fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
     })
 }
 
-fn may_see(reader: &Reader, event: &event::Event) -> bool {
+fn may_see(reader: &Reader, mode: FunctionMode, event: &event::Event) -> bool {
     match &event.subject {
-        event::Subject::Instance { service, .. } => reader.may_read(&of_service(service)),
-        event::Subject::Config { key, .. } => reader.may_read(&of_config(key)),
+        event::Subject::Instance { service, .. } => {
+            mode.serves(Module::Naming) && reader.may_read(&of_service(service))
+        }
+        event::Subject::Config { key, .. } => {
+            mode.serves(Module::Config) && reader.may_read(&of_config(key))
+        }
     }
 }
 

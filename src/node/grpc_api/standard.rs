@@ -2,11 +2,13 @@
 //! balancers and probes, reflection for tools such as grpcurl. They need no Nacos setup and no
 //! login: they show the schema and whether the server serves, nothing that is stored.
 
+use super::is_service_enabled;
 use nacre_proto::standard::health::{
     HealthCheckRequest, HealthCheckResponse, HealthListResponse, ServingStatus,
 };
 use nacre_proto::standard::reflection::{DESCRIPTORS, Schema};
 use nacre_proto::standard::{DecodeError, Message};
+use nacre_shards::config::function_mode::FunctionMode;
 use nacre_transport::grpc::{Kind, Method, Status};
 use std::sync::OnceLock;
 
@@ -52,16 +54,17 @@ pub fn method(path: &[u8], reflection: bool) -> Option<Method> {
 }
 
 /// Answers one message of a call. `serves`: the node has started and is not stopping.
-pub fn answer(method: Method, message: &[u8], serves: bool) -> Answer {
+pub fn answer(method: Method, message: &[u8], serves: bool, mode: FunctionMode) -> Answer {
+    let schema = schema(mode);
     match method {
-        CHECK => check(message, serves),
-        LIST => list(serves),
+        CHECK => check(schema, message, serves),
+        LIST => list(schema, serves),
         WATCH => match HealthCheckRequest::decode(message) {
-            Ok(request) if is_known(&request.service) => Answer::Push(health(serves)),
+            Ok(request) if is_known(schema, &request.service) => Answer::Push(health(serves)),
             Ok(_) => Answer::Push(encoded(ServingStatus::ServiceUnknown)),
             Err(error) => malformed(&error),
         },
-        _ => match schema().answer(message) {
+        _ => match schema.answer(message) {
             Ok(response) => Answer::Push(response),
             Err(error) => malformed(&error),
         },
@@ -87,9 +90,9 @@ fn encoded(status: ServingStatus) -> Vec<u8> {
     HealthCheckResponse::new(status).encode_to_vec()
 }
 
-fn check(message: &[u8], serves: bool) -> Answer {
+fn check(schema: &Schema, message: &[u8], serves: bool) -> Answer {
     match HealthCheckRequest::decode(message) {
-        Ok(request) if is_known(&request.service) => Answer::Reply(health(serves)),
+        Ok(request) if is_known(schema, &request.service) => Answer::Reply(health(serves)),
         Ok(request) => {
             let text = format!("unknown service {}", request.service);
             Answer::Fail(Status::NotFound, text)
@@ -98,8 +101,8 @@ fn check(message: &[u8], serves: bool) -> Answer {
     }
 }
 
-fn list(serves: bool) -> Answer {
-    let names = std::iter::once(String::new()).chain(schema().services().iter().cloned());
+fn list(schema: &Schema, serves: bool) -> Answer {
+    let names = std::iter::once(String::new()).chain(schema.services().iter().cloned());
     let status = HealthCheckResponse::new(status(serves));
     let statuses = names.map(|name| (name, status)).collect();
     Answer::Reply(HealthListResponse { statuses }.encode_to_vec())
@@ -110,14 +113,18 @@ fn malformed(error: &DecodeError) -> Answer {
 }
 
 /// The empty name stands for the server itself.
-fn is_known(service: &str) -> bool {
-    service.is_empty() || schema().services().iter().any(|known| known == service)
+fn is_known(schema: &Schema, service: &str) -> bool {
+    service.is_empty() || schema.services().iter().any(|known| known == service)
 }
 
 /// Read at the first use: most nodes are never asked for it.
-fn schema() -> &'static Schema {
-    static SCHEMA: OnceLock<Schema> = OnceLock::new();
-    SCHEMA.get_or_init(|| Schema::read(DESCRIPTORS).expect("the tests of nacre-proto read it"))
+fn schema(mode: FunctionMode) -> &'static Schema {
+    static SCHEMAS: [OnceLock<Schema>; 3] = [const { OnceLock::new() }; 3];
+    SCHEMAS[mode as usize].get_or_init(|| {
+        let mut schema = Schema::read(DESCRIPTORS).expect("the tests of nacre-proto read it");
+        schema.retain_services(|service| is_service_enabled(mode, service));
+        schema
+    })
 }
 
 #[cfg(test)]
@@ -125,6 +132,10 @@ mod tests {
     use super::*;
 
     const HEALTH: &str = "grpc.health.v1.Health";
+
+    fn answer(method: Method, message: &[u8], serves: bool) -> Answer {
+        super::answer(method, message, serves, FunctionMode::All)
+    }
 
     fn asked(service: &str) -> Vec<u8> {
         HealthCheckRequest { service: service.to_owned() }.encode_to_vec()
@@ -153,7 +164,7 @@ mod tests {
     fn the_list_has_the_server_itself_and_every_service() {
         let Answer::Reply(list) = answer(LIST, &[], true) else { panic!("no reply") };
         let list = HealthListResponse::decode(&*list).expect("a list").statuses;
-        assert_eq!(list.len(), schema().services().len() + 1);
+        assert_eq!(list.len(), schema(FunctionMode::All).services().len() + 1);
         assert!(list.contains_key("") && list.contains_key(HEALTH));
     }
 

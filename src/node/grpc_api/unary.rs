@@ -9,8 +9,9 @@ use nacre_auth::token::Claims;
 use nacre_auth::{Authenticator, Credentials};
 use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
-use nacre_proto::request::{Kind, Request};
+use nacre_proto::request::{Kind, Module as RequestModule, Request};
 use nacre_shards::auth::Denial;
+use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::home::requests;
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::Message;
@@ -71,6 +72,7 @@ pub fn translate<'a>(
     conn: ConnKey,
     stream: u32,
     started: bool,
+    mode: FunctionMode,
     gate: Gate<'_>,
     bytes: &'a [u8],
 ) -> (Kind, Unary<'a>) {
@@ -92,9 +94,25 @@ pub fn translate<'a>(
         Kind::ConnectionSetup | Kind::Response | Kind::NoHandler | Kind::Unknown => Unary::Answer(
             response::naming::error(Code::NoHandler.number(), "RequestHandler Not Found"),
         ),
-        _ => request(conn, stream, kind, gate, &view),
+        _ => match disabled_module(mode, kind) {
+            Some(module) => Unary::Answer(response::naming::error(
+                Code::NoHandler.number(),
+                &format!("RequestHandler Not Found: {}", module.disabled_message()),
+            )),
+            None => request(conn, stream, kind, gate, &view),
+        },
     };
     (kind, unary)
+}
+
+/// The module of a request, if the mode disables it.
+fn disabled_module(mode: FunctionMode, kind: Kind) -> Option<Module> {
+    let module = match kind.module() {
+        RequestModule::Naming => Module::Naming,
+        RequestModule::Config => Module::Config,
+        RequestModule::Internal => return None,
+    };
+    (!mode.serves(module)).then_some(module)
 }
 
 /// Handles a type that has a handler. Its body is parsed before rights are checked, as in Nacos.
@@ -169,7 +187,7 @@ mod tests {
     }
 
     fn refused(kind: &str, started: bool) -> Option<(i32, String)> {
-        match translate(CONN, 1, started, OFF, &payload(kind, "{}")).1 {
+        match translate(CONN, 1, started, FunctionMode::All, OFF, &payload(kind, "{}")).1 {
             Unary::Answer(body) => {
                 assert_eq!(body.kind, "ErrorResponse");
                 let json = body.json.pieces().concat();
@@ -205,17 +223,17 @@ mod tests {
     #[test]
     fn a_started_server_hands_calls_to_the_shard() {
         let bytes = payload("ServerCheckRequest", "not even JSON");
-        let (kind, unary) = translate(CONN, 3, true, OFF, &bytes);
+        let (kind, unary) = translate(CONN, 3, true, FunctionMode::All, OFF, &bytes);
         assert_eq!(kind, Kind::ServerCheck);
         assert!(matches!(unary, Unary::Message(Message::ServerCheck { stream: 3, .. })));
         let bytes = payload("InstanceRequest", "{\"type\":");
-        let (_, unary) = translate(CONN, 5, true, OFF, &bytes);
+        let (_, unary) = translate(CONN, 5, true, FunctionMode::All, OFF, &bytes);
         assert!(matches!(unary, Unary::Message(Message::Call { request: Err(_), .. })));
     }
 
     #[test]
     fn bytes_that_are_no_payload_fail_the_call() {
-        let (_, unary) = translate(CONN, 1, true, OFF, &[0xff, 0xff, 0xff]);
+        let (_, unary) = translate(CONN, 1, true, FunctionMode::All, OFF, &[0xff, 0xff, 0xff]);
         assert!(matches!(unary, Unary::Malformed(_)));
     }
 }

@@ -1,5 +1,4 @@
 use super::*;
-use crate::config::gray::RULE_VERSION;
 use crate::response::config::found;
 
 fn draft<'a>(content: &'a str, details: Details<'a>) -> Draft<'a> {
@@ -36,7 +35,6 @@ fn answers_are_the_reference_servers() {
     let tagged = Variant::new(&draft("x", details), Some(rule));
     assert!(text(&tagged).contains(",\"encryptedDataKey\":\"k\\\"\",\"contentType\""));
     assert!(text(&tagged).ends_with(",\"beta\":false,\"tag\":\"t+1%2F%C3%A9\",\"success\":true}"));
-    assert_eq!(RULE_VERSION, "1.0.0");
 }
 
 #[test]
@@ -67,7 +65,7 @@ fn the_first_rule_that_matches_wins() {
     let entry =
         Entry { key: ConfigKey::from_valid(name), formal: Some(formal), grays: grays.into() };
     let seen = |client_ip, tag| {
-        let seen = entry.seen_by(Labels { client_ip, tag }).expect("there is a formal one");
+        let seen = entry.seen_by(Labels::new(client_ip, tag)).expect("there is a formal one");
         seen.content().into_owned()
     };
     assert_eq!(seen("10.0.0.1", None), "beta");

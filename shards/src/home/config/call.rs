@@ -1,29 +1,33 @@
 //! What requests of the config module share: whom they come from, and commands for the Raft core.
 
-use crate::config::gray::Labels;
+use crate::config::gray::{ConnectionLabels, Labels};
 use crate::durable::answer::{Answer, Uncommitted};
 use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
 use crate::home::requests::Outcome;
 use crate::home::turn::Turn;
 use crate::limits::REFUSED_DELAY_MS;
+use crate::message::profile::Profile;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::message::{CoreRequest, answer};
 use crate::response;
 use bytes::Bytes;
 
-/// The client label that selects the gray variant for a tag.
-const TAG_LABEL: &str = "app_Vipserver-Tag";
-
 /// The connection's properties that select a gray variant.
-pub(crate) struct ClientLabels {
+pub(crate) struct ClientLabels<'a> {
     client_ip: String,
-    tag: Option<String>,
+    tag: Option<&'a str>,
+    profile: Option<&'a Profile>,
 }
 
-impl ClientLabels {
+impl ClientLabels<'_> {
     pub(crate) fn labels(&self) -> Labels<'_> {
-        Labels { client_ip: &self.client_ip, tag: self.tag.as_deref() }
+        let connection = self.profile.map(|profile| ConnectionLabels {
+            app_name: &profile.app,
+            client_version: &profile.client_version,
+            labels: &profile.labels,
+        });
+        Labels { client_ip: &self.client_ip, tag: self.tag, connection }
     }
 }
 
@@ -72,17 +76,11 @@ impl HomeState {
         self.answer_late(waiter, body, delay_ms, turn);
     }
 
-    pub(crate) fn who(&self, waiter: Waiter, tag: Option<&str>) -> ClientLabels {
-        let label = || {
-            let connection = self.table.get(waiter.conn)?;
-            let labels = &self.profiles.get(connection.profile).labels;
-            let found = labels.iter().find(|(key, _)| **key == *TAG_LABEL);
-            found.map(|(_, value)| value.to_string()).filter(|tag| !tag.trim().is_empty())
-        };
-        ClientLabels {
-            client_ip: self.client_ip(waiter),
-            tag: tag.map(str::to_owned).or_else(label),
-        }
+    /// `tag` is that of the request; it overrides the connection's.
+    pub(crate) fn who<'a>(&'a self, waiter: Waiter, tag: Option<&'a str>) -> ClientLabels<'a> {
+        let connection = self.table.get(waiter.conn);
+        let profile = connection.map(|connection| self.profiles.get(connection.profile));
+        ClientLabels { client_ip: self.client_ip(waiter), tag, profile }
     }
 
     pub(crate) fn client_ip(&self, waiter: Waiter) -> String {

@@ -39,12 +39,14 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             return Ok(Some(response::config::changed([].iter())));
         }
         home.may_listen(waiter.conn, &names)?;
-        let who = home.who(waiter, tag);
         let mut changed = Vec::new();
         for (context, name) in contexts.iter().zip(names) {
             let slot = home.config_tables.slot(name.slot());
             let entry = slot.get(name);
-            let seen = entry.and_then(|entry| entry.seen_by(who.labels()));
+            let seen = entry.and_then(|entry| match entry.grays.is_empty() {
+                true => entry.formal.as_ref(),
+                false => entry.seen_by(home.who(waiter, tag).labels()),
+            });
             let given = context.md5.as_deref().unwrap_or("");
             if !seen.map_or(given.is_empty(), |seen| seen.md5.is(given)) {
                 changed.push(context);

@@ -22,7 +22,8 @@ impl UnaryRequest for ConfigPublishRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.client_ip(call.waiter);
         let asker = Caller { client_ip: &ip, user: call.author, now: turn.now };
-        let command = validate::config::publish(self, &home.settings.config, asker)?;
+        let (tables, rules) = (&home.config_tables, &home.settings.config);
+        let command = validate::config::publish(self, None, tables, rules, asker)?;
         home.counters.configs.publishes += 1;
         home.propose(call.waiter, Purpose::Publish, command, turn)
     }

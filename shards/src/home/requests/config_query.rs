@@ -4,6 +4,7 @@
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::config;
 use crate::auth::resource::{Action, Resource};
+use crate::config::gray::Labels;
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ConfigKey;
@@ -36,7 +37,10 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
             None
         } else {
             let who = home.who(waiter, op.tag);
-            entry.gray_for(who.labels()).map(|gray| &gray.variant)
+            // A query for a tag ignores the labels of the connection.
+            let labels = who.labels();
+            let connection = labels.connection.filter(|_| op.tag.is_none());
+            entry.gray_for(Labels { connection, ..labels }).map(|gray| &gray.variant)
         };
         // A query for a tag never returns the formal config.
         let formal = entry.formal.as_ref().filter(|_| op.tag.is_none());

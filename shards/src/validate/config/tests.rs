@@ -11,7 +11,7 @@ fn asker() -> Caller<'static> {
 fn publish_of(json: &str, rules: &Rules) -> Result<Bytes, (i32, String)> {
     let request = Request::parse(Kind::ConfigPublish, json.as_bytes()).unwrap().unwrap();
     let Request::ConfigPublish(request) = request else { panic!("{request:?}") };
-    publish(&request, rules, asker()).map_err(|fault| {
+    publish(&request, None, &Tables::default(), rules, asker()).map_err(|fault| {
         let refusal = Refusal::from(fault);
         assert!(refusal.typed && refusal.result_code == RESULT_FAIL, "{refusal:?}");
         (refusal.error_code, refusal.message.into_owned())

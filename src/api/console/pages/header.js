@@ -4,7 +4,7 @@
 import { token } from "./api.js";
 import { listAt } from "./address.js";
 import { button, h, say } from "./dom.js";
-import { isAdministrator, knownPasswords, loadMe, markRights, namespaces, seeAs, whoSees } from "./me.js";
+import { firstModule, isAdministrator, isEnabled, knownPasswords, loadMe, markRights, namespaces, seeAs, whoSees } from "./me.js";
 import { openSearch } from "./search.js";
 import { leave } from "./session.js";
 import { changeLanguage, language, t } from "./texts.js";
@@ -46,8 +46,8 @@ export function drawHeader(place, isLive) {
         "nav",
         {},
         link(t("now"), "#/", where.path === ""),
-        link(t("services"), listAt(where.namespace, "services"), /\/services/.test(where.path)),
-        link(t("configs"), listAt(where.namespace, "configs"), /\/(configs|deleted|compare)/.test(where.path)),
+        isEnabled("services") && link(t("services"), listAt(where.namespace, "services"), /\/services/.test(where.path)),
+        isEnabled("configs") && link(t("configs"), listAt(where.namespace, "configs"), /\/(configs|deleted|compare)/.test(where.path)),
         link(t("namespaces"), "#/namespaces", where.path === "namespaces"),
         link(t("clients"), "#/clients", /^clients/.test(where.path)),
         isAdministrator() && link(t("node"), "#/node", where.path === "node"),
@@ -109,5 +109,5 @@ function changeNamespace(event) {
   sessionStorage.setItem("nacre.namespace", namespace);
   // Now is about a namespace, too, without having it in its address.
   if (where.path === "") dispatchEvent(new Event("hashchange"));
-  else location.hash = listAt(namespace, /\/(configs|deleted|compare)/.test(where.path) ? "configs" : "services");
+  else location.hash = listAt(namespace, /\/(configs|deleted|compare)/.test(where.path) ? "configs" : firstModule());
 }

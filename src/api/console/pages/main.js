@@ -5,7 +5,7 @@ import { button, h } from "./dom.js";
 import { drawBand, drawHeader, refresh, state } from "./header.js";
 import "./keys.js";
 import { comeBack, logIn } from "./login.js";
-import { loadMe } from "./me.js";
+import { isEnabled, loadMe } from "./me.js";
 import { isBusy, redraw } from "./redraw.js";
 import { moved, read } from "./routes.js";
 import { join, keep } from "./session.js";
@@ -36,7 +36,8 @@ if (ahead) ahead.data = ahead.view.load(ahead).catch(() => null);
 async function show() {
   const to = moved();
   const where = to ? null : read();
-  if (!where) {
+  const kind = where?.path.match(/^ns\/[^/]*\/([^/]+)/)?.[1];
+  if (!where || (kind && !isEnabled(kind === "services" ? kind : "configs"))) {
     location.replace(to ?? "#/");
     return;
   }

@@ -22,6 +22,12 @@ export async function seeAs(username) {
   dispatchEvent(new Event("nacre-seen-as"));
 }
 
+/** Whether `nacos.functionMode` leaves a module enabled. @param {"services" | "configs"} kind */
+export const isEnabled = (kind) => me.functionMode !== (kind === "services" ? "config" : "naming");
+
+/** The module that links to a namespace lead to. */
+export const firstModule = () => (isEnabled("services") ? "services" : "configs");
+
 export const isAdministrator = () => me.administrator;
 
 /** Users with a well-known password. The server names them to administrators only. */
@@ -43,7 +49,7 @@ export function mayWrite(namespace, kind) {
 
 /** Says on the page which rights are missing in a namespace. */
 export function markRights(namespace) {
-  const lacks = ["services", "configs"].filter((kind) => !mayWrite(namespace, kind));
+  const lacks = ["services", "configs"].filter((kind) => !isEnabled(kind) || !mayWrite(namespace, kind));
   if (!me.administrator) lacks.push("administrator");
   document.body.dataset.lacks = lacks.join(" ");
   return lacks;

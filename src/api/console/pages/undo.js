@@ -23,7 +23,7 @@ export function sideOf(change, isBefore) {
     ? [change.originalContent, change.originalAppName, change.originalExtInfo]
     : [change.updatedContent, change.updatedAppName, change.updateExtInfo];
   const { type, config_tags: configTags, c_desc: desc, c_use: use, effect, c_schema: schema } = JSON.parse(extra || "{}");
-  return { content: content ?? "", appName, type, configTags, desc, use, effect, schema };
+  return { content: content ?? "", appName: appName ?? "", type, configTags: configTags ?? "", desc, use, effect, schema };
 }
 
 /** The published configuration, or `null`. */

@@ -13,6 +13,7 @@ use crate::http_api::{Api, Refused, response, unexpected};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
 use nacre_shards::auth::Kind;
+use nacre_shards::config::function_mode::Module;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::question::{StateQuery, StateReply};
 use nacre_shards::key::ConfigKey;
@@ -57,10 +58,11 @@ pub async fn find(api: &Api, input: &Input<'_>) -> Answered {
     serving(&api.tables)?;
     let reader = Reader::of(api, input);
     let within = input.get("namespaceId").map(|id| id.trim().to_owned());
-    let services = match from.is_none() && !in_contents {
-        true => services(api, (&reader, within.as_deref()), &text, rows_max).await?,
-        false => Vec::new(),
-    };
+    let services =
+        match from.is_none() && !in_contents && api.function_mode().serves(Module::Naming) {
+            true => services(api, (&reader, within.as_deref()), &text, rows_max).await?,
+            false => Vec::new(),
+        };
     let _searching = api.searches.enter()?;
     let tables = api.tables.clone();
     let search = Search { tables, reader, within, text, in_contents, rows_max };
@@ -126,6 +128,7 @@ impl Search {
     fn run(&self, from: Option<Position>) -> Value {
         let names = self.tables.names();
         let all = match &self.within {
+            _ if !self.tables.modules().local().serves(Module::Config) => 0..0,
             Some(namespace) => names.of_namespace(namespace),
             None => 0..names.len(),
         };

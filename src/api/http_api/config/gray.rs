@@ -1,12 +1,16 @@
-//! The beta variant, which `betaIps` creates, and details of a config.
+//! Named gray releases, the beta variant, which `betaIps` creates, and details of a config.
 
-use super::write::remove_this;
-use super::{Answered, Fail, Parts, absent, by, done, shown};
-use crate::http_api::input::Input;
+use super::write::{publish_request, remove_this};
+use super::{Answered, Fail, Parts, absent, by, decided, done, shown};
+use crate::http_api::input::{self, Input};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Reply, response};
+use crate::http_api::{Api, Refused, Reply, response};
+use nacre_proto::code::Code;
 use nacre_shards::config::entry::Entry;
-use nacre_shards::config::gray::BETA;
+use nacre_shards::config::gray::{BETA, LABEL_RULE_TYPE, TAG_PREFIX};
+use nacre_shards::message::answer::Reason;
+use nacre_shards::message::call::Call;
+use nacre_shards::message::config::{Call as ConfigCall, NamedGray};
 use nacre_shards::validate;
 use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Value, json};
@@ -77,6 +81,60 @@ pub async fn stop_beta(api: &Api, input: &Input<'_>) -> Answered {
         Version::V1 => told("stop beta ok", &Value::Bool(true)),
         version => done(version),
     })
+}
+
+/// A named gray release.
+pub fn query(api: &Api, input: &Input<'_>) -> Answered {
+    let entry = entry(api, input)?;
+    let name = gray_name(input)?;
+    let found = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(name)?)));
+    let (config, gray) = found.ok_or_else(|| {
+        Refused::new(Reason::NotFound, Code::ResourceNotFound, "Config gray version not found.")
+    })?;
+    Ok(response::result(shown::gray(config, gray).to_string().as_bytes()))
+}
+
+/// Creates or replaces a named gray release.
+pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
+    let mut request = publish_request(input)?;
+    // The rule alone selects the variant.
+    request.addition.0.retain(|(key, _)| !matches!(key.as_str(), "tag" | "betaIps"));
+    let name = gray_name(input)?;
+    let expression = input.either("grayMatchRuleExp", "grayRuleExp");
+    let expression = expression.ok_or_else(|| input::missing("grayRuleExp", input.version))?;
+    let priority = i32::try_from(input.whole("grayPriority", 0)?)
+        .map_err(|_| Refused::invalid("invalid grayPriority: expected a 32-bit integer"))?;
+    let gray = Box::new(NamedGray {
+        name: name.into(),
+        rule_type: input.get("grayType").unwrap_or(LABEL_RULE_TYPE).trim().into(),
+        version: input.required("grayVersion")?.trim().into(),
+        expression: expression.into(),
+        priority,
+    });
+    api.facts.plugins.prepare(&api.tables, &mut request).await?;
+    let call = ConfigCall::PublishGray { request: Box::new(request), gray, by: by(input) };
+    decided(api.ask(Call::Config(call)).await?)?;
+    Ok(done(input.version))
+}
+
+/// Removes a named gray release; succeeds if there is none.
+pub async fn remove(api: &Api, input: &Input<'_>) -> Answered {
+    let entry = entry(api, input)?;
+    let name = gray_name(input)?;
+    // The command also accepts a tag in place of a name, and would remove that tag's variant.
+    let is_only_a_tag = entry.is_some_and(|entry| {
+        entry.gray(name).is_none() && entry.gray(&format!("{TAG_PREFIX}{name}")).is_some()
+    });
+    if !is_only_a_tag {
+        let mut request = Box::new(Parts::of(input)?.remove());
+        request.tag = Some(name.to_owned().into());
+        decided(api.ask(Call::Config(ConfigCall::RemoveGray { request, by: by(input) })).await?)?;
+    }
+    Ok(done(input.version))
+}
+
+fn gray_name<'a>(input: &'a Input<'_>) -> Result<&'a str, Refused> {
+    validate::gray::name(input.required("grayName")?.trim())
 }
 
 /// A `RestResult` with a message.

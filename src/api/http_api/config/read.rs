@@ -118,8 +118,10 @@ fn described(reply: Reply, found: &Found, variant: &Variant) -> Reply {
     put(&mut reply, header::LAST_MODIFIED.as_str(), http_date(variant.modified_ms).as_bytes());
     match gray {
         Some(rule) if rule.kind == RuleKind::Beta => put(&mut reply, "isbeta", b"true"),
-        Some(rule) => put(&mut reply, "tag", entry::encoded(rule.expression).as_bytes()),
-        None => {}
+        Some(rule) if rule.kind == RuleKind::Tag => {
+            put(&mut reply, "tag", entry::encoded(rule.expression).as_bytes());
+        }
+        _ => {}
     }
     reply
 }

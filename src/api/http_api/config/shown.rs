@@ -5,7 +5,6 @@ use crate::http_api::route::Version;
 use nacre_node::hooks::encryption;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Entry, Gray, Variant};
-use nacre_shards::config::gray::RULE_VERSION;
 use nacre_shards::durable::history::Operation;
 use nacre_shards::durable::question::HistoryRow;
 use nacre_shards::key::{ConfigName, PUBLIC};
@@ -94,7 +93,7 @@ pub fn gray(name: ConfigName<'_>, gray: &Gray) -> Value {
     let rule = gray.rule();
     let rule = json!({
         "type": rule.kind.name(),
-        "version": RULE_VERSION,
+        "version": rule.kind.version(),
         "expr": rule.expression,
         "priority": rule.priority,
     });

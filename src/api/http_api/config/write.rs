@@ -4,6 +4,7 @@ use super::{Answered, Fail, Parts, absent, by, decided, done, required};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, encoding, response};
+use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
 use nacre_shards::key::{ConfigName, PUBLIC};
 use nacre_shards::message;
@@ -29,10 +30,7 @@ const MEMBERS: [(&str, &[&str]); 10] = [
 /// Publishes the formal config, or a gray variant if the header `betaIps` or the parameter `tag` is
 /// given.
 pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
-    let content = content(input)?;
-    let mut request = Parts::of(input)?.publish(content);
-    request.cas_md5 = input.header("casmd5")?.map(owned);
-    request.addition = addition(input)?;
+    let mut request = publish_request(input)?;
     // A migration copies the stored form, which is plain text if the source had no encryption.
     let is_verbatim = input.header("nacre-verbatim")? == Some("true")
         && nacre_node::hooks::encryption::is_meant(request.data_id.as_deref().unwrap_or_default());
@@ -49,6 +47,15 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
         }
         Err(refused) => Err(refused.into()),
     }
+}
+
+/// The request that the parameters and headers describe.
+pub fn publish_request(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>, Fail> {
+    let content = content(input)?;
+    let mut request = Parts::of(input)?.publish(content);
+    request.cas_md5 = input.header("casmd5")?.map(owned);
+    request.addition = addition(input)?;
+    Ok(request)
 }
 
 /// The content from the parameter, or from an uploaded file.
@@ -89,8 +96,7 @@ pub async fn metadata(api: &Api, input: &Input<'_>) -> Answered {
         ("effect", details.effect.to_owned()),
         ("schema", details.schema.to_owned()),
     ];
-    let members = members.into_iter().filter(|(_, value)| !value.is_empty());
-    request.addition = Pairs(members.map(|(key, value)| (key.into(), value.into())).collect());
+    request.addition = Pairs(members.map(|(key, value)| (key.into(), value.into())).into());
     let call = message::config::Call::Publish { request: Box::new(request), by: by(input) };
     decided(api.ask(Call::Config(call)).await?)?;
     Ok(done(input.version))
@@ -99,7 +105,11 @@ pub async fn metadata(api: &Api, input: &Input<'_>) -> Answered {
 fn addition(input: &Input<'_>) -> Result<Pairs<'static>, Refused> {
     let mut pairs = Vec::new();
     for (member, names) in MEMBERS {
-        if let Some(value) = names.iter().find_map(|name| input.get(name)) {
+        let value = names.iter().find_map(|name| input.get(name));
+        // A blank value clears these two, while an absent one keeps them.
+        let is_clearable = matches!(member, "appName" | "config_tags");
+        let blank = || names.iter().find_map(|name| input.form.get(name)).filter(|_| is_clearable);
+        if let Some(value) = value.or_else(blank) {
             // A form saved in a file may end with a line break.
             let value = if member == "type" { value.trim() } else { value };
             pairs.push((Text::from(member), owned(value)));

@@ -53,6 +53,7 @@ pub async fn of(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
         "knownPasswords": known_passwords,
         "administrator": granted.as_ref().is_none_or(Granted::is_administrator),
         "loginsOn": api.authenticator.guards(Scope::Console),
+        "functionMode": api.function_mode().name(),
         "namespaces": namespaces,
     }))
 }

@@ -46,6 +46,8 @@ pub enum Question {
     Listeners(Listening),
     /// The rules for requests and connections.
     Rules,
+    /// Which plugins are enabled.
+    Plugins,
     /// No question: the node puts this rule in force and keeps it. Without a point it is the one
     /// for connections; a blank text ends the rule.
     PutRule { point: Option<String>, text: String },

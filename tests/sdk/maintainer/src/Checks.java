@@ -4,10 +4,8 @@ import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.HashSet;
 import java.util.List;
-import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 
@@ -85,34 +83,6 @@ final class Checks {
         } catch (Throwable failure) {
             failures.add(what + ": " + failure);
         }
-    }
-
-    /**
-     * Plugin management, which only newer clients know and this server lacks: each method must be
-     * refused with this code.
-     */
-    void plugins(Class<?> type, Object service, int code) {
-        for (Method method : type.getMethods()) {
-            if (!method.getName().contains("Plugin")) {
-                continue;
-            }
-            Object[] arguments =
-                    Arrays.stream(method.getParameterTypes()).map(Checks::example).toArray();
-            refused(
-                    method.getName(),
-                    code,
-                    () -> {
-                        try {
-                            return method.invoke(service, arguments);
-                        } catch (InvocationTargetException wrapped) {
-                            throw (Exception) wrapped.getCause();
-                        }
-                    });
-        }
-    }
-
-    private static Object example(Class<?> type) {
-        return type == boolean.class ? true : type == Map.class ? Map.of("a", "b") : "x";
     }
 
     /** A call the server must refuse with this code. */

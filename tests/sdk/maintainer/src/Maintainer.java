@@ -34,8 +34,8 @@ public final class Maintainer {
         new ServiceCalls(checks, naming).all();
         new InstanceCalls(checks, naming).all();
         new ClientCalls(checks, naming).all();
-        checks.plugins(ConfigMaintainerService.class, config, 501);
-        checks.plugins(NamingMaintainerService.class, naming, 501);
+        new PluginCalls(checks, config).all();
+        new PluginCalls(checks, naming).all();
         checks.uncalled(ConfigMaintainerService.class).forEach(m -> checks.failures.add("uncalled " + m));
         checks.uncalled(NamingMaintainerService.class).forEach(m -> checks.failures.add("uncalled " + m));
         checks.failures.forEach(System.out::println);

@@ -3,6 +3,7 @@
 import { get, post, remove } from "../api.js";
 import { ask, button, h, table } from "../dom.js";
 import { listAt, lookAgain } from "../address.js";
+import { firstModule, isEnabled } from "../me.js";
 import { t } from "../texts.js";
 
 export const title = "namespaces";
@@ -13,13 +14,13 @@ export const load = () => get("console/core/namespace/list");
 export function draw(namespaces) {
   const columns = [
     { title: t("name"), is: "lead", cell: ({ namespaceShowName, namespace }) =>
-      h("a", { href: listAt(namespace, "services") }, namespaceShowName || namespace) },
+      h("a", { href: listAt(namespace, firstModule()) }, namespaceShowName || namespace) },
     { title: "id", cell: ({ namespace }) => h("span", { class: "mono" }, namespace) },
     { title: t("description"), cell: ({ namespaceDesc }) => namespaceDesc ?? "" },
-    { title: t("configs"), is: "number", cell: ({ configCount, namespace }) => h("a", { href: listAt(namespace, "configs") }, configCount) },
+    isEnabled("configs") && { title: t("configs"), is: "number", cell: ({ configCount, namespace }) => h("a", { href: listAt(namespace, "configs") }, configCount) },
     // Only empty ones: what is in a namespace would stay behind.
     { title: "", is: "act", cell: (each) => each.type !== 0 && each.configCount === 0 && button(t("delete"), () => drop(each), { class: "danger", "data-needs": "administrator" }) },
-  ];
+  ].filter(Boolean);
   return h(
     "div",
     {},
@@ -42,7 +43,7 @@ async function make() {
 }
 
 async function drop({ namespace, namespaceShowName }) {
-  const { totalCount } = await get("console/ns/service/list", { namespaceId: namespace, pageNo: 1, pageSize: 1 });
+  const { totalCount } = isEnabled("services") ? await get("console/ns/service/list", { namespaceId: namespace, pageNo: 1, pageSize: 1 }) : {};
   if (totalCount > 0) throw new Error(t("has_services", { name: namespaceShowName, count: totalCount }));
   const title = t("delete_namespace", { name: namespaceShowName });
   if (!(await ask({ title, action: t("delete"), danger: true }))) return;

@@ -3,7 +3,7 @@
 import { get, token } from "../api.js";
 import { configAt, listAt, serviceAt } from "../address.js";
 import { button, h, table } from "../dom.js";
-import { isAdministrator, mayWrite } from "../me.js";
+import { isAdministrator, isEnabled, mayWrite } from "../me.js";
 import { t } from "../texts.js";
 import { span, when } from "../times.js";
 import { canUndo, undo, whoOf } from "../undo.js";
@@ -20,10 +20,10 @@ export async function load({ namespace }) {
   // Who may read only one of the two sees that one.
   const none = { totalCount: null };
   const [services, troubles, configs, changes, nodes] = await Promise.all([
-    get("console/ns/service/list", { ...about, pageSize: 1 }).catch(orIfForbidden(none)),
-    get("console/nacre/troubles", { namespaceId: namespace }),
-    get("console/cs/config/list", { ...about, pageSize: 1, search: "blur", dataId: "", groupName: "" }).catch(orIfForbidden(none)),
-    get("console/cs/history/recent", { ...about, pageSize: CHANGES }).catch(orIfForbidden([])),
+    isEnabled("services") ? get("console/ns/service/list", { ...about, pageSize: 1 }).catch(orIfForbidden(none)) : none,
+    isEnabled("services") ? get("console/nacre/troubles", { namespaceId: namespace }) : { count: 0, rows: [], elsewhere: {}, silent: [] },
+    isEnabled("configs") ? get("console/cs/config/list", { ...about, pageSize: 1, search: "blur", dataId: "", groupName: "" }).catch(orIfForbidden(none)) : none,
+    isEnabled("configs") ? get("console/cs/history/recent", { ...about, pageSize: CHANGES }).catch(orIfForbidden([])) : [],
     isAdministrator() ? get("console/core/cluster/nodes").catch(orIfForbidden([])) : [],
   ]);
   return {
@@ -84,7 +84,7 @@ function needs({ count, rows, elsewhere, silent }, away, namespace) {
     others.length > 0 && h("p", { class: "bar" }, t("troubles_elsewhere"), others),
     silent.length > 0 && h("p", { class: "note warn" }, t("silent_nodes", { nodes: silent.join(", ") })),
   ];
-  if (count + away.length === 0) return h("div", {}, h("p", { class: "good state" }, `✓ ${t("all_well")}`), below);
+  if (count + away.length === 0) return h("div", {}, isEnabled("services") && h("p", { class: "good state" }, `✓ ${t("all_well")}`), below);
   const columns = [
     { title: t("state"), is: "state", cell: (row) => h("span", { class: row.trouble === "weak" ? "warn" : "bad" }, `✗ ${t(`trouble ${row.trouble}`, { healthy: row.healthy, all: row.instances })}`) },
     { title: t("service"), is: "lead", cell: ({ serviceName: name, groupName: group }) => h("a", { href: serviceAt({ namespace, group, name }) }, name) },

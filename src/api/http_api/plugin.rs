@@ -1,0 +1,176 @@
+//! Lists the built-in plugins in the format of Nacos 3.3 (`plugins.md` 14). They are configured in
+//! the settings file, so requests to change one are rejected with the setting to use.
+
+use super::console_api::nodes::{self, Question};
+use super::input::{self, Input};
+use super::{Api, Outcome, Refused, response};
+use nacre_proto::code::Code;
+use nacre_shards::config::function_mode::Module;
+use nacre_shards::message::answer::Reason;
+use serde_json::{Map, Value, json};
+
+/// The operation of a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Op {
+    List,
+    Detail,
+    /// On which members a plugin is enabled.
+    Availability,
+    SetStatus,
+    SetConfig,
+}
+
+/// A plugin type of Nacos.
+#[derive(Debug, Clone, Copy)]
+struct PluginType {
+    name: &'static str,
+    execution_mode: &'static str,
+    is_critical: bool,
+}
+
+const EXCLUSIVE: &str = "EXCLUSIVE";
+
+const AUTH: PluginType = PluginType { name: "auth", execution_mode: EXCLUSIVE, is_critical: true };
+const DIALECT: PluginType = PluginType { name: "datasource-dialect", ..AUTH };
+const CONTROL: PluginType = PluginType { name: "control", is_critical: false, ..AUTH };
+const CHANGE: PluginType = PluginType { name: "config-change", execution_mode: "CHAIN", ..CONTROL };
+const CIPHER: PluginType = PluginType { name: "encryption", execution_mode: "ROUTED", ..CONTROL };
+
+/// A built-in plugin and its state on this node.
+#[derive(Debug, Clone, Copy)]
+struct Plugin {
+    plugin_type: PluginType,
+    name: &'static str,
+    /// The setting that enables it.
+    setting: &'static str,
+    is_enabled: bool,
+}
+
+impl Plugin {
+    fn id(&self) -> String {
+        format!("{}:{}", self.plugin_type.name, self.name)
+    }
+
+    fn summary(&self) -> Value {
+        json!({
+            "pluginId": self.id(),
+            "pluginType": self.plugin_type.name,
+            "pluginName": self.name,
+            "enabled": self.is_enabled,
+            "critical": self.plugin_type.is_critical && self.is_enabled,
+            "typeCritical": self.plugin_type.is_critical,
+            "executionMode": self.plugin_type.execution_mode,
+            "exclusive": self.plugin_type.execution_mode == EXCLUSIVE,
+            "configurable": false,
+        })
+    }
+}
+
+fn plugins(api: &Api) -> Vec<Plugin> {
+    const PROVIDER: &str = "nacos.core.auth.system.type";
+    const PLATFORM: &str = "spring.sql.init.platform";
+    const WEBHOOK: &str = "nacos.core.config.plugin.webhook.enabled";
+    const ALLOWLIST: &str = "nacos.core.config.plugin.whitelist.enabled";
+    const FORMAT: &str = "nacos.core.config.plugin.fileformatcheck.enabled";
+    let (hooks, database) = (&api.facts.plugins, api.facts.database);
+    let provider = super::node::auth_provider(api.authenticator.policy());
+    let has_configs = api.function_mode().serves(Module::Config);
+    let all = [
+        (AUTH, "nacos", PROVIDER, provider == "nacos"),
+        (AUTH, "ldap", PROVIDER, provider == "ldap"),
+        (AUTH, "oidc", PROVIDER, provider == "oidc"),
+        (DIALECT, "mysql", PLATFORM, database == Some("mysql")),
+        (DIALECT, "postgresql", PLATFORM, database == Some("postgresql")),
+        (CHANGE, "webhook", WEBHOOK, has_configs && hooks.webhook.is_some()),
+        (CHANGE, "whitelist", ALLOWLIST, has_configs && hooks.imported_types.is_some()),
+        (CHANGE, "fileformatcheck", FORMAT, has_configs && hooks.formats),
+        (CIPHER, "aes", "nacre.config.encryption", has_configs && hooks.encryption),
+        (CONTROL, "nacos", "nacos.plugin.control.manager.type", hooks.rules.is_some()),
+    ];
+    all.map(|(plugin_type, name, setting, is_enabled)| Plugin {
+        plugin_type,
+        name,
+        setting,
+        is_enabled,
+    })
+    .into()
+}
+
+/// Whether each plugin is enabled on this node, by plugin id.
+pub(super) fn states(api: &Api) -> Value {
+    plugins(api).iter().map(|plugin| (plugin.id(), Value::Bool(plugin.is_enabled))).collect()
+}
+
+pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
+    let data = match op {
+        Op::List => list(api, input).await?,
+        Op::Detail => {
+            let mut detail = find(api, input)?.summary();
+            detail["config"] = json!({});
+            detail["configDefinitions"] = json!([]);
+            detail["configValueMetas"] = json!({});
+            detail
+        }
+        Op::Availability => {
+            let id = find(api, input)?.id();
+            let members = members(api, input).await?.into_iter();
+            let states = members.map(|(address, states)| (address, (states[&id] == true).into()));
+            Value::Object(states.collect::<Map<_, _>>())
+        }
+        Op::SetStatus => set_status(api, input)?,
+        Op::SetConfig => {
+            input.required("config")?;
+            let id = find(api, input)?.id();
+            return Err(Refused::invalid(format!(
+                "plugin {id} does not support configuration at run time; change the settings file \
+                 and restart"
+            )));
+        }
+    };
+    Ok(response::result(data.to_string().as_bytes()))
+}
+
+async fn list(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+    let (wanted, members) = (input.get("pluginType"), members(api, input).await?);
+    let is_wanted = |plugin: &Plugin| wanted.is_none_or(|name| name == plugin.plugin_type.name);
+    let rows = plugins(api).into_iter().filter(is_wanted).map(|plugin| {
+        let (id, mut row) = (plugin.id(), plugin.summary());
+        let enabled = members.iter().filter(|(_, states)| states[&id] == true);
+        row["availableNodeCount"] = enabled.count().into();
+        row["totalNodeCount"] = members.len().into();
+        row
+    });
+    Ok(rows.collect())
+}
+
+/// Succeeds only if the plugin already has the requested state.
+fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+    let enabled = input.flag("enabled")?.ok_or_else(|| input::missing("enabled", input.version))?;
+    let plugin = find(api, input)?;
+    if enabled != plugin.is_enabled {
+        return Err(Refused::invalid(format!(
+            "changing the status of plugin {} requires restart; set {} in the settings file",
+            plugin.id(),
+            plugin.setting
+        )));
+    }
+    Ok("Plugin status updated successfully".into())
+}
+
+fn find(api: &Api, input: &Input<'_>) -> Result<Plugin, Refused> {
+    let id = format!("{}:{}", input.required("pluginType")?, input.required("pluginName")?);
+    plugins(api).into_iter().find(|plugin| plugin.id() == id).ok_or_else(|| {
+        let text = format!("Plugin not found: {}", response::echoed(&id));
+        Refused::new(Reason::NotFound, Code::ResourceNotFound, text)
+    })
+}
+
+/// The address and the [`states`] of each member; null for a member that does not respond.
+async fn members(api: &Api, input: &Input<'_>) -> Result<Vec<(String, Value)>, Refused> {
+    if api.facts.members.now().is_empty() {
+        return Ok(vec![(input.local.to_string(), states(api))]);
+    }
+    let responses = nodes::ask_all(api, &Question::Plugins).await?;
+    let unreachable = responses.silent.into_iter().map(|address| (address, Value::Null));
+    Ok(responses.answers.into_iter().chain(unreachable).collect())
+}

@@ -1,0 +1,68 @@
+//! Members with different values of `nacos.functionMode` store everything, and share the work.
+
+use crate::nodes::{Nodes, ask};
+use crate::port::Port;
+use crate::wait::until;
+use serde_json::Value;
+
+/// Enough that every member is responsible for some.
+const INSTANCES: usize = 24;
+
+fn restart(nodes: &mut Nodes, node: usize, mode: &str) {
+    let server = &mut nodes.nodes[node];
+    server.terminate();
+    server.leave_out("nacos.functionMode");
+    server.add_arguments(&["-D", &format!("nacos.functionMode={mode}")]);
+    server.start_again();
+}
+
+/// The body of a successful response.
+fn request(nodes: &Nodes, node: usize, method: &str, target: &str) -> Option<String> {
+    let response = ask(nodes.nodes[node].http_port(), method, &format!("/nacos{target}"), "")?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    head.starts_with("HTTP/1.1 200").then(|| body.to_owned())
+}
+
+/// The numbers of healthy and of unhealthy instances.
+fn health(nodes: &Nodes, node: usize, service: &str) -> [usize; 2] {
+    let target = format!("/v3/admin/ns/instance/list?serviceName={service}");
+    let body = request(nodes, node, "GET", &target).unwrap_or_default();
+    let json: Value = serde_json::from_str(&body).unwrap_or_default();
+    let hosts = json["data"].as_array().cloned().unwrap_or_default();
+    [true, false].map(|healthy| hosts.iter().filter(|host| host["healthy"] == healthy).count())
+}
+
+#[test]
+fn a_member_without_a_module_stores_its_data_and_does_its_share_of_the_work() {
+    let (naming, config) = (1, 2);
+    let mut nodes = Nodes::start_with(3, &["nacos.functionMode=all"]);
+    restart(&mut nodes, naming, "naming");
+    restart(&mut nodes, config, "config");
+    until("a publish", || nodes.publish(config, "app", "v1"));
+    assert_eq!(nodes.content(naming, "app"), None);
+
+    let ports: Vec<Port> = (0..INSTANCES).map(|_| Port::closed()).collect();
+    for port in &ports {
+        let address = format!("/v1/ns/instance?ip=127.0.0.1&port={}", port.number());
+        for service in ["serviceName=probed&ephemeral=false", "serviceName=beating"] {
+            let target = format!("{address}&{service}");
+            until("a registration", || request(&nodes, naming, "POST", &target).is_some());
+        }
+    }
+    until("every HTTP instance", || {
+        health(&nodes, 0, "beating").iter().sum::<usize>() == INSTANCES
+    });
+    until("a probe of every instance", || health(&nodes, 0, "probed") == [0, INSTANCES]);
+
+    let target = "/v3/admin/core/plugin/availability?pluginType=encryption&pluginName=aes";
+    until("the plugin states of all members", || {
+        let body = request(&nodes, 0, "GET", target).unwrap_or_default();
+        let json: Value = serde_json::from_str(&body).unwrap_or_default();
+        (0..3).all(|node| json["data"][nodes.nodes[node].address()] == (node != naming))
+    });
+
+    restart(&mut nodes, naming, "all");
+    restart(&mut nodes, config, "all");
+    until("the config", || nodes.content(naming, "app").as_deref() == Some("v1"));
+    until("the instances", || health(&nodes, config, "probed") == [0, INSTANCES]);
+}
