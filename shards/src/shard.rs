@@ -6,6 +6,7 @@
 //! carried out in order. Core requests to the own core are handled in order before the call
 //! returns.
 
+use crate::config::function_mode::FunctionMode;
 use crate::config::table::Tables;
 use crate::core_notifier::Publisher;
 use crate::counts::Counts;
@@ -241,6 +242,11 @@ impl Shard {
     /// Whether the node serves: it has started and is not stopping.
     pub fn serves(&self) -> bool {
         self.home.phase == Phase::Serving
+    }
+
+    /// The modules that this node serves.
+    pub fn function_mode(&self) -> FunctionMode {
+        self.home.config_tables.modules().local()
     }
 
     /// The peer address of a connection.

@@ -3,7 +3,7 @@
 use super::session::{Row, Value};
 use nacre_shards::config::details::{self, Details};
 use nacre_shards::config::entry::{Draft, Gray, Variant};
-use nacre_shards::config::gray::{RULE_VERSION, Rule, RuleKind};
+use nacre_shards::config::gray::{Rule, RuleKind};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
 use serde_json::{Map, Value as Json};
@@ -208,7 +208,7 @@ pub fn gray(row: Row, tenants: Tenants) -> Result<Found<Gray>, Mark> {
     let Some((kind, expression, priority)) = rule else {
         let config = common.mark.key.as_ref().map(label).unwrap_or_default();
         let problem = format!(
-            "gray release {name:?} of {config} is not served: gray_rule is not a beta or tag rule"
+            "gray release {name:?} of {config} is not served: gray_rule is invalid or unsupported"
         );
         return Err(Mark { problem: Some(problem), ..common.mark });
     };
@@ -222,13 +222,14 @@ fn read_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
     let kind = match rule["type"].as_str()? {
         "beta" => RuleKind::Beta,
         "tag" => RuleKind::Tag,
-        _ => return None,
+        name => RuleKind::from_name(name, rule["version"].as_str()?)?,
     };
     let priority = match &rule["priority"] {
         Json::String(text) => text.parse().ok(),
         number => number.as_i64().and_then(|number| i32::try_from(number).ok()),
     };
     let expression = rule["expr"].as_str().unwrap_or_default().to_owned();
+    kind.validate(&expression).ok()?;
     Some((kind, expression, priority.unwrap_or(kind.priority())))
 }
 
@@ -236,7 +237,7 @@ fn read_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
 pub fn rule_text(rule: Rule<'_>) -> String {
     let mut json = Map::new();
     json.insert("type".to_owned(), rule.kind.name().into());
-    json.insert("version".to_owned(), RULE_VERSION.into());
+    json.insert("version".to_owned(), rule.kind.version().into());
     json.insert("expr".to_owned(), rule.expression.into());
     json.insert("priority".to_owned(), rule.priority.into());
     Json::Object(json).to_string()
@@ -306,6 +307,9 @@ mod tests {
         let (_, read) = read_extras(&extras(&details, Some(("tag_a", rule))));
         assert_eq!(read, Some((RuleKind::Tag, "a\"b".to_owned(), 7)));
         assert_eq!(read_extras("not json").1, None);
+        let rule = Rule { kind: RuleKind::MultiLabel, expression: "a=1&&b=2", priority: -3 };
+        let (_, read) = read_extras(&extras(&details, Some(("named", rule))));
+        assert_eq!(read, Some((RuleKind::MultiLabel, "a=1&&b=2".to_owned(), -3)));
     }
 
     #[test]

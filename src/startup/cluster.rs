@@ -20,7 +20,7 @@ use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::Metrics;
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::Stop;
-use nacre_shards::budget::Budget;
+use nacre_shards::config::table::Tables;
 use nacre_shards::distro::QUESTION;
 use nacre_shards::key::Map;
 use nacre_storage::raft::files::random;
@@ -46,7 +46,7 @@ pub struct Shared {
     pub members: Members,
     pub transfers: TransferSlot,
     pub metrics: Arc<Metrics>,
-    pub budget: Arc<Budget>,
+    pub tables: Arc<Tables>,
     pub shard_client: ShardClient,
     pub cores: u16,
 }

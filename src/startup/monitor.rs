@@ -88,6 +88,9 @@ impl Monitor {
         self.group.set_routes(routes::resolve(own, members(), &observations));
         self.update_readiness(&cluster);
         self.update_budget(&cluster);
+        // A starting node has not reported its mode yet.
+        let serving = cluster.peers().filter(|hello| hello.serves);
+        node.shared.tables.modules().set_peers(serving.map(|hello| hello.view.function_mode));
         self.raise_alerts(&cluster);
         self.publish_view(&cluster);
         self.publish_members(&cluster);
@@ -127,7 +130,8 @@ impl Monitor {
         self.memory_limits.extend(limits);
         let members = &cluster.status.members;
         self.memory_limits.retain(|node, _| members.iter().any(|(member, ..)| member == node));
-        self.node.shared.budget.set_peer_limit(self.memory_limits.values().copied().min());
+        let smallest = self.memory_limits.values().copied().min();
+        self.node.shared.tables.budget().set_peer_limit(smallest);
     }
 
     fn raise_alerts(&mut self, cluster: &Assessment<'_>) {
@@ -193,7 +197,8 @@ impl Monitor {
             voters: status.voters() as u16,
             membership_index: status.membership_index.unwrap_or(0),
             awaits_clients: node.awaits_clients.get(),
-            memory_limit: node.shared.budget.limit(),
+            memory_limit: node.shared.tables.budget().limit(),
+            function_mode: node.shared.tables.modules().local(),
             ..View::default()
         });
         let clients = CONNECTIONS[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));
@@ -270,13 +275,17 @@ async fn redirect_clients(node: Rc<Node>, group: Group<Replica>) {
         sleep(Duration::from_secs(REDIRECT_SECONDS)).await;
         let (status, observations) = (group.status(), node.prober.observations());
         let cluster = node.assess(&status, &observations);
-        let has_alternative = cluster.peers().chain(cluster.foreign()).any(Hello::is_ready);
+        // Clients are sent only to nodes that serve every module that this node serves.
+        let mode = node.shared.tables.modules().local();
+        let is_eligible =
+            |hello: &Hello| hello.is_ready() && hello.view.function_mode.includes(mode);
+        let has_alternative = cluster.peers().chain(cluster.foreign()).any(is_eligible);
         let own = node.me.clients.get();
         match node.shared.readiness.get() {
             State::Impaired if has_alternative => redirect(&node, |_| own, None).await,
             State::Up if node.settings.balances => {
                 // Clients may still be on their way to a node that has just started.
-                let others = cluster.peers().filter(|hello| hello.is_settled && hello.is_ready());
+                let others = cluster.peers().filter(|hello| hello.is_settled && is_eligible(hello));
                 let others: Vec<_> = others.map(|of| (of.address.clone(), of.clients)).collect();
                 let Some((count, to)) = surplus(own, &others, REDIRECT_SECONDS) else { continue };
                 let Some((ip, port)) = to.rsplit_once(':') else { continue };

@@ -316,7 +316,7 @@ fn facts(
         plugins: Arc::new(settings.plugins.clone()),
         limits: Arc::clone(limits),
         cluster_id: std::sync::OnceLock::new(),
-        has_database: settings.database.is_some(),
+        database: settings.database.as_ref().map(|database| database.targets[0].platform.name()),
     }
 }
 

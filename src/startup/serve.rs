@@ -275,7 +275,7 @@ async fn open_store(
         members: shared.facts.members.clone(),
         transfers: shared.facts.transfers.clone(),
         metrics: shared.metrics.clone(),
-        budget: shared.tables.budget().clone(),
+        tables: shared.tables.clone(),
         shard_client,
         cores,
     };

@@ -11,6 +11,7 @@ mod configs;
 mod consistency;
 mod console;
 mod faults;
+mod function_mode;
 mod health;
 mod hooks;
 mod hosts;

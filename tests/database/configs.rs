@@ -148,6 +148,14 @@ pub fn gray_releases_go_both_ways(engine: &mut Engine) {
     assert_eq!(removed.status, 200, "{}", removed.text());
     sees(&node, "c", Some("formal"));
     assert_eq!(engine.sql("SELECT COUNT(*) FROM config_info_gray"), ["0"]);
+    let target = "/nacos/v3/admin/cs/config/gray?dataId=c&groupName=g&grayName=local";
+    let form = "content=labelled&grayVersion=1.1.0&grayRuleExp=ClientIp%3D127.0.0.1%7C%7Ca%3Db";
+    assert_eq!(call(&node, "POST", target, form).status, 200);
+    assert_eq!(content(&node, "c").as_deref(), Some("labelled"));
+    let rules = engine.sql("SELECT gray_rule FROM config_info_gray WHERE tenant_id = 'public'");
+    assert!(rules[0].contains("\"type\":\"tagv2\"") && rules[0].contains("1.1.0"), "{rules:?}");
+    assert_eq!(call(&node, "DELETE", target, "").status, 200);
+    sees(&node, "c", Some("formal"));
 }
 
 pub fn the_default_namespace_has_two_names(engine: &mut Engine) {

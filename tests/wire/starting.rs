@@ -42,7 +42,7 @@ fn starting() -> (Shard, Effects) {
 fn answer_of(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
     let mut bytes = Vec::new();
     envelope::encode(kind, "", &[], b"{}", &mut bytes);
-    match unary::translate(conn(0), 1, shard.started(), GATE, &bytes) {
+    match unary::translate(conn(0), 1, shard.started(), shard.function_mode(), GATE, &bytes) {
         (_, Unary::Answer(body)) => {
             let Json::Owned(json) = &body.json else { panic!("an owned body: {body:?}") };
             Some((body.kind, String::from_utf8(json.clone()).unwrap()))

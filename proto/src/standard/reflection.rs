@@ -77,6 +77,14 @@ impl Schema {
         }
     }
 
+    /// Removes the services for which `keep` returns false, with their methods.
+    pub fn retain_services(&mut self, keep: impl Fn(&str) -> bool) {
+        for service in self.services.extract_if(.., |service| !keep(service)) {
+            let methods = format!("{service}.");
+            self.by_symbol.retain(|symbol, _| *symbol != service && !symbol.starts_with(&methods));
+        }
+    }
+
     /// Full names of all services, sorted.
     pub fn services(&self) -> &[String] {
         &self.services

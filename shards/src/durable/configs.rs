@@ -10,7 +10,7 @@ use crate::config::entry::{self, Entry};
 use crate::config::table::{Tables, TablesWriter};
 use crate::durable::answer::Answer;
 use crate::durable::capacity::Capacities;
-use crate::durable::command::{Command, opcode};
+use crate::durable::command::{Command, Publish, opcode};
 use crate::durable::history::{History, Weight};
 use crate::durable::kind::{self, Context, Part, ResourceKind};
 use crate::durable::{Table, footprint, record};
@@ -115,6 +115,13 @@ impl ResourceKind for Configs {
         &[opcode::PUBLISH, opcode::REMOVE, opcode::SWEEP_HISTORY, opcode::SET_CAPACITY];
     const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = true;
+
+    fn required_version(command: &Command<'_>) -> u16 {
+        match command {
+            Command::Publish(Publish { gray: Some(gray), .. }) => gray.rule.kind.cluster_version(),
+            _ => Self::MIN_VERSION,
+        }
+    }
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
         match command {

@@ -4,7 +4,7 @@
 use crate::codec::DecodeError;
 use crate::config::details::Packed;
 use crate::config::entry::Entry;
-use crate::config::gray::{RULE_VERSION, Rule, RuleKind};
+use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::durable::capacity::Capacity;
 use crate::durable::command::Scope;
@@ -163,7 +163,7 @@ impl HistoryRow {
 impl HistoryGray {
     /// `version` of its rule.
     pub const fn version(&self) -> &'static str {
-        RULE_VERSION
+        self.kind.version()
     }
 }
 

@@ -16,6 +16,17 @@ pub enum Call {
         request: Box<ConfigRemoveRequest<'static>>,
         by: By,
     },
+    /// Publishes a named gray release.
+    PublishGray {
+        request: Box<ConfigPublishRequest<'static>>,
+        gray: Box<NamedGray>,
+        by: By,
+    },
+    /// Removes the gray release that the request's `tag` names.
+    RemoveGray {
+        request: Box<ConfigRemoveRequest<'static>>,
+        by: By,
+    },
     /// A long poll: compares, and waits for a change.
     Poll(Box<Poll>),
     /// Creates or updates a namespace.
@@ -44,6 +55,16 @@ pub enum Call {
         core: Core,
         query: ClientQuery,
     },
+}
+
+/// The name and the rule of a gray release, not validated yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedGray {
+    pub name: Box<str>,
+    pub rule_type: Box<str>,
+    pub version: Box<str>,
+    pub expression: Box<str>,
+    pub priority: i32,
 }
 
 /// The source of a write.

@@ -78,6 +78,8 @@ pub struct CheckContext<'a> {
     pub wheel: &'a mut Wheel,
     /// The nodes that share the checks; `None` on a node that runs alone.
     pub members: Option<&'a Members>,
+    /// No member serves the naming module, so no probe starts.
+    pub is_paused: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -399,7 +401,7 @@ impl Checks {
         // Looked at again later: the node that checks it may have gone.
         let shared = means.members.filter(|_| !record.is_of_client());
         let others = shared.and_then(|all| all.other(&record.ip, record.port)).is_some();
-        if others || !means.switches.health_check_enabled || self.stopped {
+        if others || means.is_paused || !means.switches.health_check_enabled || self.stopped {
             let due_ms = means.now_ms + u64::from(record.interval_ms);
             return self.arm(at, due_ms, means.wheel);
         }

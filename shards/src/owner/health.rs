@@ -1,5 +1,6 @@
 //! How the owner core applies health checks and switches.
 
+use crate::config::function_mode::Module;
 use crate::health::check::{Outcome, Tally, Ticket};
 use crate::health::probe::Probe;
 use crate::key::ServiceKey;
@@ -60,6 +61,7 @@ impl OwnerState {
             policy: &self.rules.probes,
             wheel: &mut self.wheel,
             members: self.distro.as_ref().map(|distro| &distro.members),
+            is_paused: !self.log.tables.modules().is_active(Module::Naming),
         };
         act(&mut self.checks, &mut means)
     }

@@ -6,6 +6,7 @@
 //! the revision it saw, and checks again later; no client waits for the result.
 
 use crate::budget::usage::Ledger;
+use crate::config::function_mode::Module;
 use crate::config::table::Tables;
 use crate::durable::command::Command;
 use crate::durable::naming::{Change, InstanceRef, InstanceRefs, Named};
@@ -289,8 +290,11 @@ impl OwnerState {
     /// Once a tick: ends old claims, removes unused settings and overrides.
     pub(super) fn care(&mut self, now: Now) {
         self.end_claims(now);
-        self.remove_expired(now);
-        self.sweep(now);
+        // Every member proposes these removals, so those that serve naming suffice.
+        if self.log.tables.modules().local().serves(Module::Naming) {
+            self.remove_expired(now);
+            self.sweep(now);
+        }
     }
 
     fn end_claims(&mut self, now: Now) {

@@ -2,6 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes};
 use nacre_runtime::executor::now;
+use nacre_shards::config::function_mode::FunctionMode;
 use nacre_storage::raft::network::Lane;
 use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
@@ -62,6 +63,7 @@ pub struct View {
     pub awaits_clients: bool,
     /// The node's memory limit in bytes; 0 if it is not known yet.
     pub memory_limit: u64,
+    pub function_mode: FunctionMode,
 }
 
 /// What a node tells about itself.
@@ -249,6 +251,7 @@ impl View {
         into.put_u8(u8::from(self.is_loading));
         into.put_u8(u8::from(self.awaits_clients));
         into.put_u64_le(self.memory_limit);
+        into.put_u8(self.function_mode.bits());
     }
 
     fn take(bytes: &mut Bytes) -> Result<Self, HelloError> {
@@ -265,6 +268,8 @@ impl View {
             is_loading: bytes.try_get_u8().map_err(truncated)? != 0,
             awaits_clients: bytes.try_get_u8().map_err(truncated)? != 0,
             memory_limit: bytes.try_get_u64_le().map_err(truncated)?,
+            // A node that sends no mode serves both modules.
+            function_mode: bytes.try_get_u8().map(FunctionMode::from_bits).unwrap_or_default(),
         })
     }
 }
@@ -315,6 +320,7 @@ pub(super) mod tests {
             is_loading: true,
             awaits_clients: true,
             memory_limit: 1 << 30,
+            function_mode: FunctionMode::Config,
         };
         let mut encoded_view = Vec::new();
         view.put(&mut encoded_view);
@@ -323,8 +329,8 @@ pub(super) mod tests {
         assert_eq!(Hello::decode(bytes.clone()), Ok((hello, Lane::Bulk)));
         let released = bytes.len() - encoded_view.len();
         let (older, oldest) = (released - 1, released - 10);
-        for length in (0..bytes.len()).filter(|length| ![released, older, oldest].contains(length))
-        {
+        let complete = [bytes.len() - 1, released, older, oldest];
+        for length in (0..bytes.len()).filter(|length| !complete.contains(length)) {
             assert!(Hello::decode(bytes.slice(..length)).is_err(), "{length} bytes");
         }
         let (version_1, _) = Hello::decode(bytes.slice(..released)).expect("version 1");

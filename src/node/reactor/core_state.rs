@@ -172,7 +172,8 @@ impl CoreState {
                 Decision::Denied(denial) => Gate::Denied(*denial),
             };
             let (conn, stream, started) = (held.conn, held.stream, self.shard.started());
-            let message = match unary::translate(conn, stream, started, gate, &held.bytes) {
+            let mode = self.shard.function_mode();
+            let message = match unary::translate(conn, stream, started, mode, gate, &held.bytes) {
                 (kind, Unary::Message(message)) => match self.held.barrier_for(kind, &message) {
                     Some(barrier) if !matches!(decision, Decision::Linearized(_)) => {
                         let held = Held { conn, stream, bytes: held.bytes.clone() };

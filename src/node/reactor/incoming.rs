@@ -113,7 +113,8 @@ impl Service for Incoming<'_> {
             }
             _ => {
                 self.tell(Message::WithoutSetup { conn: self.conn });
-                let answer = standard::answer(method, message, self.shard.serves());
+                let (serves, mode) = (self.shard.serves(), self.shard.function_mode());
+                let answer = standard::answer(method, message, serves, mode);
                 self.postponed.answers.push((stream, answer));
             }
         }
@@ -147,7 +148,8 @@ impl Incoming<'_> {
     fn unary(&mut self, stream: u32, bytes: &[u8]) {
         let (started, gate) =
             (self.shard.started(), Gate::Authenticator(self.authenticator, self.now));
-        let (kind, unary) = unary::translate(self.conn, stream, started, gate, bytes);
+        let mode = self.shard.function_mode();
+        let (kind, unary) = unary::translate(self.conn, stream, started, mode, gate, bytes);
         self.arrivals.push(Arrival { stream, kind, at_us: self.now_us });
         if let unary::Unary::Message(message) = &unary {
             let peer = || self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);

@@ -18,6 +18,7 @@ pub fn commands() -> Vec<Bytes> {
         Command::Publish(Publish { at_ms, limits, name, gray, cas_md5: "", md5, details, content })
     };
     let rule = Rule { kind: RuleKind::Tag, expression: "canary", priority: 1 };
+    let labels = Rule { kind: RuleKind::MultiLabel, expression: "a=1&&b=2", priority: -1 };
     let name = ConfigName { data_id: "removed", ..NAME };
     let sizes = Sizes { quota: 5, ..Sizes::default() };
     let commands = [
@@ -35,6 +36,7 @@ pub fn commands() -> Vec<Bytes> {
         }),
         Command::SweepHistory { before_ms: 2 },
         Command::SetCapacity(CapacityDraft { at_ms: 6, scope: Scope::Group, id: "g", sizes }),
+        publish(7, NAME, Some(GrayDraft { name: "named", rule: labels }), "labelled"),
     ];
     commands.iter().map(Command::encode).collect()
 }

@@ -94,7 +94,7 @@ impl Fixture {
 
     fn tagged(&self, data_id: &str, tag: &str) -> Option<String> {
         let entry = self.state.tables().get(name(data_id))?;
-        let gray = entry.gray_for(Labels { client_ip: "", tag: Some(tag) })?;
+        let gray = entry.gray_for(Labels::new("", Some(tag)))?;
         Some(gray.variant.content().into_owned())
     }
 

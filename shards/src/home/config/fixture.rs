@@ -131,7 +131,9 @@ impl ConfigFixture {
         let asker = Caller { client_ip: "192.0.2.9", user: "", now };
         let rules = &self.bench.home.settings.config;
         let command = match Request::parse(kind, json.as_bytes()).unwrap().unwrap() {
-            Request::ConfigPublish(request) => validate::config::publish(&request, rules, asker),
+            Request::ConfigPublish(request) => {
+                validate::config::publish(&request, None, self.state.tables(), rules, asker)
+            }
             Request::ConfigRemove(request) => validate::config::remove(&request, rules, asker),
             other => panic!("{other:?}"),
         };

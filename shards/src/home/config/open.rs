@@ -2,7 +2,7 @@
 //! listeners of this core.
 
 use crate::config::md5::md5_of;
-use crate::durable::command::{CapacityDraft, Command, NamespaceDraft};
+use crate::durable::command::{CapacityDraft, Command, GrayDraft, NamespaceDraft};
 use crate::home::HomeState;
 use crate::home::config::notify::Listener;
 use crate::home::conns::connection::Connection;
@@ -12,12 +12,13 @@ use crate::home::turn::Turn;
 use crate::key::{Core, Owner};
 use crate::message::CoreRequest;
 use crate::message::answer::{Answer, Refused};
-use crate::message::config::{Call, ListenerFilter};
+use crate::message::config::{By, Call, ListenerFilter};
 use crate::message::waiter::{Purpose, Waiter};
 use crate::response::config::group_key;
 use crate::validate;
 use crate::validate::config::Caller;
 use bytes::Bytes;
+use nacre_proto::config::ConfigPublishRequest;
 
 impl HomeState {
     /// Handles one call. The answer is sent now or later.
@@ -28,10 +29,15 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), Refused> {
         match call {
-            Call::Publish { request, by } => {
+            Call::Publish { request, by } => self.publish_for(ticket, &request, None, &by, turn),
+            Call::PublishGray { request, gray, by } => {
+                self.publish_for(ticket, &request, Some(validate::gray::draft(&gray)?), &by, turn)
+            }
+            Call::RemoveGray { request, by } => {
                 let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
-                let command = validate::config::publish(&request, &self.settings.config, asker)?;
-                self.counters.configs.publishes += 1;
+                let command =
+                    validate::config::remove_gray(&request, &self.settings.config, asker)?;
+                self.counters.configs.removes += 1;
                 self.propose_for(by.purpose, ticket, command, turn)
             }
             Call::Remove { request, by } => {
@@ -71,6 +77,21 @@ impl HomeState {
                 )
             }
         }
+    }
+
+    fn publish_for(
+        &mut self,
+        ticket: u32,
+        request: &ConfigPublishRequest<'_>,
+        gray: Option<GrayDraft<'_>>,
+        by: &By,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Refused> {
+        let asker = Caller { client_ip: &by.client_ip, user: &by.user, now: turn.now };
+        let (tables, rules) = (&self.config_tables, &self.settings.config);
+        let command = validate::config::publish(request, gray, tables, rules, asker)?;
+        self.counters.configs.publishes += 1;
+        self.propose_for(by.purpose, ticket, command, turn)
     }
 
     fn ask_core(

@@ -238,7 +238,7 @@ impl Polls {
     fn change_for(&self, wait: u32, entry: Option<&Arc<Entry>>) -> Option<Changed> {
         let wait = &self.waits[wait];
         let held = &self.held[wait.poll];
-        let labels = Labels { client_ip: &held.client_ip, tag: held.tag.as_deref() };
+        let labels = Labels::new(&held.client_ip, held.tag.as_deref());
         let seen = entry.and_then(|entry| entry.seen_by(labels)).map(|seen| seen.md5);
         let key = self.configs[wait.config].key.clone();
         (seen != wait.md5).then_some(Changed { key, with_tenant: wait.with_tenant })

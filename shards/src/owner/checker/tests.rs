@@ -41,6 +41,7 @@ impl Fixture {
             policy: &self.policy,
             wheel: &mut self.wheel,
             members: self.members.as_ref(),
+            is_paused: false,
         };
         act(&mut self.checks, &mut means)
     }

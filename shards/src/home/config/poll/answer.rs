@@ -25,7 +25,7 @@ impl HomeState {
         let tag = validate::config::listen_tag(poll.tag.as_deref());
         let tag = tag.map_err(|refusal| Refused::invalid(refusal.message))?;
         self.counters.configs.polls += 1;
-        let labels = Labels { client_ip: &poll.client_ip, tag };
+        let labels = Labels::new(&poll.client_ip, tag);
         let differs = |want: &&PollItem| {
             let name = want.key.name();
             let slot = self.config_tables.slot(name.slot());
