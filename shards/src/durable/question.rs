@@ -338,7 +338,8 @@ mod tests {
             let Request::ConfigPublish(request) = request else { panic!("{request:?}") };
             let now = Now { tick_ms: 1, unix_ms: 7 };
             let asker = Caller { client_ip: "::2", user: "me", now };
-            let command = publish(&request, &Rules::default(), asker).unwrap();
+            let tables = crate::config::table::Tables::default();
+            let command = publish(&request, None, &tables, &Rules::default(), asker).unwrap();
             state.apply(1, &command, &mut records);
         }
         let rows: Vec<HistoryRow> = records
