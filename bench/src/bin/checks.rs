@@ -56,6 +56,7 @@ impl Core {
             policy: &self.policy,
             wheel: &mut self.wheel,
             members: None,
+            is_paused: false,
         };
         act(&mut self.checks, &mut means)
     }

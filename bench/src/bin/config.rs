@@ -19,7 +19,7 @@ use nacre_shards::time::Now;
 use nacre_shards::validate;
 use nacre_shards::validate::config::Caller;
 use std::hint::black_box;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
@@ -44,7 +44,9 @@ fn command(at: usize, version: usize) -> bytes::Bytes {
     let request = Request::parse(Kind::ConfigPublish, json.as_bytes());
     let Ok(Some(Request::ConfigPublish(request))) = request else { panic!("{request:?}") };
     let asker = Caller { client_ip: "10.0.0.1", user: "", now: NOW };
-    validate::config::publish(&request, &Rules::default(), asker).expect("a good publish")
+    static EMPTY: LazyLock<Tables> = LazyLock::new(Tables::default);
+    let command = validate::config::publish(&request, None, &EMPTY, &Rules::default(), asker);
+    command.expect("a good publish")
 }
 
 /// CPU time of this thread in microseconds.
