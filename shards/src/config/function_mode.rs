@@ -37,6 +37,15 @@ impl FunctionMode {
         self.bits() & module as u8 != 0
     }
 
+    /// The module that this mode leaves out.
+    pub const fn disabled(self) -> Option<Module> {
+        match self {
+            Self::All => None,
+            Self::Naming => Some(Module::Config),
+            Self::Config => Some(Module::Naming),
+        }
+    }
+
     /// Whether this mode serves every module that `other` serves.
     pub const fn includes(self, other: Self) -> bool {
         self.bits() & other.bits() == other.bits()

@@ -4,7 +4,7 @@
 use crate::codec::DecodeError;
 use crate::config::details::Packed;
 use crate::config::entry::Entry;
-use crate::config::gray::{RULE_VERSION, Rule, RuleKind};
+use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::durable::capacity::Capacity;
 use crate::durable::command::Scope;
@@ -163,7 +163,7 @@ impl HistoryRow {
 impl HistoryGray {
     /// `version` of its rule.
     pub const fn version(&self) -> &'static str {
-        RULE_VERSION
+        self.kind.version()
     }
 }
 
@@ -338,7 +338,8 @@ mod tests {
             let Request::ConfigPublish(request) = request else { panic!("{request:?}") };
             let now = Now { tick_ms: 1, unix_ms: 7 };
             let asker = Caller { client_ip: "::2", user: "me", now };
-            let command = publish(&request, &Rules::default(), asker).unwrap();
+            let tables = crate::config::table::Tables::default();
+            let command = publish(&request, None, &tables, &Rules::default(), asker).unwrap();
             state.apply(1, &command, &mut records);
         }
         let rows: Vec<HistoryRow> = records
