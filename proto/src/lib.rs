@@ -10,6 +10,7 @@
 //! * [`json`]: writes strings, integers and doubles as Nacos does.
 //! * [`standard`]: gRPC's own health and reflection services; [`xds`]: what proxies ask for.
 //! * [`services`]: what policy services and key services of the operator are asked.
+//! * [`quirks`]: the workarounds that a client SDK needs.
 //! * [`code`]: all error codes of the protocol.
 //! * [`client`]: the same messages as owned serde structs, for load generators and tests.
 
@@ -30,6 +31,7 @@ pub mod long_poll;
 pub mod naming;
 pub mod open_api;
 pub mod payload;
+pub mod quirks;
 pub mod request;
 mod scan;
 pub mod services;

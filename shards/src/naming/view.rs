@@ -298,6 +298,14 @@ impl<'a> Writer<'a> {
     }
 }
 
+/// Splits a body before the member `allIps`. Returns the length of the part before it, and the rest
+/// with the member renamed to `allIPs`. No user data follows the member, so the last match is it.
+pub(crate) fn legacy_tail(body: &[u8]) -> Option<(usize, Vec<u8>)> {
+    const NAME: &[u8] = b"\"allIps\"";
+    let at = body.windows(NAME.len()).rposition(|window| window == NAME)?;
+    Some((at, [b"\"allIPs\"".as_slice(), &body[at + NAME.len()..]].concat()))
+}
+
 const TAIL_START: &str = "],\"lastRefTime\":";
 
 fn head(out: &mut Vec<u8>, service: &ServiceKey, clusters: Option<&str>, cache_ms: u64) {

@@ -14,15 +14,22 @@ use crate::message::body::{Body, Json, Short};
 use crate::message::waiter::Purpose;
 use crate::naming::digits::Digits;
 use crate::naming::fuzzy::NameChange;
+use crate::naming::view::legacy_tail;
 use bytes::Bytes;
 use nacre_proto::code::{Code, RESULT_FAIL};
 use nacre_proto::json;
+use nacre_proto::quirks::Quirks;
 use nacre_proto::request::Kind;
 use std::borrow::Cow;
 
 const INVALID: i32 = Code::InvalidParam.number();
 
 const ERROR_RESPONSE: &str = "ErrorResponse";
+
+// The messages whose shared part is a `ServiceInfo`.
+const QUERY_RESPONSE: &str = "QueryServiceResponse";
+const SUBSCRIBE_RESPONSE: &str = "SubscribeServiceResponse";
+const NOTIFY_REQUEST: &str = "NotifySubscriberRequest";
 
 const fn fixed(kind: &'static str, json: &'static str) -> Body {
     Body::new(kind, Json::Static(json))
@@ -71,14 +78,14 @@ const BEFORE_INFO: &str = r#"{"resultCode":200,"errorCode":0,"serviceInfo":"#;
 pub fn query(info: Bytes) -> Body {
     let before = Short::of(&[BEFORE_INFO]);
     let json = Json::Shared { before, shared: info, after: br#","success":true}"#.into() };
-    Body::new("QueryServiceResponse", json)
+    Body::new(QUERY_RESPONSE, json)
 }
 
 /// `SubscribeServiceResponse` around a `ServiceInfo` (`View::body`); also answers an unsubscribe.
 pub fn subscribe(info: Bytes) -> Body {
     let before = Short::of(&[BEFORE_INFO]);
     let after = br#","message":"success","success":true}"#.into();
-    Body::new("SubscribeServiceResponse", Json::Shared { before, shared: info, after })
+    Body::new(SUBSCRIBE_RESPONSE, Json::Shared { before, shared: info, after })
 }
 
 /// `ServiceListResponse`: the total count, and the plain names of one page.
@@ -131,7 +138,22 @@ pub fn notify(request_id: u64, info: Bytes) -> Body {
         Short::of(&[r#"{"requestId":""#, Digits::of(request_id).as_str(), r#"","serviceInfo":"#]);
     let after = br#","headers":{},"module":"naming"}"#.into();
     let json = Json::Shared { before, shared: info, after };
-    Body::new("NotifySubscriberRequest", json)
+    Body::new(NOTIFY_REQUEST, json)
+}
+
+/// Any message as a client with these quirks can parse it. The instances of a `ServiceInfo` stay
+/// shared with other clients; only the members after them are copied.
+pub fn adapt(mut body: Body, quirks: Quirks) -> Body {
+    if quirks.requires_legacy_all_ips
+        && matches!(body.kind, QUERY_RESPONSE | SUBSCRIBE_RESPONSE | NOTIFY_REQUEST)
+        && let Json::Shared { shared, after, .. } = &mut body.json
+        && let Some((at, mut tail)) = legacy_tail(shared)
+    {
+        *shared = shared.slice(..at);
+        tail.extend_from_slice(after);
+        *after = tail.into();
+    }
+    body
 }
 
 /// `SetupAckRequest` with the server's abilities. It has no id, and clients do not answer it.

@@ -6,6 +6,7 @@ use crate::home::push::fuzzy_delivery::Fuzzy;
 use crate::home::push::subscription::List;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::wheel::{NO_TICK, Tick};
+use nacre_proto::quirks::Quirks;
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
@@ -73,6 +74,8 @@ pub struct Connection {
     pub naming: bool,
     /// A registration or subscription was rejected for its token, and a reconnect is scheduled.
     pub is_rejected: bool,
+    /// The workarounds that its SDK needs.
+    pub quirks: Quirks,
 }
 
 const _: () =
@@ -119,6 +122,7 @@ impl Connection {
             congested: false,
             naming: false,
             is_rejected: false,
+            quirks: Quirks::default(),
         }
     }
 

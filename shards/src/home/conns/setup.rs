@@ -15,6 +15,7 @@ use crate::message::{CoreRequest, Retain};
 use crate::response;
 use crate::settings::PlantedBug;
 use nacre_proto::link::ConnectionSetupRequest;
+use nacre_proto::quirks::Quirks;
 use std::net::SocketAddr;
 
 impl Connection {
@@ -68,6 +69,7 @@ impl HomeState {
                 connection.stage = Stage::Registered;
                 connection.last_active_ms = turn.lived_ms;
                 connection.naming = profile.module.is_naming();
+                connection.quirks = Quirks::new(&profile.client_version);
                 let known = client_ip.is_empty()
                     || client_ip.len() > CLIENT_IP_BYTES_MAX
                     || client_ip.parse() == Ok(connection.peer_ip());

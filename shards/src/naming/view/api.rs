@@ -1,9 +1,10 @@
 //! A view in the formats of the HTTP API: with the grouped name of the service (`naming.md` 4.4),
 //! or the hosts alone.
 
-use super::{Filter, HostSpan, View};
+use super::{Filter, HostSpan, View, legacy_tail};
 use bytes::Bytes;
 use nacre_proto::json;
+use nacre_proto::quirks::Quirks;
 
 /// The start of every body, before the value of the name.
 const BEFORE_NAME: &str = "{\"name\":";
@@ -11,6 +12,11 @@ const BEFORE_NAME: &str = "{\"name\":";
 impl View {
     /// [`View::body`] with the grouped name: for lists over HTTP, and for datagrams.
     pub fn grouped_body(&self, filter: &Filter) -> Bytes {
+        self.grouped_body_for(filter, Quirks::default())
+    }
+
+    /// [`View::grouped_body`] as a client with these quirks can parse it.
+    pub fn grouped_body_for(&self, filter: &Filter, quirks: Quirks) -> Bytes {
         let plain = self.body(filter);
         let mut name = Vec::with_capacity(self.service.service().len() + 2);
         json::write_string(&mut name, self.service.service());
@@ -20,6 +26,11 @@ impl View {
         out.extend_from_slice(BEFORE_NAME.as_bytes());
         json::write_string(&mut out, self.service.grouped());
         out.extend_from_slice(rest);
+        if quirks.requires_legacy_all_ips
+            && let Some((at, tail)) = legacy_tail(&out)
+        {
+            out[at..].copy_from_slice(&tail);
+        }
         Bytes::from(out)
     }
 

@@ -157,3 +157,18 @@ fn a_page_no_client_could_receive_is_refused() {
         json!(["a\""])
     );
 }
+
+#[test]
+fn the_legacy_spelling_copies_no_instances_and_changes_no_user_data() {
+    let hyperf = Quirks::new("Nacos-Hyperf-Client:v3.1");
+    let info = Bytes::from(r#"{"hosts":[{"metadata":{"allIps":"x"}}],"allIps":false}"#.to_owned());
+    for body in [query(info.clone()), subscribe(info.clone()), notify(1, info.clone())] {
+        assert_eq!(adapt(body.clone(), Quirks::default()), body);
+        let adapted = adapt(body.clone(), hyperf);
+        assert_eq!(adapted.json.pieces()[1].as_ptr(), info.as_ptr());
+        let text = |body: &Body| String::from_utf8(body.json.pieces().concat()).unwrap();
+        assert_eq!(text(&adapted), text(&body).replace(r#"allIps":false"#, r#"allIPs":false"#));
+        let config = Body { kind: "ConfigQueryResponse", ..body };
+        assert_eq!(adapt(config.clone(), hyperf), config);
+    }
+}

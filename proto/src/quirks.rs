@@ -1,0 +1,77 @@
+//! Defects of client SDKs that the server works around (`docs/clients.md`).
+
+/// The workarounds that one client needs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Quirks {
+    /// The client cannot parse a `ServiceInfo` without `allIPs`, the Nacos 2.x name of `allIps`.
+    pub requires_legacy_all_ips: bool,
+    /// The client caches a subscribe response even if a newer push has overtaken it.
+    pub caches_stale_responses: bool,
+}
+
+/// The first version of the Rust SDK that accepts `allIps`.
+const RUST_ACCEPTS_ALL_IPS: [u32; 3] = [0, 5, 2];
+
+impl Quirks {
+    /// From the `clientVersion` of a connection setup, or the user agent of an HTTP request.
+    /// Unknown clients need no workaround.
+    pub fn new(client_version: &str) -> Self {
+        let (sdk, version) = client_version.split_once(':').unwrap_or((client_version, ""));
+        let is_old_rust = sdk == "Nacos-Rust-Client"
+            && parse_version(version).is_some_and(|version| version < RUST_ACCEPTS_ALL_IPS);
+        Self {
+            requires_legacy_all_ips: sdk == "Nacos-Hyperf-Client" || is_old_rust,
+            caches_stale_responses: matches!(sdk, "Nacos-Java-Client" | "Nacos-CSharp-Client"),
+        }
+    }
+}
+
+/// Parses `1.2.3`, `v1.2.3` or `1.2.3-beta`.
+fn parse_version(text: &str) -> Option<[u32; 3]> {
+    let mut numbers = text.trim_start_matches('v').split(['.', '-', '+']);
+    let mut next = || numbers.next()?.parse().ok();
+    Some([next()?, next()?, next()?])
+}
+
+/// Whether the sender of an HTTP request may be a Nacos SDK. Nacos never compresses a response, so
+/// SDKs can advertise gzip without decoding it. They copy the Java SDK's `Accept-Encoding`, which
+/// names the obsolete `sdch`; the C++ SDK sends `Client-Version` and no user agent.
+pub fn may_lack_gzip(user_agent: &str, has_client_version: bool, accept_encoding: &str) -> bool {
+    has_client_version
+        || user_agent.get(..5).is_some_and(|start| start.eq_ignore_ascii_case("nacos"))
+        || accept_encoding.contains("sdch")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quirks_follow_sdk_and_version() {
+        for (client, requires_legacy_all_ips, caches_stale_responses) in [
+            ("Nacos-Hyperf-Client:v3.1", true, false),
+            ("Nacos-Hyperf-Client", true, false),
+            ("Nacos-Rust-Client:0.3.0-alpha", true, false),
+            ("Nacos-Rust-Client:0.5.1", true, false),
+            ("Nacos-Rust-Client:0.5.2", false, false),
+            ("Nacos-Rust-Client:0.10.0", false, false),
+            ("Nacos-Rust-Client:unknown", false, false),
+            ("Nacos-Java-Client:v2.5.1", false, true),
+            ("Nacos-CSharp-Client:v1.3.10", false, true),
+            ("Nacos-Go-Client:v2.2.7", false, false),
+            ("", false, false),
+        ] {
+            let expected = Quirks { requires_legacy_all_ips, caches_stale_responses };
+            assert_eq!(Quirks::new(client), expected, "{client}");
+        }
+    }
+
+    #[test]
+    fn any_sdk_header_rules_out_gzip() {
+        assert!(may_lack_gzip("", true, "gzip"));
+        assert!(may_lack_gzip("nacos-go-sdk", false, "gzip"));
+        assert!(may_lack_gzip("", false, "gzip,deflate,sdch"));
+        assert!(!may_lack_gzip("curl/7.88.1", false, "deflate, gzip, br"));
+        assert!(!may_lack_gzip("ééé", false, "gzip"));
+    }
+}
