@@ -63,6 +63,10 @@ pub struct ConfigCounters {
     pub notifications: Deliveries,
     /// Connections closed because a notification failed too often.
     pub given_up: u64,
+    /// Notifications sent again because no query or listen followed the acknowledgement.
+    pub repeated: u64,
+    /// Notifications not sent again because of [`crate::limits::NOTIFICATION_REPEATS_MAX`].
+    pub repeats_exhausted: u64,
     /// Proposals refused when they were applied: CAS, capacity, gray variants.
     pub refused: u64,
     /// 503, proposals that were not committed: disk, leader, full queue.

@@ -323,7 +323,8 @@ impl HomeState {
         if let Some(ticket) = conn.ticket() {
             return turn.answer(ticket, Answer::Body(body));
         }
-        if self.table.get(conn).is_some() {
+        if let Some(connection) = self.table.get(conn) {
+            let body = crate::response::naming::adapt(body, connection.quirks);
             turn.effects.push(Effect::Reply { conn, stream, body, delay_ms });
         }
     }

@@ -83,6 +83,13 @@ pub const FOLLOWED_PER_CORE_MAX: usize = 100_000;
 /// 503.
 pub const LISTENERS_PER_CONNECTION_MAX: usize = 50_000;
 
+/// Repetitions of an acknowledged config notification that no query or listen follows. Beyond it:
+/// the listener's notifications are not repeated until it queries or listens again.
+pub const NOTIFICATION_REPEATS_MAX: u8 = 4;
+
+/// Milliseconds from the acknowledgement to the first of these repetitions. Doubles each time.
+pub const NOTIFICATION_REPEAT_MS: u32 = 1_000;
+
 /// Listeners of one core. Their number is part of push ids. Refused in the same way.
 pub const LISTENERS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 2;
 

@@ -308,7 +308,7 @@ impl Api {
             Found::Nothing => self.nothing_there(&head.method, path),
         };
         let reply = response::secured(reply, self.is_console);
-        let reply = reply::compressed(reply, text_of(&head, header::ACCEPT_ENCODING));
+        let reply = reply::compressed(reply, decodable_encodings(&head));
         let took_us = epoch.elapsed_us().saturating_sub(begun_us);
         counted.path(number, head.method.as_str(), reply.status().as_u16(), took_us);
         reply
@@ -706,6 +706,14 @@ fn of_body(refusal: BodyRefusal, bytes_max: usize) -> Refused {
 
 fn text_of(head: &Parts, name: header::HeaderName) -> Option<&str> {
     head.headers.get(name)?.to_str().ok()
+}
+
+/// The request's `Accept-Encoding`, unless it comes from a client that may not honour it.
+fn decodable_encodings(head: &Parts) -> Option<&str> {
+    let agent = text_of(head, header::USER_AGENT).unwrap_or_default();
+    let has_client_version = head.headers.contains_key("client-version");
+    text_of(head, header::ACCEPT_ENCODING)
+        .filter(|accepted| !nacre_proto::quirks::may_lack_gzip(agent, has_client_version, accepted))
 }
 
 /// Collects parameters from the path, then the query, then a urlencoded or multipart body. A

@@ -151,8 +151,13 @@ fn listeners_are_told_while_they_may() {
     publish(&writer, &stage.writer, "d", "one");
     readers.iter().for_each(|reader| told(reader, NOTIFY));
     told(&own, NOTIFY);
+    // Without another listen the notification would be repeated.
+    for (client, token) in everybody().chain([(&own, &stage.writer)]) {
+        assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
+    }
 
     stage.may_read(false);
+    readers.iter().chain([&own]).for_each(|client| _ = client.drain_pushes());
     publish(&writer, &stage.writer, "d", "two");
     told(&own, NOTIFY);
     silent(&readers, &[NOTIFY]);

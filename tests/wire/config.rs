@@ -120,10 +120,13 @@ fn listeners_hear_of_changes_and_of_nothing_else() {
     assert_eq!(listen(&listener, "heard", json!("public"), &md5), json!([]), "current: nothing");
     published(&writer, "heard", "1");
     assert!(listener.next_push(QUIET).is_err(), "the same content is no news");
+    listener.set_ack_mode(AckMode::Manual);
     published(&writer, "heard", "2");
-    let (_, body) = next_notify(&listener);
+    let (push, body) = next_notify(&listener);
     assert_eq!((&body["dataId"], &body["tenant"]), (&json!("heard"), &json!("public")));
-    assert!(listener.next_push(QUIET).is_err(), "acknowledged: not again");
+    query(&listener, "heard");
+    listener.ack(&push).expect("the stream is there");
+    assert!(listener.next_push(QUIET).is_err(), "queried and acknowledged: not again");
     remove(&writer, "heard", None);
     next_notify(&listener);
     assert_eq!(listen(&listener, "heard", json!("public"), &md5), changed);
@@ -146,6 +149,7 @@ fn an_unacknowledged_notification_is_repeated() {
     next_notify(&listener);
     let (second, _) = next_notify(&listener);
     assert_lasted(second.at - began, Duration::from_millis(4_900));
+    query(&listener, "unacked");
     listener.ack(&second).expect("the stream is there");
     assert!(listener.next_push(QUIET).is_err());
 }
@@ -372,11 +376,10 @@ fn a_thousand_listeners_are_all_told() {
         published(&writer, &format!("many-{at}"), "1");
     }
     for listener in &listeners {
-        let mut told: Vec<_> =
-            (0..20).map(|_| next_notify(listener).1["dataId"].to_string()).collect();
-        told.sort();
-        told.dedup();
-        assert_eq!(told.len(), 20);
+        let mut notified = std::collections::BTreeSet::new();
+        while notified.len() < 20 {
+            notified.insert(next_notify(listener).1["dataId"].to_string());
+        }
     }
 }
 

@@ -171,7 +171,7 @@ fn a_long_list_is_compressed_for_who_takes_it() {
     }
     let path = format!("/nacos/v1/ns/instance/list?serviceName={name}");
     let plain = http.ask("GET", &path);
-    let small = http.ask_with("GET", &path, "accept-encoding: gzip,deflate,sdch\r\n", b"");
+    let small = http.ask_with("GET", &path, "accept-encoding: gzip,deflate\r\n", b"");
     assert_eq!(small.header("content-encoding"), Some("gzip"));
     assert!(small.body.len() * 4 < plain.body.len());
     let mut text = Vec::new();

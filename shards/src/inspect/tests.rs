@@ -124,7 +124,7 @@ fn listeners_and_what_they_said_they_have() {
     let topic = Topic::Config(key.clone());
     let conn = bench.client(1);
     let md5 = Some(Md5::of("x"));
-    bench.home.listen(conn, &key, Listener { md5, blank_tenant: false, tries: 0 });
+    bench.home.listen(conn, &key, Listener::new(md5, false));
     let change = crate::durable::state::Change { key: key.clone(), told: true, presence: None };
     bench.home.configs_changed(&[change]);
     let ids = pushed(&bench.drain());

@@ -13,6 +13,7 @@ use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
 use nacre_proto::open_api::{self, Beat};
+use nacre_proto::quirks::Quirks;
 use nacre_shards::durable::naming::Mode;
 use nacre_shards::limits;
 use nacre_shards::message::answer::{Answer, Reason, Refused};
@@ -103,7 +104,8 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (name, poller) = (input.name()?, poller(input)?);
     let call = Call::List { name, clusters, healthy_only, needs: Needs::Nothing, poller };
-    let list = api.instances(call, |view, filter| view.grouped_body(filter)).await?;
+    let quirks = Quirks::new(input.agent);
+    let list = api.instances(call, |view, filter| view.grouped_body_for(filter, quirks)).await?;
     Ok(response::json_of(input.version, list))
 }
 

@@ -269,6 +269,8 @@ fn config_counters(metrics: &metrics::Core, counts: &Counts) {
     metrics.set(Counter::ConfigAcknowledged, configs.notifications.acknowledged);
     metrics.set(Counter::ConfigNotifyFailed, configs.notifications.failed);
     metrics.set(Counter::ConfigGivenUp, configs.given_up);
+    metrics.set(Counter::ConfigRepeated, configs.repeated);
+    metrics.set(Counter::LimitNotificationRepeats, configs.repeats_exhausted);
     metrics.set(Counter::ConfigPolls, configs.polls);
     metrics.set(Counter::LimitPolls, configs.polls_refused);
     metrics.gauge(Gauge::LongPolls, counts.polls as u64);

@@ -72,6 +72,7 @@ entries! {
         LimitFuzzyPatterns ["limit" = "fuzzy_patterns"],
         LimitFuzzyMatches ["limit" = "fuzzy_matches"],
         LimitListeners ["limit" = "listeners_per_connection"],
+        LimitNotificationRepeats ["limit" = "notification_repeats"],
         LimitConfigPatterns ["limit" = "config_fuzzy_patterns"],
         LimitConfigMatches ["limit" = "config_fuzzy_matches"],
         LimitAsks ["limit" = "asks_under_way"],
@@ -162,6 +163,7 @@ entries! {
         ConfigAcknowledged ["outcome" = "acknowledged"],
         ConfigNotifyFailed ["outcome" = "failed"],
         ConfigGivenUp ["outcome" = "given_up"],
+        ConfigRepeated ["outcome" = "repeated"],
     }
     "nacre_store_commands", "Commands applied" { StoreCommands [] }
     "nacre_store_command_bytes", "Bytes of the commands applied" { StoreCommandBytes [] }

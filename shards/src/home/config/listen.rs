@@ -50,7 +50,8 @@ impl HomeState {
         let Some(connection) = self.table.get_mut(conn) else { return };
         if let Some(index) = self.listeners.find(conn.slot, key) {
             let listener = &mut self.listeners.records[index];
-            listener.client = Listener { tries: listener.client.tries, ..client };
+            listener.client.blank_tenant = client.blank_tenant;
+            listener.confirm(client.md5);
             if listener.stage == Stage::Withheld {
                 // The request was authorized, so the permission is back.
                 listener.stage = Stage::Idle;
@@ -75,7 +76,7 @@ impl HomeState {
     /// only when they listen again, minutes later.
     pub(crate) fn has_read(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
         if let Some(index) = self.listeners.find(conn.slot, key) {
-            self.listeners.records[index].client.md5 = md5;
+            self.listeners.records[index].confirm(md5);
         }
     }
 

@@ -3,6 +3,10 @@
 //! A notification contains only the config's name; the client then compares and queries. So one
 //! must follow every change: the client may have queried before it happened. Without an ack a
 //! notification is repeated after 2 s, 4 s, 6 s, …; after fifty retries the connection is closed.
+//!
+//! An ack does not prove that the client acts: several SDKs drop a notification that arrives while
+//! they handle a listen or query response. Only a later query or listen does. Without one, an
+//! acknowledged notification is repeated after 1 s, 2 s, 4 s and 8 s.
 
 use crate::auth::resource::{Resource, of_config};
 use crate::config::md5::Md5;
@@ -13,15 +17,17 @@ use crate::home::conns::connection::Connection;
 use crate::home::push::fuzzy::Configs;
 use crate::home::push::id;
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{List, Subscription, Subscriptions};
+use crate::home::push::subscription::{List, Stage, Subscription, Subscriptions};
 use crate::home::turn::Phase;
 use crate::home::users::ConnectionUsers;
 use crate::key::ConfigKey;
+use crate::limits::{NOTIFICATION_REPEAT_MS, NOTIFICATION_REPEATS_MAX};
 use crate::message::body::Body;
 use crate::naming::fuzzy::NameChange;
 use crate::response;
 use crate::settings::Settings;
 use crate::wheel::Timer;
+use nacre_proto::quirks::Quirks;
 
 /// The n-th retry is sent n times this after the failure.
 const RETRY_STEP_MS: u32 = 2_000;
@@ -34,7 +40,31 @@ pub struct Listener {
     /// The client sent no tenant, so notifications contain none.
     pub blank_tenant: bool,
     /// Number of consecutive notifications without an ack.
-    pub tries: u8,
+    tries: u8,
+    /// 0 if the client has queried or listened since the last notification; otherwise 1 plus the
+    /// number of repetitions. Further changes do not count, so a burst cannot use up the limit.
+    unconfirmed: u8,
+}
+
+impl Listener {
+    pub fn new(md5: Option<Md5>, blank_tenant: bool) -> Self {
+        Self { md5, blank_tenant, tries: 0, unconfirmed: 0 }
+    }
+}
+
+impl Subscription<Configs> {
+    /// The client has queried or listened, so it knows of every change so far. Cancels a pending
+    /// repetition, but not the retry of an unacknowledged notification.
+    pub(super) fn confirm(&mut self, md5: Option<Md5>) {
+        self.client.md5 = md5;
+        self.client.unconfirmed = 0;
+        if self.client.tries == 0 {
+            self.owed = false;
+            if self.stage == Stage::Delayed {
+                self.stage = Stage::Idle;
+            }
+        }
+    }
 }
 
 const _: () = {
@@ -81,6 +111,18 @@ impl PushModule for Configs {
         true
     }
 
+    fn before_push(home: &mut HomeState, index: u32, _: Quirks) -> bool {
+        let latest = home.listeners.topic_of(index).revision;
+        let listener = &mut home.listeners.records[index];
+        if listener.revision == latest && listener.client.tries == 0 {
+            listener.client.unconfirmed += 1;
+            home.counters.configs.repeated += 1;
+        } else {
+            listener.client.unconfirmed = listener.client.unconfirmed.max(1);
+        }
+        false
+    }
+
     fn message(home: &mut HomeState, index: u32, number: u64) -> Body {
         let key = &home.listeners.topic_of(index).key;
         let has_tenant = !home.listeners.records[index].client.blank_tenant;
@@ -91,8 +133,18 @@ impl PushModule for Configs {
         &mut counters.configs.notifications
     }
 
-    fn acknowledged(home: &mut HomeState, index: u32, _: u64) {
-        home.listeners.records[index].client.tries = 0;
+    fn acknowledged(home: &mut HomeState, index: u32, now_ms: u64) {
+        let is_behind = home.is_behind::<Self>(index);
+        let listener = &mut home.listeners.records[index];
+        listener.client.tries = 0;
+        match listener.client.unconfirmed.checked_sub(1) {
+            Some(repeats) if !is_behind && repeats < NOTIFICATION_REPEATS_MAX => {
+                listener.owed = true;
+                home.delay::<Self>(index, NOTIFICATION_REPEAT_MS << repeats, now_ms);
+            }
+            Some(_) if !is_behind => home.counters.configs.repeats_exhausted += 1,
+            _ => {}
+        }
     }
 
     fn retry_ms(home: &mut HomeState, index: u32) -> Option<u32> {

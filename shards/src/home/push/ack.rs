@@ -72,9 +72,9 @@ impl HomeState {
             return self.failed::<M>(index, TraceEvent::Refused, turn);
         }
         M::deliveries(&mut self.counters).acknowledged += 1;
+        M::subscriptions_mut(self).records[index].stage = Stage::Idle;
         M::acknowledged(self, index, turn.lived_ms);
         let subscription = &mut M::subscriptions_mut(self).records[index];
-        subscription.stage = Stage::Idle;
         let held = std::mem::replace(&mut subscription.held, false);
         self.note::<M>(index, TraceEvent::Acknowledged, turn.now.unix_ms);
         if held && self.settings.has_bug(PlantedBug::AckForgetsHeld) {

@@ -16,6 +16,7 @@ use crate::home::turn::Turn;
 use crate::key::ConnKey;
 use crate::limits::{FAN_SLICE, VISITS_PER_TURN_MAX};
 use crate::message::effect::Effect;
+use crate::response;
 use crate::settings::PlantedBug;
 
 impl HomeState {
@@ -194,17 +195,18 @@ impl HomeState {
             return false;
         }
         let conn = ConnKey { home, slot, generation: connection.generation };
-        let number = connection.next_request();
+        let (number, quirks) = (connection.next_request(), connection.quirks);
+        let must_repeat = M::before_push(self, index, quirks);
         let subscriptions = M::subscriptions_mut(self);
         let subscription = &mut subscriptions.records[index];
         subscription.number = number as u32;
         subscription.stage = Stage::InFlight;
-        subscription.owed = false;
+        subscription.owed = must_repeat;
         subscription.held = false;
         subscription.revision = subscriptions.topics[subscription.topic].revision;
         M::deliveries(&mut self.counters).sent += 1;
         self.note::<M>(index, TraceEvent::Sent, turn.now.unix_ms);
-        let body = M::message(self, index, number);
+        let body = response::naming::adapt(M::message(self, index, number), quirks);
         turn.effects.push(Effect::Push { conn, body });
         let timeout = u64::from(M::ack_timeout_ms(&self.settings));
         self.arm_subscription::<M>(index, turn.lived_ms + timeout);

@@ -13,6 +13,7 @@ use crate::home::users::ConnectionUsers;
 use crate::message::body::Body;
 use crate::settings::Settings;
 use crate::wheel::Timer;
+use nacre_proto::quirks::Quirks;
 
 /// A module that clients subscribe to: naming or config.
 pub trait PushModule: FuzzyModule + Sized {
@@ -38,10 +39,13 @@ pub trait PushModule: FuzzyModule + Sized {
     /// Whether a newer state waits for the ack of the push before.
     fn waits_for_acks(settings: &Settings) -> bool;
 
+    /// A push is about to be sent; the subscription is not updated yet. Returns whether another
+    /// push stays owed.
+    fn before_push(home: &mut HomeState, index: u32, quirks: Quirks) -> bool;
     /// The push with this number, for one subscriber.
     fn message(home: &mut HomeState, index: u32, number: u64) -> Body;
     fn deliveries(counters: &mut Counters) -> &mut Deliveries;
-    /// A push was acknowledged.
+    /// A push was acknowledged. May schedule a repetition.
     fn acknowledged(home: &mut HomeState, index: u32, now_ms: u64);
     /// A push has failed. Returns the time until the retry, ms; `None` if there is none.
     fn retry_ms(home: &mut HomeState, index: u32) -> Option<u32>;

@@ -15,17 +15,18 @@ use crate::home::conns::connection::Connection;
 use crate::home::push::fuzzy::Services;
 use crate::home::push::id;
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{FanOut, List, Subscriptions};
+use crate::home::push::subscription::{FanOut, List, Stage, Subscriptions};
 use crate::home::turn::{Phase, Turn};
 use crate::home::users::ConnectionUsers;
 use crate::key::ServiceKey;
-use crate::limits::{STORM_HOLD_MS, STORM_SERVICE_MS};
+use crate::limits::{REPEAT_ANSWER_MS, STORM_HOLD_MS, STORM_SERVICE_MS};
 use crate::message::body::Body;
 use crate::naming::view::{BodyCache, View};
 use crate::response;
 use crate::settings::Settings;
 use crate::time::expand_deadline;
 use crate::wheel::{NO_TICK, Tick, Timer};
+use nacre_proto::quirks::Quirks;
 use std::sync::Arc;
 
 /// Number of a subscription's interned filter.
@@ -86,6 +87,14 @@ impl PushModule for Services {
         settings.push_delay_ms.is_none()
     }
 
+    /// A change that is pushed before the delayed first push may overtake the subscribe response
+    /// inside the client. Some SDKs then keep the older list, so their delayed push is still sent.
+    fn before_push(home: &mut HomeState, index: u32, quirks: Quirks) -> bool {
+        quirks.caches_stale_responses
+            && home.subscriptions.records[index].stage == Stage::Delayed
+            && Self::waits_for_acks(&home.settings)
+    }
+
     fn message(home: &mut HomeState, index: u32, number: u64) -> Body {
         let subscription = &home.subscriptions.records[index];
         let state = &mut home.subscriptions.topics[subscription.topic].state;
@@ -111,6 +120,9 @@ impl PushModule for Services {
             let took = now_ms.saturating_sub(sent);
             home.counters.push_ack_ms_sum += took;
             home.counters.push_ack_ms_max = home.counters.push_ack_ms_max.max(took);
+        }
+        if subscription.owed {
+            home.delay::<Self>(index, REPEAT_ANSWER_MS, now_ms);
         }
     }
 

@@ -52,7 +52,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let key = entry.map_or_else(|| ConfigKey::from_valid(name), |entry| entry.key.clone());
             let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
             drop(slot);
-            let listener = Listener { md5: Md5::parse(given), blank_tenant, tries: 0 };
+            let listener = Listener::new(Md5::parse(given), blank_tenant);
             home.listen(waiter.conn, &key, listener);
         }
         Ok(Some(response::config::changed(changed.into_iter())))

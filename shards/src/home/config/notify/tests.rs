@@ -3,6 +3,7 @@ use crate::key::ConnKey;
 use crate::message::Message;
 use crate::message::effect::{CloseReason, Effect};
 use crate::settings::Settings;
+use nacre_proto::request::Kind;
 use serde_json::json;
 
 const NONE: [u64; 0] = [];
@@ -22,6 +23,10 @@ fn listener(centre: &mut ConfigFixture, slot: u32) -> ConnKey {
     let conn = centre.client(slot);
     centre.listen(conn, "a", r#""public""#, "");
     conn
+}
+
+fn query(centre: &mut ConfigFixture, conn: ConnKey) {
+    centre.answer(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
 }
 
 /// `config.md` 19: listeners are notified at once, also of a config that did not exist. The tenant
@@ -72,10 +77,61 @@ fn what_is_not_acknowledged_is_repeated_ever_later() {
     }
     assert_eq!(centre.bench.home.counters.configs.notifications.failed, 3);
     centre.bench.ack(conn, last, true);
+    query(&mut centre, conn);
     assert_eq!(ids(&centre.bench.pass(60_000)), NONE);
     // The number of retries starts again at zero.
     centre.publish("a", "2");
     assert_eq!(ids(&centre.bench.pass(5_200)).len(), 1);
+}
+
+#[test]
+fn an_ignored_notification_is_repeated_up_to_the_limit() {
+    let mut centre = centre();
+    let conn = listener(&mut centre, 1);
+    for round in 1..=2 {
+        // A burst of changes does not count against the limit.
+        for change in 0..10 {
+            let sent = ids(&centre.publish("a", &change.to_string()));
+            centre.bench.ack(conn, sent[0], true);
+        }
+        for delay_ms in [1_000, 2_000, 4_000, 8_000] {
+            assert_eq!(ids(&centre.bench.pass(delay_ms - 100)), NONE);
+            let [repeated] = ids(&centre.bench.pass(200))[..] else { panic!("{delay_ms} ms") };
+            centre.bench.ack(conn, repeated, true);
+        }
+        assert_eq!(centre.bench.pass(60_000), []);
+        let counters = centre.bench.home.counters.configs;
+        assert_eq!((counters.repeated, counters.repeats_exhausted), (4 * round, round));
+        centre.listen(conn, "a", "null", "");
+    }
+}
+
+#[test]
+fn a_query_or_listen_before_or_after_the_ack_prevents_the_repetition() {
+    let listen = |centre: &mut ConfigFixture, conn| _ = centre.listen(conn, "a", "null", "");
+    for follow_up in [query as fn(&mut ConfigFixture, ConnKey), listen] {
+        let mut centre = centre();
+        let conn = listener(&mut centre, 1);
+        let first = ids(&centre.publish("a", "1"))[0];
+        follow_up(&mut centre, conn);
+        centre.bench.ack(conn, first, true);
+        assert_eq!(ids(&centre.bench.pass(20_000)), NONE);
+        let removal = ids(&centre.remove("a"))[0];
+        centre.bench.ack(conn, removal, true);
+        assert_eq!(ids(&centre.bench.pass(900)), NONE);
+        follow_up(&mut centre, conn);
+        assert_eq!(ids(&centre.bench.pass(20_000)), NONE);
+    }
+}
+
+#[test]
+fn a_listen_for_another_config_does_not_prevent_the_repetition() {
+    let mut centre = centre();
+    let conn = listener(&mut centre, 1);
+    let first = ids(&centre.publish("a", "1"))[0];
+    centre.bench.ack(conn, first, true);
+    centre.listen(conn, "b", "null", "");
+    assert_eq!(ids(&centre.bench.pass(1_100)).len(), 1);
 }
 
 #[test]

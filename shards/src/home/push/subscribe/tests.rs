@@ -26,16 +26,27 @@ fn the_push_that_repeats_the_answer_comes_500_ms_after_it() {
 }
 
 #[test]
-fn a_change_after_the_answer_leaves_at_once_and_nothing_is_repeated() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
-    bench.subscribe(conn, &service(0), true);
-    reply(&bench.subscribed(conn, &service(0), 5));
-    bench.changed(&service(0), 6);
-    let pushed = pushes(&bench.drain());
-    assert_eq!(pushed.iter().map(|push| push.2).collect::<Vec<_>>(), [6]);
-    assert_eq!(bench.ack(conn, pushed[0].0, true), []);
-    assert_eq!(bench.pass(2_000), []);
+fn an_early_change_is_pushed_immediately_and_repeated_only_for_sdks_that_may_lose_it() {
+    for caches_stale_responses in [false, true] {
+        let mut bench = Fixture::new(Settings::default());
+        let conn = bench.client(1);
+        let quirks = &mut bench.home.table.get_mut(conn).unwrap().quirks;
+        quirks.caches_stale_responses = caches_stale_responses;
+        bench.subscribe(conn, &service(0), true);
+        reply(&bench.subscribed(conn, &service(0), 5));
+        for revision in [6, 7] {
+            bench.changed(&service(0), revision);
+            let pushed = pushes(&bench.drain());
+            assert_eq!(pushed.iter().map(|push| push.2).collect::<Vec<_>>(), [revision]);
+            assert_eq!(bench.ack(conn, pushed[0].0, true), []);
+        }
+        assert_eq!(bench.pass(480), []);
+        if caches_stale_responses {
+            let [(id, _, 7)] = pushes(&bench.pass(60))[..] else { panic!("no repetition") };
+            assert_eq!(bench.ack(conn, id, true), []);
+        }
+        assert_eq!(bench.pass(2_000), []);
+    }
 }
 
 #[test]
