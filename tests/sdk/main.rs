@@ -19,6 +19,7 @@ mod nodes;
 mod port;
 #[path = "../process/prepared.rs"]
 mod prepared;
+mod projects;
 mod properties;
 mod properties_auth;
 mod properties_cluster;

@@ -1,0 +1,178 @@
+//! Wire-level models of SDK defects that Nacos tolerates (`docs/clients.md`). The C++, C# and PHP
+//! SDKs are in no package registry that the tests use.
+
+use crate::http_client::{Http, must};
+use crate::server::Server;
+use crate::support::*;
+use nacre_client::{AckMode, Client, Profile, Push, addresses, instance};
+use serde_json::{Value, json};
+
+const CSHARP: &str = "Nacos-CSharp-Client:v1.3.10";
+const HYPERF: &str = "Nacos-Hyperf-Client:v3.1";
+const CONFIG_NOTIFY: &str = "ConfigChangeNotifyRequest";
+
+fn sdk(server: &Server, version: &str, module: &str) -> Client {
+    let profile = Profile { version: version.into(), ..Profile::module(module) };
+    client_as(server, profile.without_abilities())
+}
+
+fn parse(body: &[u8]) -> Value {
+    serde_json::from_slice(body).expect("plain JSON")
+}
+
+/// nacos-sdk-cpp advertises gzip and parses the body without decoding it.
+#[test]
+fn sdks_get_uncompressed_http_responses() {
+    let server = shared_server();
+    let publisher = client(&server);
+    let instances: Vec<_> = (1..=100).map(|port| instance("127.0.0.9", port, &[])).collect();
+    publisher.batch(&service("cpp"), &instances).unwrap();
+    let config = json!({"dataId": "cpp", "group": "G", "content": "x".repeat(100_000)});
+    assert_eq!(outcome(&call(&publisher, "ConfigPublishRequest", &config)).1, 200);
+    let mut http = Http::connect(&server);
+    for path in [
+        "/nacos/v1/ns/instance/list?serviceName=cpp",
+        "/nacos/v2/ns/instance/list?serviceName=cpp",
+        "/nacos/v1/cs/configs?dataId=cpp&group=G",
+    ] {
+        let plain = http.ask("GET", path);
+        for headers in [
+            "client-version: Nacos-C-Client:v1.0.21\r\naccept-encoding: gzip,deflate,sdch\r\n",
+            "client-version: Nacos-C-Client:v1.0.21\r\naccept-encoding: gzip\r\n",
+            "user-agent: Nacos-CSharp-Client:v1.3.10\r\naccept-encoding: gzip\r\n",
+            "accept-encoding: gzip,deflate,sdch\r\n",
+        ] {
+            let response = http.ask_with("GET", path, headers, b"");
+            assert_eq!(response.header("content-encoding"), None, "{path} {headers}");
+            assert!(response.body == plain.body, "{path} {headers}");
+        }
+        let curl = "user-agent: curl/8.0.0\r\naccept-encoding: deflate, gzip\r\n";
+        let response = http.ask_with("GET", path, curl, b"");
+        assert_eq!(response.header("content-encoding"), Some("gzip"), "{path}");
+    }
+}
+
+/// The config client of nacos-sdk-csharp: it listens only when it is notified.
+struct CSharpListener {
+    client: Client,
+    md5: String,
+}
+
+impl CSharpListener {
+    /// Listens and queries until a listen reports no change. Returns the new content, if any.
+    fn synchronize(&mut self) -> Option<Value> {
+        let mut content = None;
+        loop {
+            let mut config = json!({"dataId": "csharp", "group": "G", "tenant": ""});
+            config["md5"] = json!(self.md5);
+            let listen = json!({"listen": true, "configListenContexts": [config]});
+            let response = parse(&call(&self.client, "ConfigBatchListenRequest", &listen).body);
+            if response["changedConfigs"] == json!([]) {
+                return content;
+            }
+            let found = parse(&call(&self.client, "ConfigQueryRequest", &config).body);
+            self.md5 = found["md5"].as_str().expect("an MD5").to_owned();
+            content = Some(found["content"].clone());
+        }
+    }
+
+    fn notification(&self) -> Push {
+        let is_notification = |push: &Push| push.kind == CONFIG_NOTIFY;
+        self.client.wait_push(WAIT, CONFIG_NOTIFY, is_notification).unwrap()
+    }
+}
+
+/// The SDK acknowledges and drops a notification that arrives while it handles a listen response.
+#[test]
+fn a_dropped_config_notification_is_repeated() {
+    let server = Server::start();
+    let publish = |content: &str| {
+        let target = format!("/nacos/v1/cs/configs?dataId=csharp&group=G&content={content}");
+        must(&server, "POST", &target);
+    };
+    let mut listener = CSharpListener { client: sdk(&server, CSHARP, "config"), md5: "".into() };
+    listener.client.set_ack_mode(AckMode::Manual);
+    assert_eq!(listener.synchronize(), None);
+    publish("dropped");
+    listener.client.ack(&listener.notification()).unwrap();
+
+    let repeated = listener.notification();
+    assert_eq!(listener.synchronize(), Some(json!("dropped")));
+    listener.client.ack(&repeated).unwrap();
+    until_metric(&server, r#"nacre_config_notifications_total{outcome="repeated"}"#, 1.0);
+}
+
+/// The Java and C# SDKs cache a subscribe response even if a newer push was processed before it.
+#[test]
+fn a_push_that_overtakes_the_subscribe_response_is_repeated() {
+    let server = shared_server();
+    let publisher = client(&server);
+    for (at, version) in ["Nacos-Java-Client:v3.2.1", CSHARP].into_iter().enumerate() {
+        let subscriber = sdk(&server, version, "naming");
+        // The registration must precede the delayed first push, which a busy machine can prevent.
+        // The push then has the list of the response, and nothing was overtaken.
+        let mut attempt = 0;
+        until("a change is pushed before the delayed first push", || {
+            attempt += 1;
+            let name = service(&format!("overtaken-{at}-{attempt}"));
+            subscriber.subscribe(&name, "").unwrap();
+            publisher.register(&name, &instance("127.0.0.9", 1, &[])).unwrap();
+            let next = || subscriber.wait_service(WAIT, |info| info.name == name.name).unwrap().1;
+            let is_overtaken = !next().hosts.is_empty();
+            if is_overtaken {
+                assert_eq!(addresses(&next()), ["127.0.0.9:1"], "{version}");
+            }
+            is_overtaken
+        });
+    }
+}
+
+/// Hyperf passes the members of a `ServiceInfo` as named arguments, so it fails on a missing member
+/// and on an unknown one. The Rust SDK before 0.5.2 fails on a missing one.
+#[test]
+fn all_ips_is_spelled_as_each_client_requires() {
+    let server = shared_server();
+    let publisher = client(&server);
+    publisher
+        .register(&service("spelling"), &instance("127.0.0.9", 1, &[("allIps", "x")]))
+        .unwrap();
+    for (version, all_ips) in [
+        (HYPERF, "allIPs"),
+        ("Nacos-Rust-Client:0.4.3", "allIPs"),
+        ("Nacos-Rust-Client:0.8.3", "allIps"),
+        ("Nacos-Java-Client:v3.2.1", "allIps"),
+    ] {
+        let check = |info: &Value| {
+            let members = info.as_object().expect("a ServiceInfo").keys();
+            let mut members: Vec<_> = members.map(String::as_str).collect();
+            members.sort_unstable();
+            let others = "cacheMillis checksum clusters groupName hosts lastRefTime name \
+                          reachProtectionThreshold valid";
+            assert_eq!(members.join(" "), format!("{all_ips} {others}"), "{version}");
+            assert_eq!(info["hosts"][0]["metadata"], json!({"allIps": "x"}));
+        };
+        for clusters in ["", "DEFAULT"] {
+            let subscriber = sdk(&server, version, "naming");
+            let request = |kind: &str, subscribe: bool| {
+                let body = json!({
+                    "namespace": "", "groupName": "DEFAULT_GROUP", "serviceName": "spelling",
+                    "clusters": clusters, "cluster": clusters, "subscribe": subscribe,
+                });
+                check(&parse(&call(&subscriber, kind, &body).body)["serviceInfo"]);
+            };
+            request("ServiceQueryRequest", false);
+            request("SubscribeServiceRequest", true);
+            let (push, _) = subscriber.wait_service(WAIT, |_| true).unwrap();
+            check(&parse(&push.body)["serviceInfo"]);
+            request("ServiceQueryRequest", false);
+            request("SubscribeServiceRequest", false);
+        }
+        let list = |generation: &str| {
+            let path = format!("/nacos/{generation}/ns/instance/list?serviceName=spelling");
+            let agent = format!("user-agent: {version}\r\n");
+            parse(&Http::connect(&server).ask_with("GET", &path, &agent, b"").body)
+        };
+        check(&list("v1"));
+        check(&list("v2")["data"]);
+    }
+}

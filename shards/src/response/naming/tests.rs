@@ -166,7 +166,6 @@ fn the_legacy_spelling_copies_no_instances_and_changes_no_user_data() {
         assert_eq!(adapt(body.clone(), Quirks::default()), body);
         let adapted = adapt(body.clone(), hyperf);
         assert_eq!(adapted.json.pieces()[1].as_ptr(), info.as_ptr());
-        let text = |body: &Body| String::from_utf8(body.json.pieces().concat()).unwrap();
         assert_eq!(text(&adapted), text(&body).replace(r#"allIps":false"#, r#"allIPs":false"#));
         let config = Body { kind: "ConfigQueryResponse", ..body };
         assert_eq!(adapt(config.clone(), hyperf), config);
