@@ -98,9 +98,7 @@ impl HomeState {
         self.answer(waiter, body, turn);
         let (Some(service), true) = (service, self.phase != Phase::Stopping) else { return };
         self.newer_view(service, &view, turn);
-        if self.table.get(waiter.conn).is_none() {
-            return;
-        }
+        let Some(quirks) = self.table.get(waiter.conn).map(|it| it.quirks) else { return };
         if self.settings.has_bug(PlantedBug::LateAnswerSubscribes) {
             let _ = self.follow(waiter, key, &filter);
         }
@@ -124,6 +122,8 @@ impl HomeState {
             return;
         }
         match subscription.stage {
+            // Java's redo task can subscribe again while the first response is still unprocessed.
+            Stage::Delayed if quirks.caches_stale_responses => {}
             // The answer contains what the retry would have sent.
             Stage::Delayed | Stage::Idle => {
                 subscription.stage = Stage::Idle;

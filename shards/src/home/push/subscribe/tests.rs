@@ -40,6 +40,9 @@ fn an_early_change_is_pushed_immediately_and_repeated_only_for_sdks_that_may_los
             assert_eq!(pushed.iter().map(|push| push.2).collect::<Vec<_>>(), [revision]);
             assert_eq!(bench.ack(conn, pushed[0].0, true), []);
         }
+        // A second subscribe request does not cancel the repetition.
+        bench.subscribe(conn, &service(0), true);
+        reply(&bench.subscribed(conn, &service(0), 7));
         assert_eq!(bench.pass(480), []);
         if caches_stale_responses {
             let [(id, _, 7)] = pushes(&bench.pass(60))[..] else { panic!("no repetition") };
