@@ -130,6 +130,8 @@ fn listeners_and_what_they_said_they_have() {
     let ids = pushed(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
+    assert!(matches!(told(&bench, &topic).subscribers[0].stage, Stage::Repeats { .. }));
+    bench.home.listen(conn, &key, Listener::new(md5, false));
     let seen = told(&bench, &topic);
     let one = &seen.subscribers[0];
     assert_eq!((one.has, one.stage), (md5, Stage::Settled));
