@@ -54,7 +54,9 @@ impl Script {
     pub fn new(authority: &str, module: &str) -> Self {
         let labels = [("source", "sdk"), ("module", module), ("AppName", "nacre-loadgen")];
         let setup = ConnectionSetupRequest {
-            client_version: "Nacos-Java-Client:v3.1.1".into(),
+            // Like the Go SDK, the generator needs no workaround. A Java client would get a
+            // repeated first push (`docs/clients.md`), which the scenarios report as a fault.
+            client_version: "Nacos-Go-Client:v2.2.7".into(),
             labels: labels.into_iter().map(|(k, v)| (k.into(), v.into())).collect(),
             ability_table: Some([("fuzzyWatch".into(), true)].into()),
             ..ConnectionSetupRequest::default()
