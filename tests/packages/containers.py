@@ -100,9 +100,15 @@ class Container:
         """The exit code of the image's health check."""
         kind, *command = self.image.config["Healthcheck"]["Test"]
         assert kind == "CMD"
-        inside = ["nsenter", f"--target={self.first()}", "--mount", "--root", "--pid", "--wd=/"]
-        return subprocess.run([*inside, *command], env=self.environment, check=False,
-                              stdout=subprocess.DEVNULL).returncode
+        return self.execute(command).returncode
+
+    def execute(self, command):
+        """Runs a command in the container, as its user."""
+        user, group = self.user.split(":")
+        inside = ["nsenter", f"--target={self.first()}", "--mount", "--root", "--pid", "--wd=/",
+                  f"--setuid={user}", f"--setgid={group}"]
+        return subprocess.run([*inside, *command], env=self.environment, check=False, text=True,
+                              stdout=subprocess.PIPE)
 
     def first(self):
         """The container's first process, as this one sees it."""

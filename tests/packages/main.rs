@@ -1,5 +1,6 @@
-//! What users install: the Debian package on a machine of its own, the container image, the Helm
-//! chart, manual pages and completions. See README.md beside this file.
+//! What users install: the Debian package on a machine of its own, the container image, the
+//! Compose files, the Helm chart, a whole release, manual pages and completions.
+//! See README.md beside this file.
 
 // Tests may wait and read the time; code on a core may not.
 #[path = "../process/server.rs"]
@@ -8,7 +9,7 @@ mod server;
 #[path = "../process/skip.rs"]
 mod skip;
 
-use server::Directory;
+use server::{Directory, Server};
 use skip::{has_programs, skipped};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -54,7 +55,9 @@ fn package(script: &str, folder: &Directory) -> PathBuf {
     let binary = folder.path().join("nacre");
     run(Command::new("strip").arg("-o").arg(&binary).arg(server::binary()));
     let mut command = Command::new(repository("tuning/packages").join(script));
-    let said = run(command.arg(folder.path()).env("NACRE_BIN", &binary));
+    // No static archives, which would be compiled, and no slow compression.
+    command.env("STATIC", "").env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
+    let said = run(command.arg(folder.path().join("out")).env("NACRE_BIN", &binary));
     PathBuf::from(said.lines().last().expect("its path"))
 }
 
@@ -92,11 +95,11 @@ fn the_debian_package_comes_and_goes() {
     assert!(done.status.success(), "{}\n{log}{}", done.status, text(&done.stderr));
 }
 
-/// Runs `containers.py` in a network of its own.
-fn containers(python: &Path, arguments: &[&Path]) {
+/// Runs a Python script of this directory in its own network namespace.
+fn containers(python: &Path, script: &str, arguments: &[&Path]) {
     let mut command = Command::new("unshare");
     command.args(["--net", "--mount", "timeout", "300"]).arg(python);
-    run(command.arg(repository("tests/packages/containers.py")).args(arguments));
+    run(command.arg(repository("tests/packages").join(script)).args(arguments));
 }
 
 #[test]
@@ -112,7 +115,7 @@ fn the_image_runs_with_the_variables_of_nacos() {
             .arg(format!("{kind}:{}", image.display())));
         assert!(seen.contains("\"65532:65532\""), "{seen}");
     }
-    containers(Path::new("python3"), &[Path::new("image"), &image]);
+    containers(Path::new("python3"), "containers.py", &[Path::new("image"), &image]);
 }
 
 /// The folder with helm and the validator.
@@ -161,7 +164,80 @@ fn the_manifests_are_valid_and_form_a_cluster() {
     }
     fs::write(&path, rendered(&tools, &["--set", "backup.claimName=backups"])).expect("written");
     let image = package("image", &folder);
-    containers(&tools.join("python/bin/python"), &[Path::new("cluster"), &image, &path]);
+    let python = tools.join("python/bin/python");
+    containers(&python, "containers.py", &[Path::new("cluster"), &image, &path]);
+}
+
+#[test]
+fn the_dockerfile_matches_the_image_and_the_compose_services_run() {
+    if !has(&["unshare", "ip"]) {
+        return;
+    }
+    let Some(tools) = tools() else { return };
+    let folder = Directory::new("compose");
+    let image = package("image", &folder);
+    containers(&tools.join("python/bin/python"), "compose.py", &[&image, &repository("")]);
+}
+
+#[test]
+fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
+    if !has_programs(&["dh", "dpkg-buildpackage", "python3", "curl"]) {
+        return;
+    }
+    let folder = Directory::new("release");
+    let checksums = package("release", &folder);
+    let release = checksums.parent().expect("a directory");
+    let shell = |script: &str| {
+        run(Command::new("bash").args(["-eo", "pipefail", "-c", script]).current_dir(release))
+    };
+    let verified = shell("sha256sum --check --strict SHA256SUMS");
+    for ending in [".deb", ".oci.tar", "-linux.tar.gz", "LICENSE", "THIRD-PARTY-NOTICES"] {
+        assert!(verified.contains(&format!("{ending}: OK\n")), "{ending}: {verified}");
+    }
+
+    let notices = shell("cat THIRD-PARTY-NOTICES");
+    for expected in ["\nrustls 0.", "\nlibmimalloc-sys 0.", "Microsoft Corporation, Daan Leijen"] {
+        assert!(notices.contains(expected), "the notices lack {expected:?}");
+    }
+    assert!(!notices.contains("\nproptest "), "a test dependency is listed");
+    shell(
+        "tar -xzf *.tar.gz -C .. && cmp THIRD-PARTY-NOTICES ../nacre-*/THIRD-PARTY-NOTICES
+         dpkg-deb -x *.deb ../deb
+         zcat ../deb/usr/share/doc/nacre/THIRD-PARTY-NOTICES.gz | cmp - THIRD-PARTY-NOTICES
+         layer=$(tar -xOf *.oci.tar ./manifest.json | grep Layers | cut -d '\"' -f 4)
+         tar -xOf *.oci.tar ./$layer | tar -xzO ./usr/share/doc/nacre/THIRD-PARTY-NOTICES |
+             cmp - THIRD-PARTY-NOTICES",
+    );
+
+    let binary = PathBuf::from(shell("realpath ../nacre-*/nacre").trim_end());
+    let mut node = Server::begin_as(binary.clone(), server::free_port(), &[]);
+    node.wait();
+    let url = format!("{}/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP", node.address());
+    assert_eq!(shell(&format!("curl -sS -X POST '{url}&content=color:blue'")), "true");
+    assert_eq!(shell(&format!("curl -sS '{url}'")), "color:blue");
+    let listed = run(Command::new(binary).args(["inspect", "configs"]).current_dir(node.home()));
+    assert!(listed.contains("app.yaml"), "{listed}");
+}
+
+#[test]
+fn packaging_rejects_a_dynamic_binary_as_static_and_a_used_release_directory() {
+    let folder = Directory::new("rejected");
+    fs::write(folder.path().join("earlier.deb"), "").expect("written");
+    for (script, options, expected) in
+        [("tarball", &["--static"][..], "is not a static binary"), ("release", &[], "is not empty")]
+    {
+        let mut command = Command::new(repository("tuning/packages").join(script));
+        command.args(options).arg(folder.path()).env("NACRE_BIN", "/bin/sh");
+        let output = command.output().expect("it runs");
+        let message = text(&output.stderr);
+        assert!(!output.status.success() && message.contains(expected), "{script}: {message}");
+    }
+}
+
+#[test]
+fn the_notices_evaluate_licence_expressions() {
+    let script = repository("tuning/packages/notices.py");
+    run(Command::new("python3").args(["-B", "-m", "doctest"]).arg(script));
 }
 
 #[test]
