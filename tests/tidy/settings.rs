@@ -36,7 +36,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("Config hooks", &["nacos.core.config.plugin.", "nacre.webhook."]),
     ("Rate limiting", &["nacos.plugin.control."]),
     ("DNS", &["nacre.dns."]),
-    ("Service mesh", &["nacos.istio.", "nacos.extension.naming.istio."]),
+    ("Service mesh", &["nacos.istio.", "nacos.extension.naming.istio.", "nacre.xds."]),
     ("Kubernetes", &["nacre.kubernetes.", "nacos.k8s."]),
 ];
 
