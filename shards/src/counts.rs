@@ -49,6 +49,8 @@ pub struct Deliveries {
     pub failed: u64,
     /// Changes merged into a later push, because one was not acknowledged yet.
     pub coalesced: u64,
+    /// Times that the push window became full.
+    pub window_stalls: u64,
 }
 
 /// Counters of the config module. Never reset.

@@ -25,6 +25,29 @@ pub const FILTERED_BYTES_MAX: usize = 4 << 20;
 /// Subscriptions of one service that are processed in a row before the next service has its turn.
 pub const FAN_SLICE: usize = 128;
 
+/// The limits of a core's push window (`home::push::window`); naming and config have one each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PushWindowLimits {
+    /// Lists and configs above this size are paced by the window.
+    pub large_bytes: usize,
+    /// Payload bytes in flight from which further pushes wait.
+    pub in_flight_bytes: usize,
+    /// Payload bytes after which a drain ends, so that it delays other requests only briefly and
+    /// congestion is detected before a connection is sent more.
+    pub drain_bytes: usize,
+    /// Milliseconds after which an unconfirmed push leaves the window.
+    pub expiry_ms: u32,
+}
+
+/// A large payload always congests its connection until it is written. If no client confirms
+/// anything, a core still sends 64 MiB a second.
+pub const PUSH_WINDOW: PushWindowLimits = PushWindowLimits {
+    large_bytes: 32 << 10,
+    in_flight_bytes: 32 << 20,
+    drain_bytes: 256 << 10,
+    expiry_ms: 500,
+};
+
 /// Subscriptions checked in one turn, pushed to or not. A check costs a tenth of a push.
 pub const VISITS_PER_TURN_MAX: usize = 8 * PUSHES_PER_TURN_MAX;
 

@@ -1,7 +1,7 @@
 //! Settings of a shard. They are the same on every core.
 
 use crate::config;
-use crate::limits::{LaneLimits, STORM_ARRIVALS_PER_WINDOW};
+use crate::limits::{LaneLimits, PUSH_WINDOW, PushWindowLimits, STORM_ARRIVALS_PER_WINDOW};
 use crate::naming::rules::Rules;
 
 /// The defaults are those of Nacos (`ops.md` 3). Times in milliseconds.
@@ -21,6 +21,8 @@ pub struct Settings {
     pub push_delay_ms: Option<u32>,
     /// How long a newer state waits for the acknowledgement of the previous push.
     pub push_coalesce_ms: u32,
+    /// Paces the fan-out of large lists and configs. The simulation uses a small window.
+    pub push_window: PushWindowLimits,
     /// Setups on one core per [`crate::limits::STORM_WINDOW_MS`] that count as a reconnect storm if
     /// they continue. 0: there is always a storm.
     pub storm_arrivals: u64,
@@ -85,6 +87,7 @@ impl Default for Settings {
             congested_ms: 300_000,
             push_delay_ms: None,
             push_coalesce_ms: 500,
+            push_window: PUSH_WINDOW,
             storm_arrivals: STORM_ARRIVALS_PER_WINDOW,
             push_timeout_ms: 5_000,
             push_retry_ms: 1_000,

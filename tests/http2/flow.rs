@@ -129,11 +129,11 @@ fn more_than_a_connection_or_its_core_may_hold_ends_it() {
 fn assert_ended_by_holding_10_000_bytes(limits: nacre_transport::grpc::Limits) {
     let mut wire = Wire::with(limits);
     wire.send([setting(4, 0), call(1, "/bidi")].concat());
-    let body = Bytes::from(vec![b'b'; 4_000]);
-    assert_eq!(shared(&mut wire, 1, &body, false), Outcome::Held);
-    assert_eq!(shared(&mut wire, 1, &body, false), Outcome::Held);
+    let body = || Bytes::from(vec![b'b'; 4_000]);
+    assert_eq!(shared(&mut wire, 1, &body(), false), Outcome::Held);
+    assert_eq!(shared(&mut wire, 1, &body(), false), Outcome::Held);
     wire.told();
-    let Outcome::Closed(closed) = shared(&mut wire, 1, &body, false) else { panic!() };
+    let Outcome::Closed(closed) = shared(&mut wire, 1, &body(), false) else { panic!() };
     assert_eq!(closed.reason, Reason::HeldTooMuch);
     assert_eq!(wire.told(), ["GOAWAY 1 ENHANCE_YOUR_CALM held_too_much"]);
     assert_eq!(wire.codec.http2.counters.closed(Reason::HeldTooMuch), 1);
