@@ -10,6 +10,7 @@ mod counters;
 pub(crate) mod error;
 pub(crate) mod flow;
 pub mod frame;
+mod held_memory;
 pub mod hpack;
 pub mod limits;
 pub(crate) mod settings;

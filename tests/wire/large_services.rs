@@ -1,0 +1,132 @@
+//! Large lists and configs: slow readers get backpressure and stay connected.
+
+use crate::server::Server;
+use crate::support::*;
+use nacre_client::{Client, Profile, Push, ServiceName, instance};
+use serde_json::json;
+
+const SENT: &str = r#"nacre_pushes_total{outcome="sent"}"#;
+const ACKNOWLEDGED: &str = r#"nacre_pushes_total{outcome="acknowledged"}"#;
+const FAILED: &str = r#"nacre_pushes_total{outcome="failed"}"#;
+
+/// A node with one shard, so that all clients share its limits.
+fn server(settings: &[&str]) -> Server {
+    let settings = settings.iter().flat_map(|setting| ["-D", setting]);
+    Server::start_with(&["--cores", "0"].into_iter().chain(settings).collect::<Vec<_>>())
+}
+
+/// Registers a list of 2 MB, twice the flow-control window of a client.
+fn register_large(publisher: &Client, service: &ServiceName) {
+    let padding = "x".repeat(900);
+    let instances = (1..=1_700).map(|port| instance("10.0.0.1", port, &[("p", &padding)]));
+    publisher.batch(service, &instances.collect::<Vec<_>>()).unwrap();
+}
+
+/// A subscriber of empty services that has acknowledged their first pushes and stopped reading.
+fn paused_subscriber(server: &Server, services: &[ServiceName]) -> Client {
+    let subscriber = client(server);
+    for service in services {
+        subscriber.subscribe(service, "").unwrap();
+    }
+    until_metric(server, ACKNOWLEDGED, services.len() as f64);
+    subscriber.pause_reading();
+    subscriber
+}
+
+fn publish(server: &Server, data_id: &str, content: &str) {
+    let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
+    let response = call(&client(server), "ConfigPublishRequest", &body);
+    assert_eq!(response.outcome().unwrap().result_code, 200);
+}
+
+fn is_large(push: &Push) -> bool {
+    push.body.len() > 1 << 20
+}
+
+#[test]
+fn an_unwritten_push_does_not_time_out_and_later_changes_are_coalesced() {
+    let server = server(&["nacos.naming.push.pushTaskTimeout=500"]);
+    let (service, publisher, changer) = (service("large"), client(&server), client(&server));
+    let subscriber = paused_subscriber(&server, std::slice::from_ref(&service));
+    let (sent, failed) = (metric(&server, SENT), metric(&server, FAILED));
+    register_large(&publisher, &service);
+    until_metric(&server, SENT, sent + 1.0);
+    assert_eq!(settled(&server, FAILED), failed);
+    for port in 1..=5 {
+        changer.register(&service, &instance("10.0.0.2", port, &[])).unwrap();
+    }
+    assert_eq!(settled(&server, SENT), sent + 1.0);
+    subscriber.resume_reading();
+    let is_latest = |host: &nacre_proto::client::Instance| host.ip == "10.0.0.2" && host.port == 5;
+    subscriber.wait_service(WAIT, |info| info.hosts.iter().any(is_latest)).unwrap();
+}
+
+/// Together the lists exceed what one connection may have waiting.
+#[test]
+fn a_subscriber_of_many_large_services_catches_up() {
+    let server = server(&["nacre.connection.idle-ms=600000"]);
+    let services: Vec<_> = (0..12).map(|number| service(&format!("large-{number}"))).collect();
+    let (subscriber, publisher) = (paused_subscriber(&server, &services), client(&server));
+    for service in &services {
+        register_large(&publisher, service);
+    }
+    subscriber.resume_reading();
+    for _ in &services {
+        subscriber.wait_push(WAIT, "a large list", is_large).unwrap();
+    }
+    subscriber.health_check().unwrap();
+}
+
+#[test]
+fn a_subscriber_that_never_reads_is_disconnected() {
+    let server = server(&["nacre.connection.idle-ms=1000"]);
+    let (service, publisher) = (service("large"), client(&server));
+    let _subscriber = paused_subscriber(&server, std::slice::from_ref(&service));
+    register_large(&publisher, &service);
+    until_metric(&server, r#"nacre_connections_closed_total{reason="ejected"}"#, 1.0);
+    publisher.health_check().unwrap();
+}
+
+/// Counted per connection, the responses would exceed the 512 MiB that a core may have waiting.
+#[test]
+fn a_config_that_waits_for_many_slow_readers_counts_once() {
+    const READERS: usize = 160;
+    let server = server(&[]);
+    let content = "x".repeat(4 << 20);
+    publish(&server, "large", &content);
+    let readers: Vec<_> = (0..READERS).map(|_| client(&server)).collect();
+    let query = json!({"dataId": "large", "group": "G", "tenant": ""}).to_string();
+    let send_query = |reader: &Client| {
+        reader.pause_reading();
+        reader.call_later("ConfigQueryRequest", query.as_bytes()).unwrap()
+    };
+    let responses: Vec<_> = readers.iter().map(send_query).collect();
+    until_metric(&server, "nacre_config_queries_total", READERS as f64);
+    let backlog = metric(&server, "nacre_send_backlog_bytes");
+    assert!(backlog < f64::from(12 << 20), "{backlog} bytes are copies");
+    assert_eq!(metric(&server, r#"nacre_http2_closed_total{reason="held_too_much"}"#), 0.0);
+    for number in [0, READERS - 1] {
+        readers[number].resume_reading();
+        let response = responses[number].recv_timeout(WAIT).unwrap().unwrap();
+        assert!(response.json().unwrap()["content"] == content.as_str());
+    }
+}
+
+/// The listeners never query, so only the expiry of their charges opens the window.
+#[test]
+fn notifications_of_a_large_config_are_paced_and_reach_every_listener() {
+    let server = server(&[]);
+    let context = json!({"dataId": "large", "group": "G", "tenant": "", "md5": ""});
+    let listen = json!({"listen": true, "configListenContexts": [context]});
+    let listeners: Vec<_> =
+        (0..80).map(|_| client_as(&server, Profile::module("config"))).collect();
+    for listener in &listeners {
+        call(listener, "ConfigBatchListenRequest", &listen);
+    }
+    publish(&server, "large", &"x".repeat(1 << 20));
+    for listener in &listeners {
+        let is_notification = |push: &Push| push.kind == "ConfigChangeNotifyRequest";
+        listener.wait_push(WAIT, "a notification", is_notification).unwrap();
+    }
+    until_metric(&server, r#"nacre_push_window_stalls_total{module="config"}"#, 1.0);
+}

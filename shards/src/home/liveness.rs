@@ -183,7 +183,7 @@ impl HomeState {
             connection.congested_since = turn.lived_ms as u32;
             self.arm_connection(conn.slot, turn.lived_ms);
         } else if self.phase != Phase::Stopping {
-            self.resume(conn.slot);
+            self.resume(conn.slot, turn.lived_ms);
         }
     }
 

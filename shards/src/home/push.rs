@@ -13,3 +13,4 @@ pub mod storm;
 pub mod subscribe;
 pub mod subscription;
 pub mod trace;
+pub mod window;

@@ -1,7 +1,7 @@
 //! The parameters of a run, drawn from the seed. So runs differ in cores, delays and faults, not
 //! only in the order of events.
 
-use crate::limits::LaneLimits;
+use crate::limits::{LaneLimits, PushWindowLimits};
 use crate::settings::{PlantedBug, Settings};
 use crate::sim::random::Random;
 
@@ -90,6 +90,15 @@ impl Faults {
         };
         faults.settings.config.push_tries_max = random.pick(&[50, 50, 1]);
         faults.settings.config.fuzzy_batch = random.pick(&[1, 20]);
+        if random.percent(30) {
+            faults.settings.push_window = PushWindowLimits {
+                // An empty list has about 200 bytes, so services cross the second size.
+                large_bytes: random.pick(&[0, 300]),
+                in_flight_bytes: random.pick(&[1, 2_000]),
+                drain_bytes: random.pick(&[1, 100_000]),
+                expiry_ms: 20,
+            };
+        }
         if random.percent(15) {
             faults.crowd(random);
         }

@@ -420,12 +420,16 @@ impl Handler for CoreState {
         }
     }
 
-    fn sent(&mut self, sends: &mut Sends, socket: Socket, backlog_bytes: usize) {
+    fn sent(&mut self, sends: &mut Sends, socket: Socket, _: usize) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
-        if grpc.pending_bytes() > 0 {
+        if grpc.pending_bytes() > 0 || link.has_backlog {
+            // The reported backlog is outdated if more was queued since the send.
+            let (backlog, has_backlog) = (sends.backlog(socket), &mut link.has_backlog);
             secured::send_with(sends, socket, &mut link.tls, |out| {
-                grpc.set_backlog(backlog_bytes, codec, out);
+                let flushed = backlog - out.len();
+                *has_backlog = flushed > 0;
+                grpc.set_backlog(flushed, codec, out);
             });
         }
         if link.congested {

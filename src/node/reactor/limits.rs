@@ -1,7 +1,7 @@
 //! Limits of the event loop, with their units and reasons.
 
 use nacre_runtime::engine::limits::EVENTS_PER_TURN_MAX;
-use nacre_shards::limits::PUSHES_PER_TURN_MAX;
+use nacre_shards::limits::{PUSH_WINDOW, PUSHES_PER_TURN_MAX};
 
 /// A client with more unread bytes gets no pushes: Nacos' stream counts as not ready above 32 KiB.
 pub const CONGESTED_BYTES: usize = 32 * 1024;
@@ -115,3 +115,4 @@ pub const READS_WAITING_MAX: usize = 8_192;
 pub const READS_WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 const _: () = assert!(RELIEVED_BYTES < CONGESTED_BYTES, "or congestion would flap");
+const _: () = assert!(CONGESTED_BYTES <= PUSH_WINDOW.large_bytes, "relief confirms a large config");

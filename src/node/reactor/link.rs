@@ -14,6 +14,8 @@ pub struct Link {
     pub pushes_on: u32,
     /// True if the shard was told that this client reads too slowly.
     pub congested: bool,
+    /// The last backlog reported to `grpc` was not 0, so it must be updated.
+    pub has_backlog: bool,
     /// Being closed: further input is ignored.
     pub leaving: bool,
     /// Nothing has arrived yet on a port where some clients speak TLS.
@@ -36,6 +38,7 @@ impl Link {
             grpc: grpc::Connection::new(tick_ms),
             pushes_on: 0,
             congested: false,
+            has_backlog: false,
             leaving: false,
             is_undecided: false,
             is_queued: false,

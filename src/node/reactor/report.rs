@@ -172,6 +172,8 @@ fn shard_counters(metrics: &metrics::Core, counts: &Counts) {
         home.push_ack_ms_max * 1_000,
     );
     metrics.set(Counter::PushEmpty, home.pushes_empty);
+    metrics.set(Counter::NamingWindowStalls, home.pushes.window_stalls);
+    metrics.set(Counter::ConfigWindowStalls, home.configs.notifications.window_stalls);
     metrics.set(Counter::StormDelays, home.storm_delays);
     metrics.set(Counter::Withheld, home.withheld);
     metrics.set(Counter::TraceLost, counts.trace_lost);

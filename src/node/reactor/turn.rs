@@ -93,6 +93,7 @@ impl Turn {
         self.follow_start();
         self.core_state.metrics.inc(Counter::Turns);
         let now_ms = self.core_state.now.tick_ms;
+        self.core_state.codec.http2.set_total_backlog(self.engine.sends().outstanding_bytes());
         let mut progress = self.engine.turn(now_ms, &mut self.core_state);
         let messages = self.take_messages() + self.handle_raft_messages();
         self.core_state.shake_hands(self.engine.sends());

@@ -112,6 +112,10 @@ entries! {
         PushFailed ["outcome" = "failed"],
         PushEmpty ["outcome" = "empty"],
     }
+    "nacre_push_window_stalls", "Times that pushes of large lists or configs filled the window" {
+        NamingWindowStalls ["module" = "naming"],
+        ConfigWindowStalls ["module" = "config"],
+    }
     "nacre_push_storm_delays", "Pushes delayed during a reconnect storm" {
         StormDelays []
     }

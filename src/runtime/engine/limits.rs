@@ -52,6 +52,11 @@ pub const RECEIVE_BUFFER_BYTES: u32 = 4_096;
 /// [`BacklogFull`]: crate::engine::CloseWhy::BacklogFull
 pub const BACKLOG_BYTES_MAX: usize = 12 * 1_024 * 1_024;
 
+/// Unsent bytes that the kernel accepts for one socket (TCP_NOTSENT_LOWAT); bytes in flight are not
+/// limited. By default it accepts up to 4 MiB, so a thousand slow readers would exhaust the host's
+/// TCP memory with copies of one list, and the kernel would drop other clients' packets.
+pub const KERNEL_UNSENT_BYTES_MAX: i32 = 64 * 1_024;
+
 /// Bytes of empty send buffers kept for reuse per core; more is returned to the allocator.
 pub const SPARE_BYTES_MAX: usize = 512 * 1_024;
 

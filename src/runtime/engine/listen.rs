@@ -1,7 +1,7 @@
 //! Listening sockets: one per address and core, sharing the port.
 
 use super::error::EngineError;
-use super::limits::LISTEN_BACKLOG;
+use super::limits::{KERNEL_UNSENT_BYTES_MAX, LISTEN_BACKLOG};
 use super::sys;
 use std::io;
 use std::mem::size_of;
@@ -16,13 +16,14 @@ pub(super) struct Listener {
 }
 
 /// Binds a listener that shares its port with those of other cores. Clients are refused until
-/// [`Listener::open`]. Options for accepted sockets (TCP_NODELAY) are set here, because they are
-/// inherited.
+/// [`Listener::open`]. Options for accepted sockets are set here, because they are inherited.
 pub(super) fn bound(address: SocketAddr) -> Result<Listener, EngineError> {
     let failed = |what| move |source| EngineError::Listen { address, what, source };
     let fd = socket(address).map_err(failed("open a socket"))?;
     set(&fd, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1).map_err(failed("share the port"))?;
     set(&fd, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1).map_err(failed("set TCP_NODELAY"))?;
+    // Sandboxes with their own network stack may lack this option; it only saves kernel memory.
+    let _ = set(&fd, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, KERNEL_UNSENT_BYTES_MAX);
     bind(&fd, address).map_err(failed("bind"))?;
     let address = bound_address(&fd).map_err(failed("read the bound address"))?;
     Ok(Listener { fd, address })

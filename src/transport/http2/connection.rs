@@ -110,7 +110,7 @@ pub struct Connection<C> {
     waiting_ms: u32,
     stuck_ms: u32,
     held_bytes: u32,
-    /// Bytes that the socket has not taken yet, as reported by the caller.
+    /// Bytes flushed from `out` that the socket has not taken yet, as reported by the caller.
     backlog: u32,
     /// Streams whose requests are incomplete.
     unfinished: u16,
@@ -192,8 +192,9 @@ impl<C: Default> Connection<C> {
         self.table.release(&mut core.atoms);
         self.partial = None;
         self.unfinished = 0;
-        core.held_bytes -= std::mem::take(&mut self.held_bytes) as usize;
-        self.streams.take_all().into_iter().map(|stream| (stream.id, stream.call))
+        let mut streams = self.streams.take_all();
+        streams.iter_mut().for_each(|stream| self.discard_held(stream, core));
+        streams.into_iter().map(|stream| (stream.id, stream.call))
     }
 
     /// The next event in `input`, which is advanced; `None` when all of it was used.
@@ -361,13 +362,12 @@ impl<C: Default> Connection<C> {
     }
 
     fn remove_at(&mut self, position: usize, core: &mut Core) -> Stream<C> {
-        let stream = self.streams.remove(position);
+        let mut stream = self.streams.remove(position);
         if !stream.is(super::stream::REMOTE_CLOSED) {
             self.unfinished -= 1;
         }
-        if let Some(held) = &stream.held {
-            self.held_bytes -= held.bytes as u32;
-            core.held_bytes -= held.bytes;
+        if stream.held.is_some() {
+            self.discard_held(&mut stream, core);
         }
         stream
     }

@@ -1,9 +1,10 @@
 //! What the connections of one core share: limits, counters, header fields, buffers.
 
 use super::counters::Counters;
+use super::held_memory::HeldMemory;
 use super::hpack::encode::Presets;
 use super::hpack::{Atoms, Head, decode::Strings, repeat::Repeat};
-use super::limits::Limits;
+use super::limits::{CORE_OUT_BYTES_MAX, Limits};
 
 /// What the connections of one core share.
 pub struct Core {
@@ -18,8 +19,9 @@ pub struct Core {
     /// The current time in milliseconds of the caller's clock; only differences matter. Set it
     /// before each call.
     pub now_ms: u32,
-    /// Response bytes that wait, on all connections.
-    pub(super) held_bytes: usize,
+    pub(super) held: HeldMemory,
+    /// How much more waiting output may be copied before connections get one frame at a time.
+    pub(super) copy_budget: usize,
     pub(super) repeat: Repeat,
     pub(super) strings: Strings,
     pub(super) presets: Presets,
@@ -34,14 +36,22 @@ impl Core {
             atoms: Atoms::new(limits.atom_bytes_max),
             head: Head::default(),
             now_ms: 0,
-            held_bytes: 0,
+            held: HeldMemory::default(),
+            copy_budget: usize::MAX,
             repeat: Repeat::default(),
             strings: Strings::default(),
             presets: Presets::new(head, done),
         }
     }
-    /// Response bytes that wait, on all connections of the core.
+
+    /// Memory of the responses that wait on all connections of the core. A shared body counts once.
     pub fn held_bytes(&self) -> usize {
-        self.held_bytes
+        self.held.bytes()
+    }
+
+    /// Sets the number of bytes in the send buffers of all connections, which limits how much
+    /// waiting output is copied there. Call it once per event-loop iteration.
+    pub fn set_total_backlog(&mut self, bytes: usize) {
+        self.copy_budget = CORE_OUT_BYTES_MAX.saturating_sub(bytes);
     }
 }

@@ -30,12 +30,16 @@ pub const HEADER_BLOCK_FRAMES_MAX: u16 = 64;
 pub const ATOM_BYTES_MAX: usize = 64 << 20;
 /// Output written ahead of the socket. Above: DATA waits, as shared slices.
 pub const OUT_BYTES_MAX: usize = 256 * 1024;
+/// The same for all connections of a core. Above: each writes only one frame ahead, so that a body
+/// that is sent to thousands of slow readers is not copied for each of them.
+pub const CORE_OUT_BYTES_MAX: usize = 4 << 20;
 /// Further output of frames outside flow control. Above: the connection is closed.
 pub const OUT_CONTROL_BYTES_MAX: usize = 64 * 1024;
 /// Output that waits for flow control or a slow socket. Above: the connection is closed. Larger
 /// than the largest message.
 pub const HELD_BYTES_MAX: usize = 16 << 20;
-/// Waiting output of a core. Above: the connection that adds to it is closed.
+/// Memory of a core's waiting output, where a shared body counts once. Above: the connection that
+/// adds to it is closed.
 pub const CORE_HELD_BYTES_MAX: usize = 512 << 20;
 /// Time limit for the preface and the first SETTINGS.
 pub const PREFACE_MS: u32 = 5_000;

@@ -6,9 +6,8 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
-
 use super::flow::{ReceiveWindow, SendWindow};
+use super::held_memory::Chunk;
 
 /// Capacity kept when most streams are closed: one bidirectional stream and one call.
 const STREAMS_KEPT: usize = 2;
@@ -55,8 +54,8 @@ pub enum HeldEnd {
 #[derive(Debug)]
 pub struct Held {
     /// The data, in order.
-    pub chunks: VecDeque<Bytes>,
-    /// The sum of their lengths.
+    pub chunks: VecDeque<Chunk>,
+    /// Their unsent bytes.
     pub bytes: usize,
     /// What follows the data.
     pub end: HeldEnd,

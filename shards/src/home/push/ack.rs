@@ -7,7 +7,7 @@ use crate::home::push::fuzzy::{Configs, Services};
 use crate::home::push::id;
 use crate::home::push::id::Target;
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{FanOut, Stage};
+use crate::home::push::subscription::{FanOut, Stage, WRITTEN};
 use crate::home::push::trace::{Note, TraceEvent};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
@@ -68,6 +68,9 @@ impl HomeState {
         {
             return;
         }
+        if M::IS_IN_PUSH {
+            self.confirm::<M>(index);
+        }
         if !accepted {
             return self.failed::<M>(index, TraceEvent::Refused, turn);
         }
@@ -82,10 +85,35 @@ impl HomeState {
         }
         // With a push delay no state is held back for an ack; a newer one is sent when its own
         // delay ends.
-        let is_delayed = M::subscriptions(self).topic_of(index).fan == FanOut::Delayed;
-        if M::waits_for_acks(&self.settings) && !is_delayed {
+        if M::subscriptions(self).topic_of(index).fan == FanOut::Delayed {
+            return;
+        }
+        if M::subscriptions(self).is_paced(index) {
+            if self.is_behind::<M>(index) {
+                M::subscriptions_mut(self).look_at(index);
+            }
+        } else if M::waits_for_acks(&self.settings) {
             self.offer::<M>(index, turn);
         }
+    }
+
+    /// The output of a congested connection was written: restarts the timeout of a push in flight.
+    /// This happens once per push, so that repeated congestion cannot postpone a retry for ever.
+    pub(crate) fn written<M: PushModule>(&mut self, index: u32, now_ms: u64) {
+        let (ack_ms, held_ms) = (M::ack_timeout_ms(&self.settings), self.settings.push_coalesce_ms);
+        let subscription = &mut M::subscriptions_mut(self).records[index];
+        if subscription.stage == Stage::InFlight && subscription.flags & WRITTEN == 0 {
+            subscription.flags |= WRITTEN;
+            let timeout_ms = if subscription.held { held_ms } else { ack_ms };
+            self.arm_subscription::<M>(index, now_ms + u64::from(timeout_ms));
+        }
+    }
+
+    /// Whether the push in flight may still wait in the output of a congested connection.
+    fn is_unwritten<M: PushModule>(&self, index: u32) -> bool {
+        let subscription = &M::subscriptions(self).records[index];
+        subscription.flags & WRITTEN == 0
+            && self.table.at(subscription.conn).is_some_and(|connection| connection.congested)
     }
 
     /// A push got a negative ack, or none in time: schedules a retry with the latest state.
@@ -128,7 +156,8 @@ impl HomeState {
         tick: Tick,
         turn: &mut Turn<'_>,
     ) {
-        let (now_ms, phase) = (turn.lived_ms, self.phase);
+        let (now_ms, phase, limits) = (turn.lived_ms, self.phase, self.settings.push_window);
+        M::subscriptions_mut(self).window.expire(now_ms, &limits);
         let Some(subscription) = M::subscriptions_mut(self).records.get_mut(index) else { return };
         if subscription.timer != tick {
             return;
@@ -142,11 +171,14 @@ impl HomeState {
         if deadline > now_ms {
             return self.arm_subscription::<M>(index, deadline);
         }
-        match subscription.stage {
-            Stage::InFlight if subscription.held => self.patience_over::<M>(index, now_ms),
+        let (stage, held) = (subscription.stage, subscription.held);
+        match stage {
+            // `written` starts the timeout again.
+            Stage::InFlight if self.is_unwritten::<M>(index) => {}
+            Stage::InFlight if held => self.patience_over::<M>(index, now_ms),
             Stage::InFlight => self.failed::<M>(index, TraceEvent::Unanswered, turn),
             _ => {
-                subscription.stage = Stage::Idle;
+                M::subscriptions_mut(self).records[index].stage = Stage::Idle;
                 M::subscriptions_mut(self).look_at(index);
             }
         }

@@ -3,15 +3,17 @@
 //! The first change is sent at once. Until its push is acknowledged, later changes are held back,
 //! but not longer than the coalescing timeout, and then the latest state is sent. Nothing is sent
 //! to congested connections. When one can be written to again, a comparison of revisions shows
-//! whether it missed something.
+//! whether it missed something. Large topics are also paced by the
+//! [window](crate::home::push::window).
 
 use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::conns::connection::Stage as ConnectionStage;
 use crate::home::push::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{FanOut, Stage};
+use crate::home::push::subscription::{FanOut, QUEUED, Stage, WRITTEN};
 use crate::home::push::trace::TraceEvent;
+use crate::home::push::window::Paced;
 use crate::home::turn::Turn;
 use crate::key::ConnKey;
 use crate::limits::{FAN_SLICE, VISITS_PER_TURN_MAX};
@@ -22,6 +24,7 @@ impl HomeState {
     /// Starts a round in which all subscribers of a topic are told its latest state. If one is in
     /// progress, another follows.
     pub(crate) fn start_fan<M: PushModule>(&mut self, topic: u32) {
+        self.measure::<M>(topic);
         let subscriptions = M::subscriptions_mut(self);
         let record = &mut subscriptions.topics[topic];
         if matches!(record.fan, FanOut::Running | FanOut::Again) {
@@ -30,14 +33,53 @@ impl HomeState {
         }
         record.fan = FanOut::Running;
         record.cursor = record.subscribers.len() as u32;
-        subscriptions.fanning.push_back(topic);
+        subscriptions.queue_topic(topic);
     }
 
-    /// Sends at most `budget` pushes: single subscriptions first (at most half of the budget while
-    /// topics wait), then a slice of each topic in turn. Returns how many were sent.
+    /// Decides whether the window paces a topic's latest state.
+    pub(crate) fn measure<M: PushModule>(&mut self, topic: u32) {
+        let bytes = M::payload_bytes(self, topic);
+        let paced = if bytes > self.settings.push_window.large_bytes { bytes } else { 0 };
+        M::subscriptions_mut(self).topics[topic].paced_bytes = paced.try_into().unwrap_or(u32::MAX);
+    }
+
+    /// Sends at most `budget` pushes, of which large topics get half at most. Returns how many were
+    /// sent.
     pub(crate) fn push_some<M: PushModule>(&mut self, budget: usize, turn: &mut Turn<'_>) -> usize {
-        let mut left = budget;
         self.copied_bytes = 0;
+        let has_paced = M::subscriptions(self).window.has_work();
+        let paced = if has_paced { self.push_paced::<M>(budget.div_ceil(2), turn) } else { 0 };
+        paced + self.push_unpaced::<M>(budget - paced, turn)
+    }
+
+    /// Sends pushes of large topics while the window is open.
+    fn push_paced<M: PushModule>(&mut self, budget: usize, turn: &mut Turn<'_>) -> usize {
+        let (mut left, mut visits) = (budget, VISITS_PER_TURN_MAX);
+        M::subscriptions_mut(self).window.begin_drain();
+        while left > 0
+            && visits > 0
+            && M::subscriptions(self).window.is_open(&self.settings.push_window)
+            && let Some(paced) = M::subscriptions_mut(self).window.dequeue()
+        {
+            visits -= 1;
+            match paced {
+                Paced::Topic(topic) => {
+                    if self.fan_slice::<M>(topic, &mut left, &mut visits, turn) {
+                        M::subscriptions_mut(self).queue_topic(topic);
+                    }
+                }
+                Paced::Subscription(index) => {
+                    left -= usize::from(self.offer_queued::<M>(index, turn));
+                }
+            }
+        }
+        budget - left
+    }
+
+    /// Sends pushes of small topics: single subscriptions first (at most half of the budget while
+    /// topics wait), then a slice of each topic in turn.
+    fn push_unpaced<M: PushModule>(&mut self, budget: usize, turn: &mut Turn<'_>) -> usize {
+        let mut left = budget;
         let mut visits = VISITS_PER_TURN_MAX;
         let others = !M::subscriptions(self).fanning.is_empty() || M::patterns(self).has_work();
         let mut single = if others { budget.div_ceil(2) } else { budget };
@@ -46,13 +88,13 @@ impl HomeState {
             && let Some(index) = M::subscriptions_mut(self).ready.pop_front()
         {
             visits -= 1;
-            if let Some(subscription) = M::subscriptions_mut(self).records.get_mut(index) {
-                subscription.queued = false;
-                if self.offer::<M>(index, turn) {
-                    single -= 1;
-                    left -= 1;
-                    self.pause_after_copies(&mut visits);
-                }
+            let subscriptions = M::subscriptions_mut(self);
+            if subscriptions.records.get(index).is_some() && subscriptions.is_paced(index) {
+                subscriptions.defer(index);
+            } else if self.offer_queued::<M>(index, turn) {
+                single -= 1;
+                left -= 1;
+                self.pause_after_copies(&mut visits);
             }
         }
         self.fuzzy_some::<M>(&mut left, turn);
@@ -61,10 +103,19 @@ impl HomeState {
             && let Some(topic) = M::subscriptions_mut(self).fanning.pop_front()
         {
             if self.fan_slice::<M>(topic, &mut left, &mut visits, turn) {
-                M::subscriptions_mut(self).fanning.push_back(topic);
+                M::subscriptions_mut(self).queue_topic(topic);
             }
         }
         budget - left
+    }
+
+    /// [`Self::offer`] for a number taken from a queue, whose subscription may be gone.
+    fn offer_queued<M: PushModule>(&mut self, index: u32, turn: &mut Turn<'_>) -> bool {
+        let Some(subscription) = M::subscriptions_mut(self).records.get_mut(index) else {
+            return false;
+        };
+        subscription.flags &= !QUEUED;
+        self.offer::<M>(index, turn)
     }
 
     /// Upper estimate of the pushes that wait to be sent. Stops counting above `enough`.
@@ -75,8 +126,8 @@ impl HomeState {
 
     fn waiting_of<M: PushModule>(&self, enough: usize) -> usize {
         let subscriptions = M::subscriptions(self);
-        let mut waiting = subscriptions.ready.len();
-        for topic in &subscriptions.fanning {
+        let mut waiting = subscriptions.ready.len() + subscriptions.window.queued();
+        for topic in subscriptions.fanning.iter().chain(subscriptions.window.topics()) {
             if waiting > enough {
                 break;
             }
@@ -104,10 +155,10 @@ impl HomeState {
     ) -> bool {
         let others = !M::subscriptions(self).fanning.is_empty();
         let mut slice = if others { FAN_SLICE.min(left.div_ceil(2)) } else { FAN_SLICE };
+        let limits = self.settings.push_window;
         loop {
-            let Some(topic) = M::subscriptions_mut(self).topics.get_mut(index) else {
-                return false;
-            };
+            let subscriptions = M::subscriptions_mut(self);
+            let Some(topic) = subscriptions.topics.get_mut(index) else { return false };
             if !matches!(topic.fan, FanOut::Running | FanOut::Again) {
                 return false;
             }
@@ -120,7 +171,8 @@ impl HomeState {
                 topic.fan = FanOut::Running;
                 topic.cursor = topic.subscribers.len() as u32;
             }
-            if slice == 0 || *left == 0 || *visits == 0 {
+            let is_stalled = topic.paced_bytes > 0 && !subscriptions.window.is_open(&limits);
+            if is_stalled || slice == 0 || *left == 0 || *visits == 0 {
                 return true;
             }
             topic.cursor -= 1;
@@ -147,11 +199,17 @@ impl HomeState {
         if !self.is_behind::<M>(index) {
             return false;
         }
-        let waits = M::waits_for_acks(&self.settings);
-        if waits && M::subscriptions(self).records[index].stage == Stage::InFlight {
-            M::deliveries(&mut self.counters).coalesced += 1;
-            self.hold::<M>(index, turn.lived_ms);
-            return false;
+        if M::subscriptions(self).records[index].stage == Stage::InFlight {
+            // A second large push would only queue behind the first. The ack or its timeout offers
+            // the latest state again.
+            let is_large = M::IS_IN_PUSH && M::subscriptions(self).is_paced(index);
+            if is_large || M::waits_for_acks(&self.settings) {
+                M::deliveries(&mut self.counters).coalesced += 1;
+                if !is_large {
+                    self.hold::<M>(index, turn.lived_ms);
+                }
+                return false;
+            }
         }
         self.push::<M>(index, turn)
     }
@@ -201,7 +259,13 @@ impl HomeState {
         subscription.stage = Stage::InFlight;
         subscription.owed = false;
         subscription.held = false;
-        subscription.revision = subscriptions.topics[subscription.topic].revision;
+        subscription.flags &= !WRITTEN;
+        let topic = &subscriptions.topics[subscription.topic];
+        subscription.revision = topic.revision;
+        let paced_bytes = topic.paced_bytes as usize;
+        if paced_bytes > 0 {
+            self.charge::<M>(index, paced_bytes, turn.lived_ms);
+        }
         M::deliveries(&mut self.counters).sent += 1;
         self.note::<M>(index, TraceEvent::Sent, turn.now.unix_ms);
         let body = M::message(self, index, number);
@@ -211,18 +275,39 @@ impl HomeState {
         true
     }
 
-    /// A connection is no longer congested: queues everything it missed.
-    pub(crate) fn resume(&mut self, slot: u32) {
-        self.resume_subscriptions::<Services>(slot);
-        self.resume_subscriptions::<Configs>(slot);
+    /// Charges a push to the window. A timer entry of the subscription expires the charge.
+    fn charge<M: PushModule>(&mut self, index: u32, bytes: usize, now_ms: u64) {
+        let limits = self.settings.push_window;
+        let expires_ms = now_ms + u64::from(limits.expiry_ms);
+        let is_full = M::subscriptions_mut(self).window.charge(index, bytes, expires_ms, &limits);
+        M::deliveries(&mut self.counters).window_stalls += u64::from(is_full);
+        self.wheel.insert(expires_ms, M::subscription_timer(index));
+    }
+
+    /// The client of a subscription has its payload.
+    pub(crate) fn confirm<M: PushModule>(&mut self, index: u32) {
+        if M::subscriptions(self).is_paced(index) {
+            let limits = self.settings.push_window;
+            M::subscriptions_mut(self).window.confirm(index, &limits);
+        }
+    }
+
+    /// A connection is no longer congested: its output was written. Queues everything it missed.
+    pub(crate) fn resume(&mut self, slot: u32, now_ms: u64) {
+        self.resume_subscriptions::<Services>(slot, now_ms);
+        self.resume_subscriptions::<Configs>(slot, now_ms);
         self.resume_fuzzy::<Services>(slot);
         self.resume_fuzzy::<Configs>(slot);
     }
 
-    fn resume_subscriptions<M: PushModule>(&mut self, slot: u32) {
+    fn resume_subscriptions<M: PushModule>(&mut self, slot: u32, now_ms: u64) {
         let Some(connection) = self.table.at(slot) else { return };
         let mut index = M::list(connection).first;
         while index != END {
+            self.written::<M>(index, now_ms);
+            if !M::IS_IN_PUSH {
+                self.confirm::<M>(index);
+            }
             if self.is_behind::<M>(index) {
                 M::subscriptions_mut(self).look_at(index);
             }

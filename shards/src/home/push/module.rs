@@ -9,13 +9,14 @@ use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
 use crate::home::push::fuzzy::FuzzyModule;
 use crate::home::push::subscription::{List, Subscriptions};
+use crate::home::push::window::Payload;
 use crate::home::users::ConnectionUsers;
 use crate::message::body::Body;
 use crate::settings::Settings;
 use crate::wheel::Timer;
 
 /// A module that clients subscribe to: naming or config.
-pub trait PushModule: FuzzyModule + Sized {
+pub trait PushModule: FuzzyModule + Payload + Sized {
     /// What a subscription knows of its client.
     type Client;
     /// What this core knows of a topic.

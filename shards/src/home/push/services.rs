@@ -141,7 +141,8 @@ impl HomeState {
         }
         service.state.view = Some(view.clone());
         service.revision = view.revision;
-        match service.fan {
+        self.measure::<Services>(index);
+        match self.subscriptions.topics[index].fan {
             FanOut::Delayed => {}
             FanOut::Idle => match self.push_delay_ms(index, turn.lived_ms) {
                 None => self.start_fan::<Services>(index),

@@ -4,6 +4,7 @@
 use crate::containers::index::Index;
 use crate::containers::slab::{END, Slab};
 use crate::home::push::module::PushModule;
+use crate::home::push::window::{Paced, Window};
 use crate::wheel::{NO_TICK, Tick};
 use ahash::RandomState;
 use std::collections::VecDeque;
@@ -48,9 +49,15 @@ pub struct Subscription<M: PushModule> {
     pub owed: bool,
     /// A newer state is held back until the ack.
     pub held: bool,
-    /// It is in [`Subscriptions::ready`].
-    pub queued: bool,
+    /// [`QUEUED`] and [`WRITTEN`].
+    pub flags: u8,
 }
+
+/// The subscription is in [`Subscriptions::ready`], or waits for the window.
+pub const QUEUED: u8 = 1;
+
+/// Its connection has recovered from congestion since the last push, so that push was written.
+pub const WRITTEN: u8 = 2;
 
 impl<M: PushModule> Subscription<M> {
     /// Connection slot and topic number: the key in `pairs`.
@@ -70,6 +77,8 @@ pub struct SubscribedTopic<M: PushModule> {
     pub fan: FanOut,
     /// Subscribers below this index were not looked at in this round.
     pub cursor: u32,
+    /// The size of its payload if the window paces it, otherwise 0.
+    pub paced_bytes: u32,
     pub state: M::State,
 }
 
@@ -79,7 +88,8 @@ pub enum FanOut {
     Idle,
     /// Waits for the configured push delay, or for that of a reconnect storm.
     Delayed,
-    /// Subscribers are being notified: the topic is in [`Subscriptions::fanning`].
+    /// Subscribers are being notified: the topic is in [`Subscriptions::fanning`], or waits for
+    /// the window.
     Running,
     /// As `Running`, but the state changed during the round, so another round follows.
     Again,
@@ -112,6 +122,8 @@ pub struct Subscriptions<M: PushModule> {
     pub ready: VecDeque<u32>,
     /// Topics whose subscribers are being notified, in turn. May contain outdated numbers, too.
     pub fanning: VecDeque<u32>,
+    /// Replaces `ready` and `fanning` for large topics.
+    pub window: Window,
 }
 
 impl<M: PushModule> Subscriptions<M> {
@@ -123,18 +135,20 @@ impl<M: PushModule> Subscriptions<M> {
             by_key: Index::new(hasher),
             ready: VecDeque::new(),
             fanning: VecDeque::new(),
+            window: Window::default(),
         }
     }
 
     /// Whether pushes can be sent now.
     pub fn has_work(&self) -> bool {
-        !self.ready.is_empty() || !self.fanning.is_empty()
+        !self.ready.is_empty() || !self.fanning.is_empty() || self.window.has_work()
     }
 
     /// Drops everything that waits to be sent.
     pub fn stop(&mut self) {
         self.ready = VecDeque::new();
         self.fanning = VecDeque::new();
+        self.window = Window::default();
     }
 
     /// The number of a topic, if it has subscribers.
@@ -164,6 +178,7 @@ impl<M: PushModule> Subscriptions<M> {
             subscribers: Vec::new(),
             fan: FanOut::Idle,
             cursor: 0,
+            paced_bytes: 0,
             state: M::State::default(),
         });
         self.by_key.insert(key, topic);
@@ -189,7 +204,7 @@ impl<M: PushModule> Subscriptions<M> {
             stage: Stage::Asked,
             owed: false,
             held: false,
-            queued: false,
+            flags: 0,
         });
         subscribers.push(index);
         self.pairs.insert(&(slot, topic), index);
@@ -229,12 +244,38 @@ impl<M: PushModule> Subscriptions<M> {
         (gone.client, Some(topic.key))
     }
 
+    /// Whether the window paces a subscription's topic.
+    pub fn is_paced(&self, index: u32) -> bool {
+        self.topic_of(index).paced_bytes > 0
+    }
+
     /// Queues a subscription to be looked at.
     pub fn look_at(&mut self, index: u32) {
         let subscription = &mut self.records[index];
-        if !subscription.queued {
-            subscription.queued = true;
+        if subscription.flags & QUEUED == 0 {
+            subscription.flags |= QUEUED;
             self.ready.push_back(index);
+        }
+    }
+
+    /// Queues the next slice of a topic's fan-out.
+    pub fn queue_topic(&mut self, topic: u32) {
+        match self.topics[topic].paced_bytes {
+            0 => self.fanning.push_back(topic),
+            _ => self.window.enqueue(Paced::Topic(topic)),
+        }
+    }
+
+    /// Moves a subscription of a large topic from `ready` to the window's queue. A running fan-out
+    /// takes it over instead, so that it does not overtake subscribers with an older state.
+    pub fn defer(&mut self, index: u32) {
+        let subscription = &mut self.records[index];
+        let topic = &mut self.topics[subscription.topic];
+        if matches!(topic.fan, FanOut::Running | FanOut::Again) {
+            topic.fan = FanOut::Again;
+            subscription.flags &= !QUEUED;
+        } else {
+            self.window.enqueue(Paced::Subscription(index));
         }
     }
 }

@@ -71,11 +71,11 @@ impl<C: Default> Connection<C> {
     }
 
     /// Acknowledgements and heads are not subject to flow control. So a client that leaves them
-    /// unread may not cause more.
+    /// unread may not cause more. The backlog does not count: it was checked while it was in `out`,
+    /// and a client that pings during a download may have both full of DATA.
     pub(super) fn check_unread(&self, out: &[u8]) -> Result<(), Reason> {
-        let waiting = self.backlog as usize + out.len();
         let bound = limits::OUT_BYTES_MAX + limits::OUT_CONTROL_BYTES_MAX;
-        if waiting > bound { Err(Reason::Unread) } else { Ok(()) }
+        if out.len() > bound { Err(Reason::Unread) } else { Ok(()) }
     }
 
     pub(super) fn window_update<'i>(

@@ -1,9 +1,10 @@
 //! Responses: HEADERS, DATA as far as flow control and the socket allow, and the end.
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use nacre_runtime::heap;
 
 use super::*;
+use crate::http2::held_memory::HeldMemory;
 use crate::http2::hpack::Block;
 use crate::http2::hpack::encode::Presets;
 use crate::http2::stream::{END_QUEUED, End, HEAD_SENT, Held, HeldEnd, LOCAL_CLOSED};
@@ -154,15 +155,16 @@ impl<C: Default> Connection<C> {
         out: &mut Vec<u8>,
     ) -> Sent {
         let bytes = body.len();
+        let counted = body.shared.filter(|shared| core.held.contains(shared));
+        let added = bytes - counted.map_or(0, Bytes::len);
         let limits = &core.limits;
         if self.held_bytes as usize + bytes > limits.held_bytes_max
-            || core.held_bytes + bytes > limits.core_held_bytes_max
-            || !heap::admit_backlog(self.held_bytes as usize)
+            || core.held.bytes() + added > limits.core_held_bytes_max
+            || !heap::admit_backlog(self.held_bytes as usize + added)
         {
             return Sent::Closed(self.close(Reason::HeldTooMuch, core, out));
         }
         self.held_bytes += bytes as u32;
-        core.held_bytes += bytes;
         let stream = self.streams.at_mut(position);
         let held = stream.held.get_or_insert_with(|| {
             Box::new(Held { chunks: Default::default(), bytes: 0, end: HeldEnd::Open })
@@ -170,9 +172,10 @@ impl<C: Default> Connection<C> {
         held.bytes += bytes;
         let front = [body.prefix, body.head].concat();
         let shared = body.shared.cloned().unwrap_or_default();
-        for chunk in [front.into(), shared, Bytes::copy_from_slice(body.tail)] {
-            if !chunk.is_empty() {
-                held.chunks.push_back(chunk);
+        let tail = Bytes::copy_from_slice(body.tail);
+        for (part, is_shared) in [(front.into(), false), (shared, true), (tail, false)] {
+            if !part.is_empty() {
+                held.chunks.push_back(core.held.retain(part, is_shared));
             }
         }
         held.end = match end {
@@ -213,7 +216,8 @@ impl<C: Default> Connection<C> {
 
     /// Sends one frame of a stream's waiting output; `false` if it must wait.
     fn flush_frame(&mut self, position: usize, core: &mut Core, out: &mut Vec<u8>) -> bool {
-        let room = limits::OUT_BYTES_MAX.saturating_sub(self.backlog as usize + out.len());
+        let ahead = if core.copy_budget > 0 { limits::OUT_BYTES_MAX } else { FRAME_BYTES_MAX };
+        let room = ahead.saturating_sub(self.backlog as usize + out.len());
         let stream = self.streams.at_mut(position);
         let id = stream.id;
         let Some(held) = &mut stream.held else { return false };
@@ -226,7 +230,7 @@ impl<C: Default> Connection<C> {
         self.send.take(bytes);
         held.bytes -= bytes;
         self.held_bytes -= bytes as u32;
-        core.held_bytes -= bytes;
+        core.copy_budget = core.copy_budget.saturating_sub(bytes);
         self.stuck_ms = core.now_ms;
         let last = held.bytes == 0;
         if last || bytes >= CREDITED_FRAME_BYTES {
@@ -235,8 +239,9 @@ impl<C: Default> Connection<C> {
         let end_here = last && matches!(held.end, HeldEnd::Stream);
         if bytes > 0 || end_here {
             let flags = if end_here { frame::END_STREAM } else { 0 };
+            out.reserve(HEAD_BYTES + bytes);
             frame::write_head(out, bytes, Kind::Data, flags, id);
-            move_bytes(held, bytes, out);
+            move_bytes(held, bytes, &mut core.held, out);
         }
         if !last {
             return true;
@@ -259,8 +264,17 @@ impl<C: Default> Connection<C> {
         true
     }
 
-    /// Sets the number of unsent bytes in the socket, and sends waiting output if there is room
-    /// again. So call it after each flush of `out` while output waits.
+    /// Drops the waiting output of a stream that has ended.
+    pub(super) fn discard_held(&mut self, stream: &mut Stream<C>, core: &mut Core) {
+        let Some(held) = stream.held.take() else { return };
+        self.held_bytes -= held.bytes as u32;
+        held.chunks.into_iter().for_each(|chunk| core.held.release(chunk));
+        self.note_stuck(core.now_ms);
+    }
+
+    /// Sets the number of unsent bytes besides those in `out`, and sends waiting output if there is
+    /// room again. Call it after each flush of `out` while output waits, and until it was called
+    /// with 0: a backlog that does not shrink closes the connection.
     pub fn set_backlog(&mut self, bytes: usize, core: &mut Core, out: &mut Vec<u8>) {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let fewer = bytes < self.backlog;
@@ -306,15 +320,17 @@ fn write_block(
 }
 
 /// Moves `bytes` from the front of the chunks.
-fn move_bytes(held: &mut Held, mut bytes: usize, out: &mut Vec<u8>) {
+fn move_bytes(held: &mut Held, mut bytes: usize, memory: &mut HeldMemory, out: &mut Vec<u8>) {
     while bytes > 0 {
         let Some(chunk) = held.chunks.front_mut() else { return };
-        let part = bytes.min(chunk.len());
-        out.extend_from_slice(&chunk[..part]);
-        chunk.advance(part);
+        let part = bytes.min(chunk.unsent().len());
+        out.extend_from_slice(&chunk.unsent()[..part]);
+        chunk.sent += part;
         bytes -= part;
-        if chunk.is_empty() {
-            held.chunks.pop_front();
+        if chunk.unsent().is_empty()
+            && let Some(chunk) = held.chunks.pop_front()
+        {
+            memory.release(chunk);
         }
     }
 }

@@ -200,7 +200,7 @@ fn who_does_not_read_gets_nothing_and_later_the_latest() {
 }
 
 #[test]
-fn a_push_that_failed_while_not_read_is_made_up_for() {
+fn the_ack_timeout_starts_when_the_push_is_written() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.follower(1, &service(0));
     bench.changed(&service(0), 2);
@@ -208,7 +208,11 @@ fn a_push_that_failed_while_not_read_is_made_up_for() {
     bench.handle(Message::Congested { conn, congested: true });
     assert_eq!(bench.pass(8_000), []);
     bench.handle(Message::Congested { conn, congested: false });
-    assert_eq!(revisions(&bench.drain()), [2]);
+    assert_eq!(bench.pass(4_900), []);
+    assert_eq!(bench.home.counters.pushes.failed, 0);
+    bench.handle(Message::Congested { conn, congested: true });
+    bench.handle(Message::Congested { conn, congested: false });
+    assert_eq!(revisions(&bench.pass(1_200)), [2], "later congestion does not postpone the retry");
 }
 
 #[test]

@@ -1,0 +1,153 @@
+//! The push window: paces the fan-out of large lists and configs by the rate at which clients
+//! receive them.
+//!
+//! Without it, one change would put subscribers × size bytes into socket buffers, where they become
+//! stale and delay every client's requests. A push is charged to the window until its client
+//! confirms the payload, or until the charge expires, so that clients that do not read delay the
+//! others only briefly. Changes are coalesced while subscribers wait for the window.
+
+use crate::home::HomeState;
+use crate::home::push::fuzzy::{Configs, Services};
+use crate::limits::PushWindowLimits;
+use std::collections::VecDeque;
+
+/// The data that a push of a module makes its client receive.
+pub trait Payload {
+    /// Whether the push contains the payload, so that its ack confirms it. Otherwise the client
+    /// queries, and the payload is confirmed when the response has been written.
+    const IS_IN_PUSH: bool;
+
+    /// Upper bound of a topic's payload.
+    fn payload_bytes(home: &HomeState, topic: u32) -> usize;
+}
+
+impl Payload for Services {
+    const IS_IN_PUSH: bool = true;
+
+    fn payload_bytes(home: &HomeState, topic: u32) -> usize {
+        home.subscriptions.topics[topic].state.view.as_ref().map_or(0, |view| view.bytes())
+    }
+}
+
+impl Payload for Configs {
+    const IS_IN_PUSH: bool = false;
+
+    fn payload_bytes(home: &HomeState, topic: u32) -> usize {
+        let name = home.listeners.topics[topic].key.name();
+        let slot = home.config_tables.slot(name.slot());
+        let Some(entry) = slot.get(name) else { return 0 };
+        let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
+        variants.map(|variant| variant.escaped.len()).max().unwrap_or(0)
+    }
+}
+
+/// Work that waits for the window. The numbers may be outdated, which is harmless.
+#[derive(Debug, Clone, Copy)]
+pub enum Paced {
+    /// A topic's fan-out.
+    Topic(u32),
+    /// A single subscription.
+    Subscription(u32),
+}
+
+#[derive(Debug)]
+struct Charge {
+    subscription: u32,
+    bytes: usize,
+    expires_ms: u64,
+}
+
+/// The window of one module on one core.
+#[derive(Debug, Default)]
+pub struct Window {
+    /// Oldest first, which is about the order of their confirmations.
+    charges: VecDeque<Charge>,
+    in_flight_bytes: usize,
+    /// Bytes charged in the current drain.
+    drain_bytes: usize,
+    is_full: bool,
+    topics: VecDeque<u32>,
+    subscriptions: VecDeque<u32>,
+    prefers_topic: bool,
+}
+
+impl Window {
+    /// Queues work behind that of its kind.
+    pub fn enqueue(&mut self, paced: Paced) {
+        match paced {
+            Paced::Topic(topic) => self.topics.push_back(topic),
+            Paced::Subscription(index) => self.subscriptions.push_back(index),
+        }
+    }
+
+    /// The next work. Topics and single subscriptions alternate, so that neither starves.
+    pub fn dequeue(&mut self) -> Option<Paced> {
+        self.prefers_topic = !self.prefers_topic;
+        if self.subscriptions.is_empty() || (self.prefers_topic && !self.topics.is_empty()) {
+            return self.topics.pop_front().map(Paced::Topic);
+        }
+        self.subscriptions.pop_front().map(Paced::Subscription)
+    }
+
+    /// The topics that wait.
+    pub fn topics(&self) -> impl Iterator<Item = &u32> {
+        self.topics.iter()
+    }
+
+    /// The number of topics and single subscriptions that wait.
+    pub fn queued(&self) -> usize {
+        self.topics.len() + self.subscriptions.len()
+    }
+
+    /// Whether the next drain can send something.
+    pub fn has_work(&self) -> bool {
+        !self.is_full && self.queued() > 0
+    }
+
+    pub fn begin_drain(&mut self) {
+        self.drain_bytes = 0;
+    }
+
+    /// Whether the current drain may send another push, of any size.
+    pub fn is_open(&self, limits: &PushWindowLimits) -> bool {
+        !self.is_full && self.drain_bytes < limits.drain_bytes
+    }
+
+    /// Charges a push until `expires_ms`. Returns true if it fills the window.
+    pub fn charge(
+        &mut self,
+        subscription: u32,
+        bytes: usize,
+        expires_ms: u64,
+        limits: &PushWindowLimits,
+    ) -> bool {
+        self.charges.push_back(Charge { subscription, bytes, expires_ms });
+        self.in_flight_bytes += bytes;
+        self.drain_bytes += bytes;
+        self.is_full = self.in_flight_bytes >= limits.in_flight_bytes;
+        self.is_full
+    }
+
+    /// Releases the charge of a subscription, if it has one.
+    pub fn confirm(&mut self, subscription: u32, limits: &PushWindowLimits) {
+        let is_its = |charge: &Charge| charge.subscription == subscription;
+        if let Some(position) = self.charges.iter().position(is_its) {
+            self.release(position, limits);
+        }
+    }
+
+    /// Releases the charges that have expired.
+    pub fn expire(&mut self, now_ms: u64, limits: &PushWindowLimits) {
+        while self.charges.front().is_some_and(|charge| charge.expires_ms <= now_ms) {
+            self.release(0, limits);
+        }
+    }
+
+    fn release(&mut self, position: usize, limits: &PushWindowLimits) {
+        self.in_flight_bytes -= self.charges.remove(position).map_or(0, |charge| charge.bytes);
+        self.is_full = self.in_flight_bytes >= limits.in_flight_bytes;
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,95 @@
+use crate::home::config::fixture::{self as config, ConfigFixture};
+use crate::home::fixture::{Fixture, pushes, service, view};
+use crate::key::ConnKey;
+use crate::limits::{PUSH_WINDOW, PushWindowLimits};
+use crate::message::Message;
+use crate::settings::Settings;
+
+/// Every list is large, and the window holds `count` of them.
+fn fixture(count: usize) -> Fixture {
+    let in_flight_bytes = count * view(&service(0), 1).bytes() - count;
+    let push_window = PushWindowLimits { large_bytes: 0, in_flight_bytes, ..PUSH_WINDOW };
+    Fixture::new(Settings { push_window, idle_ms: u32::MAX, ..Settings::default() })
+}
+
+/// A subscriber whose first push is acknowledged. A large push leaves with the second drain.
+fn subscriber(bench: &mut Fixture, slot: u32, service_number: usize) -> ConnKey {
+    let (conn, key) = (bench.client(slot), service(service_number));
+    bench.subscribe(conn, &key, true);
+    bench.subscribed(conn, &key, 1);
+    let id = pushes(&bench.pass(600))[0].0;
+    bench.ack(conn, id, true);
+    conn
+}
+
+#[test]
+fn acks_open_the_window_and_later_subscribers_get_the_latest_state() {
+    let mut bench = fixture(2);
+    for slot in 0..4 {
+        subscriber(&mut bench, slot, 0);
+    }
+    bench.changed(&service(0), 2);
+    let first = pushes(&bench.drain());
+    assert_eq!(first.len(), 2, "the first change leaves immediately");
+    assert!(!bench.home.has_work(), "a full window lets the core sleep");
+    bench.changed(&service(0), 3);
+    let mut received = Vec::new();
+    let mut in_flight = first;
+    while !in_flight.is_empty() {
+        let (id, conn, revision) = in_flight.remove(0);
+        received.push((conn.slot, revision));
+        bench.ack(conn, id, true);
+        in_flight.extend(pushes(&bench.drain()));
+        assert!(in_flight.len() <= 2);
+    }
+    assert_eq!(received, [(3, 2), (2, 2), (1, 3), (0, 3), (3, 3), (2, 3)]);
+}
+
+#[test]
+fn silent_subscribers_delay_the_others_until_their_charge_expires() {
+    let mut bench = fixture(1);
+    subscriber(&mut bench, 0, 0);
+    subscriber(&mut bench, 1, 0);
+    bench.changed(&service(0), 2);
+    assert_eq!(pushes(&bench.drain()).len(), 1);
+    assert_eq!(bench.pass(480), []);
+    assert_eq!(pushes(&bench.pass(40)).len(), 1);
+    bench.changed(&service(0), 3);
+    assert_eq!(bench.pass(4_000), [], "an unacknowledged large push is not superseded");
+    let retries = pushes(&bench.pass(3_000));
+    assert_eq!(retries.iter().map(|push| push.2).collect::<Vec<_>>(), [3, 3]);
+}
+
+#[test]
+fn large_services_share_the_window() {
+    let mut bench = fixture(1);
+    for slot in 0..5 {
+        subscriber(&mut bench, slot, 0);
+    }
+    let other = subscriber(&mut bench, 5, 1);
+    bench.changed(&service(0), 2);
+    bench.changed(&service(1), 2);
+    let (id, conn, _) = pushes(&bench.drain())[0];
+    bench.ack(conn, id, true);
+    assert_eq!(pushes(&bench.drain())[0].1, other);
+}
+
+#[test]
+fn a_large_config_is_paced_by_the_responses_and_a_small_one_is_not() {
+    let push_window = PushWindowLimits { large_bytes: 10, in_flight_bytes: 1, ..PUSH_WINDOW };
+    let mut node = ConfigFixture::new(Settings { push_window, ..Settings::default() });
+    for slot in 0..3 {
+        let conn = node.client(slot);
+        node.listen(conn, "large", "null", "");
+        node.listen(conn, "small", "null", "");
+    }
+    let notified = config::pushes(&node.publish("large", "more than ten bytes"));
+    assert_eq!(notified.len(), 1);
+    let conn = notified[0].0;
+    node.bench.ack(conn, config::id(&notified[0]), true);
+    assert_eq!(node.bench.drain(), [], "the client has yet to query");
+    assert_eq!(config::pushes(&node.publish("small", "1")).len(), 3);
+    node.bench.handle(Message::Congested { conn, congested: true });
+    node.bench.handle(Message::Congested { conn, congested: false });
+    assert_eq!(config::pushes(&node.bench.drain()).len(), 1);
+}

@@ -1,0 +1,101 @@
+//! Accounts for the memory of a core's waiting output. A body that waits on many connections is one
+//! allocation, so it counts once.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
+use ahash::RandomState;
+use bytes::Bytes;
+
+/// Capacity that the table keeps when it is empty.
+const BODIES_KEPT: usize = 64;
+
+/// A part of waiting output. It counts in full until its last byte is sent.
+#[derive(Debug)]
+pub struct Chunk {
+    bytes: Bytes,
+    /// How many of the bytes were sent.
+    pub sent: usize,
+    is_shared: bool,
+}
+
+impl Chunk {
+    /// The bytes that still wait.
+    pub fn unsent(&self) -> &[u8] {
+        &self.bytes[self.sent..]
+    }
+}
+
+/// The memory of all chunks of one core.
+#[derive(Debug, Default)]
+pub struct HeldMemory {
+    bytes: usize,
+    /// The number of chunks of each shared body.
+    references: HashMap<(usize, usize), usize, RandomState>,
+}
+
+/// Address and length. A chunk keeps its body alive, so the address cannot be reused meanwhile.
+fn identity(body: &Bytes) -> (usize, usize) {
+    (body.as_ptr().addr(), body.len())
+}
+
+impl HeldMemory {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether a shared body is counted already.
+    pub fn contains(&self, body: &Bytes) -> bool {
+        self.references.contains_key(&identity(body))
+    }
+
+    /// Counts bytes until the returned chunk is passed to [`Self::release`].
+    pub fn retain(&mut self, bytes: Bytes, is_shared: bool) -> Chunk {
+        let is_first = !is_shared || {
+            let references = self.references.entry(identity(&bytes)).or_default();
+            *references += 1;
+            *references == 1
+        };
+        if is_first {
+            self.bytes += bytes.len();
+        }
+        Chunk { bytes, sent: 0, is_shared }
+    }
+
+    pub fn release(&mut self, chunk: Chunk) {
+        if chunk.is_shared
+            && let Entry::Occupied(mut references) = self.references.entry(identity(&chunk.bytes))
+        {
+            *references.get_mut() -= 1;
+            if *references.get() > 0 {
+                return;
+            }
+            references.remove();
+            if self.references.is_empty() {
+                self.references.shrink_to(BODIES_KEPT);
+            }
+        }
+        self.bytes -= chunk.bytes.len();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shared_body_counts_once_until_its_last_chunk_is_released() {
+        let mut memory = HeldMemory::default();
+        let (body, equal) = (Bytes::from(vec![7; 1_000]), Bytes::from(vec![7; 1_000]));
+        let first = memory.retain(body.clone(), true);
+        let second = memory.retain(body.clone(), true);
+        assert_eq!((memory.bytes(), memory.contains(&equal)), (1_000, false));
+        let private = memory.retain(equal, false);
+        assert_eq!(memory.bytes(), 2_000);
+        memory.release(first);
+        memory.release(private);
+        assert_eq!((memory.bytes(), memory.contains(&body)), (1_000, true));
+        memory.release(second);
+        assert_eq!((memory.bytes(), memory.contains(&body)), (0, false));
+    }
+}
