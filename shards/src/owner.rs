@@ -124,6 +124,8 @@ pub struct OwnerState {
 struct Changes {
     /// Per home core: services it has not been sent the latest state of. Each at most once.
     dirty: Vec<VecDeque<ServiceId>>,
+    /// The number of entries in `dirty`.
+    dirty_count: usize,
     /// Services whose polling clients have not been sent the latest state. Each at most once.
     polled: VecDeque<ServiceId>,
     /// The highest revision given to a change.
@@ -141,6 +143,7 @@ impl Changes {
         for home in service.interest.iter() {
             if service.dirty.insert(home) {
                 self.dirty[usize::from(home.0)].push_back(id);
+                self.dirty_count += 1;
             }
         }
         if service.pollers.is_some() && !std::mem::replace(&mut service.pollers_queued, true) {
@@ -172,6 +175,7 @@ impl OwnerState {
             hasher,
             changes: Changes {
                 dirty: vec![VecDeque::new(); cores],
+                dirty_count: 0,
                 polled: VecDeque::new(),
                 revision: 0,
                 floor: 0,
@@ -495,6 +499,7 @@ impl OwnerState {
         }
         for _ in 0..CHANGES_PER_TURN_MAX.min(*room).min(self.changes.dirty[core].len()) {
             let Some(id) = self.changes.dirty[core].pop_front() else { break };
+            self.changes.dirty_count -= 1;
             let Some(service) = self.services.get(id) else { continue };
             if !service.interest.contains(home) {
                 service.dirty.remove(home);
@@ -503,6 +508,7 @@ impl OwnerState {
             let view = service.view_to_push(now.tick_ms, showing(&self.rules, &self.hasher));
             let Some(view) = view else {
                 self.changes.dirty[core].push_back(id);
+                self.changes.dirty_count += 1;
                 paced = true;
                 continue;
             };
@@ -516,7 +522,7 @@ impl OwnerState {
 
     /// Whether [`Self::drain`] has work.
     pub fn pending(&self) -> bool {
-        (self.changes.dirty.iter().any(|queue| !queue.is_empty()) && self.log.is_push_enabled())
+        (self.changes.dirty_count > 0 && self.log.is_push_enabled())
             || self.listing.pending()
             || self.directory.pending()
             || self.log.proposals_wait()

@@ -1,13 +1,13 @@
 //! Messages between the cores of one process.
 //!
-//! Each ordered pair of cores has two bounded lanes: asks, which may be refused when the lane is
-//! full, and tells, which may not. The sender of an ask reserves the place of the answering tell,
-//! so a tell lane of the right size is never full. Both lanes are FIFO; a core takes tells before
-//! asks.
+//! Each core has one FIFO queue for the messages of all others. Each ordered pair of cores has two
+//! bounded lanes in it: requests, which may be rejected when the lane is full, and replies, which
+//! may not. A request reserves the capacity for its reply, so a reply lane of the right size is
+//! never full.
 //!
 //! Invariants:
 //! * nothing here blocks: a full lane returns the message;
-//! * no wake-up is lost: the receiver sets its sleep flag and then checks its lanes; the sender
+//! * no wake-up is lost: the receiver sets its sleep flag and then checks its queue; the sender
 //!   puts the message and then reads the flag; on both sides there is a fence in between.
 
 mod lane;

@@ -27,7 +27,7 @@ pub use connect::{connect, within};
 pub use deadline::{resolve, resolve_blocking};
 pub use descriptors::{EventFlags, Listener, Pollable, Watched, watch};
 pub use task_local::with_task_local;
-pub use threads::{Thread, spawn_thread};
+pub use threads::{Thread, spawn_thread, spawn_thread_on};
 pub use timers::{Sleep, sleep};
 
 use descriptors::Descriptors;

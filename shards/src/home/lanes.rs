@@ -27,6 +27,8 @@ pub struct Lanes {
     limits: LaneLimits,
     in_flight: Vec<u32>,
     waiting: Vec<VecDeque<Waiting>>,
+    /// The number of requests in all queues.
+    queued: usize,
     /// For each queue, how many of the waiting requests are refusable.
     refusable: Vec<u32>,
     /// [`crate::settings::PlantedBug::WaitingIsOvertaken`].
@@ -47,6 +49,7 @@ impl Lanes {
             limits,
             in_flight: vec![0; cores],
             waiting: (0..cores).map(|_| VecDeque::new()).collect(),
+            queued: 0,
             refusable: vec![0; cores],
             overtakes: false,
         }
@@ -80,6 +83,7 @@ impl Lanes {
             return self.send_now(to, core_request, turn);
         }
         self.refusable[at] += 1;
+        self.queued += 1;
         self.waiting[at].push_back(Waiting { core_request, is_refusable: true });
     }
 
@@ -98,6 +102,7 @@ impl Lanes {
         if to.0 != self.core {
             self.flush_one(at, turn);
             if !self.waiting[at].is_empty() || !self.takes(at, false) {
+                self.queued += 1;
                 self.waiting[at].push_back(Waiting { core_request, is_refusable: false });
                 return;
             }
@@ -132,6 +137,9 @@ impl Lanes {
 
     /// Sends waiting requests for which there is room now.
     pub fn flush(&mut self, turn: &mut Turn<'_>) {
+        if self.queued == 0 {
+            return;
+        }
         for at in 0..self.waiting.len() {
             self.flush_one(at, turn);
         }
@@ -139,7 +147,7 @@ impl Lanes {
 
     /// Requests waiting for room.
     pub fn waiting(&self) -> usize {
-        self.waiting.iter().map(VecDeque::len).sum()
+        self.queued
     }
 
     /// Requests to other cores that are sent and not answered.
@@ -158,6 +166,7 @@ impl Lanes {
         {
             let Waiting { core_request, is_refusable } =
                 self.waiting[at].pop_front().expect("checked above");
+            self.queued -= 1;
             self.refusable[at] -= u32::from(is_refusable);
             self.send_now(Owner(Core(at as u16)), core_request, turn);
         }

@@ -19,6 +19,8 @@ pub struct Listing {
     map: Map,
     /// Per directory core: services whose name it must be notified of. Each at most once.
     names: Vec<VecDeque<ServiceId>>,
+    /// The number of services in `names`.
+    queued_names: usize,
     /// Services without publishers, for the cleaner. Each at most once.
     empty_services: VecDeque<ServiceId>,
     next_scan_ms: u64,
@@ -31,6 +33,7 @@ impl Listing {
         Self {
             map,
             names: vec![VecDeque::new(); usize::from(map.cores)],
+            queued_names: 0,
             empty_services: VecDeque::new(),
             next_scan_ms: FIRST_SCAN_MS.min(rules.empty_scan_ms),
             scan_left: 0,
@@ -43,6 +46,7 @@ impl Listing {
         if !std::mem::replace(&mut service.name_queued, true) {
             let Owner(core) = self.map.directory(service.key.namespace());
             self.names[usize::from(core.0)].push_back(id);
+            self.queued_names += 1;
         }
     }
 
@@ -54,7 +58,7 @@ impl Listing {
     }
 
     pub fn pending(&self) -> bool {
-        self.names.iter().any(|queue| !queue.is_empty())
+        self.queued_names > 0
     }
 
     pub fn is_pending_for(&self, core: usize) -> bool {
@@ -72,6 +76,7 @@ impl Listing {
         let mut is_changed = false;
         for _ in 0..CHANGES_PER_TURN_MAX.min(*room) {
             let Some(id) = self.names[core].pop_front() else { break };
+            self.queued_names -= 1;
             let Some(service) = services.get(id) else { continue };
             service.name_queued = false;
             is_changed = true;

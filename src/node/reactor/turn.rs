@@ -14,7 +14,6 @@ use nacre_runtime::engine::{Engine, EngineError, Progress};
 use nacre_runtime::process::failure::{Failure, exit};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_shards::config::table::Tables;
-use nacre_shards::key::Core;
 use nacre_shards::limits::LaneLimits;
 use nacre_shards::message::{CoreReply, CoreRequest, Message};
 use nacre_shards::shard::Room;
@@ -33,7 +32,7 @@ pub struct Turn {
     /// How long a stopping node waits for clients to disconnect.
     pub drain_ms: u64,
     pub report: Report,
-    /// Free entries for changes in the lane to each core; computed anew each turn.
+    /// Free entries for changes in the lane to each core; updated before each drain.
     pub room: Vec<usize>,
     /// How many more pushes may be sent before input is read again; starts at [`PUSHES_IN_A_ROW`].
     pub in_a_row: usize,
@@ -233,12 +232,9 @@ impl Turn {
     }
 
     fn send_some(&mut self, pushes: usize) {
-        for (core, room) in self.room.iter_mut().enumerate() {
-            let core = Core(core as u16);
-            if core != self.port.core() {
-                *room = self.port.reply_room(core).saturating_sub(self.lanes.requests_max);
-            }
-        }
+        self.port.report_reply_room(|core, room| {
+            self.room[usize::from(core.0)] = room.saturating_sub(self.lanes.requests_max);
+        });
         self.core_state.drain(self.engine.sends(), Room { changes: &self.room, pushes });
     }
 

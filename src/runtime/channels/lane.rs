@@ -1,39 +1,32 @@
-//! One direction between two cores: a bounded queue with one sender and one receiver.
+//! The capacity of one direction between two cores. Its messages are in the receiver's queue.
 
-use crossbeam::queue::ArrayQueue;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The sender's end. A message costs one compare-and-swap on a cache line that only these two cores
-/// use.
-pub(super) struct LaneIn<M>(Arc<ArrayQueue<M>>);
-
-/// The receiver's end.
-pub(super) struct LaneOut<M>(Arc<ArrayQueue<M>>);
-
-/// Creates a lane for this many messages; its memory is allocated now.
-pub(super) fn lane<M>(messages_max: usize) -> (LaneIn<M>, LaneOut<M>) {
-    let queue = Arc::new(ArrayQueue::new(messages_max));
-    (LaneIn(queue.clone()), LaneOut(queue))
+/// The sender's count of a lane. The receiver counts what it has taken in an atomic; both wrap.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Lane {
+    sent: u32,
+    /// The receiver's count when it was last read. Reading it costs a cache miss.
+    taken: u32,
 }
 
-impl<M> LaneIn<M> {
-    /// Returns the message if the lane is full.
-    pub fn put(&self, message: M) -> Result<(), M> {
-        self.0.push(message)
+impl Lane {
+    /// The number of messages that the receiver has not taken yet.
+    pub fn queued(&mut self, taken: &AtomicU32) -> usize {
+        self.taken = taken.load(Ordering::Acquire);
+        self.sent.wrapping_sub(self.taken) as usize
     }
 
-    /// The number of messages that fit. Only this end adds messages, so the room can only grow.
-    pub fn room(&self) -> usize {
-        self.0.capacity() - self.0.len()
+    /// Counts a message, unless `capacity` are queued.
+    pub fn reserve(&mut self, capacity: usize, taken: &AtomicU32) -> bool {
+        let fits = (self.sent.wrapping_sub(self.taken) as usize) < capacity
+            || self.queued(taken) < capacity;
+        self.sent = self.sent.wrapping_add(u32::from(fits));
+        fits
     }
 }
 
-impl<M> LaneOut<M> {
-    pub fn take(&self) -> Option<M> {
-        self.0.pop()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
+/// Counts a message that the receiver has taken. Only the receiver writes the count.
+pub(super) fn release(taken: &AtomicU32) {
+    taken.store(taken.load(Ordering::Relaxed).wrapping_add(1), Ordering::Release);
 }

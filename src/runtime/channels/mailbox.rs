@@ -1,9 +1,11 @@
-//! One core's end of the mesh: its lanes to and from every other core.
+//! One core's end of the mesh: its queue, and its lanes to every other core.
 
-use super::lane::{LaneIn, LaneOut, lane};
+use super::lane::{self, Lane};
 use super::wake::CoreWaker;
+use crossbeam::queue::SegQueue;
 use nacre_shards::key::Core;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 
 /// How many messages each lane holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,77 +23,67 @@ pub enum MeshMessage<A, T> {
     CoreReply(T),
 }
 
-/// The lanes between this core and one other.
-struct Pair<A, T> {
-    requests_out: LaneIn<A>,
-    replies_out: LaneIn<T>,
-    requests_in: LaneOut<A>,
-    replies_in: LaneOut<T>,
+/// What the other cores see of a core.
+struct Inbox<A, T> {
+    /// The messages of all senders. Bounded by their lanes, and allocated as they arrive.
+    queue: SegQueue<(Core, MeshMessage<A, T>)>,
+    /// By sender.
+    taken: Box<[Taken]>,
     core_waker: Arc<CoreWaker>,
-    /// True if messages were sent since the other core was last woken.
-    written: bool,
+}
+
+/// How many messages of one sender were taken from an inbox.
+#[derive(Default)]
+struct Taken {
+    requests: AtomicU32,
+    replies: AtomicU32,
+}
+
+/// The lanes from this core to one other.
+#[derive(Clone, Default)]
+struct Peer {
+    requests: Lane,
+    replies: Lane,
+    /// It is in [`Port::written`].
+    is_written: bool,
+    /// It is in [`Port::unsettled`].
+    is_unsettled: bool,
 }
 
 /// One core's end of the mesh. Moves to its core's thread and stays there.
 pub struct Port<A, T> {
     core: Core,
-    core_waker: Arc<CoreWaker>,
-    /// By core; `None` for this core, which calls its own shard directly.
-    pairs: Vec<Option<Pair<A, T>>>,
-    /// The core whose messages are taken first in the next round.
-    first: usize,
+    sizes: LaneSizes,
+    /// By core.
+    inboxes: Arc<[Inbox<A, T>]>,
+    /// By core. This core's entry is unused, because it calls its own shard directly.
+    peers: Vec<Peer>,
+    /// Cores that were sent messages since they were last woken.
+    written: Vec<Core>,
+    /// Cores whose reply lane was not reported as empty since its last message.
+    unsettled: Vec<Core>,
 }
 
 /// The ports of all cores, in order. `core_wakers[i]` wakes core `i`.
 pub fn ports<A, T>(core_wakers: &[Arc<CoreWaker>], sizes: LaneSizes) -> Vec<Port<A, T>> {
     let cores = core_wakers.len();
     assert!(cores > 0 && cores <= usize::from(u16::MAX));
-    let mut ends: Vec<Vec<Ends<A, T>>> = Vec::with_capacity(cores);
-    for from in 0..cores {
-        let lanes = |to| (to != from).then(|| (lane(sizes.requests_max), lane(sizes.replies_max)));
-        ends.push((0..cores).map(|to| Ends::new(lanes(to))).collect());
-    }
-    let mut ports = Vec::with_capacity(cores);
-    for core in 0..cores {
-        let mut pairs = Vec::with_capacity(cores);
-        for other in 0..cores {
-            let (outward, inward) =
-                (ends[core][other].inlets.take(), ends[other][core].outlets.take());
-            pairs.push(outward.zip(inward).map(
-                |((requests_out, replies_out), (requests_in, replies_in))| {
-                    let core_waker = core_wakers[other].clone();
-                    Pair {
-                        requests_out,
-                        replies_out,
-                        requests_in,
-                        replies_in,
-                        core_waker,
-                        written: false,
-                    }
-                },
-            ));
-        }
-        let core_waker = core_wakers[core].clone();
-        ports.push(Port { core: Core(core as u16), core_waker, pairs, first: 0 });
-    }
-    ports
-}
-
-/// Both ends of one direction, while the mesh is being built.
-struct Ends<A, T> {
-    inlets: Option<(LaneIn<A>, LaneIn<T>)>,
-    outlets: Option<(LaneOut<A>, LaneOut<T>)>,
-}
-
-type Lane<M> = (LaneIn<M>, LaneOut<M>);
-
-impl<A, T> Ends<A, T> {
-    fn new(lanes: Option<(Lane<A>, Lane<T>)>) -> Self {
-        let Some(((requests_in, requests_out), (replies_in, replies_out))) = lanes else {
-            return Self { inlets: None, outlets: None };
-        };
-        Self { inlets: Some((requests_in, replies_in)), outlets: Some((requests_out, replies_out)) }
-    }
+    let inbox = |core_waker: &Arc<CoreWaker>| Inbox {
+        queue: SegQueue::new(),
+        taken: (0..cores).map(|_| Taken::default()).collect(),
+        core_waker: core_waker.clone(),
+    };
+    let inboxes: Arc<[_]> = core_wakers.iter().map(inbox).collect();
+    let all = || (0..cores as u16).map(Core);
+    let port = |core| Port {
+        core,
+        sizes,
+        inboxes: inboxes.clone(),
+        peers: vec![Peer { is_unsettled: true, ..Peer::default() }; cores],
+        written: Vec::new(),
+        unsettled: all().filter(|other| *other != core).collect(),
+    };
+    all().map(port).collect()
 }
 
 impl<A, T> Port<A, T> {
@@ -102,12 +94,12 @@ impl<A, T> Port<A, T> {
 
     /// The number of cores.
     pub fn cores(&self) -> usize {
-        self.pairs.len()
+        self.peers.len()
     }
 
     /// Wakes this core.
     pub fn core_waker(&self) -> &Arc<CoreWaker> {
-        &self.core_waker
+        &self.inbox().core_waker
     }
 
     /// Sends a request; returns it if the lane is full. Panics if `to` is this core or does not
@@ -115,80 +107,92 @@ impl<A, T> Port<A, T> {
     ///
     /// [`Self::wake_written`] wakes the other core, once for all messages sent before it.
     pub fn send_request(&mut self, to: Core, core_request: A) -> Result<(), A> {
-        let pair = self.pair(to);
-        pair.requests_out.put(core_request)?;
-        pair.written = true;
+        let capacity = self.sizes.requests_max;
+        let (peer, taken) = self.peer(to);
+        if !peer.requests.reserve(capacity, &taken.requests) {
+            return Err(core_request);
+        }
+        self.enqueue(to, MeshMessage::CoreRequest(core_request));
         Ok(())
     }
 
     /// Sends a reply, like [`Self::send_request`].
     pub fn send_reply(&mut self, to: Core, core_reply: T) -> Result<(), T> {
-        let pair = self.pair(to);
-        pair.replies_out.put(core_reply)?;
-        pair.written = true;
+        let capacity = self.sizes.replies_max;
+        let (peer, taken) = self.peer(to);
+        if !peer.replies.reserve(capacity, &taken.replies) {
+            return Err(core_reply);
+        }
+        if !std::mem::replace(&mut peer.is_unsettled, true) {
+            self.unsettled.push(to);
+        }
+        self.enqueue(to, MeshMessage::CoreReply(core_reply));
         Ok(())
     }
 
-    /// The number of requests that can be sent now.
-    #[cfg(test)]
-    pub fn request_room(&mut self, to: Core) -> usize {
-        self.pair(to).requests_out.room()
-    }
-
-    /// The number of replies that can be sent now.
-    pub fn reply_room(&mut self, to: Core) -> usize {
-        self.pair(to).replies_out.room()
-    }
-
-    /// Takes up to `budget` messages, starting with another core each time; from one core replies
-    /// before requests, each in the order sent. Returns the number taken.
-    pub fn drain(&mut self, budget: usize, mut take: impl FnMut(Core, MeshMessage<A, T>)) -> usize {
-        let cores = self.pairs.len();
-        // An equal share for each core, so that a busy one does not delay the others.
-        let share = budget.div_ceil(cores.saturating_sub(1).max(1));
-        let mut taken = 0;
-        for offset in 0..cores {
-            let from = (self.first + offset) % cores;
-            let Some(pair) = &self.pairs[from] else { continue };
-            let most = share.min(budget - taken);
-            let mut here = 0;
-            while here < most {
-                let message = match pair.replies_in.take() {
-                    Some(core_reply) => MeshMessage::CoreReply(core_reply),
-                    None => match pair.requests_in.take() {
-                        Some(core_request) => MeshMessage::CoreRequest(core_request),
-                        None => break,
-                    },
-                };
-                take(Core(from as u16), message);
-                here += 1;
-            }
-            taken += here;
+    fn enqueue(&mut self, to: Core, message: MeshMessage<A, T>) {
+        self.inboxes[usize::from(to.0)].queue.push((self.core, message));
+        if !std::mem::replace(&mut self.peers[usize::from(to.0)].is_written, true) {
+            self.written.push(to);
         }
-        self.first = (self.first + 1) % cores;
-        taken
+    }
+
+    /// Reports how many replies can be sent now, for each core for which this may have changed
+    /// since the last call. The first call reports all other cores.
+    pub fn report_reply_room(&mut self, mut report: impl FnMut(Core, usize)) {
+        let Self { core, sizes, inboxes, peers, unsettled, .. } = self;
+        unsettled.retain(|to| {
+            let peer = &mut peers[usize::from(to.0)];
+            let taken = &inboxes[usize::from(to.0)].taken[usize::from(core.0)];
+            let queued = peer.replies.queued(&taken.replies);
+            report(*to, sizes.replies_max - queued);
+            peer.is_unsettled = queued > 0;
+            peer.is_unsettled
+        });
+    }
+
+    /// Takes up to `budget` messages, in the order of their arrival. Returns the number taken.
+    pub fn drain(&mut self, budget: usize, mut take: impl FnMut(Core, MeshMessage<A, T>)) -> usize {
+        let inbox = self.inbox();
+        let mut count = 0;
+        while count < budget
+            && let Some((from, message)) = inbox.queue.pop()
+        {
+            // Before the message is handled, because its effects may make the sender send another.
+            let taken = &inbox.taken[usize::from(from.0)];
+            lane::release(match message {
+                MeshMessage::CoreRequest(_) => &taken.requests,
+                MeshMessage::CoreReply(_) => &taken.replies,
+            });
+            take(from, message);
+            count += 1;
+        }
+        count
     }
 
     /// True if no message waits. Before a sleep, call it only after [`CoreWaker::announce_sleep`].
     pub fn is_idle(&self) -> bool {
-        self.pairs
-            .iter()
-            .flatten()
-            .all(|pair| pair.replies_in.is_empty() && pair.requests_in.is_empty())
+        self.inbox().queue.is_empty()
     }
 
     /// Wakes the sleeping cores to which messages were sent. Call it once at the end of a turn;
     /// without it a message waits until its receiver wakes for another reason.
     pub fn wake_written(&mut self) {
-        for pair in self.pairs.iter_mut().flatten() {
-            if std::mem::take(&mut pair.written) {
-                pair.core_waker.wake_if_asleep();
-            }
+        for to in self.written.drain(..) {
+            self.peers[usize::from(to.0)].is_written = false;
+            self.inboxes[usize::from(to.0)].core_waker.wake_if_asleep();
         }
     }
 
-    fn pair(&mut self, to: Core) -> &mut Pair<A, T> {
-        self.pairs[usize::from(to.0)].as_mut().expect("a core does not write to itself")
+    fn inbox(&self) -> &Inbox<A, T> {
+        &self.inboxes[usize::from(self.core.0)]
+    }
+
+    /// Both ends' counts of the lanes to a core.
+    fn peer(&mut self, to: Core) -> (&mut Peer, &Taken) {
+        assert_ne!(to, self.core, "a core does not write to itself");
+        let to = usize::from(to.0);
+        (&mut self.peers[to], &self.inboxes[to].taken[usize::from(self.core.0)])
     }
 }
 

@@ -30,16 +30,29 @@ where
     F: Future<Output = T> + 'static,
     T: Send + 'static,
 {
+    spawn_thread_on(name, cpu.as_slice(), make)
+}
+
+/// Like [`spawn_thread`], for a thread that is confined to `cpus` unless there are none.
+///
+/// # Errors
+/// No thread can be created, or a CPU is not available.
+pub fn spawn_thread_on<G, F, T>(name: &str, cpus: &[usize], make: G) -> io::Result<Thread<T>>
+where
+    G: FnOnce() -> F + Send + 'static,
+    F: Future<Output = T> + 'static,
+    T: Send + 'static,
+{
     let all = sched_getaffinity(None)?;
-    if let Some(cpu) = cpu
-        && (cpu >= CpuSet::MAX_CPU || !all.is_set(cpu))
-    {
-        return Err(io::Error::other(format!("this process may not use CPU {cpu}")));
+    let mut own = None;
+    for &cpu in cpus {
+        if cpu >= CpuSet::MAX_CPU || !all.is_set(cpu) {
+            return Err(io::Error::other(format!("this process may not use CPU {cpu}")));
+        }
+        own.get_or_insert_with(CpuSet::new).set(cpu);
     }
     let life = move || {
-        if let Some(cpu) = cpu {
-            let mut own = CpuSet::new();
-            own.set(cpu);
+        if let Some(own) = own {
             sched_setaffinity(None, &own)?;
         }
         // Called within the executor, so that it can spawn tasks and use timers.

@@ -1,9 +1,57 @@
-//! One executor per core, each on its own pinned thread.
+//! One executor per shard, each on its own thread: how many there are, and on which CPUs.
 
 use crate::executor::{self, Thread};
 use crate::heap;
 use std::future::Future;
 use std::io;
+
+/// The number of CPUs that this process can keep busy: those of its affinity mask, or its cgroup's
+/// CPU quota (v1 or v2, rounded down) if that is lower.
+pub fn cpu_limit() -> Option<usize> {
+    std::thread::available_parallelism().ok().map(usize::from)
+}
+
+/// The number of shards, and the CPUs of their threads.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Placement {
+    pub shards: usize,
+    /// Ascending.
+    pub cpus: Vec<u16>,
+    /// Whether each shard has one of the CPUs to itself. Otherwise all share all of them.
+    pub is_pinned: bool,
+}
+
+impl Placement {
+    /// Places `shards`, by default one per CPU up to `cpu_limit` ([`cpu_limit`]).
+    ///
+    /// Threads are pinned only if there is one for each CPU and no quota restricts them. Under a
+    /// quota the CPUs are shared with other containers, which would all pin to the same first ones.
+    pub fn new(cpus: Vec<u16>, shards: Option<usize>, cpu_limit: Option<usize>) -> Self {
+        let usable = cpu_limit.map_or(cpus.len(), |limit| limit.min(cpus.len()));
+        let shards = shards.unwrap_or(usable);
+        Self { shards, is_pinned: shards == cpus.len() && usable == cpus.len(), cpus }
+    }
+
+    /// Runs the future that `make` returns on a new thread for this shard, until it ends.
+    ///
+    /// # Errors
+    /// The thread cannot be created, or a CPU does not exist.
+    pub fn spawn<G, F, T>(&self, shard: usize, make: G) -> io::Result<Thread<T>>
+    where
+        G: FnOnce() -> F + Send + 'static,
+        F: Future<Output = T> + 'static,
+        T: Send + 'static,
+    {
+        if self.is_pinned {
+            return spawn_core(usize::from(self.cpus[shard]), make);
+        }
+        let cpus: Vec<usize> = self.cpus.iter().copied().map(usize::from).collect();
+        executor::spawn_thread_on(&format!("core-{shard}"), &cpus, || {
+            heap::report_in_steps();
+            make()
+        })
+    }
+}
 
 /// Runs a future on this thread until it ends. For command-line tools, which have no cores.
 ///
@@ -27,4 +75,25 @@ where
         heap::report_in_steps();
         make()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quota_limits_the_default_and_only_dedicated_cpus_are_pinned() {
+        for (shards, cpu_limit, expected) in [
+            (None, None, (4, true)),
+            (None, Some(8), (4, true)),
+            (None, Some(2), (2, false)),
+            (Some(4), Some(4), (4, true)),
+            (Some(4), Some(2), (4, false)),
+            (Some(2), Some(4), (2, false)),
+            (Some(16), Some(4), (16, false)),
+        ] {
+            let placement = Placement::new(vec![0, 1, 2, 3], shards, cpu_limit);
+            assert_eq!((placement.shards, placement.is_pinned), expected, "{shards:?}");
+        }
+    }
 }

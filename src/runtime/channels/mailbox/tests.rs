@@ -35,9 +35,9 @@ fn each_pair_has_its_own_lanes_and_keeps_order() {
                 messages.iter().filter(|(f, _)| *f == from).map(|(_, message)| message).collect();
             let from = u64::from(from);
             let expected = [
+                MeshMessage::CoreRequest(10 * from as u32 + to as u32),
                 MeshMessage::CoreReply(1_000 + from),
                 MeshMessage::CoreReply(2_000 + from),
-                MeshMessage::CoreRequest(10 * from as u32 + to as u32),
             ];
             assert_eq!(theirs, expected.iter().collect::<Vec<_>>());
         }
@@ -49,38 +49,44 @@ fn each_pair_has_its_own_lanes_and_keeps_order() {
 fn a_full_lane_hands_the_message_back_and_leaves_the_other_open() {
     let mut ports = mesh(2, SIZES);
     for i in 0..4 {
-        assert_eq!(ports[0].request_room(Core(1)), 4 - i as usize);
         ports[0].send_request(Core(1), i).unwrap();
     }
     assert_eq!(ports[0].send_request(Core(1), 99), Err(99));
-    assert_eq!(ports[0].request_room(Core(1)), 0);
-    assert_eq!(ports[0].reply_room(Core(1)), 6);
     ports[0].send_reply(Core(1), 7).unwrap();
     assert!(!ports[1].is_idle());
-    assert_eq!(
-        drained(&mut ports[1], 2),
-        [(0, MeshMessage::CoreReply(7)), (0, MeshMessage::CoreRequest(0))]
-    );
+    assert_eq!(drained(&mut ports[1], 1), [(0, MeshMessage::CoreRequest(0))]);
     ports[0].send_request(Core(1), 4).unwrap();
-    assert_eq!(drained(&mut ports[1], 9).len(), 4);
+    assert_eq!(ports[0].send_request(Core(1), 99), Err(99));
+    assert_eq!(drained(&mut ports[1], 9).len(), 5);
 }
 
 #[test]
-fn a_busy_core_leaves_the_others_their_share() {
-    let sizes = LaneSizes { requests_max: 100, replies_max: 100 };
-    let mut ports = mesh(3, sizes);
-    for i in 0..100 {
-        ports[1].send_reply(Core(0), i).unwrap();
-    }
-    ports[2].send_request(Core(0), 5).unwrap();
-    for _ in 0..3 {
-        let messages = drained(&mut ports[0], 10);
-        assert!(messages.len() <= 10);
-        if messages.contains(&(2, MeshMessage::CoreRequest(5))) {
-            return;
-        }
-    }
-    panic!("core 2 was starved");
+fn a_busy_core_does_not_use_the_capacity_of_others() {
+    let mut ports = mesh(3, SIZES);
+    while ports[1].send_reply(Core(0), 1).is_ok() {}
+    ports[2].send_reply(Core(0), 2).unwrap();
+    assert_eq!(drained(&mut ports[0], 1).len(), 1);
+    ports[1].send_reply(Core(0), 3).unwrap();
+    let rest = drained(&mut ports[0], 100);
+    assert_eq!(rest[5..], [(2, MeshMessage::CoreReply(2)), (1, MeshMessage::CoreReply(3))]);
+}
+
+#[test]
+fn only_lanes_in_use_are_visited() {
+    let mut ports = mesh(64, SIZES);
+    let room = |port: &mut Port<u32, u64>| {
+        let mut reported = Vec::new();
+        port.report_reply_room(|core, room| reported.push((core.0, room)));
+        reported
+    };
+    assert_eq!(room(&mut ports[0]), (1..64).map(|core| (core, 6)).collect::<Vec<_>>());
+    assert_eq!(room(&mut ports[0]), []);
+    ports[0].send_reply(Core(9), 1).unwrap();
+    assert_eq!(room(&mut ports[0]), [(9, 5)]);
+    assert_eq!(room(&mut ports[0]), [(9, 5)]);
+    drained(&mut ports[9], 1);
+    assert_eq!(room(&mut ports[0]), [(9, 6)]);
+    assert_eq!(room(&mut ports[0]), []);
 }
 
 #[test]
