@@ -14,7 +14,7 @@ pub fn cpu_limit() -> Option<usize> {
 /// The number of shards, and the CPUs of their threads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Placement {
-    pub shards: usize,
+    shards: usize,
     /// Ascending.
     pub cpus: Vec<u16>,
     /// Whether each shard has one of the CPUs to itself. Otherwise all share all of them.
@@ -30,6 +30,12 @@ impl Placement {
         let usable = cpu_limit.map_or(cpus.len(), |limit| limit.min(cpus.len()));
         let shards = shards.unwrap_or(usable);
         Self { shards, is_pinned: shards == cpus.len() && usable == cpus.len(), cpus }
+    }
+
+    /// The number of shards.
+    #[allow(clippy::len_without_is_empty)] // A node has at least one shard.
+    pub fn len(&self) -> usize {
+        self.shards
     }
 
     /// Runs the future that `make` returns on a new thread for this shard, until it ends.
