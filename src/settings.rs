@@ -66,6 +66,8 @@ pub struct Sources {
     pub member_files: Vec<(PathBuf, String)>,
     /// CPUs this process may run on.
     pub cpus: Vec<u16>,
+    /// How many of them its CPU quota lets it keep busy.
+    pub cpu_limit: Option<usize>,
 }
 
 /// The settings of a node.
@@ -82,8 +84,8 @@ pub struct Settings {
     pub kms: Option<Kms>,
     /// The properties file that was read.
     pub file: Option<PathBuf>,
-    /// CPUs in ascending order, one for each core; never empty.
-    pub cores: Vec<u16>,
+    /// The number of shards and their CPUs; at least one of each.
+    pub cores: nacre_runtime::process::cores::Placement,
     pub engine: EngineSettings,
     pub log: LogSettings,
     pub transport: TransportSettings,
@@ -355,7 +357,7 @@ impl Reader<'_> {
             data: self.text(&keys::DATA).0.into(),
             kms: self.kms(),
             file: sources.file.as_ref().map(|(path, _)| path.clone()),
-            cores: self.cores(&sources.cpus),
+            cores: self.placement(sources),
             engine: self.engine(),
             log: LogSettings {
                 filter: self.log_filter(),
@@ -587,6 +589,13 @@ impl Reader<'_> {
             return String::new();
         }
         if path.is_empty() { String::new() } else { format!("/{path}") }
+    }
+
+    fn placement(&mut self, sources: &Sources) -> nacre_runtime::process::cores::Placement {
+        let cpus = self.cores(&sources.cpus);
+        let listed = matches!(self.layers.value(&keys::CORES), Ok(Some(_))).then_some(cpus.len());
+        let shards = self.given(&keys::SHARDS).and_then(|(value, _)| value.parse().ok());
+        nacre_runtime::process::cores::Placement::new(cpus, shards.or(listed), sources.cpu_limit)
     }
 
     fn cores(&mut self, cpus: &[u16]) -> Vec<u16> {

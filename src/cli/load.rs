@@ -64,6 +64,7 @@ fn read(
 ) -> Result<(Sources, Settings), Failure> {
     let mut sources =
         Sources { flags: command.flags(), environment, cpus: host::cpus(), ..Sources::default() };
+    sources.cpu_limit = nacre_runtime::process::cores::cpu_limit();
     let data = Settings::data_directory(&sources).map_err(refused)?;
     let mut directories = vec![data.join("conf")];
     directories.extend(image::conf(&sources.environment));

@@ -170,7 +170,12 @@ keys! {
         "Number of scheduled backups that each node keeps.";
     CORES = "nacre.cores", [],
         Shape::Text("CPU numbers such as 0,1 or 0-3"), "",
-        "CPUs to run on, one thread each. Defaults to all CPUs available to the process.";
+        "CPUs to run on. Defaults to all CPUs available to the process.";
+    SHARDS = "nacre.shards", [], count(1, super::CORES_MAX as u64), "",
+        "Number of shards, one thread each; may exceed the number of CPUs. Defaults to one per CPU \
+         in nacre.cores if that is set, otherwise one per available CPU, up to the cgroup CPU \
+         quota rounded down. Threads are pinned if there is one per CPU and no quota restricts \
+         them.";
     ENGINE = "nacre.engine", [], Shape::OneOf(&["auto", "io_uring", "epoll"]), "auto",
         "Socket engine. auto selects io_uring if the host supports it, otherwise epoll.";
     LOG = "nacre.log", ["RUST_LOG"],

@@ -32,7 +32,7 @@ fn nothing_given() {
     assert_eq!(settings.grpc, at(9848));
     assert_eq!(settings.context_path, "/nacos");
     assert_eq!(settings.data, PathBuf::from("./data"));
-    assert_eq!(settings.cores, [0, 1, 2, 3]);
+    assert_eq!(settings.cores.cpus, [0, 1, 2, 3]);
     assert_eq!(settings.log, LogSettings { filter: None, json: false });
     assert_eq!(settings.drain_ms, 10_000);
     let transport = TransportSettings {
@@ -413,11 +413,22 @@ fn what_is_asked_for_in_vain_is_told() {
 }
 
 #[test]
+fn shards_under_a_quota_of_two_cpus() {
+    for (file, shards) in [("", 2), ("nacre.cores=0-2", 3), ("nacre.shards=16", 16)] {
+        let sources = Sources { cpu_limit: Some(2), ..sources(file, &[]) };
+        let cores = Settings::read(&sources).unwrap().cores;
+        assert_eq!((cores.len(), cores.is_pinned), (shards, false), "{file}");
+    }
+    assert!(refused("nacre.shards=0").contains("1 to 128"));
+}
+
+#[test]
 fn cores() {
     for (given, expected) in
         [("0", vec![0]), ("1,0", vec![0, 1]), ("0-2", vec![0, 1, 2]), ("3, 0-1", vec![0, 1, 3])]
     {
-        assert_eq!(read(&format!("nacre.cores={given}")).unwrap().cores, expected, "{given}");
+        let cores = read(&format!("nacre.cores={given}")).unwrap().cores;
+        assert_eq!((cores.len(), cores.cpus), (expected.len(), expected), "{given}");
     }
     for bad in ["x", "0,,1", "1-0", "0,0", "0-1,1", "-", "0-65535", "70000"] {
         assert!(refused(&format!("nacre.cores={bad}")).contains("allowed: CPU numbers"), "{bad}");

@@ -1,4 +1,4 @@
-//! Runs a node: starts one pinned thread for each core, waits, and stops them in order.
+//! Runs a node: starts one thread for each core, waits, and stops them in order.
 
 use crate::settings::Settings;
 use crate::settings::certificates::Certificates;
@@ -30,7 +30,6 @@ use nacre_node::telemetry::metrics::{self, Bounds, Metrics};
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::Redo;
 use nacre_runtime::executor;
-use nacre_runtime::process::cores::spawn_core;
 use nacre_runtime::process::failure::{Failure, exit};
 use nacre_runtime::process::memory;
 use nacre_runtime::process::signals::Signals;
@@ -240,7 +239,9 @@ fn log_start(settings: &Settings, has_console: bool) {
         grpc = %joined(&settings.grpc),
         console = %console.map_or("none".into(), |console| joined(&console.addresses)),
         dns = %if dns.is_empty() { "none".into() } else { joined(dns) },
-        cores = ?settings.cores,
+        cores = ?settings.cores.cpus,
+        shards = settings.cores.len(),
+        pinned = settings.cores.is_pinned,
         engine = settings.engine.kind.name(),
         data = %settings.data.display(),
         config = %settings.file.as_ref().map_or("none".into(), |path| path.display().to_string()),
@@ -324,9 +325,8 @@ fn spawn(
     running: RunningCore,
     started: Started,
 ) -> io::Result<Thread> {
-    let cpu = usize::from(shared.settings.cores[resources.core]);
-    let shared = shared.clone();
-    spawn_core(cpu, move || async move {
+    let (placement, shared) = (&shared.settings.cores, shared.clone());
+    placement.spawn(resources.core, move || async move {
         // Dropped last, also if the executor cannot be created.
         let _running = running;
         serve(resources, shared, started).await

@@ -287,6 +287,10 @@ fn spawn(
         command = Command::new("prlimit");
         command.arg(format!("--data={bytes}")).arg(binary);
     }
+    if arguments.iter().any(|argument| argument == "--cores") {
+        // The test depends on its number of shards.
+        command.env_remove("NACRE_SHARDS");
+    }
     command
         .args(["--host", "127.0.0.1", "--port", &http_port.to_string(), "--data"])
         .arg(home.path().join("data"))
