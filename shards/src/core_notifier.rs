@@ -28,6 +28,8 @@ pub struct Publisher {
     /// By core: whether it must be notified that services it owns changed. Several changes need
     /// only one message.
     services: Vec<bool>,
+    /// False if `changes` and `services` have nothing to send.
+    has_changes: bool,
     /// Version of users and permissions at the last notification.
     epoch: u64,
 }
@@ -38,6 +40,7 @@ impl Publisher {
             changes: vec![VecDeque::new(); cores],
             answers: VecDeque::new(),
             services: vec![false; cores],
+            has_changes: false,
             epoch: 0,
         }
     }
@@ -48,6 +51,7 @@ impl Publisher {
         if std::mem::replace(&mut self.epoch, epoch) == epoch && changes.is_empty() {
             return;
         }
+        self.has_changes = true;
         for waiting in &mut self.changes {
             waiting.push_back(changes.clone());
             if waiting.len() > BATCHES_MAX {
@@ -63,6 +67,7 @@ impl Publisher {
         for slot in slots {
             let core = map.core_of_slot(*slot);
             self.services[usize::from(core.0)] |= core != own;
+            self.has_changes |= core != own;
         }
     }
 
@@ -73,8 +78,7 @@ impl Publisher {
 
     /// Whether messages wait to be sent.
     pub fn pending(&self) -> bool {
-        let changes = self.changes.iter().any(|waiting| !waiting.is_empty());
-        !self.answers.is_empty() || changes || self.services.contains(&true)
+        !self.answers.is_empty() || self.has_changes
     }
 
     /// Sends as many messages as there is room for, and reduces `room` accordingly. Returns true if
@@ -104,7 +108,8 @@ impl Publisher {
             sent.push(Effect::CoreReply { to: Home(to), core_reply });
         }
         let changes = self.changes.iter().any(|waiting| !waiting.is_empty());
-        changes || self.services.contains(&true)
+        self.has_changes = changes || self.services.contains(&true);
+        self.has_changes
     }
 }
 

@@ -35,15 +35,15 @@ pub struct PushWindowLimits {
     /// Payload bytes after which a drain ends, so that it delays other requests only briefly and
     /// congestion is detected before a connection is sent more.
     pub drain_bytes: usize,
-    /// Milliseconds after which an unconfirmed push leaves the window.
+    /// Milliseconds after which an unconfirmed push leaves the window, if confirmations are fast.
     pub expiry_ms: u32,
 }
 
 /// A large payload always congests its connection until it is written. If no client confirms
-/// anything, a core still sends 64 MiB a second.
+/// anything, a core still sends 32 MiB a second.
 pub const PUSH_WINDOW: PushWindowLimits = PushWindowLimits {
     large_bytes: 32 << 10,
-    in_flight_bytes: 32 << 20,
+    in_flight_bytes: 16 << 20,
     drain_bytes: 256 << 10,
     expiry_ms: 500,
 };

@@ -241,3 +241,23 @@ fn padding_counts_for_flow_control_and_is_no_data() {
         .sum();
     assert!(credited + 524_288 > 2_000 * 256, "{credited}");
 }
+
+#[test]
+fn cancelling_a_waiting_response_stops_the_progress_timer() {
+    let mut wire = Wire::new();
+    wire.send([setting(4, 0), unary(1, b"x")].concat());
+    assert_eq!(shared(&mut wire, 1, &Bytes::from_static(b"waits"), true), Outcome::Held);
+    wire.send(frame(RST_STREAM, 0, 1, &8u32.to_be_bytes()));
+    wire.now_ms += 30_000;
+    wire.check().unwrap();
+}
+
+/// gRPC clients estimate the bandwidth with PINGs while they receive.
+#[test]
+fn a_ping_during_a_download_is_acknowledged() {
+    let mut wire = Wire::new();
+    wire.send([call(1, "/bidi"), window_update(0, 1 << 30), window_update(1, 1 << 30)].concat());
+    assert_eq!(shared(&mut wire, 1, &Bytes::from(vec![b'b'; 1 << 20]), false), Outcome::Held);
+    wire.connection.set_backlog(200_000, &mut wire.codec, &mut wire.out);
+    wire.try_send(frame(PING, 0, 0, &[7; 8])).unwrap();
+}
