@@ -96,7 +96,7 @@ impl Faults {
                 large_bytes: random.pick(&[0, 300]),
                 in_flight_bytes: random.pick(&[1, 2_000]),
                 drain_bytes: random.pick(&[1, 100_000]),
-                expiry_ms: 20,
+                expiry_ms: 4,
             };
         }
         if random.percent(15) {

@@ -69,7 +69,7 @@ impl HomeState {
             return;
         }
         if M::IS_IN_PUSH {
-            self.confirm::<M>(index);
+            self.confirm::<M>(index, u64::MAX, turn.lived_ms);
         }
         if !accepted {
             return self.failed::<M>(index, TraceEvent::Refused, turn);
@@ -107,6 +107,14 @@ impl HomeState {
             let timeout_ms = if subscription.held { held_ms } else { ack_ms };
             self.arm_subscription::<M>(index, now_ms + u64::from(timeout_ms));
         }
+    }
+
+    /// Extends the ack timeout of a large push while other clients are slow too: it is probably
+    /// still in a socket buffer, and a retry would add to the overload.
+    fn ack_grace_ms<M: PushModule>(&self, index: u32, now_ms: u64) -> u64 {
+        let subscriptions = M::subscriptions(self);
+        let is_large = M::IS_IN_PUSH && subscriptions.is_paced(index);
+        if is_large { 4 * subscriptions.window.latency_ms(now_ms) } else { 0 }
     }
 
     /// Whether the push in flight may still wait in the output of a congested connection.
@@ -156,8 +164,8 @@ impl HomeState {
         tick: Tick,
         turn: &mut Turn<'_>,
     ) {
-        let (now_ms, phase, limits) = (turn.lived_ms, self.phase, self.settings.push_window);
-        M::subscriptions_mut(self).window.expire(now_ms, &limits);
+        let (now_ms, phase) = (turn.lived_ms, self.phase);
+        self.expire_charges::<M>(now_ms);
         let Some(subscription) = M::subscriptions_mut(self).records.get_mut(index) else { return };
         if subscription.timer != tick {
             return;
@@ -172,10 +180,15 @@ impl HomeState {
             return self.arm_subscription::<M>(index, deadline);
         }
         let (stage, held) = (subscription.stage, subscription.held);
+        let overdue_ms = deadline + self.ack_grace_ms::<M>(index, now_ms);
         match stage {
             // `written` starts the timeout again.
             Stage::InFlight if self.is_unwritten::<M>(index) => {}
             Stage::InFlight if held => self.patience_over::<M>(index, now_ms),
+            Stage::InFlight if overdue_ms > now_ms => {
+                let tick = self.wheel.insert(overdue_ms, M::subscription_timer(index));
+                M::subscriptions_mut(self).records[index].timer = tick;
+            }
             Stage::InFlight => self.failed::<M>(index, TraceEvent::Unanswered, turn),
             _ => {
                 M::subscriptions_mut(self).records[index].stage = Stage::Idle;

@@ -275,20 +275,28 @@ impl HomeState {
         true
     }
 
-    /// Charges a push to the window. A timer entry of the subscription expires the charge.
+    /// Charges a push to the window.
     fn charge<M: PushModule>(&mut self, index: u32, bytes: usize, now_ms: u64) {
         let limits = self.settings.push_window;
-        let expires_ms = now_ms + u64::from(limits.expiry_ms);
-        let is_full = M::subscriptions_mut(self).window.charge(index, bytes, expires_ms, &limits);
+        let is_full = M::subscriptions_mut(self).window.charge(index, bytes, now_ms, &limits);
         M::deliveries(&mut self.counters).window_stalls += u64::from(is_full);
-        self.wheel.insert(expires_ms, M::subscription_timer(index));
+        self.expire_charges::<M>(now_ms);
     }
 
-    /// The client of a subscription has its payload.
-    pub(crate) fn confirm<M: PushModule>(&mut self, index: u32) {
+    /// Releases expired charges. Any timer entry of a subscription calls this, so the window needs
+    /// no kind of timer of its own.
+    pub(crate) fn expire_charges<M: PushModule>(&mut self, now_ms: u64) {
+        let limits = self.settings.push_window;
+        if let Some((due_ms, index)) = M::subscriptions_mut(self).window.expire(now_ms, &limits) {
+            self.wheel.insert(due_ms, M::subscription_timer(index));
+        }
+    }
+
+    /// The client of a subscription has its payload; after `late_ms` if its charge has expired.
+    pub(crate) fn confirm<M: PushModule>(&mut self, index: u32, late_ms: u64, now_ms: u64) {
         if M::subscriptions(self).is_paced(index) {
             let limits = self.settings.push_window;
-            M::subscriptions_mut(self).window.confirm(index, &limits);
+            M::subscriptions_mut(self).window.confirm(index, late_ms, now_ms, &limits);
         }
     }
 
@@ -303,10 +311,11 @@ impl HomeState {
     fn resume_subscriptions<M: PushModule>(&mut self, slot: u32, now_ms: u64) {
         let Some(connection) = self.table.at(slot) else { return };
         let mut index = M::list(connection).first;
+        let congested_ms = (now_ms as u32).wrapping_sub(connection.congested_since);
         while index != END {
             self.written::<M>(index, now_ms);
             if !M::IS_IN_PUSH {
-                self.confirm::<M>(index);
+                self.confirm::<M>(index, congested_ms.into(), now_ms);
             }
             if self.is_behind::<M>(index) {
                 M::subscriptions_mut(self).look_at(index);

@@ -5,11 +5,21 @@
 //! stale and delay every client's requests. A push is charged to the window until its client
 //! confirms the payload, or until the charge expires, so that clients that do not read delay the
 //! others only briefly. Changes are coalesced while subscribers wait for the window.
+//!
+//! The expiry follows the latency of confirmations, like TCP's retransmission timeout. A fixed one
+//! would be a minimum rate, which overruns a slower link that all clients share.
 
 use crate::home::HomeState;
 use crate::home::push::fuzzy::{Configs, Services};
 use crate::limits::PushWindowLimits;
 use std::collections::VecDeque;
+
+/// The highest latency that counts, in multiples of the minimum expiry. It bounds how long slow
+/// clients can delay the others.
+const LATENCY_FACTOR_MAX: u64 = 10;
+
+/// The latency estimate is forgotten after this many milliseconds without a confirmation.
+const LATENCY_TTL_MS: u64 = 30_000;
 
 /// The data that a push of a module makes its client receive.
 pub trait Payload {
@@ -54,7 +64,7 @@ pub enum Paced {
 struct Charge {
     subscription: u32,
     bytes: usize,
-    expires_ms: u64,
+    charged_ms: u64,
 }
 
 /// The window of one module on one core.
@@ -66,6 +76,11 @@ pub struct Window {
     /// Bytes charged in the current drain.
     drain_bytes: usize,
     is_full: bool,
+    /// Moving average of the time from a push to its confirmation, and when it was last updated.
+    latency_ms: u64,
+    sampled_ms: u64,
+    /// When the timer entry for the next expiry is due.
+    timer_ms: u64,
     topics: VecDeque<u32>,
     subscriptions: VecDeque<u32>,
     prefers_topic: bool,
@@ -113,33 +128,61 @@ impl Window {
         !self.is_full && self.drain_bytes < limits.drain_bytes
     }
 
-    /// Charges a push until `expires_ms`. Returns true if it fills the window.
+    /// Charges a push. Returns true if it fills the window.
     pub fn charge(
         &mut self,
         subscription: u32,
         bytes: usize,
-        expires_ms: u64,
+        now_ms: u64,
         limits: &PushWindowLimits,
     ) -> bool {
-        self.charges.push_back(Charge { subscription, bytes, expires_ms });
+        self.charges.push_back(Charge { subscription, bytes, charged_ms: now_ms });
         self.in_flight_bytes += bytes;
         self.drain_bytes += bytes;
         self.is_full = self.in_flight_bytes >= limits.in_flight_bytes;
         self.is_full
     }
 
-    /// Releases the charge of a subscription, if it has one.
-    pub fn confirm(&mut self, subscription: u32, limits: &PushWindowLimits) {
+    /// Releases the charge of a subscription and records its latency. `late_ms` is the latency if
+    /// the charge has expired.
+    pub fn confirm(
+        &mut self,
+        subscription: u32,
+        late_ms: u64,
+        now_ms: u64,
+        limits: &PushWindowLimits,
+    ) {
+        let mut sample_ms = late_ms;
         let is_its = |charge: &Charge| charge.subscription == subscription;
         if let Some(position) = self.charges.iter().position(is_its) {
+            sample_ms = now_ms.saturating_sub(self.charges[position].charged_ms);
             self.release(position, limits);
         }
+        let sample_ms = sample_ms.min(LATENCY_FACTOR_MAX * u64::from(limits.expiry_ms));
+        self.latency_ms = (7 * self.latency_ms(now_ms) + sample_ms) / 8;
+        self.sampled_ms = now_ms;
     }
 
-    /// Releases the charges that have expired.
-    pub fn expire(&mut self, now_ms: u64, limits: &PushWindowLimits) {
-        while self.charges.front().is_some_and(|charge| charge.expires_ms <= now_ms) {
-            self.release(0, limits);
+    /// How long clients currently take to confirm a large payload.
+    pub fn latency_ms(&self, now_ms: u64) -> u64 {
+        if now_ms < self.sampled_ms + LATENCY_TTL_MS { self.latency_ms } else { 0 }
+    }
+
+    /// Releases the charges that have expired. Returns the time and the subscription of the next
+    /// expiry if it needs a new timer entry.
+    pub fn expire(&mut self, now_ms: u64, limits: &PushWindowLimits) -> Option<(u64, u32)> {
+        loop {
+            let oldest = self.charges.front()?;
+            let expiry_ms = u64::from(limits.expiry_ms).max(2 * self.latency_ms(now_ms));
+            let expires_ms = oldest.charged_ms + expiry_ms;
+            if expires_ms <= now_ms {
+                self.release(0, limits);
+            } else if (now_ms + 1..=expires_ms).contains(&self.timer_ms) {
+                return None;
+            } else {
+                self.timer_ms = expires_ms;
+                return Some((expires_ms, oldest.subscription));
+            }
         }
     }
 

@@ -12,12 +12,12 @@ fn fixture(count: usize) -> Fixture {
     Fixture::new(Settings { push_window, idle_ms: u32::MAX, ..Settings::default() })
 }
 
-/// A subscriber whose first push is acknowledged. A large push leaves with the second drain.
+/// A subscriber whose first push is acknowledged.
 fn subscriber(bench: &mut Fixture, slot: u32, service_number: usize) -> ConnKey {
     let (conn, key) = (bench.client(slot), service(service_number));
     bench.subscribe(conn, &key, true);
     bench.subscribed(conn, &key, 1);
-    let id = pushes(&bench.pass(600))[0].0;
+    let id = (0..100).find_map(|_| pushes(&bench.pass(16)).pop()).unwrap().0;
     bench.ack(conn, id, true);
     conn
 }
@@ -58,6 +58,24 @@ fn silent_subscribers_delay_the_others_until_their_charge_expires() {
     assert_eq!(bench.pass(4_000), [], "an unacknowledged large push is not superseded");
     let retries = pushes(&bench.pass(3_000));
     assert_eq!(retries.iter().map(|push| push.2).collect::<Vec<_>>(), [3, 3]);
+}
+
+/// All clients share a link that carries one list a second, half of the window's minimum rate.
+#[test]
+fn the_window_adapts_to_a_slow_link_and_repeats_nothing() {
+    let mut bench = fixture(1);
+    for slot in 0..30 {
+        subscriber(&mut bench, slot, 0);
+    }
+    bench.changed(&service(0), 2);
+    let mut link = pushes(&bench.drain());
+    for _ in 0..30 {
+        link.extend(pushes(&bench.pass(1_000)));
+        assert!(link.len() <= 6, "{} lists are queued", link.len());
+        let (id, conn, _) = link.remove(0);
+        bench.ack(conn, id, true);
+    }
+    assert_eq!((link.len(), bench.home.counters.pushes.failed), (0, 0));
 }
 
 #[test]
