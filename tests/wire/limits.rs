@@ -339,3 +339,21 @@ fn a_watch_of_more_than_a_client_takes_closes_it_as_too_slow() {
     watcher.wait_closed(WAIT).unwrap();
     until_metric(&server, r#"nacre_connections_closed_total{reason="too_slow"}"#, 1.0);
 }
+
+/// The queues between shards are allocated on demand.
+#[test]
+fn an_empty_node_with_64_shards_is_small_and_serves() {
+    let server = Server::start_with(&["-D", "nacre.shards=64"]);
+    let resident = server.rss_bytes();
+    assert!(resident < 200 << 20, "{resident} bytes resident");
+    let (publisher, subscriber) = (client(&server), client(&server));
+    for number in 0..64 {
+        let service = service(&format!("shard-{number}"));
+        subscriber.subscribe(&service, "").unwrap();
+        publisher.register(&service, &nacre_client::instance("10.0.0.1", 80, &[])).unwrap();
+        let is_listed = |info: &nacre_proto::client::ServiceInfo| {
+            info.name == service.name && info.hosts.len() == 1
+        };
+        subscriber.wait_service(WAIT, is_listed).unwrap();
+    }
+}
