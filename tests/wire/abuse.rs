@@ -37,6 +37,13 @@ fn closed_by(reason: &str) -> String {
     format!("nacre_http2_closed_total{{reason=\"{reason}\"}}")
 }
 
+/// Resident memory without the pages of the binary, which a background task may load at any time.
+fn anonymous_bytes(server: &Server) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
+    let value = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
+    value.split_whitespace().next().unwrap().parse::<u64>().unwrap() << 10
+}
+
 /// Runs one class of attack: `opening` once, then frames of `flood` until the server closes.
 fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     let server = Server::start();
@@ -44,9 +51,9 @@ fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     let alone = honest.p99_until(Duration::from_millis(500));
     let attack = |_| end_of(&server, opening, &flood);
     let mut after: Vec<_> = (0..WARM_ATTACKS).map(attack).collect();
-    let before = server.rss_bytes();
+    let before = anonymous_bytes(&server);
     after.extend((0..ATTACKS).map(attack));
-    let growth = server.rss_bytes().saturating_sub(before);
+    let growth = anonymous_bytes(&server).saturating_sub(before);
     let attacked = honest.p99_until(Duration::ZERO);
     println!("{reasons:?}: ended after {after:?}, {growth} bytes; p99 {alone:?} -> {attacked:?}");
     assert!(after.iter().min().unwrap() <= &REACTION_MAX, "{after:?}");
