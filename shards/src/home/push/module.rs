@@ -7,13 +7,42 @@ use crate::auth::resource::Resource;
 use crate::counts::{Counters, Deliveries};
 use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
-use crate::home::push::fuzzy::FuzzyModule;
+use crate::home::push::fuzzy::{Configs, FuzzyModule, Services};
 use crate::home::push::subscription::{List, Subscriptions};
-use crate::home::push::window::Payload;
 use crate::home::users::ConnectionUsers;
 use crate::message::body::Body;
 use crate::settings::Settings;
 use crate::wheel::Timer;
+
+/// The data that a push of a module makes its client receive.
+pub trait Payload {
+    /// Whether the push contains the payload, so that its ack confirms it. Otherwise the client
+    /// queries, and the payload is confirmed when the response has been written.
+    const IS_IN_PUSH: bool;
+
+    /// Upper bound of a topic's payload.
+    fn payload_bytes(home: &HomeState, topic: u32) -> usize;
+}
+
+impl Payload for Services {
+    const IS_IN_PUSH: bool = true;
+
+    fn payload_bytes(home: &HomeState, topic: u32) -> usize {
+        home.subscriptions.topics[topic].state.view.as_ref().map_or(0, |view| view.bytes())
+    }
+}
+
+impl Payload for Configs {
+    const IS_IN_PUSH: bool = false;
+
+    fn payload_bytes(home: &HomeState, topic: u32) -> usize {
+        let name = home.listeners.topics[topic].key.name();
+        let slot = home.config_tables.slot(name.slot());
+        let Some(entry) = slot.get(name) else { return 0 };
+        let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
+        variants.map(|variant| variant.escaped.len()).max().unwrap_or(0)
+    }
+}
 
 /// A module that clients subscribe to: naming or config.
 pub trait PushModule: FuzzyModule + Payload + Sized {

@@ -9,8 +9,6 @@
 //! The expiry follows the latency of confirmations, like TCP's retransmission timeout. A fixed one
 //! would be a minimum rate, which overruns a slower link that all clients share.
 
-use crate::home::HomeState;
-use crate::home::push::fuzzy::{Configs, Services};
 use crate::limits::PushWindowLimits;
 use std::collections::VecDeque;
 
@@ -20,36 +18,6 @@ const LATENCY_FACTOR_MAX: u64 = 10;
 
 /// The latency estimate is forgotten after this many milliseconds without a confirmation.
 const LATENCY_TTL_MS: u64 = 30_000;
-
-/// The data that a push of a module makes its client receive.
-pub trait Payload {
-    /// Whether the push contains the payload, so that its ack confirms it. Otherwise the client
-    /// queries, and the payload is confirmed when the response has been written.
-    const IS_IN_PUSH: bool;
-
-    /// Upper bound of a topic's payload.
-    fn payload_bytes(home: &HomeState, topic: u32) -> usize;
-}
-
-impl Payload for Services {
-    const IS_IN_PUSH: bool = true;
-
-    fn payload_bytes(home: &HomeState, topic: u32) -> usize {
-        home.subscriptions.topics[topic].state.view.as_ref().map_or(0, |view| view.bytes())
-    }
-}
-
-impl Payload for Configs {
-    const IS_IN_PUSH: bool = false;
-
-    fn payload_bytes(home: &HomeState, topic: u32) -> usize {
-        let name = home.listeners.topics[topic].key.name();
-        let slot = home.config_tables.slot(name.slot());
-        let Some(entry) = slot.get(name) else { return 0 };
-        let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
-        variants.map(|variant| variant.escaped.len()).max().unwrap_or(0)
-    }
-}
 
 /// Work that waits for the window. The numbers may be outdated, which is harmless.
 #[derive(Debug, Clone, Copy)]
