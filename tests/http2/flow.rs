@@ -129,11 +129,11 @@ fn more_than_a_connection_or_its_core_may_hold_ends_it() {
 fn assert_ended_by_holding_10_000_bytes(limits: nacre_transport::grpc::Limits) {
     let mut wire = Wire::with(limits);
     wire.send([setting(4, 0), call(1, "/bidi")].concat());
-    let body = Bytes::from(vec![b'b'; 4_000]);
-    assert_eq!(shared(&mut wire, 1, &body, false), Outcome::Held);
-    assert_eq!(shared(&mut wire, 1, &body, false), Outcome::Held);
+    let body = || Bytes::from(vec![b'b'; 4_000]);
+    assert_eq!(shared(&mut wire, 1, &body(), false), Outcome::Held);
+    assert_eq!(shared(&mut wire, 1, &body(), false), Outcome::Held);
     wire.told();
-    let Outcome::Closed(closed) = shared(&mut wire, 1, &body, false) else { panic!() };
+    let Outcome::Closed(closed) = shared(&mut wire, 1, &body(), false) else { panic!() };
     assert_eq!(closed.reason, Reason::HeldTooMuch);
     assert_eq!(wire.told(), ["GOAWAY 1 ENHANCE_YOUR_CALM held_too_much"]);
     assert_eq!(wire.codec.http2.counters.closed(Reason::HeldTooMuch), 1);
@@ -240,4 +240,24 @@ fn padding_counts_for_flow_control_and_is_no_data() {
         .map(|bytes| bytes.parse::<usize>().unwrap())
         .sum();
     assert!(credited + 524_288 > 2_000 * 256, "{credited}");
+}
+
+#[test]
+fn cancelling_a_waiting_response_stops_the_progress_timer() {
+    let mut wire = Wire::new();
+    wire.send([setting(4, 0), unary(1, b"x")].concat());
+    assert_eq!(shared(&mut wire, 1, &Bytes::from_static(b"waits"), true), Outcome::Held);
+    wire.send(frame(RST_STREAM, 0, 1, &8u32.to_be_bytes()));
+    wire.now_ms += 30_000;
+    wire.check().unwrap();
+}
+
+/// gRPC clients estimate the bandwidth with PINGs while they receive.
+#[test]
+fn a_ping_during_a_download_is_acknowledged() {
+    let mut wire = Wire::new();
+    wire.send([call(1, "/bidi"), window_update(0, 1 << 30), window_update(1, 1 << 30)].concat());
+    assert_eq!(shared(&mut wire, 1, &Bytes::from(vec![b'b'; 1 << 20]), false), Outcome::Held);
+    wire.connection.set_backlog(200_000, &mut wire.codec, &mut wire.out);
+    wire.try_send(frame(PING, 0, 0, &[7; 8])).unwrap();
 }

@@ -1,0 +1,164 @@
+//! The push window: paces the fan-out of large lists and configs by the rate at which clients
+//! receive them.
+//!
+//! Without it, one change would put subscribers × size bytes into socket buffers, where they become
+//! stale and delay every client's requests. A push is charged to the window until its client
+//! confirms the payload, or until the charge expires, so that clients that do not read delay the
+//! others only briefly. Changes are coalesced while subscribers wait for the window.
+//!
+//! The expiry follows the latency of confirmations, like TCP's retransmission timeout. A fixed one
+//! would be a minimum rate, which overruns a slower link that all clients share.
+
+use crate::limits::PushWindowLimits;
+use std::collections::VecDeque;
+
+/// The highest latency that counts, in multiples of the minimum expiry. It bounds how long slow
+/// clients can delay the others.
+const LATENCY_FACTOR_MAX: u64 = 10;
+
+/// The latency estimate is forgotten after this many milliseconds without a confirmation.
+const LATENCY_TTL_MS: u64 = 30_000;
+
+/// Work that waits for the window. The numbers may be outdated, which is harmless.
+#[derive(Debug, Clone, Copy)]
+pub enum Paced {
+    /// A topic's fan-out.
+    Topic(u32),
+    /// A single subscription.
+    Subscription(u32),
+}
+
+#[derive(Debug)]
+struct Charge {
+    subscription: u32,
+    bytes: usize,
+    charged_ms: u64,
+}
+
+/// The window of one module on one core.
+#[derive(Debug, Default)]
+pub struct Window {
+    /// Oldest first, which is about the order of their confirmations.
+    charges: VecDeque<Charge>,
+    in_flight_bytes: usize,
+    /// Bytes charged in the current drain.
+    drain_bytes: usize,
+    is_full: bool,
+    /// Moving average of the time from a push to its confirmation, and when it was last updated.
+    latency_ms: u64,
+    sampled_ms: u64,
+    /// When the timer entry for the next expiry is due.
+    timer_ms: u64,
+    topics: VecDeque<u32>,
+    subscriptions: VecDeque<u32>,
+    prefers_topic: bool,
+}
+
+impl Window {
+    /// Queues work behind that of its kind.
+    pub fn enqueue(&mut self, paced: Paced) {
+        match paced {
+            Paced::Topic(topic) => self.topics.push_back(topic),
+            Paced::Subscription(index) => self.subscriptions.push_back(index),
+        }
+    }
+
+    /// The next work. Topics and single subscriptions alternate, so that neither starves.
+    pub fn dequeue(&mut self) -> Option<Paced> {
+        self.prefers_topic = !self.prefers_topic;
+        if self.subscriptions.is_empty() || (self.prefers_topic && !self.topics.is_empty()) {
+            return self.topics.pop_front().map(Paced::Topic);
+        }
+        self.subscriptions.pop_front().map(Paced::Subscription)
+    }
+
+    /// The topics that wait.
+    pub fn topics(&self) -> impl Iterator<Item = &u32> {
+        self.topics.iter()
+    }
+
+    /// The number of topics and single subscriptions that wait.
+    pub fn queued(&self) -> usize {
+        self.topics.len() + self.subscriptions.len()
+    }
+
+    /// Whether the next drain can send something.
+    pub fn has_work(&self) -> bool {
+        !self.is_full && self.queued() > 0
+    }
+
+    pub fn begin_drain(&mut self) {
+        self.drain_bytes = 0;
+    }
+
+    /// Whether the current drain may send another push, of any size.
+    pub fn is_open(&self, limits: &PushWindowLimits) -> bool {
+        !self.is_full && self.drain_bytes < limits.drain_bytes
+    }
+
+    /// Charges a push. Returns true if it fills the window.
+    pub fn charge(
+        &mut self,
+        subscription: u32,
+        bytes: usize,
+        now_ms: u64,
+        limits: &PushWindowLimits,
+    ) -> bool {
+        self.charges.push_back(Charge { subscription, bytes, charged_ms: now_ms });
+        self.in_flight_bytes += bytes;
+        self.drain_bytes += bytes;
+        self.is_full = self.in_flight_bytes >= limits.in_flight_bytes;
+        self.is_full
+    }
+
+    /// Releases the charge of a subscription and records its latency. `late_ms` is the latency if
+    /// the charge has expired.
+    pub fn confirm(
+        &mut self,
+        subscription: u32,
+        late_ms: u64,
+        now_ms: u64,
+        limits: &PushWindowLimits,
+    ) {
+        let mut sample_ms = late_ms;
+        let is_its = |charge: &Charge| charge.subscription == subscription;
+        if let Some(position) = self.charges.iter().position(is_its) {
+            sample_ms = now_ms.saturating_sub(self.charges[position].charged_ms);
+            self.release(position, limits);
+        }
+        let sample_ms = sample_ms.min(LATENCY_FACTOR_MAX * u64::from(limits.expiry_ms));
+        self.latency_ms = (7 * self.latency_ms(now_ms) + sample_ms) / 8;
+        self.sampled_ms = now_ms;
+    }
+
+    /// How long clients currently take to confirm a large payload.
+    pub fn latency_ms(&self, now_ms: u64) -> u64 {
+        if now_ms < self.sampled_ms + LATENCY_TTL_MS { self.latency_ms } else { 0 }
+    }
+
+    /// Releases the charges that have expired. Returns the time and the subscription of the next
+    /// expiry if it needs a new timer entry.
+    pub fn expire(&mut self, now_ms: u64, limits: &PushWindowLimits) -> Option<(u64, u32)> {
+        loop {
+            let oldest = self.charges.front()?;
+            let expiry_ms = u64::from(limits.expiry_ms).max(2 * self.latency_ms(now_ms));
+            let expires_ms = oldest.charged_ms + expiry_ms;
+            if expires_ms <= now_ms {
+                self.release(0, limits);
+            } else if (now_ms + 1..=expires_ms).contains(&self.timer_ms) {
+                return None;
+            } else {
+                self.timer_ms = expires_ms;
+                return Some((expires_ms, oldest.subscription));
+            }
+        }
+    }
+
+    fn release(&mut self, position: usize, limits: &PushWindowLimits) {
+        self.in_flight_bytes -= self.charges.remove(position).map_or(0, |charge| charge.bytes);
+        self.is_full = self.in_flight_bytes >= limits.in_flight_bytes;
+    }
+}
+
+#[cfg(test)]
+mod tests;
