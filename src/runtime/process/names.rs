@@ -1,5 +1,6 @@
 //! How a static binary finds hosts by name.
 
+#[cfg(target_env = "gnu")]
 use std::ffi::{c_char, c_int};
 
 /// Looks hosts and users up with what is in the binary: files, and DNS for hosts.
