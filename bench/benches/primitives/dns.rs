@@ -62,6 +62,8 @@ pub fn measure(gauge: &mut Gauge) {
         networks: Vec::new(),
         namespaces: None,
         upstreams: Vec::new(),
+        upstream_timeout: Duration::from_secs(1),
+        ttl_s: None,
         own_ip: HERE,
     };
     let shard = ShardClient::new(Arc::new(CoreWaker::new(event_fd().expect("a descriptor"))));
