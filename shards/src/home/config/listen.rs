@@ -80,6 +80,17 @@ impl HomeState {
         }
     }
 
+    /// A listener's copy is current, as after a gray release for other clients. It will not query,
+    /// so its notification no longer counts against the push window.
+    pub(crate) fn cancel_charge(&mut self, conn: ConnKey, key: &ConfigKey) {
+        if self.listeners.window.has_charges()
+            && let Some(index) = self.listeners.find(conn.slot, key)
+            && self.listeners.is_paced(index)
+        {
+            self.listeners.window.cancel(index, &self.settings.push_window);
+        }
+    }
+
     /// Removes the listener for one config.
     pub(crate) fn unlisten(&mut self, conn: ConnKey, key: &ConfigKey) {
         if let Some(index) = self.listeners.find(conn.slot, key)

@@ -111,6 +111,12 @@ impl PushModule for Configs {
         true
     }
 
+    /// One query serves all notifications before it, so only the first is charged. Otherwise
+    /// listeners that never query would fill the window on every change and repetition.
+    fn is_charged(listener: &Listener) -> bool {
+        listener.unconfirmed == 0
+    }
+
     fn before_push(home: &mut HomeState, index: u32, _: Quirks) -> bool {
         let latest = home.listeners.topic_of(index).revision;
         let listener = &mut home.listeners.records[index];

@@ -254,6 +254,7 @@ impl HomeState {
         }
         let conn = ConnKey { home, slot, generation: connection.generation };
         let (number, quirks) = (connection.next_request(), connection.quirks);
+        let is_charged = M::is_charged(&M::subscriptions(self).records[index].client);
         let must_repeat = M::before_push(self, index, quirks);
         let subscriptions = M::subscriptions_mut(self);
         let subscription = &mut subscriptions.records[index];
@@ -265,7 +266,7 @@ impl HomeState {
         let topic = &subscriptions.topics[subscription.topic];
         subscription.revision = topic.revision;
         let paced_bytes = topic.paced_bytes as usize;
-        if paced_bytes > 0 {
+        if paced_bytes > 0 && is_charged {
             self.charge::<M>(index, paced_bytes, turn.lived_ms);
         }
         M::deliveries(&mut self.counters).sent += 1;

@@ -69,6 +69,11 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     /// Whether a newer state waits for the ack of the push before.
     fn waits_for_acks(settings: &Settings) -> bool;
 
+    /// Whether the next push makes the client receive a payload that the window has yet to count.
+    fn is_charged(_: &Self::Client) -> bool {
+        true
+    }
+
     /// A push is about to be sent; the subscription is not updated yet. Returns whether another
     /// push stays owed.
     fn before_push(home: &mut HomeState, index: u32, quirks: Quirks) -> bool;

@@ -121,14 +121,24 @@ impl Window {
         limits: &PushWindowLimits,
     ) {
         let mut sample_ms = late_ms;
-        let is_its = |charge: &Charge| charge.subscription == subscription;
-        if let Some(position) = self.charges.iter().position(is_its) {
+        if let Some(position) = self.position(subscription) {
             sample_ms = now_ms.saturating_sub(self.charges[position].charged_ms);
             self.release(position, limits);
         }
         let sample_ms = sample_ms.min(LATENCY_FACTOR_MAX * u64::from(limits.expiry_ms));
         self.latency_ms = (7 * self.latency_ms(now_ms) + sample_ms) / 8;
         self.sampled_ms = now_ms;
+    }
+
+    /// Releases the charge of a subscription whose client does not need the payload.
+    pub fn cancel(&mut self, subscription: u32, limits: &PushWindowLimits) {
+        if let Some(position) = self.position(subscription) {
+            self.release(position, limits);
+        }
+    }
+
+    pub fn has_charges(&self) -> bool {
+        !self.charges.is_empty()
     }
 
     /// How long clients currently take to confirm a large payload.
@@ -152,6 +162,10 @@ impl Window {
                 return Some((expires_ms, oldest.subscription));
             }
         }
+    }
+
+    fn position(&self, subscription: u32) -> Option<usize> {
+        self.charges.iter().position(|charge| charge.subscription == subscription)
     }
 
     fn release(&mut self, position: usize, limits: &PushWindowLimits) {

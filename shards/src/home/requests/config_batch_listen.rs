@@ -48,7 +48,8 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
                 false => entry.seen_by(home.who(waiter, tag).labels()),
             });
             let given = context.md5.as_deref().unwrap_or("");
-            if !seen.map_or(given.is_empty(), |seen| seen.md5.is(given)) {
+            let is_current = seen.map_or(given.is_empty(), |seen| seen.md5.is(given));
+            if !is_current {
                 changed.push(context);
             }
             let key = entry.map_or_else(|| ConfigKey::from_valid(name), |entry| entry.key.clone());
@@ -56,6 +57,9 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             drop(slot);
             let listener = Listener::new(Md5::parse(given), blank_tenant);
             home.listen(waiter.conn, &key, listener);
+            if is_current {
+                home.cancel_charge(waiter.conn, &key);
+            }
         }
         Ok(Some(response::config::changed(changed.into_iter())))
     }

@@ -111,3 +111,41 @@ fn a_large_config_is_paced_by_the_responses_and_a_small_one_is_not() {
     node.bench.handle(Message::Congested { conn, congested: false });
     assert_eq!(config::pushes(&node.bench.drain()).len(), 1);
 }
+
+/// Three listeners of the absent config `large`. The window holds one notification.
+fn config_listeners() -> ConfigFixture {
+    let push_window = PushWindowLimits { large_bytes: 10, in_flight_bytes: 1, ..PUSH_WINDOW };
+    let mut node = ConfigFixture::new(Settings { push_window, ..Settings::default() });
+    for slot in 0..3 {
+        let conn = node.client(slot);
+        node.listen(conn, "large", "null", "");
+    }
+    node
+}
+
+#[test]
+fn listeners_that_never_query_are_charged_only_once() {
+    let mut node = config_listeners();
+    let mut effects = node.publish("large", "more than ten bytes");
+    // Long enough for two repetitions.
+    for _ in 0..50 {
+        for push in config::pushes(&effects) {
+            node.bench.ack(push.0, config::id(&push), true);
+        }
+        effects = node.bench.pass(100);
+    }
+    assert_eq!(node.bench.home.counters.configs.notifications.window_stalls, 3);
+    assert_eq!(config::pushes(&node.publish("large", "another large content")).len(), 3);
+}
+
+#[test]
+fn a_listener_whose_copy_is_current_releases_its_charge() {
+    let mut node = config_listeners();
+    let notified = config::pushes(&node.publish_with("large", "for other clients", r#""tag":"t""#));
+    assert_eq!(notified.len(), 1);
+    node.listen(notified[0].0, "large", "null", "outdated");
+    assert!(node.bench.home.listeners.window.has_charges());
+    node.listen(notified[0].0, "large", "null", "");
+    node.bench.drain();
+    assert_eq!(node.bench.home.counters.configs.notifications.sent, 2);
+}
