@@ -352,6 +352,9 @@ impl Session {
             if self.xds.names.target(name) == Target::Plain {
                 return self.xds.names.host(to);
             }
+            if !self.reader.may_read(&of_service(to)) {
+                return self.hidden_cluster(to);
+            }
             let state = self.xds.services.known(to).and_then(|service| service.state());
             is_open.set(is_open.get() || state.is_none());
             state.map(|state| (*self.cluster_names.get(to, &state)).to_owned()).unwrap_or_default()
@@ -367,6 +370,14 @@ impl Session {
             return Found::Unknown;
         }
         Found::Present(Content::new(routes.encode_to_vec()).named(name))
+    }
+
+    /// The cluster name of a destination that the client may not read. It has port 0, like that of
+    /// a service that does not exist, unless the client kept the cluster when it lost access.
+    fn hidden_cluster(&self, key: &ServiceKey) -> String {
+        let watches = self.watches.iter().filter(|watch| watch.kind == Kind::Cluster);
+        let mut sent = watches.filter_map(|watch| watch.entries.get(key.text())?.sent.as_ref());
+        sent.next().map_or_else(|| self.xds.names.cluster(key, 0), |sent| (*sent.name).to_owned())
     }
 
     /// The next response that is due. What has changed while the last one was sent is in it.

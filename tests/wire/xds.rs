@@ -432,6 +432,16 @@ fn listed_networks_read_listed_namespaces_without_credentials() {
     anonymous.ask(ENDPOINTS, &[&name("prod"), &name("dev")]);
     assert_eq!(endpoints(&anonymous.next()).into_keys().collect::<Vec<_>>(), [name("dev")]);
 
+    // A route rule does not reveal the port of a hidden service.
+    let rules = "{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {}, spec: \
+                 {hosts: [orders], http: \
+                 [{route: [{destination: {host: orders.DEFAULT-GROUP.prod}}]}]}}";
+    let config = "namespaceId=dev&dataId=rules&groupName=g&configTags=virtual-service&content=";
+    let rules = nacre_shards::config::entry::encoded(rules);
+    town.must("POST", "/nacos/v3/admin/cs/config", &format!("{config}{rules}"));
+    anonymous.ask(ROUTES, &["orders.DEFAULT-GROUP.dev_route_config"]);
+    assert_eq!(targets(&anonymous.next()), ["outbound|0||orders.DEFAULT-GROUP.prod.nacos"]);
+
     // Credentials are verified as usual, and the grant applies to no other API.
     let prod = town.user("prod", "prod:*:*", "r");
     assert_eq!(clusters(&subscribe(&town, &[("accesstoken", &prod)]).next()), [name("prod")]);
