@@ -2,6 +2,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+mod alias;
 mod answer_writer;
 mod forward;
 mod known;

@@ -37,6 +37,10 @@ pub const PLACES_TRIED_MAX: usize = 64;
 /// Queries of a core that wait for a state or for another server. Further ones fail.
 pub const WAITING_MAX: usize = 1_024;
 
+/// The CNAME targets of one service that a query waits for. Further ones get their addresses once
+/// they are cached.
+pub const ALIAS_TARGETS_MAX: usize = 16;
+
 /// How long a query waits for a state.
 pub const PATIENCE: Duration = Duration::from_secs(2);
 

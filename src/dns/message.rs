@@ -36,6 +36,11 @@ pub struct Name {
 }
 
 impl Name {
+    /// Reads an uncompressed name.
+    pub fn from_wire(wire: &[u8]) -> Option<Self> {
+        Reader { bytes: wire, at: 0 }.name()
+    }
+
     /// Labels with their lengths, and the empty label at the end.
     pub fn wire(&self) -> &[u8] {
         &self.bytes[..usize::from(self.len)]
@@ -161,13 +166,26 @@ impl<'a> Reader<'a> {
         Some((kind == KIND_OPT).then_some(edns))
     }
 
+    /// Whether the options exactly fill the data of the OPT record that was just read. Their
+    /// format is known only for version 0.
+    fn has_valid_options(&self, edns: Edns) -> bool {
+        // The data follows the class, the TTL and its own length.
+        let mut options = &self.bytes[edns.bytes_max_at + 8..self.at];
+        while let [_, _, high, low, rest @ ..] = options
+            && let Some(next) = rest.get(usize::from(u16::from_be_bytes([*high, *low]))..)
+        {
+            options = next;
+        }
+        options.is_empty() || edns.version > 0
+    }
+
     /// Reads the additional section. It may have one OPT record, whose name must be the root.
     fn edns(&mut self, records: u16) -> Option<Option<Edns>> {
         let mut found = None;
         for _ in 0..records {
             let is_root = self.bytes.get(self.at) == Some(&0);
             if let Some(edns) = self.record()?
-                && (!is_root || found.replace(edns).is_some())
+                && (!is_root || !self.has_valid_options(edns) || found.replace(edns).is_some())
             {
                 return None;
             }
@@ -268,6 +286,16 @@ mod tests {
         let mut twice = changed(11, 2);
         twice.extend_from_slice(&GOLDEN[30..]);
         assert_eq!(malformed(&twice), Code::Malformed, "EDNS twice");
+    }
+
+    #[test]
+    fn edns_options_must_fill_their_record() {
+        let query = |data: &[u8]| [&changed(GOLDEN.len() - 1, data.len() as u8), data].concat();
+        assert!(read(&query(b"\0\x0a\0\x01a\0\x0c\0\0")).is_ok());
+        for data in [&b"\0\x0a\0\x09a"[..], b"\0\x0a\0\0a"] {
+            let error = read(&query(data)).unwrap_err();
+            assert!(matches!(error, Unreadable::Answer(_, Code::Malformed, Some(_))), "{error:?}");
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The addresses of one service, ready to be answered.
 
-use super::zone::{Zone, write_address};
+use super::zone::{Zone, encode_name, write_address};
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -147,9 +147,11 @@ impl Records {
     }
 }
 
-/// Instances may be registered with the name of their host.
+/// Instances may be registered with the name of their host. Text of only digits and dots is a
+/// malformed address, such as `127.000.0.010`.
 fn host_name(text: &str) -> Option<Target> {
-    Zone::parse(text).map(|name| Target::Host(name.wire().into()))
+    let is_numeric = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    encode_name(text).filter(|_| !is_numeric).map(|wire| Target::Host(wire.into()))
 }
 
 #[cfg(test)]
@@ -177,12 +179,14 @@ mod tests {
             host("10.0.0.3", 80, 1.0, false),
             host("2001:db8::1", 80, 1.0, true),
             host("a.example", 80, 1.0, true),
+            host("my_db", 80, 1.0, true),
             host("no host", 80, 1.0, true),
+            host("127.000.0.010", 80, 1.0, true),
         ]);
         let all: Vec<_> = records.v4.shuffled(0).collect();
         assert_eq!(all, [&[10, 0, 0, 1]], "an address is there once");
         assert_eq!(records.v6.shuffled(0).count(), 1);
-        assert_eq!(records.servers.shuffled(0).count(), 4);
+        assert_eq!(records.servers.shuffled(0).count(), 5);
         assert!(read(&[host("10.0.0.1", 80, 1.0, false)]).is_empty());
         assert!(read(&[]).is_empty() && !records.is_empty());
     }

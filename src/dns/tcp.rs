@@ -95,7 +95,7 @@ async fn answer(dns: &Rc<Dns>, query: &[u8], from: IpAddr, out: &mut [u8]) -> io
             Step::Forward(edns_at) => {
                 return Ok(forward::answer(dns, (query, from, edns_at), Over::Tcp, out).await);
             }
-            Step::Wait(label) => dns.known.found_out(&label).await,
+            Step::Wait(label) => dns.wait_until_cached(&label).await,
             _ => {}
         }
         step = dns.answer((query, from), Over::Tcp, true, out);

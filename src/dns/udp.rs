@@ -53,7 +53,7 @@ fn later(
                 forward::answer(&dns, (&query, from.ip(), edns_at), Over::Udp, &mut out).await
             }
             Step::Wait(label) => {
-                dns.known.found_out(&label).await;
+                dns.wait_until_cached(&label).await;
                 match dns.answer((&query, from.ip()), Over::Udp, true, &mut out) {
                     Step::Answered(length) => length,
                     _ => return,

@@ -12,7 +12,7 @@
 //! The number of labels decides, so no name has two meanings. How a service's name becomes a label:
 //! [`nacre_shards::naming::labels`].
 
-use super::message::{Name, labels};
+use super::message::{NAME_BYTES_MAX, Name, labels};
 use nacre_shards::naming::labels::{LABEL_BYTES_MAX, label_byte};
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -114,16 +114,7 @@ impl Eq for Label {}
 impl Zone {
     /// Reads a domain such as `nacos` or `nacos.example.com`.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut wire = Vec::new();
-        for label in text.strip_suffix('.').unwrap_or(text).split('.') {
-            let fine = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-            if label.is_empty() || label.len() > LABEL_BYTES_MAX || !label.bytes().all(fine) {
-                return None;
-            }
-            wire.push(label.len() as u8);
-            wire.extend(label.bytes().map(|byte| byte.to_ascii_lowercase()));
-        }
-        wire.push(0);
+        let wire = encode_name(text).filter(|_| !text.contains('_'))?;
         // Room for an address before it.
         let defaults = [DEFAULT_GROUP, PUBLIC].map(Cow::Borrowed);
         (wire.len() <= 128).then(|| Self { wire: wire.into(), defaults })
@@ -190,6 +181,21 @@ impl Zone {
             _ => Meaning::Nothing,
         }
     }
+}
+
+/// A domain name in wire format and lower case. Underscores are valid, as in container names.
+pub fn encode_name(text: &str) -> Option<Vec<u8>> {
+    let mut wire = Vec::new();
+    for label in text.strip_suffix('.').unwrap_or(text).split('.') {
+        let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+        if label.is_empty() || label.len() > LABEL_BYTES_MAX || !label.bytes().all(is_valid) {
+            return None;
+        }
+        wire.push(label.len() as u8);
+        wire.extend(label.bytes().map(|byte| byte.to_ascii_lowercase()));
+    }
+    wire.push(0);
+    (wire.len() <= NAME_BYTES_MAX).then_some(wire)
 }
 
 fn octet(label: &[u8]) -> Option<u8> {

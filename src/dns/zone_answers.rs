@@ -1,8 +1,8 @@
 //! Answers about the zone's own names.
 
 use super::answer_writer::{
-    Answer, BUSY, KIND_A, KIND_AAAA, KIND_ANY, KIND_CNAME, KIND_NS, KIND_SOA, KIND_SRV, NOT_READY,
-    NOT_SERVED, Part, Reason, SEVERAL, pointer,
+    Answer, BUSY, KIND_A, KIND_AAAA, KIND_ANY, KIND_NS, KIND_SOA, KIND_SRV, NOT_READY, NOT_SERVED,
+    Part, Reason, SEVERAL, pointer,
 };
 use super::known::State;
 use super::limits::{NEGATIVE_TTL_S, TTL_MAX_S, TTL_MIN_S};
@@ -12,9 +12,10 @@ use super::zone::{Label, Meaning, Service, write_address};
 use super::{Dns, Over, Step};
 use nacre_node::telemetry::counter::Counter;
 use std::net::IpAddr;
+use std::ops::ControlFlow::{Break, Continue};
 
 /// The offset of the question's name in every answer.
-const ASKED_AT: usize = 12;
+pub(super) const ASKED_AT: usize = 12;
 
 /// Bytes of an SRV record before its target.
 const TARGET_AT: usize = 18;
@@ -28,7 +29,13 @@ fn push_all(push: &mut dyn FnMut(u8), bytes: &[u8]) {
     bytes.iter().for_each(|byte| push(*byte));
 }
 
-fn write_ip(answer: &mut Answer<'_>, part: Part, at: usize, ttl_s: u32, ip: &[u8]) -> bool {
+pub(super) fn write_ip(
+    answer: &mut Answer<'_>,
+    part: Part,
+    at: usize,
+    ttl_s: u32,
+    ip: &[u8],
+) -> bool {
     let kind = if ip.len() == 4 { KIND_A } else { KIND_AAAA };
     answer.record(part, at, (kind, ttl_s), |push| push_all(push, ip))
 }
@@ -91,17 +98,27 @@ impl Dns {
                     }
                     return self.refuse(answer, Code::Refused, NOT_SERVED);
                 };
-                self.known.look(&label, |state| match state {
-                    State::Asked if !is_last => Step::Wait(label),
-                    state => self.of_service(query, service, state, answer, over),
-                })
+                let may_be_alias = !service.srv_only && query.kind != KIND_SRV;
+                let flow = self.known.look(&label, |state| match state {
+                    State::Asked if !is_last => Break(Step::Wait(label)),
+                    State::Service(records) if may_be_alias && records.has_only_host_names() => {
+                        Continue((self.alias(records), answer))
+                    }
+                    state => Break(self.of_service(query, service, state, answer, over)),
+                });
+                match flow {
+                    Break(step) => step,
+                    Continue((alias, answer)) => {
+                        self.of_alias(query, (label, &alias), answer, (over, is_last))
+                    }
+                }
             }
             Meaning::Nothing | Meaning::Foreign => self.no_name(query, answer),
         }
     }
 
     /// The label with the namespace as it is spelt; `None` if that is not served.
-    fn served(&self, label: &Label) -> Option<Label> {
+    pub(super) fn served(&self, label: &Label) -> Option<Label> {
         if self.settings.namespaces.is_none() {
             return Some(*label);
         }
@@ -140,11 +157,7 @@ impl Dns {
             State::Service(records) => {
                 let ttl_s = self.ttl_s(records);
                 let kind = if service.srv_only && query.kind != KIND_SRV { 0 } else { query.kind };
-                let is_for_address = matches!(kind, KIND_A | KIND_AAAA | KIND_ANY | KIND_CNAME);
                 let all = match kind {
-                    _ if is_for_address && records.has_only_host_names() => {
-                        self.write_alias(&mut answer, &records.servers, ttl_s)
-                    }
                     KIND_A => self.write_ips(&mut answer, &records.v4, ttl_s),
                     KIND_AAAA => self.write_ips(&mut answer, &records.v6, ttl_s),
                     KIND_SRV => self.write_servers(&mut answer, &records.servers, ttl_s),
@@ -165,7 +178,7 @@ impl Dns {
     }
 
     /// A tenth of the time since the service changed: what changes often is kept shortly.
-    fn ttl_s(&self, records: &Records) -> u32 {
+    pub(super) fn ttl_s(&self, records: &Records) -> u32 {
         if let Some(ttl_s) = self.settings.ttl_s {
             return ttl_s;
         }
@@ -182,15 +195,6 @@ impl Dns {
     ) -> bool {
         let mut ips = ips.shuffled(self.random());
         ips.all(|ip| write_ip(answer, Part::Answer, ASKED_AT, ttl_s, ip))
-    }
-
-    /// A CNAME for one instance, chosen by weight.
-    fn write_alias(&self, answer: &mut Answer<'_>, servers: &Weighted<Server>, ttl_s: u32) -> bool {
-        servers.shuffled(self.random()).take(1).all(|server| {
-            answer.record(Part::Answer, ASKED_AT, (KIND_CNAME, ttl_s), |push| {
-                server.target.write(&self.settings.zone, push);
-            })
-        })
     }
 
     /// SRV records, and the addresses they name as far as there is room.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 const A: u16 = 1;
 const CNAME: u16 = 5;
 const SOA: u16 = 6;
+const TXT: u16 = 16;
 const AAAA: u16 = 28;
 const SRV: u16 = 33;
 const OPT: u16 = 41;
@@ -265,6 +266,24 @@ fn bracketed_addresses_and_host_names_are_resolved() {
     until("the address", || node.ask("six.nacos", AAAA).of(0, AAAA) == [loopback]);
     until("the alias", || node.ask("named.nacos", A).of(0, CNAME) == [b"\x02db\x07example\0"]);
     assert_eq!(node.ask("named.nacos", SRV).of(0, SRV).len(), 1);
+    assert_eq!(node.ask("named.nacos", TXT).of(0, CNAME).len(), 1);
+}
+
+#[test]
+fn an_alias_in_the_zone_is_followed_once() {
+    let node = Node::start(&[]);
+    node.register("target", "ip=127.0.0.4");
+    for (service, host, addresses) in [
+        ("to-service", "target.nacos", &[[127, 0, 0, 4]][..]),
+        ("to-address", "127.0.0.5.nacos", &[[127, 0, 0, 5]]),
+        ("loop", "loop.nacos", &[]),
+    ] {
+        node.register(service, &format!("ip={host}"));
+        until(service, || {
+            let answer = node.ask(&format!("{service}.nacos"), A);
+            answer.of(0, CNAME).len() == 1 && answer.of(0, A) == addresses
+        });
+    }
 }
 
 #[test]
