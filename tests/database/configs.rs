@@ -156,6 +156,12 @@ pub fn gray_releases_go_both_ways(engine: &mut Engine) {
     assert!(rules[0].contains("\"type\":\"tagv2\"") && rules[0].contains("1.1.0"), "{rules:?}");
     assert_eq!(call(&node, "DELETE", target, "").status, 200);
     sees(&node, "c", Some("formal"));
+    // The name has 5 characters before its suffix.
+    for (suffix, value, status) in [(45, 64_990, 200), (46, 1, 400), (0, 65_500, 400)] {
+        let target = format!("{target}{}", "n".repeat(suffix));
+        let form = format!("content=x&grayVersion=1.0.0&grayRuleExp=a%3D{}", "b".repeat(value));
+        assert_eq!(call(&node, "POST", &target, &form).status, status, "{suffix}, {value}");
+    }
 }
 
 pub fn the_default_namespace_has_two_names(engine: &mut Engine) {

@@ -111,12 +111,18 @@ fn invalid_requests_get_the_codes_of_nacos() {
     let server = shared_server();
     let long_name = format!("grayName={}&grayVersion=1.0.0&grayRuleExp=a%3Db", "n".repeat(129));
     let long_rule = format!("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3D{}", "b".repeat(65_534));
+    let priority =
+        |value| format!("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3Db&grayPriority={value}");
     for (form, code, text) in [
         ("grayVersion=1.0.0&grayRuleExp=a%3Db", 10_000, "grayName"),
         ("grayName=n&grayVersion=1.0.0", 10_000, "grayRuleExp"),
         ("grayName=n&grayRuleExp=a%3Db", 10_000, "grayVersion"),
         ("grayName=a+b&grayVersion=1.0.0&grayRuleExp=a%3Db", 20_002, "grayName"),
         (&long_name, 20_002, "grayName"),
+        ("grayName=beta&grayVersion=1.0.0&grayRuleExp=a%3Db", 20_002, "reserved"),
+        ("grayName=tag_t&grayVersion=1.0.0&grayRuleExp=a%3Db", 20_002, "reserved"),
+        (&priority(i32::MAX), 20_002, "reserved for grayType beta"),
+        (&priority(i32::MAX - 1), 20_002, "reserved for grayType tag"),
         (&long_rule, 20_011, "longer than"),
         ("grayName=n&grayVersion=2.0.0&grayRuleExp=a%3Db", 20_012, "tagv2 1.1.0"),
         ("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3Db&grayType=x", 20_012, "grayType"),
@@ -147,6 +153,20 @@ fn releases_are_limited_and_are_removed_by_their_exact_name() {
     }
     must(&server, "GET", &format!("{GRAY}&dataId=d&grayName=tag_t"));
     assert_eq!(publish(&server, "d", "third", "a=1", 0).status, 200);
+}
+
+#[test]
+fn a_release_outlives_its_config_and_the_history_names_it() {
+    let server = Server::start();
+    publish_formal(&server, "d");
+    assert_eq!(publish(&server, "d", "north", "zone=north", 0).status, 200);
+    must(&server, "DELETE", "/nacos/v3/admin/cs/config?groupName=g&dataId=d");
+    let client = labelled(&server, &[("app_zone", "north")]);
+    assert_eq!(query(&client, "d")["content"], "north");
+    let history = "/nacos/v1/cs/history?search=accurate&dataId=d&group=g";
+    assert!(must(&server, "GET", history).text().contains(r#""grayName":"north""#));
+    must(&server, "DELETE", &format!("{GRAY}&dataId=d&grayName=north"));
+    assert_eq!(query(&client, "d")["errorCode"], 300);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Validates the name and the rule of a named gray release (`config.md` 8).
 
-use crate::config::gray::{Rule, RuleKind};
+use crate::config::gray::{BETA, Rule, RuleKind, TAG_PREFIX};
 use crate::durable::command::GrayDraft;
 use crate::limits::GRAY_EXPRESSION_BYTES_MAX;
 use crate::message::answer::{Reason, Refused};
@@ -29,7 +29,8 @@ pub fn name(name: &str) -> Result<&str, Refused> {
 /// Validates a release.
 ///
 /// # Errors
-/// The name is invalid, the type or version of the rule is unknown, or its expression is invalid.
+/// The name is invalid, the type or version of the rule is unknown, its expression is invalid, or
+/// the name or the priority is reserved for another type.
 pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, Refused> {
     let name = name(&gray.name)?;
     let Some(kind) = RuleKind::from_name(&gray.rule_type, &gray.version) else {
@@ -41,6 +42,7 @@ pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, Refused> {
         );
         return Err(Refused::new(Reason::Invalid, Code::GrayRuleVersionInvalid, text));
     };
+    check_reserved(name, kind, gray.priority)?;
     let invalid = |reason: String| {
         let text = format!("invalid gray rule '{}': {reason}", shortened(&gray.expression));
         Refused::new(Reason::Invalid, Code::GrayRuleFormatInvalid, text)
@@ -53,4 +55,20 @@ pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, Refused> {
         name,
         rule: Rule { kind, expression: &gray.expression, priority: gray.priority },
     })
+}
+
+/// The releases that `betaIps` and `tag` create have fixed names and the two highest priorities.
+fn check_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), Refused> {
+    for (owner, rule_type, has_its_name) in [
+        (RuleKind::Beta, "beta", name == BETA),
+        (RuleKind::Tag, "tag", name.starts_with(TAG_PREFIX)),
+    ] {
+        let reserved = match kind == owner {
+            false if has_its_name => format!("grayName '{name}'"),
+            false if priority == owner.priority() => format!("grayPriority {priority}"),
+            _ => continue,
+        };
+        return Err(Refused::invalid(format!("{reserved} is reserved for grayType {rule_type}")));
+    }
+    Ok(())
 }

@@ -16,6 +16,12 @@ use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
+/// The size of `his_config_info.gray_name` in Nacos' schema, in characters.
+const DATABASE_NAME_CHARS_MAX: usize = 50;
+
+/// `config_info_gray.gray_rule` holds 65,535 bytes of JSON, including the rule's other fields.
+const DATABASE_EXPRESSION_BYTES_MAX: usize = 65_000;
+
 fn entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, Fail> {
     let parts = Parts::of(input)?.given();
     Ok(validate::read::entry(&api.tables, &api.facts.config, parts)?)
@@ -102,6 +108,9 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
     let name = gray_name(input)?;
     let expression = input.either("grayMatchRuleExp", "grayRuleExp");
     let expression = expression.ok_or_else(|| input::missing("grayRuleExp", input.version))?;
+    if api.facts.database.is_some() {
+        check_column_sizes(name, expression)?;
+    }
     let priority = i32::try_from(input.whole("grayPriority", 0)?)
         .map_err(|_| Refused::invalid("invalid grayPriority: expected a 32-bit integer"))?;
     let gray = Box::new(NamedGray {
@@ -131,6 +140,17 @@ pub async fn remove(api: &Api, input: &Input<'_>) -> Answered {
         decided(api.ask(Call::Config(ConfigCall::RemoveGray { request, by: by(input) })).await?)?;
     }
     Ok(done(input.version))
+}
+
+fn check_column_sizes(name: &str, expression: &str) -> Result<(), Refused> {
+    let exceeded = if name.chars().count() > DATABASE_NAME_CHARS_MAX {
+        format!("grayName is longer than {DATABASE_NAME_CHARS_MAX} characters")
+    } else if json!(expression).to_string().len() > DATABASE_EXPRESSION_BYTES_MAX {
+        format!("the gray rule is longer than {DATABASE_EXPRESSION_BYTES_MAX} bytes as JSON")
+    } else {
+        return Ok(());
+    };
+    Err(Refused::invalid(format!("{exceeded}, the limit with an external database")))
 }
 
 fn gray_name<'a>(input: &'a Input<'_>) -> Result<&'a str, Refused> {
