@@ -8,5 +8,6 @@ pub mod failure;
 pub mod memory;
 pub mod memory_limit;
 pub mod names;
+pub mod peer;
 pub mod signals;
 pub mod stop;

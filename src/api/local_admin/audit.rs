@@ -2,13 +2,14 @@
 
 use super::wire::{MemberChange, Request, UserChange};
 use nacre_node::audit::{self, Request as AuditRequest, Source};
+use nacre_runtime::process::peer::Peer;
 use nacre_shards::auth::Resource;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
-use rustix::net::UCred;
+use rustix::process::Pid;
 use std::rc::Rc;
 
 /// The audited request; `None` if there is nothing to record.
-pub(super) fn request(request: &Request, peer: UCred) -> Option<Rc<AuditRequest>> {
+pub(super) fn request(request: &Request, peer: Peer) -> Option<Rc<AuditRequest>> {
     let (what, object) = match audit::is_on().then_some(request)? {
         Request::User(UserChange::Admin { .. }) => ("user", format!("user/{FIRST_ADMINISTRATOR}")),
         Request::User(
@@ -31,7 +32,7 @@ pub(super) fn request(request: &Request, peer: UCred) -> Option<Rc<AuditRequest>
     let source = Source {
         api: "admin",
         what: format!("nacre {what}"),
-        peer: format!("pid:{}", peer.pid.as_raw_nonzero()),
+        peer: format!("pid:{}", Pid::as_raw(peer.pid)),
         from: "local".to_owned(),
         ..Source::default()
     };

@@ -3,8 +3,9 @@
 
 use super::socket;
 use super::wire::{Answered, LINE_BYTES_MAX, Line, PIECE_BYTES_MAX, Refusal, Request, Sink};
+use nacre_runtime::process::peer;
 use rustix::io::Errno;
-use rustix::net::sockopt::socket_peercred;
+use rustix::process::test_kill_process;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -22,8 +23,8 @@ pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
     match UnixStream::connect(path) {
         // After a process was killed, its io_uring and the sockets in it stay open for a moment. So
         // check that the process exists, or no answer would come.
-        Ok(stream) => match rustix::process::test_kill_process(socket_peercred(&stream)?.pid) {
-            Err(Errno::SRCH) => Ok(None),
+        Ok(stream) => match peer::credentials(&stream)?.pid.map(test_kill_process) {
+            Some(Err(Errno::SRCH)) => Ok(None),
             _ => Ok(Some(stream)),
         },
         Err(error) => match error.kind() {

@@ -10,6 +10,7 @@ use nacre_node::audit::scope;
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor;
 use nacre_runtime::executor::Pollable;
+use nacre_runtime::process::peer;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use serde_json::Value;
 use std::cell::Cell;
@@ -155,7 +156,7 @@ async fn answer_audited(
     request: Request,
     line: &mut Answering,
 ) -> Answered {
-    let peer = rustix::net::sockopt::socket_peercred(line.0.get_ref()).map_err(io::Error::from)?;
+    let peer = peer::credentials(line.0.get_ref())?;
     let audited = audit::request(&request, peer);
     let answered = scope(audited.clone(), pin!(handler.answer(request, line))).await;
     audited.inspect(|audited| audited.finish(if answered.is_ok() { 200 } else { 400 }));
@@ -169,7 +170,7 @@ impl Answering {
     /// # Errors
     /// The socket cannot be watched, or the peer is neither the server's user nor root.
     fn new(stream: UnixStream) -> io::Result<Self> {
-        let asker = rustix::net::sockopt::socket_peercred(&stream)?.uid;
+        let asker = peer::credentials(&stream)?.uid;
         if asker != rustix::process::geteuid() && !asker.is_root() {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
