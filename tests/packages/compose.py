@@ -7,6 +7,7 @@ and its own network namespace. Each node gets an address on `lo` in place of a c
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -94,6 +95,16 @@ class Project:
             assert "unknown key" not in node.said(), node.said()
         return nodes
 
+    def run(self, *arguments):
+        """`docker compose run` of the first node, with a host directory at /backups."""
+        backups = self.directory.with_name(f"{self.directory.name}-backups")
+        backups.mkdir(mode=0o700, exist_ok=True)
+        os.chown(backups, 65532, 65532)
+        service = self.services[next(iter(self.addresses))]
+        mounts = [*self.mounts(service), (str(backups), "/backups")]
+        container = Container(self.image, service["environment"], mounts, arguments)
+        assert container.process.wait(SECONDS_MAX) == 0, container.said()
+
 
 def check_project(project):
     """Authentication is required, and users, tokens and configs survive `down` and `up`."""
@@ -115,8 +126,21 @@ def check_project(project):
         wait_until(lambda address=address: answer(address, config) == (200, "color:blue"), node)
     for path, secret in secrets.items():
         assert (path.read_bytes(), path.stat().st_mode & 0o777) == (secret, 0o600)
+    project.run("backup", "/backups/manual")
     for node in nodes.values():
         assert node.stop() == 0, node.said()
+    if len(nodes) == 1:
+        check_restore(project, config)
+
+
+def check_restore(project, config):
+    """The backup survives `down --volumes`."""
+    shutil.rmtree(project.directory / "data")
+    (project.directory / "data").mkdir()
+    project.run("restore", "/backups/manual")
+    [(address, node)] = project.up().items()
+    wait_until(lambda: answer(address, config) == (200, "color:blue"), node)
+    assert node.stop() == 0, node.said()
 
 
 def check_ca_certificates(image):
