@@ -31,7 +31,8 @@ impl Tls {
         let mut roots = RootCertStore::empty();
         let certificates = CertificateDer::pem_file_iter(authorities);
         for certificate in certificates.map_err(|error| wrong(error.to_string()))? {
-            let certificate = certificate.map_err(|error| wrong(error.to_string()))?;
+            // The parser's error quotes its input, which may be a private key.
+            let certificate = certificate.map_err(|_| wrong("malformed PEM".to_owned()))?;
             roots.add(certificate).map_err(|error| wrong(error.to_string()))?;
         }
         if roots.is_empty() {

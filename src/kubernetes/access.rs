@@ -40,6 +40,10 @@ pub enum AccessError {
 
 impl From<KubeconfigError> for AccessError {
     fn from(error: KubeconfigError) -> Self {
+        if let KubeconfigError::ParseCertificates(_) = error {
+            // The parser's error quotes its input, which may include a private key.
+            return Self::Kubeconfig("certificate-authority: malformed PEM".to_owned());
+        }
         // Further lines of a syntax error quote the file, which may contain credentials.
         Self::Kubeconfig(error.to_string().lines().next().unwrap_or_default().to_owned())
     }

@@ -129,13 +129,33 @@ fn build(mut config: Config) -> Result<Client, ApiError> {
     let user_agent = HeaderValue::from_static(concat!("nacre/", env!("CARGO_PKG_VERSION")));
     config.headers.push((USER_AGENT, user_agent));
     Client::try_from(config).map_err(|error| match error {
+        // The parser's error quotes its input, which contains the private key.
+        kube::Error::RustlsTls(RustlsTlsError::InvalidIdentityPem(_)) => ApiError::other(
+            "invalid client certificate or key: malformed PEM; check the line breaks".to_owned(),
+        ),
         kube::Error::RustlsTls(
             error @ (RustlsTlsError::InvalidPrivateKey(_)
-            | RustlsTlsError::InvalidIdentityPem(_)
             | RustlsTlsError::MissingPrivateKey
             | RustlsTlsError::MissingCertificate
             | RustlsTlsError::UnknownPrivateKeyFormat),
         ) => ApiError::other(format!("invalid client certificate or key: {error}")),
         error => ApiError::other(with_causes(&error)),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_malformed_key_is_not_quoted() {
+        // Base64 of a BEGIN marker with text on the same line.
+        let pem = "LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0tQUIK";
+        let mut config = Config::new("https://127.0.0.1:1".parse().unwrap());
+        config.root_cert = Some(Vec::new());
+        config.auth_info.client_certificate_data = Some(pem.to_owned());
+        config.auth_info.client_key_data = Some(pem.to_owned().into());
+        let error = format!("{:?}", build(config).err());
+        assert!(error.contains("malformed PEM") && !error.contains("45, 45"), "{error}");
+    }
 }

@@ -12,7 +12,7 @@ pub enum ConfigError {
     )]
     NoCertificate,
     #[error("malformed PEM certificate: {0}")]
-    DamagedCertificate(pem::Error),
+    DamagedCertificate(PemError),
     #[error("malformed X.509 certificate; inspect it with openssl x509 -text")]
     InvalidCertificate,
     #[error("invalid CA certificate: {0}")]
@@ -20,7 +20,7 @@ pub enum ConfigError {
     #[error("no usable CA certificate: {0}")]
     NoUsableCa(#[from] VerifierBuilderError),
     #[error("no private key found: {0}; expected -----BEGIN PRIVATE KEY-----")]
-    NoKey(pem::Error),
+    NoKey(PemError),
     #[error("malformed private key: {0}")]
     DamagedKey(String),
     #[error(
@@ -68,4 +68,31 @@ pub enum ConfigError {
     Generation(#[from] rcgen::Error),
     #[error(transparent)]
     Tls(#[from] rustls::Error),
+}
+
+/// Why PEM text is invalid. The parser's own error quotes its input, which may be a private key.
+#[derive(Debug, thiserror::Error)]
+pub enum PemError {
+    #[error("text follows the BEGIN marker on the same line; restore the line breaks")]
+    LostLineBreaks,
+    #[error("the END marker is missing or differs from the BEGIN marker")]
+    MissingEnd,
+    #[error("invalid Base64")]
+    Base64,
+    #[error("no PEM section of this type")]
+    NoSection,
+    #[error("unreadable PEM text")]
+    Other,
+}
+
+impl From<pem::Error> for PemError {
+    fn from(error: pem::Error) -> Self {
+        match error {
+            pem::Error::IllegalSectionStart { .. } => Self::LostLineBreaks,
+            pem::Error::MissingSectionEnd { .. } => Self::MissingEnd,
+            pem::Error::Base64Decode(_) => Self::Base64,
+            pem::Error::NoItemsFound => Self::NoSection,
+            _ => Self::Other,
+        }
+    }
 }

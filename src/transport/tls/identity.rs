@@ -99,7 +99,7 @@ fn with_public_key(key: &PrivateKeyDer<'_>, public: &[u8]) -> Option<PrivateKeyD
     Some(PrivateKeyDer::Sec1(sec1.into()))
 }
 
-/// Undoes what copying does to PEM text, and Java tolerates: indentation and lost line breaks.
+/// Undoes what copying does to PEM text, and Java tolerates: indentation and joined sections.
 fn normalized(pem: &[u8]) -> String {
     let text = String::from_utf8_lossy(pem).replace("-----BEGIN", "\n-----BEGIN");
     let text = text.replace("-----END", "\n-----END").replace("X509 CERTIFICATE", "CERTIFICATE");
@@ -113,7 +113,7 @@ fn normalized(pem: &[u8]) -> String {
 pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let found: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(normalized(bytes).as_bytes()).collect();
-    match found.map_err(ConfigError::DamagedCertificate)? {
+    match found.map_err(|error| ConfigError::DamagedCertificate(error.into()))? {
         found if !found.is_empty() => Ok(found),
         _ if bytes.first() == Some(&DER) => Ok(vec![CertificateDer::from(bytes.to_vec())]),
         _ => Err(ConfigError::NoCertificate),
@@ -165,7 +165,8 @@ fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, C
     }
     match section(&text, "ENCRYPTED PRIVATE KEY") {
         Some(der) => decrypted(&der.ok_or_else(|| damaged_key("invalid Base64"))?, password),
-        None => PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(ConfigError::NoKey),
+        None => PrivateKeyDer::from_pem_slice(text.as_bytes())
+            .map_err(|error| ConfigError::NoKey(error.into())),
     }
 }
 

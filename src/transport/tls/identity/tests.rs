@@ -78,3 +78,16 @@ fn an_ec_key_of_keytool_is_loaded_although_it_lacks_the_public_key() {
     let provider = rustls::crypto::ring::default_provider();
     identity.expect("a key").certified_key(&provider).expect("a usable key");
 }
+
+#[test]
+fn errors_do_not_quote_a_key_whose_line_breaks_are_lost() {
+    for separator in ["", " ", "\\n"] {
+        let joined = String::from_utf8_lossy(KEY).replace('\n', separator);
+        let as_key = private_key(joined.as_bytes(), "").unwrap_err();
+        for error in [as_key, certificates(joined.as_bytes()).unwrap_err()] {
+            let text = format!("{error} {error:?}");
+            assert!(text.contains("restore the line breaks"), "{text}");
+            assert!(!text.contains(|character: char| character.is_ascii_digit()), "{text}");
+        }
+    }
+}
