@@ -135,8 +135,13 @@ struct Received {
 struct Header {
     alg: String,
     /// Extensions that the receiver must understand. None is supported.
-    #[serde(default)]
-    crit: Option<serde::de::IgnoredAny>,
+    #[serde(default, deserialize_with = "is_present")]
+    crit: bool,
+}
+
+/// True for any value of a member, including `null`.
+pub(crate) fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
+    serde::de::IgnoredAny::deserialize(value).map(|_| true)
 }
 
 impl Signer {
@@ -232,7 +237,7 @@ impl Signer {
         }
         let bytes = URL_SAFE_NO_PAD.decode(header).map_err(|_| Denial::Algorithm)?;
         let header: Header = serde_json::from_slice(&bytes).map_err(|_| Denial::Algorithm)?;
-        let is_ours = header.alg == self.algorithm() && header.crit.is_none();
+        let is_ours = header.alg == self.algorithm() && !header.crit;
         if is_ours { Ok(()) } else { Err(Denial::Algorithm) }
     }
 

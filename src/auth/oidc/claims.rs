@@ -62,7 +62,8 @@ fn unite(claims: &mut Payload, more: Payload) {
 /// The claims that hold roles.
 fn lists<'a>(payload: &'a Payload, rules: &Rules) -> Vec<&'a Value> {
     let named = &rules.roles_claim;
-    if named.is_empty() {
+    // `roles` is the default of Nacos, which then also reads the other claims.
+    if named.is_empty() || named == "roles" {
         let of_keycloak = || payload.get("realm_access")?.get("roles");
         let of_client = || payload.get("resource_access")?.get(&rules.client_id)?.get("roles");
         let usual = [payload.get("roles"), payload.get("groups"), of_keycloak(), of_client()];
@@ -70,7 +71,7 @@ fn lists<'a>(payload: &'a Payload, rules: &Rules) -> Vec<&'a Value> {
     }
     // Names that are addresses have dots themselves; others are paths, as `realm_access.roles`.
     let nested = || {
-        let mut parts = named.split('.');
+        let mut parts = named.strip_prefix("$.").unwrap_or(named).split('.');
         let first = payload.get(parts.next()?)?;
         parts.try_fold(first, |value, part| value.get(part))
     };

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, crypto};
 use nacre_shards::auth::Denial;
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 /// The members of a token's payload.
@@ -20,7 +20,8 @@ pub type Payload = Map<String, Value>;
 struct Header {
     alg: Algorithm,
     kid: Option<String>,
-    crit: Option<IgnoredAny>,
+    #[serde(default, deserialize_with = "crate::token::is_present")]
+    crit: bool,
 }
 
 /// Addresses and keys of the provider.
@@ -130,7 +131,7 @@ impl Published {
                 is not in nacre.auth.oidc.algorithms");
             return Err(unsupported);
         }
-        if crit.is_some() {
+        if crit {
             return Err(refused("unsupported critical header parameter"));
         }
         // Without a key id, every key is tried.

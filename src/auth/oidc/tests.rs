@@ -155,6 +155,7 @@ fn who_may_sign() {
     assert_eq!(judged(&format!("{changed}.{signature}")), invalid);
     let extended = json!({ "alg": "ES256", "kid": "one", "ver": 2, "ctx": { "tenant": [1] } });
     assert_eq!(judged(&town.sign(&extended, &good)), Ok(()), "unknown parameters are ignored");
+    assert_eq!(judged(&town.sign(&json!({ "alg": "ES256", "crit": null }), &good)), invalid);
     let wants = json!({ "alg": "ES256", "kid": "one", "crit": ["exp"] });
     assert_eq!(judged(&town.sign(&wants, &good)), invalid);
     assert_eq!(judged(&format!("{}.{token}", "a".repeat(20_000))), invalid, "too long");
@@ -196,6 +197,8 @@ fn claims_become_roles() {
     assert_eq!(found(rules(), usual.clone()), of("OIDC_ann", &["a", "b", "c", "d"]));
     let named = |name: &str| Rules { roles_claim: name.to_owned(), ..rules() };
     assert_eq!(found(named("realm_access.roles"), usual.clone()).1, ["c"]);
+    assert_eq!(found(named("roles"), usual.clone()).1, ["a", "b", "c", "d"]);
+    assert_eq!(found(named("$.roles"), usual.clone()).1, ["a"]);
     assert_eq!(found(named("nothing"), usual).1, [""; 0]);
     let address = "https://example.org/roles";
     assert_eq!(found(named(address), json!({ address: ["e", 5, null] })).1, ["e"]);

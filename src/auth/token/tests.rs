@@ -101,6 +101,7 @@ fn forged_tokens() {
         (signed(&ours, r#"{"alg":"RS256"}"#, payload), Denial::Algorithm),
         (signed(&ours, r#"{"alg":"HS512"}"#, payload), Denial::Algorithm),
         (signed(&ours, r#"{"alg":"HS256","crit":["x"]}"#, payload), Denial::Algorithm),
+        (signed(&ours, r#"{"alg":"HS256","crit":null}"#, payload), Denial::Algorithm),
         (signed(&signer(33), r#"{"alg":"HS256"}"#, payload), Denial::Invalid),
         (signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos"}"#), Denial::Invalid),
         (signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"","exp":1795283426}"#), Denial::Invalid),
