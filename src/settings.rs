@@ -276,12 +276,12 @@ impl Settings {
         for (name, value, text) in &sources.flags {
             layers.add_flag(name, value, text);
         }
-        let mut reader = Reader { layers: &layers, refusals: Vec::new() };
+        let mut reader = Reader { layers: &layers, refusals: Vec::new(), warnings: Vec::new() };
         let mut settings = reader.settings(sources);
         settings.auth = auth::read(&mut reader, &settings);
         settings.address_server = cluster::address_server(&mut reader, &settings);
         settings.cluster = cluster::read(&mut reader, sources, &settings);
-        settings.database = database::read(&mut reader);
+        settings.database = database::read(&mut reader, settings.serves(Module::Config));
         consistency::check_database(&mut reader, &settings);
         settings.tls = tls::read(&mut reader);
         settings.xds = xds::read(&mut reader, &settings);
@@ -307,6 +307,9 @@ impl Settings {
         settings.warnings.extend(auth::warning(&settings));
         settings.warnings.extend(oidc::warnings(&settings));
         settings.warnings.extend(database::warnings(&mut reader, settings.database.as_ref()));
+        let database = settings.database.as_ref();
+        settings.warnings.extend(database::variable_warnings(&sources.environment, database));
+        settings.warnings.append(&mut reader.warnings);
         settings.warnings.extend(ignored::inactive(&settings));
         if reader.refusals.is_empty() { Ok(settings) } else { Err(reader.refusals) }
     }
@@ -341,6 +344,7 @@ pub fn bad_file(path: &Path, why: &str) -> Refusal {
 struct Reader<'a> {
     layers: &'a Layers,
     refusals: Vec<Refusal>,
+    warnings: Vec<String>,
 }
 
 impl Reader<'_> {
@@ -519,7 +523,14 @@ impl Reader<'_> {
     /// The configured value of a key, if it is valid. An invalid value is refused here, and only
     /// once.
     fn given(&mut self, key: &Key) -> Option<(String, Origin)> {
+        let is_path = matches!(key.shape, Shape::Text(what) if what.ends_with(" file"));
         match self.layers.value(key) {
+            // Errors about a file name its path, which here may be a private key.
+            Ok(Some((value, origin))) if is_path && value.contains("-----BEGIN") => {
+                let why = "inline PEM is not supported; allowed: the path of a file".to_owned();
+                self.refuse(key, &value, origin, why);
+                None
+            }
             Ok(Some((value, origin))) if key.shape.fits(&value) => Some((value, origin)),
             Ok(Some((value, origin))) => {
                 let why = key.shape.invalid();
@@ -556,7 +567,11 @@ impl Reader<'_> {
         self.push(Refusal { key: key.name.to_owned(), value: value.to_owned(), origin, why });
     }
 
-    fn push(&mut self, refusal: Refusal) {
+    fn push(&mut self, mut refusal: Refusal) {
+        if self.layers.is_joined(&refusal.origin) {
+            refusal.value = NOT_SHOWN.to_owned();
+            refusal.why = "invalid value: a trailing backslash joins the next setting".to_owned();
+        }
         if !self.refusals.contains(&refusal) {
             self.refusals.push(refusal);
         }
@@ -603,7 +618,12 @@ impl Reader<'_> {
             let why = "conflicts with the gRPC port; allowed: any other port".to_owned();
             self.refuse(&keys::CONSOLE_PORT, value, origin.clone(), why);
         }
-        if others.contains(&port) || deployment.eq_ignore_ascii_case("server") {
+        let wants_mcp = deployment.eq_ignore_ascii_case("serverWithMcp");
+        if wants_mcp {
+            let key = keys::DEPLOYMENT.name;
+            self.warnings.push(format!("{key}={deployment}: the MCP registry is not supported"));
+        }
+        if others.contains(&port) || wants_mcp || deployment.eq_ignore_ascii_case("server") {
             return None;
         }
         let addresses = http.iter().map(|at| SocketAddr::new(at.ip(), port)).collect();

@@ -189,7 +189,7 @@ pub fn key_of_file(
     let mut layers = Layers::default();
     layers.add_file(path, &bytes).map_err(|why| format!("{}: {why}", path.display()))?;
     layers.add_environment(&environment);
-    let mut reader = Reader { layers: &layers, refusals: Vec::new() };
+    let mut reader = Reader { layers: &layers, refusals: Vec::new(), warnings: Vec::new() };
     if let Some((_, origin)) = reader.given(&keys::TOKEN_KEY).filter(|(it, _)| is_published(it)) {
         return Err(format!("the key in {origin} was published and is never used"));
     }

@@ -3,7 +3,7 @@
 use super::Reader;
 use crate::settings::keys::{self, Key};
 use crate::settings::source::Origin;
-use nacre_sql::target::{Password, Platform, Target};
+use nacre_sql::target::{Encryption, Password, Platform, Target};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -19,6 +19,8 @@ pub struct DatabaseSettings {
     /// Old history is deleted. Only an explicit retention allows that, because other servers on the
     /// same tables may keep it longer.
     pub prunes_history: bool,
+    /// False without the config module.
+    pub reads_configs: bool,
 }
 
 /// The URL, user and password of each database that `db.num` can count.
@@ -30,7 +32,7 @@ const SERVERS: [[&Key; 3]; 4] = [
 ];
 
 /// `None`: everything is kept here.
-pub(super) fn read(reader: &mut Reader<'_>) -> Option<DatabaseSettings> {
+pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<DatabaseSettings> {
     let (platform, origin) = platform(reader)?;
     let mut targets = Vec::new();
     for keys in SERVERS.into_iter().take(reader.whole(&keys::DB_NUM) as usize) {
@@ -45,7 +47,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<DatabaseSettings> {
     let patience = Duration::from_millis(reader.whole(&keys::DB_PATIENCE));
     let both_names = reader.flag(&keys::DB_BOTH_NAMES);
     let prunes_history = reader.given(&keys::RETENTION).is_some();
-    let settings = DatabaseSettings { targets, both_names, patience, prunes_history };
+    let settings =
+        DatabaseSettings { targets, both_names, patience, prunes_history, reads_configs };
     (!settings.targets.is_empty()).then_some(settings)
 }
 
@@ -69,11 +72,46 @@ pub(super) fn warnings(
         }
     }
     let targets = database.iter().flat_map(|database| &database.targets);
+    let is_unverified = |target: &Target| !matches!(target.encryption, Encryption::Proven(_));
+    if targets.clone().any(|target| target.authorities.is_some() && is_unverified(target)) {
+        let warning = "the CA file in the JDBC URL is ignored: the server's certificate is not \
+                       verified; set sslMode=VERIFY_IDENTITY, or sslmode=verify-full for PostgreSQL";
+        warnings.push(warning.to_owned());
+    }
     let ignored: BTreeSet<_> = targets.flat_map(|target| &target.ignored).collect();
     if !ignored.is_empty() {
         warnings.push(format!("unknown parameters of the JDBC URL are ignored: {ignored:?}"));
     }
     warnings
+}
+
+/// Warnings about environment variables that concern the database.
+pub(super) fn variable_warnings(
+    environment: &[(String, String)],
+    database: Option<&DatabaseSettings>,
+) -> Option<String> {
+    let get = |name: &str| {
+        let found = environment.iter().find(|(known, value)| known == name && !value.is_empty());
+        found.map(|(_, value)| value.as_str())
+    };
+    let Some(database) = database else {
+        // For a service named mysql, Kubernetes sets the host together with `MYSQL_PORT=tcp://…`.
+        let is_service_link = get("MYSQL_PORT").is_some_and(|port| port.starts_with("tcp://"));
+        let (host, name) = ("MYSQL_SERVICE_HOST", "MYSQL_SERVICE_DB_NAME");
+        return match (get(host), get(name)) {
+            (Some(_), None) if !is_service_link => Some(format!("{host} is ignored: set {name}")),
+            (None, Some(_)) => Some(format!("{name} is ignored: set {host}")),
+            _ => None,
+        };
+    };
+    let zone = get("TZ").filter(|_| database.targets[0].platform == Platform::PostgreSql)?;
+    let offset = ["GMT", "UTC"].into_iter().find_map(|prefix| zone.strip_prefix(prefix))?;
+    offset.contains(|digit| matches!(digit, '1'..='9')).then(|| {
+        format!(
+            "TZ={zone} is read as in POSIX, where + is west of UTC; Java may read the opposite \
+             sign, so Nacos could miss changes in the database; use a name such as Asia/Shanghai"
+        )
+    })
 }
 
 fn platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {

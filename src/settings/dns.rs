@@ -156,7 +156,16 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
     let mut upstreams = list(reader, key, read);
     if reader.flag(&keys::DNS_FORWARD) {
         key = &keys::DNS_FORWARD_SERVERS;
-        upstreams.extend(list(reader, key, read_host));
+        let servers = reader.text(key).0;
+        for part in servers.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+            match read_host(part) {
+                Some(address) => upstreams.push(address),
+                None => reader.warnings.push(format!(
+                    "{}: the invalid or unresolvable entry {part:?} is ignored",
+                    key.name
+                )),
+            }
+        }
         if upstreams.is_empty() && reader.given(key).is_none() {
             let (value, origin) = reader.text(&keys::DNS_FORWARD);
             let why = format!("missing upstream servers: set {}", key.name);

@@ -17,9 +17,9 @@ pub(super) fn what_has_no_effect(
     settings: &Settings,
 ) -> Vec<String> {
     let layers = reader.layers;
-    let unknown = layers.unknown().into_iter().map(|(name, _)| match keys::nearest(name) {
-        Some(near) => format!("{} (nearest: {near})", visible(name)),
-        None => visible(name),
+    let unknown = layers.unknown().into_iter().map(|(name, given)| match keys::nearest(name) {
+        Some(near) => format!("{} (nearest: {near})", visible(&given.printable(name))),
+        None => visible(&given.printable(name)),
     });
     let causes = [
         ("unknown keys are ignored:", unknown.collect()),

@@ -109,8 +109,8 @@ impl Inventory {
         let effective = active.filter_map(|key| effective(layers, key)).collect();
         let ignored = layers.assignments().into_iter().filter_map(|assignment| {
             let reason = reason(layers, assignment)?;
-            let (name, origin) = (assignment.name.clone(), assignment.given.origin.clone());
-            Some(Ignored { name, origin, reason })
+            let Assignment { name, given, .. } = assignment;
+            Some(Ignored { name: given.printable(name), origin: given.origin.clone(), reason })
         });
         Self { effective, ignored: ignored.collect() }
     }
@@ -128,7 +128,9 @@ impl Inventory {
 fn effective(layers: &Layers, key: &Key) -> Option<Effective> {
     let given = layers.peek(key).ok().flatten().filter(|(value, _)| !is_published(key, value));
     let (value, origin) = match given {
-        Some((value, origin)) if key.is_sensitive(&value) => (NOT_SHOWN.to_owned(), origin),
+        Some((value, origin)) if key.is_sensitive(&value) || layers.is_joined(&origin) => {
+            (NOT_SHOWN.to_owned(), origin)
+        }
         Some(given) => given,
         None if key.default.is_empty() => return None,
         None => (key.default.to_owned(), Origin::Default),

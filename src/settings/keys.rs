@@ -5,9 +5,11 @@
 //! work.
 
 mod near;
+mod newer;
 pub mod reference;
 
 pub use near::nearest;
+pub use newer::NEWER;
 
 use crate::settings::text::is_unseen;
 use reference::{FAMILIES, LACKING, TOLERATED};
@@ -110,6 +112,7 @@ impl Key {
         let markers = ["@", "password", "pwd=", "secret", "token"];
         let is_url = self.name.starts_with("db.url") || value.contains("://");
         SECRETS.contains(&self.name)
+            || value.contains("-----begin")
             || (is_url && markers.iter().any(|marker| value.contains(marker)))
     }
 }
@@ -261,7 +264,8 @@ keys! {
         "Claim that holds the user name, which is then prefixed with OIDC_.";
     OIDC_ROLES = "nacos.core.auth.plugin.oidc.roles-claim", [],
         Shape::Text("the name of a claim, or a path such as realm_access.roles"), "",
-        "Claim that holds the roles. Defaults to roles, groups and Keycloak's role claims.";
+        "Claim that holds the roles. Unset or roles: roles, groups and Keycloak's role claims. \
+         $.roles: only roles.";
     OIDC_ADMIN = "nacos.core.auth.plugin.oidc.admin-role", [], Shape::Text("a role"), "nacos-admin",
         "OIDC role that grants administrator permissions.";
     OIDC_SKEW = "nacre.auth.oidc.clock-skew", [],
@@ -663,34 +667,9 @@ keys! {
         "Base of the rule directories data/tps and data/connection. If unset, tps and connection \
          in the data directory are used.";
     DEPLOYMENT = "nacos.deployment.type", [],
-        Shape::OneOf(&["", "merged", "server", "console"]), "",
+        Shape::OneOf(&["", "merged", "server", "serverWithMcp", "console"]), "",
         "Listeners to run. server disables the console port; console is not supported.";
 }
-
-/// Names that some keys have since Nacos 3.3. Within one source they win over the older names, as
-/// in Nacos.
-pub const NEWER: &[(&str, &Key)] = &[
-    ("nacos.plugin.auth.type", &AUTH_TYPE),
-    ("nacos.plugin.auth.ldap.url", &LDAP_URL),
-    ("nacos.plugin.auth.ldap.base-dn", &LDAP_BASE),
-    ("nacos.plugin.auth.ldap.user-dn", &LDAP_READER),
-    ("nacos.plugin.auth.ldap.password", &LDAP_PASSWORD),
-    ("nacos.plugin.auth.ldap.filter-prefix", &LDAP_ATTRIBUTE),
-    ("nacos.plugin.auth.ldap.case-sensitive", &LDAP_CASE),
-    ("nacos.plugin.auth.ldap.timeout", &LDAP_TIMEOUT),
-    ("nacos.plugin.auth.oidc.issuer-uri", &OIDC_ISSUER),
-    ("nacos.plugin.auth.oidc.client-id", &OIDC_CLIENT),
-    ("nacos.plugin.auth.oidc.client-secret", &OIDC_SECRET),
-    ("nacos.plugin.auth.oidc.scope", &OIDC_SCOPE),
-    ("nacos.plugin.auth.oidc.username-claim", &OIDC_NAME),
-    ("nacos.plugin.auth.oidc.roles-claim", &OIDC_ROLES),
-    ("nacos.plugin.auth.oidc.admin-role", &OIDC_ADMIN),
-    ("nacos.plugin.auth.oidc.jwks-cache-ttl-seconds", &OIDC_KEYS_TTL),
-    ("nacos.plugin.auth.nacos.token.secret.key", &TOKEN_KEY),
-    ("nacos.plugin.auth.nacos.token.expire.seconds", &TOKEN_TTL),
-    ("nacos.plugin.auth.nacos.token.cache.enable", &TOKEN_CACHE),
-    ("nacos.plugin.datasource-dialect.type", &DATASOURCE),
-];
 
 /// The meaning of a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -715,8 +694,10 @@ pub fn known(name: &str) -> Known {
     }
     let asked = relaxed(name);
     let is = |known: &&str| relaxed(known) == asked;
-    if let Some((_, key)) = NEWER.iter().find(|(known, _)| is(known)) {
-        return Known::Used { key, rank: -1 };
+    if let Some(at) = NEWER.iter().position(|(known, _)| is(known)) {
+        let key = NEWER[at].1;
+        let remaining = NEWER[at..].iter().filter(|(_, other)| other.name == key.name).count();
+        return Known::Used { key, rank: -(remaining as isize) };
     }
     for key in USED {
         let mut names = std::iter::once(&key.name).chain(key.others);
@@ -751,14 +732,21 @@ pub fn summarized(name: &str) -> String {
 /// `nacos.core.auth.`, or is a misspelling of such a key.
 pub fn is_of_logins(name: &str) -> bool {
     const ROOT: &str = "nacos.core.auth.";
-    let is_below = relaxed(name).starts_with(&relaxed(ROOT));
+    // Earlier releases start with any key of this plugin.
+    let is_oidc = name.to_ascii_lowercase().starts_with("nacos.core.auth.plugin.oidc.");
+    let is_below = !is_oidc && relaxed(name).starts_with(&relaxed(ROOT));
     is_below || near::misspelling_of(name).is_some_and(|key| key.starts_with(ROOT))
 }
 
 /// Whether an unknown environment variable was meant for this server. Clients and container images
 /// use other `NACOS_` variables.
 pub fn is_misspelt_variable(name: &str) -> bool {
-    name.starts_with("NACOS_") && (is_of_logins(name) || near::misspelling_of(name).is_some())
+    let is_indexed = |prefix| name.strip_prefix(prefix).is_some_and(|it| it.parse::<u8>().is_ok());
+    let is_plugin = name.starts_with("NACOS_PLUGIN_") && !name.contains("_DB_POOL_");
+    is_plugin
+        || ["DB_URL_", "DB_USER_", "DB_PASSWORD_"].into_iter().any(is_indexed)
+        || name.starts_with("NACOS_")
+            && (is_of_logins(name) || near::misspelling_of(name).is_some())
 }
 
 /// The part of a name that is compared: without separators and invisible characters, in lower case.

@@ -73,6 +73,26 @@ pub struct Given {
     weight: (u8, isize),
 }
 
+impl Given {
+    /// The name under which this value was set, without the parts that may be a secret: a value
+    /// after a wrong separator, or one that was wrapped to a line of its own.
+    pub fn printable(&self, name: &str) -> String {
+        let is_in_key =
+            |it: char| it.is_ascii_alphanumeric() || "._-[]".contains(it) || is_unseen(it);
+        let end = name.char_indices().find(|(_, character)| !is_in_key(*character));
+        let has_value = !self.raw.trim().trim_matches('=').is_empty();
+        match (end, &self.origin) {
+            (Some((at, separator)), _) if name[..at].contains('.') => {
+                format!("{}{separator}{NOT_SHOWN}", &name[..at])
+            }
+            (_, Origin::File { line, .. }) if !has_value && keys::known(name) == Known::Unknown => {
+                format!("line {line} without a value {NOT_SHOWN}")
+            }
+            _ => name.to_owned(),
+        }
+    }
+}
+
 /// One line of the file, environment variable or flag.
 #[derive(Debug)]
 pub struct Assignment {
@@ -104,6 +124,8 @@ pub struct Layers {
     pub foreign: BTreeSet<usize>,
     /// Lines of the file that look like an entry, but continue the value of the previous line.
     pub continued: Vec<usize>,
+    /// The first lines of the entries that such lines continue.
+    joined: Vec<usize>,
 }
 
 impl Layers {
@@ -118,10 +140,13 @@ impl Layers {
         let physical: Vec<_> = normalized.split(['\n', '\r']).collect();
         for line in lines {
             let is_entry = |number: &usize| {
-                let name = physical.get(number - 1).and_then(|text| text.split_once('='));
+                let name = physical.get(number - 1).and_then(|text| text.split_once(['=', ':']));
                 name.is_some_and(|(name, _)| keys::known(name.trim()) != Known::Unknown)
             };
-            self.continued.extend((line.number + 1..=line.last).filter(is_entry));
+            for number in (line.number + 1..=line.last).filter(is_entry) {
+                self.continued.push(number);
+                self.joined.push(line.number);
+            }
             if !matches!(keys::known(&line.key), Known::Tolerated(_)) {
                 let own = |number: &&usize| (line.number..=line.last).contains(*number);
                 self.foreign.extend(text.foreign.iter().filter(own));
@@ -161,6 +186,11 @@ impl Layers {
         }
     }
 
+    /// Whether a trailing backslash has joined another setting, perhaps a secret, to this value.
+    pub fn is_joined(&self, origin: &Origin) -> bool {
+        matches!(origin, Origin::File { line, .. } if self.joined.binary_search(line).is_ok())
+    }
+
     /// Adds one flag. `text` is the flag as typed.
     pub fn add_flag(&mut self, name: &str, value: &str, text: &str) {
         let origin = Origin::Flag { text: text.to_owned() };
@@ -178,6 +208,7 @@ impl Layers {
             Known::Tolerated(Some(shape)) => {
                 let value = raw.trim();
                 if !value.is_empty() && !value.contains("${") && !shape.fits(value) {
+                    let value = if self.is_joined(&given.origin) { NOT_SHOWN } else { value };
                     self.doubtful.insert(format!("{name}={}", visible(value)));
                 }
             }

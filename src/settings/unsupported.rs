@@ -38,7 +38,7 @@ pub(super) fn unknown_keys_of_logins(reader: &mut Reader<'_>) {
         };
         let is_plain = keys::flag(given.raw.trim()).is_some();
         reader.push(Refusal {
-            key: name.to_owned(),
+            key: given.printable(name),
             value: if is_plain { given.raw.clone() } else { NOT_SHOWN.to_owned() },
             origin: given.origin.clone(),
             why: format!("unknown authentication key; {near}"),

@@ -39,6 +39,8 @@ type SmallRows = BTreeMap<(u8, Box<str>), StoredRow>;
 #[derive(Debug)]
 pub struct Follower {
     tenants: Tenants,
+    /// False without the config module: only the small tables are read.
+    reads_configs: bool,
     configs: Scan,
     grays: Scan,
     tail: Tail,
@@ -60,9 +62,10 @@ pub struct Follower {
 pub type Sink<'a> = &'a mut dyn FnMut(Vec<StoredRow>);
 
 impl Follower {
-    pub fn new(tenants: Tenants) -> Self {
+    pub fn new(tenants: Tenants, reads_configs: bool) -> Self {
         Self {
             tenants,
+            reads_configs,
             configs: Scan::new("config_info", sql::CONFIG_MARKS),
             grays: Scan::new("config_info_gray", sql::GRAY_MARKS),
             tail: Tail::default(),
@@ -87,7 +90,10 @@ impl Follower {
         now: Instant,
         sink: Sink<'_>,
     ) -> Result<(), Failure> {
-        *self = Self::new(self.tenants);
+        *self = Self::new(self.tenants, self.reads_configs);
+        if !self.reads_configs {
+            return self.compare_small(session, (now, false), sink);
+        }
         let last = last_history(session)?;
         self.tail = Tail { last, seen: BTreeSet::new() };
         // Configs that need more than their rows of `config_info` are read one by one.
@@ -175,7 +181,8 @@ impl Follower {
 
     /// Whether the next poll has known work to do.
     pub fn is_behind(&self) -> bool {
-        !self.changed.is_empty() || self.configs.is_urgent() || self.grays.is_urgent()
+        self.reads_configs
+            && (!self.changed.is_empty() || self.configs.is_urgent() || self.grays.is_urgent())
     }
 
     /// Describes invalid and ambiguous rows.
@@ -211,6 +218,9 @@ impl Follower {
             other => other,
         };
         let may_restore = self.restore_until.is_some_and(|until| now < until);
+        if !self.reads_configs {
+            return self.compare_small(session, (now, may_restore), sink);
+        }
         despite_lock(self.read_history(session))?;
         // Deletions with history are read first, or the scan would take them for a restore.
         despite_lock(self.read_changed(session, now, sink))?;

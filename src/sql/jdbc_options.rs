@@ -81,11 +81,10 @@ impl JdbcOptions {
             return mode;
         }
         match (platform, self.wanted) {
-            (Platform::MySql, _) if !self.is_required && self.wanted != Some(true) => {
-                match self.wanted {
-                    Some(_) => Encryption::None,
-                    None => Encryption::Preferred,
-                }
+            (Platform::MySql, Some(false)) if !self.is_required => Encryption::None,
+            // `useSSL` defaults to true, so `verifyServerCertificate` alone requires TLS.
+            (Platform::MySql, None) if !self.is_required && self.is_verified != Some(true) => {
+                Encryption::Preferred
             }
             (Platform::MySql, _) => match (self.is_verified, &self.authorities) {
                 // The certificates that MySQL makes for itself name no host.
@@ -137,6 +136,9 @@ mod tests {
             ("requireSSL=true", Encryption::Any),
             ("useSSL=false&requireSSL=true", Encryption::Any),
             ("verifyServerCertificate=true&useSSL=true", Encryption::Proven(Proof::Host)),
+            ("verifyServerCertificate=true", Encryption::Proven(Proof::Host)),
+            ("verifyServerCertificate=false", Encryption::Preferred),
+            ("useSSL=false&verifyServerCertificate=true", Encryption::None),
             ("useSSL=true&verifyServerCertificate=false", Encryption::Any),
             (
                 "useSSL=true&verifyServerCertificate=true&trustCertificateKeyStoreUrl=file:/a.pem",

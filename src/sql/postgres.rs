@@ -1,4 +1,7 @@
 //! PostgreSQL.
+//!
+//! A pooler such as PgBouncer may run each transaction on another server connection. So statements
+//! are unnamed, and every transaction applies the settings itself.
 
 mod setup;
 mod tls;
@@ -9,25 +12,23 @@ use super::statements::{with_tags, with_times};
 use super::target::{Encryption, Target};
 use bytes::BytesMut;
 use futures_lite::StreamExt;
-use std::collections::HashMap;
+use futures_lite::future::poll_once;
 use std::error::Error;
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 use tls::Tls;
 use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::config::SslMode;
-use tokio_postgres::types::{FromSql, IsNull, ToSql, Type};
-use tokio_postgres::{Client, Config};
+use tokio_postgres::types::{Format, FromSql, IsNull, ToSql, Type};
+use tokio_postgres::{Client, Config, RowStream};
 
 /// A connection to one server.
 pub struct Postgres {
     client: Client,
-    prepared: HashMap<String, tokio_postgres::Statement>,
     driver: Driver,
-    /// Behind a transaction pooler: the statements that begin a transaction. Neither settings nor
-    /// prepared statements outlast one there.
-    pooled_begin: Option<String>,
+    /// The statements that begin a transaction and apply its settings.
+    begin: String,
     is_in_transaction: bool,
 }
 
@@ -57,6 +58,28 @@ impl Driver {
         call: impl Future<Output = Result<T, tokio_postgres::Error>>,
     ) -> Result<T, Failure> {
         self.within(self.timeout, call)?.map_err(|error| failure(&error))
+    }
+
+    /// Queues a request without waiting for its response. Requests are sent in this order.
+    fn send(&self, call: Pin<&mut impl Future>) -> Result<(), Failure> {
+        match self.within(self.timeout, poll_once(call))? {
+            None => Ok(()),
+            Some(_) => Err(Failure::Lost("connection closed".to_owned())),
+        }
+    }
+
+    /// Hands over each row as it arrives. Returns the number of rows that matched.
+    fn receive(
+        &self,
+        query: impl Future<Output = Result<RowStream, tokio_postgres::Error>>,
+        take: &mut dyn FnMut(Row),
+    ) -> Result<u64, Failure> {
+        let mut rows = pin!(self.call(query)?);
+        while let Some(row) = self.call(rows.try_next())? {
+            let columns: Result<_, _> = (0..row.len()).map(|at| row.try_get(at)).collect();
+            take(Row::new(columns.map_err(|error| failure(&error))?));
+        }
+        Ok(rows.rows_affected().unwrap_or(0))
     }
 }
 
@@ -106,63 +129,46 @@ impl Postgres {
         };
         let client = driver.within(target.connect_timeout + target.answer_timeout, connect)??;
         let mut zone = setup::zone_name();
-        match driver.call(client.batch_execute(&setup::statements(target, &zone, true))) {
+        match driver.call(client.batch_execute(&setup::statements(target, &zone))) {
             Err(Failure::Refused(_)) => zone = setup::zone_offset(),
             accepted => accepted?,
         }
-        let settings = setup::statements(target, &zone, target.is_pooled);
-        driver.call(client.batch_execute(&settings))?;
-        let pooled_begin = target.is_pooled.then(|| format!("BEGIN; {settings}"));
-        let prepared = HashMap::new();
-        Ok(Self { client, prepared, driver, pooled_begin, is_in_transaction: false })
+        let begin = format!("BEGIN; {}", setup::statements(target, &zone));
+        Ok(Self { client, driver, begin, is_in_transaction: false })
     }
 
-    /// Hands over each row as it arrives. Returns the number of rows that matched.
+    /// Runs a statement, in a transaction of its own if none is open. That takes one round trip.
     fn execute(
-        &mut self,
+        &self,
         statement: &str,
         values: &[Value],
         take: &mut dyn FnMut(Row),
     ) -> Result<u64, Failure> {
-        if self.pooled_begin.is_none() || self.is_in_transaction {
-            return self.execute_prepared(statement, values, take);
+        let Self { client, driver, .. } = self;
+        let statement = translated(statement);
+        // The server infers the types of the values from the statement.
+        let values: Vec<_> = values.iter().map(|value| (value, Type::UNKNOWN)).collect();
+        let mut query = pin!(client.query_typed_raw(&statement, values));
+        if self.is_in_transaction {
+            return driver.receive(query, take);
         }
-        self.begin()?;
-        let result = self.execute_prepared(statement, values, take);
-        match &result {
-            Ok(_) => self.commit()?,
-            Err(Failure::Lost(_)) => {}
-            Err(_) => self.roll_back()?,
+        let mut begin = pin!(client.batch_execute(&self.begin));
+        // After an error, `COMMIT` rolls back.
+        let mut commit = pin!(client.batch_execute("COMMIT"));
+        driver.send(begin.as_mut())?;
+        driver.send(query.as_mut())?;
+        driver.send(commit.as_mut())?;
+        driver.call(begin)?;
+        let result = driver.receive(query, take);
+        if !matches!(result, Err(Failure::Lost(_))) {
+            driver.call(commit)?;
         }
         result
     }
 
     fn end_transaction(&mut self, statement: &str) -> Result<(), Failure> {
-        if self.pooled_begin.is_some() {
-            // Dropping them closes them on the server, before the pooler reassigns the connection.
-            self.prepared.clear();
-        }
         self.is_in_transaction = false;
         self.driver.call(self.client.batch_execute(statement))
-    }
-
-    fn execute_prepared(
-        &mut self,
-        statement: &str,
-        values: &[Value],
-        take: &mut dyn FnMut(Row),
-    ) -> Result<u64, Failure> {
-        if !self.prepared.contains_key(statement) {
-            let prepared = self.driver.call(self.client.prepare(&translated(statement)))?;
-            self.prepared.insert(statement.to_owned(), prepared);
-        }
-        let query = self.client.query_raw(&self.prepared[statement], values);
-        let mut rows = pin!(self.driver.call(query)?);
-        while let Some(row) = self.driver.call(rows.try_next())? {
-            let columns: Result<_, _> = (0..row.len()).map(|at| row.try_get(at)).collect();
-            take(Row::new(columns.map_err(|error| failure(&error))?));
-        }
-        Ok(rows.rows_affected().unwrap_or(0))
     }
 }
 
@@ -184,7 +190,7 @@ impl Session for Postgres {
 
     fn begin(&mut self) -> Result<(), Failure> {
         self.is_in_transaction = true;
-        self.driver.call(self.client.batch_execute(self.pooled_begin.as_deref().unwrap_or("BEGIN")))
+        self.driver.call(self.client.batch_execute(&self.begin))
     }
 
     fn commit(&mut self) -> Result<(), Failure> {
@@ -236,13 +242,12 @@ impl ToSql for Value {
         match self {
             Value::Null => Ok(IsNull::Yes),
             Value::Text(text) | Value::Lossy(text) => text.to_sql(ty, out),
-            Value::Number(number) => match *ty {
-                Type::INT2 => i16::try_from(*number)?.to_sql(ty, out),
-                Type::INT4 => i32::try_from(*number)?.to_sql(ty, out),
-                Type::BOOL => (*number != 0).to_sql(ty, out),
-                _ => number.to_sql(ty, out),
-            },
+            Value::Number(number) => number.to_string().to_sql(ty, out),
         }
+    }
+
+    fn encode_format(&self, _: &Type) -> Format {
+        Format::Text
     }
 
     fn accepts(_: &Type) -> bool {
@@ -301,8 +306,6 @@ fn failure(error: &tokio_postgres::Error) -> Failure {
         "55P03" => Failure::Locked(why),
         "25006" => Failure::ReadOnly(why),
         "3D000" | "42P01" | "42703" | "42501" => Failure::Setup(why),
-        // A table was recreated with other types, so its prepared statements are invalid.
-        "0A000" if why.contains("cached plan") => Failure::Lost(why),
         _ if code.starts_with("28") => Failure::Setup(why),
         _ if ["08", "53", "57"].iter().any(|class| code.starts_with(class)) => Failure::Lost(why),
         _ => Failure::Refused(why),

@@ -73,8 +73,6 @@ pub struct Target {
     pub answer_timeout: Duration,
     /// MySQL's `serverTimezone`; `None`: the server's own zone.
     pub zone: Option<Zone>,
-    /// PostgreSQL's `prepareThreshold=0`: a pooler may run each transaction on another connection.
-    pub is_pooled: bool,
     /// Unknown parameters of the URL, which are ignored.
     pub ignored: Vec<String>,
 }
@@ -107,6 +105,7 @@ const WITHOUT_EFFECT: &[&str] = &[
     "maxReconnects",
     "nullCatalogMeansCurrent",
     "preparedStatementCacheQueries",
+    "prepareThreshold",
     "prepStmtCacheSize",
     "prepStmtCacheSqlLimit",
     "reWriteBatchedInserts",
@@ -224,7 +223,6 @@ impl Target {
             connect_timeout: CONNECT_TIMEOUT,
             answer_timeout: ANSWER_TIMEOUT,
             zone: None,
-            is_pooled: false,
             ignored: Vec::new(),
         };
         let mut options = JdbcOptions::default();
@@ -271,7 +269,6 @@ impl Target {
                 }
                 self.schema = Some(value.to_owned());
             }
-            Platform::PostgreSql if is("prepareThreshold") => self.is_pooled = value == "0",
             _ if WITHOUT_EFFECT.iter().any(|known| is(known)) => {}
             _ if !affects_security(name, value) => self.ignored.push(name.to_owned()),
             _ => {

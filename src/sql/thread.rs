@@ -99,12 +99,12 @@ pub struct Ends {
 ///
 /// # Errors
 /// The thread or a descriptor cannot be created.
-pub fn start(targets: Vec<Target>, tenants: Tenants) -> io::Result<Ends> {
+pub fn start(targets: Vec<Target>, tenants: Tenants, reads_configs: bool) -> io::Result<Ends> {
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
     let (jobs, inbox) = sync_channel(JOBS_MAX);
     let (sender, reports) = sync_channel(REPORTS_MAX);
     let outlet = Outlet { sender, core_waker: core_waker.clone(), is_closed: false };
-    let keeper = Worker::new(targets, tenants, outlet);
+    let keeper = Worker::new(targets, tenants, reads_configs, outlet);
     thread::Builder::new().name("database".to_owned()).spawn(move || keeper.run(&inbox))?;
     Ok(Ends { jobs, reports, core_waker })
 }
@@ -159,7 +159,7 @@ struct Worker {
 }
 
 impl Worker {
-    fn new(targets: Vec<Target>, tenants: Tenants, outlet: Outlet) -> Self {
+    fn new(targets: Vec<Target>, tenants: Tenants, reads_configs: bool, outlet: Outlet) -> Self {
         Self {
             lock_timeout: targets
                 .iter()
@@ -177,7 +177,7 @@ impl Worker {
             locked_since: None,
             poll_time: Duration::ZERO,
             check_at: now(),
-            follower: Follower::new(tenants),
+            follower: Follower::new(tenants, reads_configs),
             scratch: Scratch::default(),
             outlet,
             health: Health::Starting,
@@ -515,7 +515,7 @@ mod tests {
         let (sender, reports) = sync_channel(1);
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         let outlet = Outlet { sender, core_waker, is_closed: false };
-        let mut keeper = Worker::new(Vec::new(), Tenants { both: true }, outlet);
+        let mut keeper = Worker::new(Vec::new(), Tenants { both: true }, true, outlet);
         // A write that runs finds no connection.
         for (waited_s, expected) in [(0, Uncommitted::Database), (16, Uncommitted::Full)] {
             let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };

@@ -79,7 +79,7 @@ pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
     outside::note(&settings.data, of.map(ToString::to_string).as_deref())?;
     let start = |of: &DatabaseSettings| {
         let tenants = nacre_sql::Tenants { both: of.both_names };
-        nacre_sql::start(of.targets.clone(), tenants)
+        nacre_sql::start(of.targets.clone(), tenants, of.reads_configs)
     };
     let database = settings.database.as_ref().map(start).transpose()?;
     Ok(Stores { disk, database, texts: key.texts() })

@@ -30,9 +30,14 @@ fn every_form_of_tz_is_accepted() {
 
 /// A transaction pooler passes the server's connection to another client after each transaction.
 #[test]
-fn without_prepared_statements_every_query_is_a_transaction() {
+fn no_setting_or_prepared_statement_outlasts_a_transaction() {
     with_tables(Kind::PostgreSql, |engine| {
-        let node = node(engine, &[&engine.url("prepareThreshold=0&currentSchema=public")]);
+        engine.sql(
+            "CREATE FUNCTION unprepared() RETURNS boolean LANGUAGE sql \
+             AS 'SELECT COUNT(*) = 0 FROM pg_prepared_statements'",
+        );
+        engine.sql("ALTER TABLE config_info ADD CHECK (unprepared())");
+        let node = node(engine, &[&engine.url("currentSchema=public")]);
         published(&node, "c", "one");
         nacos::update(engine, "public", "c", "two");
         sees(&node, "c", Some("two"));
@@ -53,5 +58,13 @@ fn quotas_are_stored_in_tables_without_defaults() {
             call(&node, "POST", "/nacos/v1/cs/capacity", &format!("{scope}=a&quota=7"));
             assert_eq!(engine.sql(&format!("SELECT quota FROM {table}")), ["7"]);
         }
+    });
+}
+
+#[test]
+fn naming_mode_does_not_read_the_config_tables() {
+    with_tables(Kind::PostgreSql, |engine| {
+        engine.sql("ALTER TABLE his_config_info RENAME COLUMN nid TO unreadable");
+        polled(engine, &node(engine, &["nacos.functionMode=naming"]));
     });
 }

@@ -113,6 +113,16 @@ fn settings_without_effect_cause_warnings() {
         ("nacos.naming.dns.port=53", "requires nacos.naming.dns.enabled=true"),
         ("nacre.backup.keep=3", "requires nacre.backup.directory"),
         ("nacos.standalone=true\nnacos.member.list=a,b", "requires nacos.standalone=false"),
+        ("nacos.plugin.config-change.mine.enabled=true", "unknown keys"),
+        ("nacos.core.auth.plugin.oidc.other=1", "unknown keys"),
+        ("nacos.plugin.auth.oidc.authorization-endpoint=http://h", "unsupported features"),
+        ("nacos.deployment.type=serverWithMcp", "MCP registry is not supported"),
+        (
+            "nacos.naming.dns.enabled=true\nnacos.naming.dns.forward-enabled=true\n\
+             nacos.naming.dns.forward-servers=127.0.0.2,h:x",
+            "unresolvable entry",
+        ),
+        ("spring.sql.init.platform=mysql\ndb.url=jdbc:mysql://h/n?serverSslCert=c", "CA file"),
         ("nacos.member.list=a", "fewer than two members"),
         ("server.port=1\r\nnacos.server.main.port=2", "server.port is set more than once"),
         ("nacre.http.hosts=a\\\nnacos.core.auth.enabled=true", "previous value: line 2"),
@@ -208,4 +218,58 @@ fn a_cluster_replaces_a_published_key_with_one_that_all_nodes_share_and_keep() {
     nodes.iter_mut().for_each(Server::begin_again);
     nodes.iter_mut().for_each(Server::wait);
     check(&nodes);
+}
+
+#[test]
+fn the_plugin_keys_of_nacos_3_3_take_effect_and_win() {
+    let lines = [
+        "datasource-dialect.type=mysql",
+        "datasource.db.url.0=jdbc:mysql://new/n",
+        "datasource.db.user.0=indexed",
+        "datasource.db.user=shared",
+        "datasource.db.password=SECRET",
+        "control.type=nacos",
+        "config-change.fileformatcheck.enabled=true",
+    ];
+    let properties = lines.map(|line| format!("nacos.plugin.{line}\n")).concat();
+    let report =
+        Home::with_properties(&(properties + "db.url.0=jdbc:mysql://old/n")).report(&[], &[]);
+    assert_eq!(report["node"]["storage"], "mysql at new:3306, database n");
+    assert_lists(&report, "settings", &["db.user.0", "indexed"]);
+    assert_lists(&report, "settings", &["db.password.0", "(not shown)"]);
+    assert_lists(&report, "settings", &["control.manager.type", "line 6"]);
+    assert_lists(&report, "settings", &["fileformatcheck.enabled", "line 7"]);
+}
+
+#[test]
+fn variables_without_the_expected_effect_cause_warnings() {
+    let postgres = "spring.sql.init.platform=postgresql\ndb.url=jdbc:postgresql://h/n";
+    for (properties, variable) in [
+        ("", ("CUSTOM_SEARCH_LOCATIONS", "file:/conf/")),
+        ("", ("DB_URL_4", "jdbc:mysql://h/n")),
+        ("", ("MYSQL_SERVICE_HOST", "h")),
+        ("", ("NACOS_PLUGIN_OTHER_ENABLED", "true")),
+        (postgres, ("TZ", "GMT+8")),
+    ] {
+        let report = Home::with_properties(properties).report(&[], &[variable]);
+        assert_lists(&report, "warnings", &[variable.0]);
+    }
+}
+
+#[test]
+fn a_mistake_in_the_file_does_not_reveal_a_secret() {
+    for properties in [
+        "nacre.http.hosts=a\\\ndb.password=SECRET",
+        "server.port=1\\\ndb.password=SECRET",
+        "isHealthCheck=true\\\ndb.password: SECRET",
+        "db.password：SECRET",
+        "spring.datasource.password：SECRET",
+        "nacos.core.auth.ldap.password：SECRET",
+        "nacos.core.auth.plugin.nacos.token.secret.key=\nSECRET+a==",
+        "server.ssl.certificate=c\nserver.ssl.certificate-private-key=-----BEGIN KEY-----SECRET",
+    ] {
+        let output = Home::with_properties(properties).run(&["check-config"], &[]);
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
+        assert!(text.contains("(not shown)") && !text.contains("SECRET"), "{text}");
+    }
 }

@@ -3,11 +3,11 @@
 use crate::target::Target;
 use crate::zone::Zone;
 
-/// The statements that apply the settings to the session, or with `is_local` to one transaction.
-pub fn statements(target: &Target, zone: &str, is_local: bool) -> String {
+/// The statements that apply the settings to the current transaction.
+pub fn statements(target: &Target, zone: &str) -> String {
     let set = |name: &str, value: &str| {
         let value = value.replace('\\', "\\\\").replace('\'', "''");
-        format!("set_config('{name}', E'{value}', {is_local})")
+        format!("set_config('{name}', E'{value}', true)")
     };
     let mut settings = vec![
         // Other jobs run before a statement that waits for a lock is retried.
