@@ -153,10 +153,10 @@ mod tests {
     fn a_query_has_a_command_and_hides_its_password() {
         let long = "x".repeat(4_096);
         for (user, password, command, why) in [
-            ("u", "p", " ", "no cmd"),
-            ("u\0", "p", "select 1", "code 0"),
-            ("u", "p\0", "select 1", "code 0"),
-            ("u", "p", &*long, "over 4096 bytes"),
+            ("u", "p", " ", "requires cmd"),
+            ("u\0", "p", "select 1", "NUL"),
+            ("u", "p\0", "select 1", "NUL"),
+            ("u", "p", &*long, "exceed 4096 bytes"),
         ] {
             let error = Probe::query(user, password, command).unwrap_err();
             assert!(error.to_string().contains(why), "{error}");
