@@ -15,7 +15,20 @@ const LISTED_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub struct Published {
     list: Vec<ServiceKey>,
-    index: Option<HashMap<ServiceKey, u32, RandomState>>,
+    index: Option<HashMap<ServiceKey, Indexed, RandomState>>,
+}
+
+#[derive(Debug)]
+struct Indexed {
+    position: u32,
+    /// The [`request_id`] of the latest request. Keeping its key instead would free a cold
+    /// allocation in every registration of a gateway.
+    latest: usize,
+}
+
+/// Each request allocates its own key, whose address identifies it while it is in flight.
+fn request_id(service: &ServiceKey) -> usize {
+    service.text().as_ptr().addr()
 }
 
 impl Published {
@@ -31,19 +44,27 @@ impl Published {
         self.position(service).is_some()
     }
 
-    /// Adds a service. The set keeps the key of the latest request.
+    /// Adds a service, and records its request as the latest.
     pub fn insert(&mut self, service: &ServiceKey, hasher: &RandomState) {
-        if let Some(at) = self.position(service) {
-            self.list[at] = service.clone();
-            return;
-        }
-        self.list.push(service.clone());
+        let entry = |position: usize, service: &ServiceKey| {
+            (service.clone(), Indexed { position: position as u32, latest: request_id(service) })
+        };
         if let Some(index) = &mut self.index {
-            index.insert(service.clone(), (self.list.len() - 1) as u32);
-        } else if self.list.len() > LISTED_MAX {
-            let mut index = HashMap::with_hasher(hasher.clone());
-            index.extend((0u32..).zip(&self.list).map(|(at, service)| (service.clone(), at)));
-            self.index = Some(index);
+            if let Some(indexed) = index.get_mut(service) {
+                indexed.latest = request_id(service);
+            } else {
+                index.extend([entry(self.list.len(), service)]);
+                self.list.push(service.clone());
+            }
+        } else if let Some(at) = self.position(service) {
+            self.list[at] = service.clone();
+        } else {
+            self.list.push(service.clone());
+            if self.list.len() > LISTED_MAX {
+                let mut index = HashMap::with_hasher(hasher.clone());
+                index.extend(self.list.iter().enumerate().map(|(at, service)| entry(at, service)));
+                self.index = Some(index);
+            }
         }
     }
 
@@ -53,17 +74,20 @@ impl Published {
         self.list.swap_remove(at);
         if let Some(index) = &mut self.index {
             index.remove(service);
-            if let Some(moved) = self.list.get(at) {
-                index.insert(moved.clone(), at as u32);
+            if let Some(moved) = self.list.get(at).and_then(|moved| index.get_mut(moved)) {
+                moved.position = at as u32;
             }
         }
     }
 
     /// Undoes the insertion of a rejected request, unless a later request for the same service is
-    /// in flight. Each request allocates its own key, which identifies it.
+    /// in flight.
     pub fn retract(&mut self, service: &ServiceKey) {
-        let is_latest = |at: usize| std::ptr::eq(self.list[at].text(), service.text());
-        if self.position(service).is_some_and(is_latest) {
+        let latest = match &self.index {
+            Some(index) => index.get(service).map(|indexed| indexed.latest),
+            None => self.position(service).map(|at| request_id(&self.list[at])),
+        };
+        if latest == Some(request_id(service)) {
             self.remove(service);
         }
     }
@@ -84,7 +108,7 @@ impl Published {
 
     fn position(&self, service: &ServiceKey) -> Option<usize> {
         match &self.index {
-            Some(index) => index.get(service).map(|at| *at as usize),
+            Some(index) => index.get(service).map(|indexed| indexed.position as usize),
             None => self.list.iter().position(|listed| listed == service),
         }
     }
@@ -115,5 +139,22 @@ mod tests {
         expected.sort();
         assert_eq!(left, expected);
         assert!(!published.contains(&key(0)) && published.contains(&key(1)));
+    }
+
+    #[test]
+    fn only_the_latest_request_is_retracted() {
+        let hasher = RandomState::with_seed(1);
+        let key = |n: usize| ServiceKey::from_valid("public", "G", &format!("s{n}"));
+        for others in [0, LISTED_MAX, 100] {
+            let mut published = Published::default();
+            (1..=others).for_each(|n| published.insert(&key(n), &hasher));
+            let (first, second) = (key(0), key(0));
+            published.insert(&first, &hasher);
+            published.insert(&second, &hasher);
+            published.retract(&first);
+            assert!(published.contains(&first), "{others}");
+            published.retract(&second);
+            assert_eq!((published.contains(&first), published.len()), (false, others));
+        }
     }
 }
