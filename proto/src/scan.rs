@@ -205,6 +205,7 @@ impl<'a> Scan<'a> {
         Ok(true)
     }
 
+    #[inline(always)]
     fn key(&mut self) -> Result<Cow<'a, str>, ParseError> {
         if self.peek()? != b'"' {
             return Err(self.error("a member name in quotes was expected"));

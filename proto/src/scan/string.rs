@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 impl<'a> Scan<'a> {
     /// Reads a string, starting at its opening quote.
+    #[inline(always)]
     pub(super) fn string(&mut self) -> Result<Cow<'a, str>, ParseError> {
         let start = self.at + 1;
         self.at = plain_end(self.text.as_bytes(), start);

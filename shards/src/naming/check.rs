@@ -89,6 +89,7 @@ pub fn registration(beats: Beats, cluster: &str) -> Result<(), ParamError> {
     Ok(())
 }
 
+#[inline(always)]
 fn checked(
     value: Option<&str>,
     name: &'static str,
@@ -107,7 +108,8 @@ fn checked(
 
 /// Absent, empty or only white space.
 pub fn is_blank(text: &str) -> bool {
-    text.chars().all(char::is_whitespace)
+    !text.as_bytes().first().is_some_and(u8::is_ascii_graphic)
+        && text.chars().all(char::is_whitespace)
 }
 
 /// Whether a text has more UTF-16 units than this.
@@ -134,12 +136,20 @@ fn is_cluster(text: &str) -> bool {
 
 /// Neither common Chinese characters nor white space.
 fn is_ip(text: &str) -> bool {
-    !text.chars().any(|char| is_chinese(char) || is_java_space(char))
+    is_plain(text) || !text.chars().any(|char| is_chinese(char) || is_java_space(char))
+}
+
+/// Printable ASCII without `@`, as in nearly all names. Has no early exit, so it is vectorized.
+fn is_plain(text: &str) -> bool {
+    text.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'@'))
 }
 
 /// The first character is neither `@` nor a line end; no further one is Chinese, white space or a
 /// line end; and no `@@` starts after the first. So `group@@service` is refused.
 fn is_service(text: &str) -> bool {
+    if !text.is_empty() && is_plain(text) {
+        return true;
+    }
     let mut chars = text.chars();
     let first = chars.next();
     if first.is_none_or(|first| first == '@' || is_line_end(first)) {
