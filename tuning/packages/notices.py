@@ -10,6 +10,7 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 
@@ -32,7 +33,7 @@ def output(*command: str) -> str:
     ).stdout
 
 
-def linked_crates(target: str) -> list[dict]:
+def linked_crates(target: str) -> list[dict[str, Any]]:
     """The Cargo metadata of the third-party crates that are linked into the binary."""
     tree = output(
         "cargo", "tree", "--locked", "--package=nacre", f"--target={target}",
