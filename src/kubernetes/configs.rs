@@ -11,6 +11,7 @@ use nacre_shards::message;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::By;
 use nacre_shards::message::waiter::Purpose;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -31,6 +32,9 @@ pub struct Configs {
     seen: Vec<Arc<Slot>>,
     /// The MD5 of each, by slot, namespace and place.
     found: BTreeMap<(u32, String, Place), String>,
+    /// The namespaces that [`Configs::get`] has read since the last look, by slot. It may have
+    /// returned a state that no look sees, such as a config that was deleted right after its sync.
+    read_since: RefCell<BTreeMap<u32, BTreeSet<String>>>,
 }
 
 /// A config with its content.
@@ -42,12 +46,13 @@ pub struct Config {
 
 impl Configs {
     pub fn new(tables: Arc<Tables>, namespaces: BTreeSet<String>) -> Self {
-        Self { tables, namespaces, seen: Vec::new(), found: BTreeMap::new() }
+        let read_since = RefCell::default();
+        Self { tables, namespaces, seen: Vec::new(), found: BTreeMap::new(), read_since }
     }
 
     /// Looks for changes, and returns the namespaces that have some.
     pub fn look(&mut self) -> BTreeSet<String> {
-        let mut changed = BTreeSet::new();
+        let (mut changed, mut read_since) = (BTreeSet::new(), self.read_since.take());
         for number in 0..SLOTS {
             let slot = Arc::clone(&self.tables.slot(number));
             match self.seen.get_mut(number as usize) {
@@ -55,6 +60,7 @@ impl Configs {
                 Some(seen) => *seen = Arc::clone(&slot),
                 None => self.seen.push(Arc::clone(&slot)),
             }
+            changed.extend(read_since.remove(&number).unwrap_or_default());
             self.read(number, &slot, &mut changed);
         }
         changed
@@ -87,7 +93,9 @@ impl Configs {
 
     /// One as it is now.
     pub fn get(&self, namespace: &str, (group, data_id): &Place) -> Option<Config> {
-        let entry = self.tables.get(ConfigName { data_id, group, namespace })?;
+        let name = ConfigName { data_id, group, namespace };
+        self.read_since.borrow_mut().entry(name.slot()).or_default().insert(namespace.to_owned());
+        let entry = self.tables.get(name)?;
         let variant = entry.formal.clone()?;
         Some(Config { content: variant.content().into_owned(), variant })
     }
@@ -148,4 +156,31 @@ fn text(value: &str) -> Text<'static> {
 
 fn author() -> By {
     By { client_ip: AUTHOR.into(), user: AUTHOR.into(), purpose: Purpose::Open }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_shards::config::entry::Entry;
+    use nacre_shards::config::table::TablesWriter;
+    use nacre_shards::key::ConfigKey;
+
+    #[test]
+    fn a_change_that_is_undone_between_two_looks_counts_if_a_pass_may_have_seen_it() {
+        let (tables, mut writer) = (Arc::new(Tables::default()), TablesWriter::default());
+        let mut configs = Configs::new(tables.clone(), ["prod".to_owned()].into());
+        let name = ConfigName { data_id: "a", group: "configmap.app", namespace: "prod" };
+        let mut create_and_delete = || {
+            let key = ConfigKey::new(name).unwrap();
+            writer.put(Arc::new(Entry { key, formal: None, grays: [].into() }));
+            writer.remove(name);
+            writer.publish(&tables);
+        };
+        assert!(configs.look().is_empty());
+        configs.get("prod", &(name.group.to_owned(), name.data_id.to_owned()));
+        create_and_delete();
+        assert_eq!(configs.look(), ["prod".to_owned()].into());
+        create_and_delete();
+        assert!(configs.look().is_empty());
+    }
 }
