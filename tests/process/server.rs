@@ -162,6 +162,12 @@ impl Server {
         self.memory("VmRSS:")
     }
 
+    /// Resident memory without the pages of the binary, which a background task may load at any
+    /// time.
+    pub fn anonymous_bytes(&self) -> u64 {
+        self.memory("RssAnon:")
+    }
+
     /// The most that was resident since the start, in bytes.
     pub fn peak_bytes(&self) -> u64 {
         self.memory("VmHWM:")

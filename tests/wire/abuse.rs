@@ -37,13 +37,6 @@ fn closed_by(reason: &str) -> String {
     format!("nacre_http2_closed_total{{reason=\"{reason}\"}}")
 }
 
-/// Resident memory without the pages of the binary, which a background task may load at any time.
-fn anonymous_bytes(server: &Server) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
-    let value = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
-    value.split_whitespace().next().unwrap().parse::<u64>().unwrap() << 10
-}
-
 /// Runs one class of attack: `opening` once, then frames of `flood` until the server closes.
 fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     let server = Server::start();
@@ -51,9 +44,9 @@ fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     let alone = honest.p99_until(Duration::from_millis(500));
     let attack = |_| end_of(&server, opening, &flood);
     let mut after: Vec<_> = (0..WARM_ATTACKS).map(attack).collect();
-    let before = anonymous_bytes(&server);
+    let before = server.anonymous_bytes();
     after.extend((0..ATTACKS).map(attack));
-    let growth = anonymous_bytes(&server).saturating_sub(before);
+    let growth = server.anonymous_bytes().saturating_sub(before);
     let attacked = honest.p99_until(Duration::ZERO);
     println!("{reasons:?}: ended after {after:?}, {growth} bytes; p99 {alone:?} -> {attacked:?}");
     assert!(after.iter().min().unwrap() <= &REACTION_MAX, "{after:?}");
@@ -277,9 +270,9 @@ fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
         healthy.wait_service(WAIT, |info| port_of(info) == i64::from(number)).unwrap();
     };
     (1..200).for_each(change);
-    let before = server.rss_bytes();
+    let before = server.anonymous_bytes();
     (200..1_200).for_each(change);
-    let growth = server.rss_bytes().saturating_sub(before);
+    let growth = server.anonymous_bytes().saturating_sub(before);
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes");
     // It sends requests all the time, so only the output held back shows that it is stuck: no
     // progress for 30 s.
@@ -343,7 +336,7 @@ fn grpc_messages_that_lie_fail_alone() {
         Err(ClientError::Grpc { status, .. }) => status,
         other => panic!("{other:?}"),
     };
-    let before = server.rss_bytes();
+    let before = server.anonymous_bytes();
     assert_eq!(status(with(|bytes| bytes[1..5].fill(0xff))), 8, "a length of 4 GiB");
     assert_eq!(status(with(|bytes| bytes[0] = 1)), 13, "compressed without saying how");
     assert_eq!(status(with(|bytes| bytes[0] = 7)), 13, "a flag that does not exist");
@@ -351,7 +344,7 @@ fn grpc_messages_that_lie_fail_alone() {
     assert_eq!(status(with(|bytes| bytes.truncate(4))), 13, "an unfinished prefix");
     assert_eq!(status(with(|bytes| bytes.truncate(12))), 13, "an unfinished message");
     assert_eq!(status(with(|bytes| bytes[9] = 0xff)), 13, "a type that is no UTF-8");
-    assert!(server.rss_bytes().saturating_sub(before) < GROWTH_BYTES_MAX);
+    assert!(server.anonymous_bytes().saturating_sub(before) < GROWTH_BYTES_MAX);
     client.health_check().unwrap();
 }
 
@@ -436,9 +429,9 @@ fn a_client_that_never_reads_is_bounded() {
         publisher.register(&service, &instance("10.0.0.1", number, &[("p", &padding)])).unwrap();
     };
     (1..300).for_each(change);
-    let before = server.rss_bytes();
+    let before = server.anonymous_bytes();
     (300..1_500).for_each(change);
-    let growth = server.rss_bytes().saturating_sub(before);
+    let growth = server.anonymous_bytes().saturating_sub(before);
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes for {} stuck clients", stuck.len());
     for client in &stuck {
         final_state_or_ejected(client, paused, 1_499);

@@ -227,7 +227,8 @@ fn is_about_the_node(path: &str, method: &str) -> bool {
 }
 
 fn is_paged(path: &str) -> bool {
-    let unpaged = ["/instance/list", "/listener", "/listener/ip", "/history/configs"];
+    let unpaged =
+        ["/instance/list", "/listener", "/listener/ip", "/history/configs", "/plugin/list"];
     let is_list = ["/list", "/services", "/searchDetail"].iter().any(|end| path.ends_with(end));
     is_list && !unpaged.iter().any(|end| path.ends_with(end))
 }
@@ -384,7 +385,7 @@ fn every_row_refuses_every_kind_of_bad_input() {
     assert!(walked > 200 * 15, "{walked}");
     assert_unchanged(&before, &seeded.shown());
     seeded.until_forgotten();
-    let size = seeded.server.rss_bytes();
+    let size = seeded.server.anonymous_bytes();
     let logged = settled(&seeded.server, "nacre_store_commands_total");
     let passed = walk_bodies(&seeded.server);
     assert!(passed.is_empty(), "{}:\n{}", passed.len(), passed.join("\n"));
@@ -392,7 +393,7 @@ fn every_row_refuses_every_kind_of_bad_input() {
     let commands = settled(&seeded.server, "nacre_store_commands_total");
     assert_eq!(commands, logged, "nothing of it reached the log");
     seeded.until_forgotten();
-    let grown = seeded.server.rss_bytes().saturating_sub(size);
+    let grown = seeded.server.anonymous_bytes().saturating_sub(size);
     assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes were kept");
 }
 

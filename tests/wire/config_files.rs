@@ -123,14 +123,14 @@ fn a_long_file_is_sent_in_pieces_and_comes_back() {
         assert_eq!(http.ask_with("POST", CONFIGS, form, config.as_bytes()).status, 200);
     }
     let export = format!("{ADMIN}/export?namespaceId=files-long");
-    let before = server.rss_bytes();
+    let before = server.anonymous_bytes();
     let file = must(&server, "GET", &export);
     assert_eq!(file.header("transfer-encoding"), Some("chunked"));
     assert_eq!(file.header("content-length"), None);
     assert!(file.body.len() > 2_000_000, "{}", file.body.len());
     // Memory beside the piece: buffers of the library, and pages that the allocator keeps for a
     // moment.
-    let grown = server.rss_bytes().saturating_sub(before);
+    let grown = server.anonymous_bytes().saturating_sub(before);
     assert!(grown < 16 * 1024 * 1024, "{grown} bytes");
     let path = format!("{ADMIN}/import?namespaceId=files-long-to&policy=ABORT");
     let done = report(&import(&server, &path, &file.body));

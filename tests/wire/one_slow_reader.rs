@@ -27,7 +27,7 @@ fn a_thousand_subscribers_are_told_beside_one_that_does_not_read() {
     let padding = "x".repeat(900);
     let (slow, others) = all.split_last().unwrap();
     let round = |number: u16, subscribers: &[Arc<Client>]| {
-        let before = server.rss_bytes();
+        let before = server.anonymous_bytes();
         let last = number * CHANGES;
         for port in last - CHANGES + 1..=last {
             let instance = instance("10.0.0.1", port, &[("p", &padding)]);
@@ -35,7 +35,7 @@ fn a_thousand_subscribers_are_told_beside_one_that_does_not_read() {
         }
         let began = Instant::now();
         told(subscribers, last);
-        let growth = server.rss_bytes().saturating_sub(before);
+        let growth = server.anonymous_bytes().saturating_sub(before);
         println!("{SUBSCRIBERS}: {:?} after the last change, {growth} bytes", began.elapsed());
         growth
     };
