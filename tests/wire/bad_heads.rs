@@ -92,9 +92,9 @@ fn frames() -> Vec<(&'static str, Vec<u8>)> {
 
 /// Whether a body of [`LARGE_BYTES`] may be valid: configs can be that long.
 fn takes_content(row: &Route, method: &str) -> bool {
-    let is_config = ["/cs/configs", "/cs/config", "/cs/config/import", "/nacre/review"]
-        .iter()
-        .any(|path| row.path.ends_with(path));
+    let paths =
+        ["/cs/configs", "/cs/config", "/cs/config/gray", "/cs/config/import", "/nacre/review"];
+    let is_config = paths.iter().any(|path| row.path.ends_with(path));
     method == "POST" && is_config
 }
 
