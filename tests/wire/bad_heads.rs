@@ -144,8 +144,9 @@ pub fn walk_bodies(server: &Server) -> Vec<String> {
 #[test]
 fn long_bodies_are_refused_where_contents_may_be_long() {
     let server = shared_server();
-    let target =
-        |path: &str| format!("/nacos{path}?dataId=bad_heads_long&group=G&groupName=G&namespaceId=");
+    let query = "dataId=bad_heads_long&group=G&groupName=G&namespaceId=\
+                 &grayName=n&grayVersion=1.0.0&grayRuleExp=a%3Db";
+    let target = |path: &str| format!("/nacos{path}?{query}");
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let mut content = b"content=".to_vec();
     content.resize(content.len() + LARGE_BYTES, b'x');
