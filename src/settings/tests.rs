@@ -262,6 +262,7 @@ fn what_is_not_built_and_would_hurt() {
 }
 
 #[test]
+#[cfg(feature = "sql")]
 fn linearizable_reads_are_rejected_with_an_external_database() {
     let setting = "nacre.config.linearizable-reads=true";
     assert!(read(setting).unwrap().consistency.linearizable_reads);
@@ -270,6 +271,7 @@ fn linearizable_reads_are_rejected_with_an_external_database() {
 }
 
 #[test]
+#[cfg(feature = "sql")]
 fn credentials_in_a_database_url_are_rejected_and_not_shown() {
     for hosts in ["u:SECRET@a", "u:SECRET/x@a", "address=(host=a)(password=SECRET)"] {
         let text =
@@ -279,6 +281,7 @@ fn credentials_in_a_database_url_are_rejected_and_not_shown() {
 }
 
 #[test]
+#[cfg(feature = "sql")]
 fn an_external_database() {
     let file = "spring.sql.init.platform=mysql\ndb.num=2\ndb.user.0=nacos\n\
                 db.password.0=top-secret\ndb.url.0=jdbc:mysql://a:3307/nacos?useSSL=false\n\
@@ -515,6 +518,7 @@ fn targets_of_health_checks_are_networks() {
 }
 
 #[test]
+#[cfg(feature = "xds")]
 fn xds_has_a_port_of_its_own_if_both_switches_are_on() {
     let on = "nacos.extension.naming.istio.enabled=true\nnacos.istio.mcp.server.enabled=true\n";
     let settings = read(on).unwrap();
@@ -594,6 +598,7 @@ fn settings_of_nacos_plugins() {
 }
 
 #[test]
+#[cfg(all(feature = "dns", feature = "kubernetes", feature = "xds"))]
 fn a_function_mode_disables_the_integrations_of_the_other_module() {
     for (value, mode) in [("NAMING", FunctionMode::Naming), ("microservice", FunctionMode::All)] {
         let settings = read(&format!("FUNCTION_MODE={value}")).unwrap();

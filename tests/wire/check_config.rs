@@ -57,6 +57,7 @@ fn assert_lists(report: &Value, list: &str, parts: &[&str]) {
 }
 
 #[test]
+#[cfg(feature = "sql")]
 fn the_report_has_values_and_sources_but_no_secrets_and_writes_nothing() {
     let home = Home::with_properties(
         "server.port=1000\nspring.sql.init.platform=mysql\ndb.url[0]=jdbc:mysql://[::1]/n\n\
@@ -102,6 +103,7 @@ fn invalid_settings_fail_as_they_do_at_startup() {
 }
 
 #[test]
+#[cfg(all(feature = "dns", feature = "sql", feature = "xds"))]
 fn settings_without_effect_cause_warnings() {
     for (properties, warning) in [
         ("db.url.0=jdbc:mysql://h/n", "db.url.0 is ignored: spring.sql.init.platform"),
@@ -221,6 +223,7 @@ fn a_cluster_replaces_a_published_key_with_one_that_all_nodes_share_and_keep() {
 }
 
 #[test]
+#[cfg(feature = "sql")]
 fn the_plugin_keys_of_nacos_3_3_take_effect_and_win() {
     let lines = [
         "datasource-dialect.type=mysql",
@@ -242,6 +245,7 @@ fn the_plugin_keys_of_nacos_3_3_take_effect_and_win() {
 }
 
 #[test]
+#[cfg(feature = "sql")]
 fn variables_without_the_expected_effect_cause_warnings() {
     let postgres = "spring.sql.init.platform=postgresql\ndb.url=jdbc:postgresql://h/n";
     for (properties, variable) in [
