@@ -10,8 +10,9 @@ use crate::raft::files::random;
 use crate::raft::limits::{NODES_MAX, RPC_TIMEOUT};
 use crate::raft::machine::Machine;
 use crate::raft::messages::Response;
-use crate::raft::types::Membership;
+use crate::raft::types::{Membership, term_of};
 use nacre_runtime::executor::{now, within};
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::impls::BasicNode;
 use openraft::{ChangeMembers, LogIdOptionExt, ReadPolicy};
@@ -285,6 +286,11 @@ impl<M: Machine> Inner<M> {
         if self.leadership.is_paused() || self.admission.is_changing.replace(true) {
             return Err(CHANGING.to_owned());
         }
+        // openraft rejects changes until a quorum has acknowledged a new leader. If that takes too
+        // long, the change below reports it.
+        let term = raft.metrics().borrow_watched().current_term;
+        let is_established = || self.applied.last().is_some_and(|id| term_of(&id) >= term);
+        until(self.settings.timing.quorum_timeout(), is_established).await;
         let changed = within(RPC_TIMEOUT, raft.change_membership(change, false)).await;
         self.admission.is_changing.set(false);
         match changed {
