@@ -50,7 +50,7 @@ impl<R: Message + Default> Messages<R> {
         self.peer.send(&frames)
     }
 
-    /// The next message.
+    /// The next message. Fails at once if the server ends the stream instead.
     pub fn next(&mut self, timeout: Duration) -> Result<R, RawError> {
         loop {
             if let Some(prefix) = self.bytes.first_chunk::<PREFIX_BYTES>() {
@@ -62,8 +62,15 @@ impl<R: Message + Default> Messages<R> {
                     return Ok(message);
                 }
             }
-            let wanted = |frame: &Frame| frame.is(kind::DATA, STREAM);
+            let is_end = |frame: &Frame| {
+                frame.is(kind::RST_STREAM, STREAM)
+                    || frame.is(kind::HEADERS, STREAM) && frame.head.has(flag::END_STREAM)
+            };
+            let wanted = |frame: &Frame| frame.is(kind::DATA, STREAM) || is_end(frame);
             let frame = self.peer.expect(timeout, wanted)?;
+            if is_end(&frame) {
+                return Err(std::io::Error::other("the server ended the stream").into());
+            }
             self.bytes
                 .extend_from_slice(frame::unpadded(&frame.head, &frame.payload).unwrap_or(&[]));
         }
