@@ -3,7 +3,7 @@
 
 use super::console_api::{Followed, everywhere};
 use super::input::Input;
-use super::{Api, Outcome, response, strange};
+use super::{Api, Outcome, Refused, response, strange};
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::gray::{Labels, RuleKind};
 use nacre_shards::key::{ConfigKey, ServiceKey};
@@ -24,6 +24,9 @@ struct Delivery {
     newest: usize,
     slowest_ms: u64,
     polls: usize,
+    /// For a config: its MD5 on this node, or empty if it does not exist. A follower that lags
+    /// behind compares its listeners with an old version.
+    md5: Option<String>,
     /// Those without the newest state are first.
     behind: Vec<Value>,
     others: Vec<Value>,
@@ -32,7 +35,11 @@ struct Delivery {
 /// The listeners of a config: `/v3/console/cs/config/delivery`.
 pub(super) async fn of_config(api: &Api, key: ConfigKey) -> Outcome {
     let entry = api.tables.get(key.name());
-    gather(api, &Topic::Config(key), |client| has_newest(entry.as_deref(), client)).await
+    let topic = Topic::Config(key);
+    let all = gather(api, &topic, |client| has_newest(entry.as_deref(), client)).await?;
+    let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
+    let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex()).into_owned());
+    Ok(shown(Delivery { md5: Some(md5.unwrap_or_default()), ..all }))
 }
 
 /// Whether a client has what it is given: its beta, the text of its tag, or that of everybody.
@@ -62,14 +69,14 @@ pub(super) async fn of_service_here(api: &Api, key: ServiceKey) -> Outcome {
         return Err(strange());
     };
     let revision = rows.first().map_or(0, |row| row.revision);
-    gather(api, &Topic::Service(key), |client| client.revision >= revision).await
+    Ok(shown(gather(api, &Topic::Service(key), |client| client.revision >= revision).await?))
 }
 
 async fn gather(
     api: &Api,
     topic: &Topic,
     has_newest: impl Fn(&SubscriberTrace) -> bool,
-) -> Outcome {
+) -> Result<Delivery, Refused> {
     let mut all = Delivery::default();
     for core in api.core_query.cores() {
         let mut next = Some(0);
@@ -87,7 +94,7 @@ async fn gather(
             }
         }
     }
-    Ok(shown(all))
+    Ok(all)
 }
 
 impl Delivery {
@@ -124,13 +131,14 @@ fn state(client: &SubscriberTrace) -> &'static str {
 }
 
 fn shown(found: Delivery) -> super::Reply {
-    let Delivery { clients, newest, slowest_ms, polls, behind, others } = found;
+    let Delivery { clients, newest, slowest_ms, polls, md5, behind, others } = found;
     let rows: Vec<Value> = behind.into_iter().chain(others).take(ROWS_MAX).collect();
     let all = json!({
         "clients": clients,
         "haveNewest": newest,
         "slowestMs": slowest_ms,
         "longPolls": polls,
+        "md5": md5,
         "rows": rows,
     });
     response::result(all.to_string().as_bytes())

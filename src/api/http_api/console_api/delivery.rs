@@ -29,7 +29,7 @@ pub async fn everywhere(api: &Api, of: Followed, name: [&str; 3]) -> Outcome {
     // Those without the newest state are first.
     clients.sort_by_key(|client| client["hasNewest"] == true);
     clients.truncate(ROWS_MAX);
-    let all = json!({
+    let mut all = json!({
         "clients": sum("clients"),
         "haveNewest": sum("haveNewest"),
         "slowestMs": numbers("slowestMs").into_iter().max(),
@@ -37,6 +37,10 @@ pub async fn everywhere(api: &Api, of: Followed, name: [&str; 3]) -> Outcome {
         "rows": clients,
         "silent": said.silent,
     });
+    if of == Followed::Config {
+        let node = |(address, own): &(String, Value)| json!({ "node": address, "md5": own["md5"] });
+        all["versions"] = said.answers.iter().map(node).collect();
+    }
     Ok(response::result(all.to_string().as_bytes()))
 }
 
