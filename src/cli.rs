@@ -9,3 +9,4 @@ mod migrate;
 pub mod offline;
 mod ownership;
 mod prompt;
+mod remote;

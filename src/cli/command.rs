@@ -5,6 +5,7 @@ use crate::startup::version;
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use nacre_api::local_admin::wire::ROWS;
+use nacre_remote::args::{Connection, Remote};
 use std::path::PathBuf;
 
 /// The parsed command line. See [`crate::cli::load::settings`] for how it is used.
@@ -75,6 +76,8 @@ pub enum Tool {
     },
     #[command(flatten)]
     AboutNode(AboutNode),
+    #[command(flatten)]
+    Remote(Box<Remote>),
     #[cfg(feature = "migrate")]
     #[command(flatten)]
     Migration(Box<super::migrate::Migration>),
@@ -121,10 +124,15 @@ pub enum Tool {
 pub enum AboutNode {
     /// Show the status of a running node: clients, store, members and limits; exit code 0: healthy,
     /// 1: needs attention, 2: no running node
+    ///
+    /// With --server, shows the readiness and the members of remote servers. NACRE_SERVER has the
+    /// same effect unless --data or NACRE_DATA is set.
     Status {
         /// Print JSON
         #[arg(long)]
         json: bool,
+        #[command(flatten)]
+        connection: Box<Connection>,
     },
     /// Show services, clients or configs; without a subcommand, show the store's log, vote,
     /// members, sizes and ids
@@ -402,6 +410,8 @@ Examples:
       Show the effective and the ignored settings, without starting a node.
   nacre status --data /var/lib/nacre
       Show that node's status. inspect, trace, user and backup find the node in the same way.
+  nacre config get app.yaml --server nacre-1,nacre-2 --user alice
+      Read a config from a remote cluster. service, instance and status take the same options.
   NACOS_SERVER_MAIN_PORT=8849 nacre -D nacre.log=info
       Set any key in the environment or on the command line.
 ";
@@ -430,6 +440,9 @@ Exit codes of the tools (all subcommands):
   2  the command could not run: missing directory, no running node, directory in use by another
      process, or invalid command line
   3  invalid setting
+  4  remote commands: authentication failed or permission denied
+  5  remote commands: conflict with a change on the server or in the directory
+  6  remote commands: the change was published, but --wait timed out
 
 SIGTERM or SIGINT (Ctrl-C) starts a graceful shutdown: clients are redirected, the node waits up to
 nacre.stop.drain-ms for them and exits with code 0. A second signal stops it immediately.

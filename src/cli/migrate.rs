@@ -3,7 +3,6 @@
 mod bridge;
 
 use crate::cli::prompt;
-use crate::settings::text;
 use bridge::{BridgeCommand, ResolveCommand};
 use clap::{Args, Subcommand, ValueEnum};
 use nacre_api::local_admin::wire::Refusal;
@@ -348,14 +347,6 @@ fn login(
     Ok(Login::Password { user: user.to_owned(), password })
 }
 
-/// The one line of a file.
 fn secret(path: &Path) -> Result<String, Error> {
-    let unseen = |why: String| Error::unseen(format!("{}: {why}", path.display()));
-    let bytes = fs::read(path).map_err(|error| unseen(error.to_string()))?;
-    let text = text::decode(&bytes).map_err(unseen)?.text;
-    let line = text.trim_end_matches(['\r', '\n']);
-    match line.is_empty() || line.contains(['\r', '\n']) {
-        true => Err(unseen("expected a single line".to_owned())),
-        false => Ok(line.to_owned()),
-    }
+    prompt::secret_file(path).map_err(Error::unseen)
 }

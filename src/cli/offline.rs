@@ -5,7 +5,7 @@ use crate::cli::command::{
     AboutNode, Chosen, Cluster, Command, Inspect, Kubernetes, Rows, Tool, Trace, User,
 };
 use crate::cli::ownership::LockedDirectory;
-use crate::cli::{check_config, load, manual, prompt};
+use crate::cli::{check_config, load, manual, prompt, remote};
 use nacre_api::local_admin::wire::{
     Hash, Listing, MemberChange, Refusal, Request, Sink, Traced, UserChange, Watched,
 };
@@ -44,6 +44,12 @@ pub fn run(
     environment: Vec<(String, String)>,
 ) -> Result<ExitCode, Failure> {
     let said = match instead {
+        Tool::Remote(tool) => return remote::run(tool, command, &environment),
+        Tool::AboutNode(AboutNode::Status { connection, json })
+            if remote::is_selected(connection, command, &environment) =>
+        {
+            return remote::status(connection, *json, command, &environment);
+        }
         Tool::CheckConfig { all, json, .. } => {
             Ok((check_config::run(command, environment, *json, *all)?, FINE))
         }
@@ -145,7 +151,7 @@ fn there(path: &Path) -> Result<(), Refusal> {
 
 fn of_a_node(tool: &AboutNode, path: &Path) -> Said {
     match tool {
-        AboutNode::Status { json } => {
+        AboutNode::Status { json, .. } => {
             let (_, status) = asked(path, &Request::Status)?;
             let exit = if status["fine"] == true { FINE } else { verify::WRONG };
             Ok((shown(*json, &status, || status::text(&status)), exit))

@@ -1,7 +1,9 @@
-//! Reads a password from the terminal without echo, or as a line of standard input.
+//! Reads a password from the terminal without echo, from standard input or from a file.
 
+use crate::settings::text;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 use std::io::{self, BufRead, IsTerminal, Read, Write};
+use std::path::Path;
 
 /// Longest line that is read, in bytes. Longer than any password.
 const LINE_BYTES_MAX: u64 = 1_024;
@@ -29,12 +31,26 @@ pub fn password() -> io::Result<String> {
 ///
 /// # Errors
 /// There is no input.
-#[cfg(feature = "migrate")]
 pub fn known_password(whose: &str) -> io::Result<String> {
     if !io::stdin().is_terminal() {
         return line();
     }
     unseen(&format!("Password of {whose}: "))
+}
+
+/// Reads the single line of a password or token file.
+///
+/// # Errors
+/// The file cannot be read or does not have exactly one line. The message names the file.
+pub fn secret_file(path: &Path) -> Result<String, String> {
+    let named = |reason: String| format!("{}: {reason}", path.display());
+    let bytes = text::read_bounded(path).map_err(|error| named(error.to_string()))?;
+    let text = text::decode(&bytes).map_err(named)?.text;
+    let line = text.trim_end_matches(['\r', '\n']);
+    match line.is_empty() || line.contains(['\r', '\n']) {
+        true => Err(named("expected a single line".to_owned())),
+        false => Ok(line.to_owned()),
+    }
 }
 
 fn line() -> io::Result<String> {

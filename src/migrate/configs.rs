@@ -1,6 +1,6 @@
 //! Configs of one side: lists, contents, gray releases, former versions; and publishing.
 
-use super::http::{Fault, Method, Pair};
+use super::http::{Fault, Method, NO_CONTENT_MD5, Pair};
 use super::side::{Generation, PUBLIC, Paths, Side, rows, text};
 use nacre_node::hooks::encryption;
 use nacre_shards::config::md5::Md5;
@@ -24,9 +24,6 @@ pub const REPLAY_USER: &str = "nacre-import-history";
 
 /// The namespace pattern that lists the configs of all namespaces.
 const ALL_NAMESPACES: &str = "*";
-
-/// The `casMd5` for creating a config. No content has it, and servers ignore it if there is none.
-const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 
 /// History rows searched for the newest change of the formal config; gray releases have rows too.
 const REVISION_ROWS: usize = 50;

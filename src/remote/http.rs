@@ -1,4 +1,4 @@
-//! HTTP to one server of either side: connections that stay open, one login, limits.
+//! The HTTP client of one nacre or Nacos server: connection pool, login and limits.
 
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
@@ -14,6 +14,9 @@ use ureq::unversioned::transport::DefaultConnector;
 
 /// Bytes of one answer. A larger page of configs is asked for in smaller parts.
 pub const ANSWER_BYTES_MAX: u64 = 96 * 1024 * 1024;
+
+/// The `casMd5` for creating a config. No content has it, and servers ignore it if there is none.
+pub const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 
 /// Time to connect.
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
@@ -128,18 +131,30 @@ pub enum Method {
 impl Http {
     /// Prepares connections; none is made yet.
     pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
-        let Limits { connections, within } = limits;
         let base = base(address);
         // Without trust roots, each HTTPS request reports the unknown issuer.
         let trust = base.starts_with("https:").then(Trust::system).and_then(Result::ok);
-        let config = http::config(trust.as_ref())
+        // Nacos decides by the user agent whether to push datagrams to a client; not to this one.
+        Self::with_base(base, trust.as_ref(), "nacre-moving", login, limits, clock)
+    }
+
+    /// Like [`Http::new`], for a URL that includes the context path and has no trailing slash.
+    pub fn with_base(
+        base: String,
+        trust: Option<&Trust>,
+        user_agent: &str,
+        login: Login,
+        limits: Limits,
+        clock: Epoch,
+    ) -> Self {
+        let Limits { connections, within } = limits;
+        let config = http::config(trust)
             .proxy(Proxy::try_from_env())
             .timeout_connect(Some(CONNECT_WITHIN))
             .timeout_global(Some(within))
             .max_idle_connections(connections)
             .max_idle_connections_per_host(connections)
-            // The versions of Nacos tell by this whom they may push datagrams to: not to us.
-            .user_agent("nacre-moving");
+            .user_agent(user_agent);
         let token = match &login {
             Login::Token(token) => Some(Arc::new(token.clone())),
             _ => None,
@@ -161,6 +176,11 @@ impl Http {
     /// The address that it was made for, as it is used.
     pub fn base(&self) -> &str {
         &self.base
+    }
+
+    /// The current access token.
+    pub fn token(&self) -> Option<Arc<String>> {
+        self.token.load_full()
     }
 
     pub fn resolver(&self) -> &PinnedResolver {

@@ -385,6 +385,7 @@ fn is_misspelt(name: &str) -> bool {
         && !name.starts_with("NACRE_PORT")
         && !name.starts_with("NACRE_SERVICE_")
         && name != image::HOME
+        && !nacre_remote::variable::ALL.contains(&name)
         && !OF_TESTS.contains(&name);
     is_ours || keys::is_misspelt_variable(name)
 }

@@ -1,0 +1,114 @@
+//! Runs the commands that use a server's HTTP API, with the credentials and the format checks.
+
+use crate::cli::command::Command;
+use crate::cli::prompt;
+use nacre_node::hooks::format;
+use nacre_node::jobs::Deadline;
+use nacre_remote::args::{Connection, Remote};
+use nacre_remote::http::Login;
+use nacre_remote::variable::{self, Environment};
+use nacre_remote::{Context, Error};
+use nacre_runtime::process::failure::Failure;
+use std::io::{self, IsTerminal};
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// Time for the format check of one file.
+const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Runs a remote command.
+///
+/// # Errors
+/// The command failed; see [`Error`].
+pub fn run(
+    tool: &Remote,
+    command: &Command,
+    environment: &Environment,
+) -> Result<ExitCode, Failure> {
+    let needs_password = matches!(tool, Remote::Login { .. });
+    let context = context(tool.connection(), needs_password, command, environment);
+    exit(context.and_then(|context| nacre_remote::run(tool, &context)))
+}
+
+/// Whether `nacre status` is about remote servers instead of the local data directory.
+pub fn is_selected(connection: &Connection, command: &Command, environment: &Environment) -> bool {
+    let is_set = |name| variable::get(environment, name).is_some();
+    let is_local = command.data.is_some() || is_set("NACRE_DATA");
+    *connection != Connection::default() || is_set(variable::SERVER) && !is_local
+}
+
+/// Runs `nacre status --server`.
+///
+/// # Errors
+/// No server responds, or the login fails.
+pub fn status(
+    connection: &Connection,
+    json: bool,
+    command: &Command,
+    environment: &Environment,
+) -> Result<ExitCode, Failure> {
+    let context = context(connection, false, command, environment);
+    exit(context.and_then(|context| nacre_remote::status(connection, json, &context)))
+}
+
+fn exit(result: Result<u8, Error>) -> Result<ExitCode, Failure> {
+    match result {
+        Ok(code) => Ok(code.into()),
+        // The reader has exited, as `head` does.
+        Err(error @ Error::OutputClosed) => Ok(error.exit_code().into()),
+        Err(error) => Err(Failure::new(error.exit_code(), error.to_string())),
+    }
+}
+
+fn context<'a>(
+    connection: &Connection,
+    needs_password: bool,
+    command: &Command,
+    environment: &'a Environment,
+) -> Result<Context<'a>, Error> {
+    if command.data.is_some() {
+        let text = "--data selects a local node and cannot be combined with remote options";
+        return Err(Error::Input(text.to_owned()));
+    }
+    let login = login(connection, needs_password, environment)?;
+    Ok(Context { environment, login, check_format })
+}
+
+fn check_format(config_type: &str, content: &str) -> Vec<String> {
+    let problems = format::problems(config_type, content, Deadline::after(FORMAT_TIMEOUT));
+    problems.iter().map(ToString::to_string).collect()
+}
+
+fn login(
+    connection: &Connection,
+    needs_password: bool,
+    environment: &Environment,
+) -> Result<Login, Error> {
+    let get = |name| variable::get(environment, name).map(str::to_owned);
+    let read = |path: &Path| prompt::secret_file(path).map_err(Error::Input);
+    if let Some(path) = &connection.token_file {
+        return Ok(Login::Token(read(path)?));
+    }
+    let user = connection.user.clone().or_else(|| get(variable::USER));
+    let password = connection.password_file.as_deref().map(read).transpose()?;
+    let password = password.or_else(|| get(variable::PASSWORD));
+    let token = get(variable::TOKEN).filter(|_| !needs_password && connection.user.is_none());
+    match (user, password, token) {
+        (Some(user), Some(password), _) => Ok(Login::Password { user, password }),
+        (_, _, Some(token)) => Ok(Login::Token(token)),
+        // Standard input that is not a terminal may be the content of a config.
+        (Some(user), None, None) if io::stdin().is_terminal() => {
+            let password = prompt::known_password(&user)
+                .map_err(|error| Error::Input(format!("failed to read the password: {error}")))?;
+            Ok(Login::Password { user, password })
+        }
+        (Some(user), None, None) => Err(Error::Input(format!(
+            "no password for {user}: use --password-file or NACRE_PASSWORD"
+        ))),
+        (None, Some(_), None) => {
+            Err(Error::Input("a password needs a user: use --user or NACRE_USER".to_owned()))
+        }
+        (None, None, None) => Ok(Login::None),
+    }
+}

@@ -1,0 +1,340 @@
+//! The command lines of the remote commands.
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Subcommand, value_parser};
+use nacre_shards::config::md5::Md5;
+use nacre_shards::key::DEFAULT_GROUP;
+use std::path::PathBuf;
+
+const TYPES: [&str; 7] = ["text", "yaml", "properties", "json", "xml", "html", "toml"];
+
+/// The longest timeout, in seconds: one day.
+const SECONDS_MAX: u64 = 86_400;
+
+/// The commands that use a server's HTTP API.
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum Remote {
+    /// Read, publish and watch the configs of a server, or keep them in a directory
+    Config {
+        #[command(flatten)]
+        options: Options,
+        #[command(subcommand)]
+        command: ConfigCommand,
+    },
+    /// List and watch the services of a server
+    Service {
+        #[command(flatten)]
+        options: Options,
+        #[command(subcommand)]
+        command: ServiceCommand,
+    },
+    /// Enable or disable instances of a service
+    Instance {
+        #[command(flatten)]
+        options: Options,
+        #[command(subcommand)]
+        command: InstanceCommand,
+    },
+    /// Log in to a server and print an access token for NACRE_TOKEN
+    Login {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+impl Remote {
+    pub fn connection(&self) -> &Connection {
+        match self {
+            Self::Config { options, .. }
+            | Self::Service { options, .. }
+            | Self::Instance { options, .. } => &options.connection,
+            Self::Login { connection, .. } => connection,
+        }
+    }
+}
+
+/// How to reach and log in to a server.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+#[command(next_help_heading = "Connection")]
+pub struct Connection {
+    /// HOST[:PORT] or URL; separate the nodes of one cluster by commas (NACRE_SERVER; default
+    /// 127.0.0.1:8848)
+    #[arg(long, short, value_name = "ADDRESS", global = true)]
+    pub server: Option<String>,
+    /// Path prefix for addresses without a path; / for none (NACRE_CONTEXT_PATH; default /nacos)
+    #[arg(long, value_name = "PATH", global = true)]
+    pub context_path: Option<String>,
+    /// Use HTTPS and trust these CAs instead of the system trust store (NACRE_CA_FILE)
+    #[arg(long, value_name = "FILE", global = true)]
+    pub ca_file: Option<PathBuf>,
+    /// User name (NACRE_USER)
+    #[arg(long, short, value_name = "NAME", global = true)]
+    pub user: Option<String>,
+    /// File with the password; otherwise NACRE_PASSWORD or a prompt
+    #[arg(long, value_name = "FILE", global = true)]
+    pub password_file: Option<PathBuf>,
+    /// File with an access token, instead of a user; otherwise NACRE_TOKEN
+    #[arg(long, value_name = "FILE", global = true, conflicts_with_all = ["user", "password_file"])]
+    pub token_file: Option<PathBuf>,
+    /// Timeout of each request (default 30)
+    #[arg(long, value_name = "SECONDS", global = true)]
+    #[arg(value_parser = value_parser!(u64).range(1..=SECONDS_MAX))]
+    pub timeout: Option<u64>,
+}
+
+/// The options of all commands on a namespace.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Options {
+    /// Namespace ID (NACRE_NAMESPACE; default public)
+    #[arg(long, short, value_name = "ID", global = true)]
+    pub namespace: Option<String>,
+    /// Print JSON
+    #[arg(long, global = true)]
+    pub json: bool,
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum ConfigCommand {
+    /// Print a config's content; with --json also its metadata
+    Get(ConfigName),
+    /// Publish a file as a config. Metadata that is not specified stays unchanged
+    Put(Put),
+    /// Delete a config
+    Delete {
+        #[command(flatten)]
+        name: ConfigName,
+        #[command(flatten)]
+        write: ConditionalWrite,
+    },
+    /// List the configs of a namespace
+    List(Filter),
+    /// List the changes of a config. An entry stores the content that was created, replaced or
+    /// deleted
+    History {
+        #[command(flatten)]
+        name: ConfigName,
+        /// Print the content stored in this entry
+        #[arg(long)]
+        id: Option<u64>,
+        /// Maximum number of entries
+        #[arg(long, default_value_t = 20, value_parser = value_parser!(u32).range(1..))]
+        limit: u32,
+    },
+    /// Publish an earlier content again, or restore a deleted config
+    Rollback {
+        #[command(flatten)]
+        name: ConfigName,
+        /// The history entry with the content [default: the previous content]
+        #[arg(long, value_name = "ID")]
+        to: Option<u64>,
+        #[command(flatten)]
+        write: ConditionalWrite,
+    },
+    /// Print a config as a client on this host receives it, now and after each change
+    Watch {
+        #[command(flatten)]
+        name: ConfigName,
+        /// Exit after this many versions, including the first
+        #[arg(long, value_parser = value_parser!(u64).range(1..))]
+        count: Option<u64>,
+    },
+    /// Write the configs of a namespace to DIRECTORY/GROUP/DATA_ID, keeping local edits
+    Pull(Pull),
+    /// Show what apply would change, and record the server's versions for it; exit code 1 if there
+    /// are differences
+    Diff(Diff),
+    /// Publish the files of a directory, unless a config has changed since the last pull or diff
+    Apply(Apply),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct ConfigName {
+    /// Data ID of the config
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub data_id: String,
+    /// Group of the config
+    #[arg(long, short, default_value = DEFAULT_GROUP)]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub group: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Filter {
+    /// Only this group
+    #[arg(long, short)]
+    pub group: Option<String>,
+    /// Only names that contain this text
+    #[arg(long, value_name = "TEXT")]
+    pub name: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Put {
+    #[command(flatten)]
+    pub name: ConfigName,
+    /// File with the content, or - for standard input
+    pub file: PathBuf,
+    /// Format [default: unchanged; for a new config, by the extension of the data ID]
+    #[arg(long = "type", value_name = "TYPE", value_parser = TYPES)]
+    pub config_type: Option<String>,
+    /// Description
+    #[arg(long, value_name = "TEXT")]
+    pub description: Option<String>,
+    /// Tags, separated by commas
+    #[arg(long)]
+    pub tags: Option<String>,
+    /// Application name
+    #[arg(long, value_name = "NAME")]
+    pub app: Option<String>,
+    /// Fail if the config exists
+    #[arg(long, conflicts_with = "if_md5")]
+    pub if_absent: bool,
+    /// Skip the checks of the name and the format
+    #[arg(long)]
+    pub no_validate: bool,
+    #[command(flatten)]
+    pub write: ConditionalWrite,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct ConditionalWrite {
+    /// Fail unless the config has this MD5
+    #[arg(long, value_name = "MD5", value_parser = md5)]
+    pub if_md5: Option<String>,
+    #[command(flatten)]
+    pub mode: WriteMode,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct WriteMode {
+    /// Validate and report, but change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Wait until every listener has the new version; exit code 6 after the timeout
+    #[arg(long, conflicts_with = "dry_run")]
+    pub wait: bool,
+    /// Timeout of --wait
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, requires = "wait")]
+    #[arg(value_parser = value_parser!(u64).range(1..=SECONDS_MAX))]
+    pub wait_timeout: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Scope {
+    /// Directory with one subdirectory per group
+    pub directory: PathBuf,
+    /// Only this group
+    #[arg(long, short, value_parser = NonEmptyStringValueParser::new())]
+    pub group: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Pull {
+    #[command(flatten)]
+    pub scope: Scope,
+    /// Delete the files of configs that were deleted on the server
+    #[arg(long)]
+    pub prune: bool,
+    /// Discard local edits
+    #[arg(long)]
+    pub force: bool,
+    /// Report, but change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Diff {
+    #[command(flatten)]
+    pub scope: Scope,
+    /// Include the deletion of configs that have no file
+    #[arg(long)]
+    pub prune: bool,
+    /// Skip the checks of names and formats
+    #[arg(long)]
+    pub no_validate: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Apply {
+    #[command(flatten)]
+    pub changes: Diff,
+    /// Number of configs that --prune may delete [default: half of those on the server]
+    #[arg(long, value_name = "COUNT", requires = "prune")]
+    pub max_deletions: Option<usize>,
+    /// Overwrite configs that have changed since the last pull or diff
+    #[arg(long)]
+    pub force: bool,
+    #[command(flatten)]
+    pub mode: WriteMode,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum ServiceCommand {
+    /// List the services of a namespace
+    List(Filter),
+    /// List the instances of a service, including disabled ones
+    Get(ServiceName),
+    /// Print the instances of a service, now and after each change
+    Watch {
+        #[command(flatten)]
+        name: ServiceName,
+        /// Exit after this many lists, including the first
+        #[arg(long, value_parser = value_parser!(u64).range(1..))]
+        count: Option<u64>,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct ServiceName {
+    /// Service name
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub service: String,
+    /// Group of the service
+    #[arg(long, short, default_value = DEFAULT_GROUP)]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub group: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum InstanceCommand {
+    /// Return instances to the list that clients receive
+    Enable(Instances),
+    /// Remove instances from the list that clients receive; they stay registered
+    Disable {
+        #[command(flatten)]
+        instances: Instances,
+        /// Proceed even if no healthy instance stays enabled
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Instances {
+    #[command(flatten)]
+    pub name: ServiceName,
+    /// Addresses of the instances
+    #[arg(value_name = "IP:PORT", required = true, value_parser = address)]
+    pub addresses: Vec<(String, u16)>,
+    /// Cluster of the instances; required if an address is in several
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<String>,
+}
+
+fn md5(text: &str) -> Result<String, &'static str> {
+    let text = text.to_ascii_lowercase();
+    Md5::parse(&text).map(|_| text).ok_or("expected 32 hexadecimal digits")
+}
+
+fn address(text: &str) -> Result<(String, u16), &'static str> {
+    let parts = text.rsplit_once(':').filter(|(ip, _)| !ip.is_empty());
+    parts
+        .and_then(|(ip, port)| Some((ip.trim_matches(['[', ']']).to_owned(), port.parse().ok()?)))
+        .ok_or("expected IP:PORT, such as 10.0.0.1:8080")
+}

@@ -1,0 +1,291 @@
+//! Requests to a cluster: addresses, TLS, login and failover.
+
+use crate::args::Connection;
+use crate::error::{Error, listing};
+use crate::http::{Fault, Http, Limits, Login, Method, Pair};
+use crate::output::{Output, note};
+use crate::variable::{self, Environment};
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::escape;
+use nacre_shards::key::PUBLIC;
+use nacre_transport::outbound::{Endpoint, Trust, authority};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// Concurrent requests of one command.
+pub const JOBS: usize = 8;
+
+/// The largest page that the server returns.
+const PAGE_SIZE: usize = 500;
+
+const DEFAULT_PORT: u16 = 8848;
+const DEFAULT_TIMEOUT_SECONDS: u64 = 30;
+const CA_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+/// The code of a failed compare-and-set in a response.
+const RESOURCE_CONFLICT: i64 = 20_005;
+
+pub const STATE: &str = "/v3/console/server/state";
+
+/// What a command on one namespace works with.
+pub struct Session {
+    pub client: Client,
+    pub namespace: String,
+    pub output: Output,
+}
+
+impl Session {
+    /// Whether the namespace was created. The server also stores configs under other IDs.
+    pub fn has_namespace(&self) -> Result<bool, Error> {
+        let pairs = [("customNamespaceId", &*self.namespace)];
+        Ok(self.namespace == PUBLIC
+            || self.client.get("/v3/console/core/namespace/exist", &pairs)?)
+    }
+}
+
+/// The nodes of one cluster. Requests go to one node until it fails.
+pub struct Client {
+    nodes: Vec<Node>,
+    current: AtomicUsize,
+    cluster_id: OnceLock<String>,
+    has_credentials: bool,
+}
+
+struct Node {
+    http: Http,
+    /// Whether [`Client::connect`] has succeeded since the last failure.
+    is_connected: AtomicBool,
+}
+
+impl Client {
+    /// Validates the options; sends nothing. `hold` is how long a server may hold a request.
+    pub fn new(
+        options: &Connection,
+        environment: &Environment,
+        login: &Login,
+        hold: Duration,
+    ) -> Result<Self, Error> {
+        let get = |name| variable::get(environment, name);
+        let addresses = options.server.as_deref().or(get(variable::SERVER)).unwrap_or("127.0.0.1");
+        let context_path = options.context_path.as_deref().or(get(variable::CONTEXT_PATH));
+        let ca_file = options.ca_file.as_deref().or(get(variable::CA_FILE).map(Path::new));
+        let parse = |address| endpoint(address, context_path, ca_file.is_some());
+        let endpoints = addresses.split(',').map(parse).collect::<Result<Vec<_>, _>>();
+        let endpoints = endpoints
+            .map_err(|reason| Error::Input(format!("invalid server address: {reason}")))?;
+        let is_tls = |endpoint: &Endpoint| endpoint.scheme == "https";
+        let trust = endpoints.iter().any(is_tls).then(|| trust(ca_file)).transpose()?;
+        let has_credentials = !matches!(login, Login::None);
+        if has_credentials && endpoints.iter().any(|it| !is_tls(it) && !it.is_loopback()) {
+            note("warning: credentials are sent without TLS");
+        }
+        let timeout = Duration::from_secs(options.timeout.unwrap_or(DEFAULT_TIMEOUT_SECONDS));
+        let (limits, clock) = (Limits { connections: JOBS, within: timeout + hold }, Epoch::now());
+        let node = |endpoint: &Endpoint| {
+            let (url, login) = (endpoint.url(), login.clone());
+            let http = Http::with_base(url, trust.as_ref(), "nacre-cli", login, limits, clock);
+            Node { http, is_connected: false.into() }
+        };
+        let nodes = endpoints.iter().map(node).collect();
+        Ok(Self { nodes, current: 0.into(), cluster_id: OnceLock::new(), has_credentials })
+    }
+
+    /// The configured servers.
+    pub fn servers(&self) -> Vec<&Http> {
+        self.nodes.iter().map(|node| &node.http).collect()
+    }
+
+    /// Sends a request to the first node that is available. A write is repeated on the next node
+    /// if its outcome is unknown, so it must be idempotent or conditional.
+    pub fn call<T>(&self, request: impl Fn(&Http) -> Result<T, Fault>) -> Result<T, Error> {
+        let (first, mut failures) = (self.current.load(Ordering::Relaxed), Vec::new());
+        for index in (first..self.nodes.len()).chain(0..first) {
+            let node = &self.nodes[index];
+            let send = || request(&node.http).map_err(|fault| self.error(&node.http, &fault));
+            match self.connect(node).and_then(|()| send()) {
+                Err(Error::Unavailable(reason)) => {
+                    node.is_connected.store(false, Ordering::Relaxed);
+                    failures.push(reason);
+                }
+                result => {
+                    self.current.store(index, Ordering::Relaxed);
+                    return result;
+                }
+            }
+        }
+        Err(Error::Unavailable(match failures.len() {
+            1 => failures.remove(0),
+            _ => listing("no server is available", &failures),
+        }))
+    }
+
+    /// Checks that the node belongs to the same cluster as those before it, and logs in.
+    fn connect(&self, node: &Node) -> Result<(), Error> {
+        if node.is_connected.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let (http, base) = (&node.http, node.http.base());
+        let state =
+            http.json(Method::Get, STATE, &[], &[]).map_err(|fault| match fault.status {
+                404 => {
+                    Error::Input(format!("{base}: HTTP 404; check the port and the context path"))
+                }
+                _ => self.error(http, &fault),
+            })?;
+        let Some(id) = state["cluster_id"].as_str() else {
+            return Err(Error::Unavailable(format!("{base}: not a nacre server, or starting")));
+        };
+        // Standalone servers can share a database.
+        if self.cluster_id.get_or_init(|| id.to_owned()) != id
+            && state["external_database"] != "true"
+        {
+            return Err(Error::Input(format!("{base} belongs to another cluster")));
+        }
+        if state["auth_enabled"] != "false" || state["login_page_enabled"] != "false" {
+            http.log_in_at("/v3/auth/user/login").map_err(|fault| self.error(http, &fault))?;
+        }
+        node.is_connected.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn error(&self, http: &Http, fault: &Fault) -> Error {
+        let text = escape::line(&fault.to_string()).into_owned();
+        match fault.status {
+            0 if fault.is_too_large() => Error::Request(text),
+            0 => Error::Unavailable(text),
+            401 | 403 if self.has_credentials => Error::Denied(text),
+            401 | 403 => Error::Denied("authentication is required; use --user".to_owned()),
+            _ if fault.may_pass() => Error::Unavailable(format!("{}: {text}", http.base())),
+            _ if fault.code == RESOURCE_CONFLICT => Error::Conflict(text),
+            // A 404 without a code is about the route, not the resource.
+            _ if fault.is_absent() && fault.code != 0 => Error::NotFound(text),
+            _ => Error::Request(text),
+        }
+    }
+
+    /// The data of a GET request.
+    pub fn get<T: DeserializeOwned>(&self, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
+        parse(path, self.call(|http| http.json(Method::Get, path, pairs, &[]))?)
+    }
+
+    /// Like [`Client::get`]; `None` if the resource does not exist.
+    pub fn find<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        pairs: &[Pair<'_>],
+    ) -> Result<Option<T>, Error> {
+        match self.get(path, pairs) {
+            Err(Error::NotFound(_)) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// The first `limit` items of a paged list.
+    pub fn pages<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        pairs: &[Pair<'_>],
+        limit: usize,
+    ) -> Result<Vec<T>, Error> {
+        let (size, mut items) = (limit.min(PAGE_SIZE).to_string(), Vec::new());
+        for number in 1_u64.. {
+            let paging = [("pageNo", &*number.to_string()), ("pageSize", &*size)];
+            let mut page: Value = self.get(path, &[pairs, &paging].concat())?;
+            let more: Vec<T> = parse(path, page["pageItems"].take())?;
+            items.extend(more);
+            if items.len() >= limit || page["pagesAvailable"].as_u64().unwrap_or(0) <= number {
+                break;
+            }
+        }
+        items.truncate(limit);
+        Ok(items)
+    }
+
+    pub fn cluster_id(&self) -> Result<String, Error> {
+        self.call(|_| Ok(self.cluster_id.get().cloned().unwrap_or_default()))
+    }
+
+    /// Logs in and returns the access token.
+    pub fn token(&self) -> Result<String, Error> {
+        let token = self.call(|http| Ok(http.token()))?.map(|token| token.to_string());
+        token.ok_or_else(|| Error::Request("authentication is disabled on the server".to_owned()))
+    }
+}
+
+fn parse<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Error> {
+    serde_json::from_value(value)
+        .map_err(|error| Error::Request(format!("unexpected response to {path}: {error}")))
+}
+
+/// Completes an address. The target of the result is the context path, without a trailing slash.
+fn endpoint(address: &str, context_path: Option<&str>, has_ca: bool) -> Result<Endpoint, String> {
+    let address = address.trim();
+    let is_url = address.contains("://");
+    let scheme = if has_ca { "https" } else { "http" };
+    let url = if is_url { address.to_owned() } else { format!("{scheme}://{address}") };
+    let mut endpoint = Endpoint::parse(&url).map_err(|error| error.to_string())?;
+    if endpoint.has_credentials {
+        return Err("a URL must not contain credentials; use --user".to_owned());
+    }
+    let name = authority(&endpoint.host, endpoint.port);
+    if !endpoint.is_http() {
+        return Err(format!("{name}: expected http or https"));
+    }
+    if has_ca && endpoint.scheme != "https" {
+        return Err(format!("{name}: a CA file is set, but the URL does not use https"));
+    }
+    let path = match &*endpoint.target {
+        "/" => context_path.unwrap_or("nacos"),
+        path => path,
+    };
+    if path.contains(|it: char| !it.is_ascii_graphic() || matches!(it, '?' | '#')) {
+        return Err(format!("{name}: invalid context path"));
+    }
+    endpoint.target = format!("/{}", path.trim_matches('/')).trim_end_matches('/').to_owned();
+    endpoint.port = endpoint.port.or((!is_url).then_some(DEFAULT_PORT));
+    Ok(endpoint)
+}
+
+fn trust(ca_file: Option<&Path>) -> Result<Trust, Error> {
+    let Some(path) = ca_file else {
+        return Trust::system()
+            .map_err(|error| Error::Input(format!("system trust store: {error}; use --ca-file")));
+    };
+    let mut content = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(CA_FILE_BYTES_MAX).read_to_end(&mut content))
+        .map_err(|error| Error::file(path, error))?;
+    Trust::from_file_content(&content).map_err(|error| Error::file(path, error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_completed() {
+        for (address, context_path, has_ca, url) in [
+            ("a", None, false, "http://a:8848/nacos"),
+            (" [::1]:80 ", None, true, "https://[::1]:80/nacos"),
+            ("https://a/", None, false, "https://a/nacos"),
+            ("a:1/b/c/", Some("/d"), false, "http://a:1/b/c"),
+            ("a:1", Some("d/"), false, "http://a:1/d"),
+            ("a:1", Some("/"), false, "http://a:1"),
+        ] {
+            assert_eq!(endpoint(address, context_path, has_ca).unwrap().url(), url);
+        }
+    }
+
+    #[test]
+    fn invalid_addresses_are_rejected_without_repeating_secrets() {
+        for address in ["", "a:b", "ftp://a", "https://u:secret@a", "a/b?secret", "http://a"] {
+            assert!(!endpoint(address, None, true).unwrap_err().contains("secret"), "{address}");
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! The commands on single configs.
+
+pub mod api;
+pub mod content;
+pub mod delivery;
+
+use crate::args::{ConditionalWrite, ConfigName, Filter, Put, WriteMode};
+use crate::client::Session;
+use crate::error::Error;
+use crate::output::{table, time};
+use api::{Config, HistoryEntry, Key, Metadata};
+use content::{FormatCheck, Validator};
+use delivery::{Expected, Pollers};
+use serde_json::{Value, json};
+use std::fs::File;
+use std::io;
+use std::path::Path;
+
+/// History entries that are searched for the previous content.
+const ROLLBACK_ENTRIES_MAX: usize = 500;
+
+pub fn get(session: &Session, name: &ConfigName) -> Result<(), Error> {
+    let key = Key::from(name);
+    let config = api::read(session, &key)?.ok_or_else(|| not_found(session, &key))?;
+    session.output.content(&json!(config), &config.content)
+}
+
+pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
+    let mut all = api::list(session, filter.group.as_deref())?;
+    all.retain(|config| config.key.data_id.contains(filter.name.as_deref().unwrap_or_default()));
+    session.output.print(&json!(all), || {
+        let rows = all.into_iter().map(|it| {
+            [it.key.group, it.key.data_id, it.config_type, it.app, time(it.modify_time), it.md5]
+        });
+        table(["GROUP", "DATA ID", "TYPE", "APPLICATION", "MODIFIED (UTC)", "MD5"], rows)
+    })
+}
+
+pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<(), Error> {
+    let key = Key::from(&put.name);
+    let content = match put.file == Path::new("-") {
+        true => content::read(io::stdin().lock()),
+        false => File::open(&put.file).map_err(|error| error.to_string()).and_then(content::read),
+    };
+    let content = content.map_err(|reason| Error::file(&put.file, reason))?;
+    let current = read_if(session, &key, &put.write)?;
+    let mut metadata = match &current {
+        Some(_) if put.if_absent => return Err(Error::Conflict(format!("{key} already exists"))),
+        Some(current) => {
+            check_decrypted(&key, &current.encrypted_data_key)?;
+            current.metadata.clone()
+        }
+        None => {
+            if !session.has_namespace()? {
+                // Fails unless the ID is in use although the namespace was never created.
+                api::list(session, Some(&key.group))?;
+            }
+            new_metadata(&key)
+        }
+    };
+    for (field, given) in [
+        (&mut metadata.config_type, &put.config_type),
+        (&mut metadata.description, &put.description),
+        (&mut metadata.tags, &put.tags),
+        (&mut metadata.app, &put.app),
+    ] {
+        if let Some(given) = given {
+            field.clone_from(given);
+        }
+    }
+    let mut validator = Validator::new(check_format, put.no_validate);
+    validator.check(&key, current.is_none(), &metadata.config_type, &content);
+    validator.finish()?;
+    change(session, key, current, Some((&content, &metadata)), &put.write.mode)
+}
+
+pub fn delete(session: &Session, name: &ConfigName, write: &ConditionalWrite) -> Result<(), Error> {
+    let key = Key::from(name);
+    let current = read_if(session, &key, write)?.ok_or_else(|| not_found(session, &key))?;
+    change(session, key, Some(current), None, &write.mode)
+}
+
+pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), Error> {
+    let key = Key::from(name);
+    let entries = api::history(session, &key, limit as usize)?;
+    if entries.is_empty() {
+        return Err(Error::NotFound(format!("{key} has no history")));
+    }
+    session.output.print(&entries.iter().map(entry_json).collect(), || {
+        let rows = entries.into_iter().map(|it| {
+            let operation = operation(&it).to_owned();
+            [
+                it.id,
+                time(it.modify_time),
+                operation,
+                it.publish_type,
+                it.src_user,
+                it.src_ip,
+                it.md5,
+            ]
+        });
+        table(["ID", "TIME (UTC)", "OPERATION", "RELEASE", "USER", "ADDRESS", "STORED MD5"], rows)
+    })
+}
+
+/// Prints the content of a history entry.
+pub fn version(session: &Session, name: &ConfigName, id: u64) -> Result<(), Error> {
+    let entry = api::history_entry(session, &name.into(), &id.to_string())?;
+    session.output.content(&entry_json(&entry), entry.content.as_deref().unwrap_or_default())
+}
+
+pub fn rollback(
+    session: &Session,
+    name: &ConfigName,
+    to: Option<u64>,
+    write: &ConditionalWrite,
+) -> Result<(), Error> {
+    let key = Key::from(name);
+    let current = read_if(session, &key, write)?;
+    let is_formal = |entry: &HistoryEntry| entry.publish_type == "formal";
+    let id = match to {
+        Some(id) => id.to_string(),
+        None => api::history(session, &key, ROLLBACK_ENTRIES_MAX)?
+            .into_iter()
+            .find(|it| is_formal(it) && current.as_ref().is_none_or(|now| now.md5 != it.md5))
+            .map(|entry| entry.id)
+            .ok_or_else(|| Error::NotFound(format!("{key} has no earlier content")))?,
+    };
+    let entry = api::history_entry(session, &key, &id)?;
+    if !is_formal(&entry) {
+        let text = format!("history entry {id} is a gray release, which is not for all clients");
+        return Err(Error::Input(text));
+    }
+    check_decrypted(&key, entry.encrypted_data_key.as_deref().unwrap_or_default())?;
+    let stored = entry.ext_info.and_then(|json| serde_json::from_str::<Metadata>(&json).ok());
+    let stored = Metadata { app: entry.app_name, ..stored.unwrap_or_default() };
+    // The type describes the content, so it is restored along with it.
+    let metadata = match &current {
+        Some(now) if stored.config_type.is_empty() => now.metadata.clone(),
+        Some(now) => Metadata { config_type: stored.config_type, ..now.metadata.clone() },
+        None => stored,
+    };
+    let content = entry.content.unwrap_or_default();
+    change(session, key, current, Some((&content, &metadata)), &write.mode)
+}
+
+pub fn new_metadata(key: &Key) -> Metadata {
+    Metadata { config_type: content::type_by_extension(&key.data_id).into(), ..Metadata::default() }
+}
+
+/// Replaces `current` with a content, or deletes it, and reports the result.
+fn change(
+    session: &Session,
+    key: Key,
+    current: Option<Config>,
+    new: Option<(&str, &Metadata)>,
+    mode: &WriteMode,
+) -> Result<(), Error> {
+    let old = current.as_ref().map(|now| (&*now.content, &now.metadata));
+    let action = match (old, new) {
+        _ if old == new => "unchanged",
+        (None, _) => "create",
+        (_, None) => "delete",
+        _ => "update",
+    };
+    let replaces = current.as_ref().map(|now| &*now.md5);
+    let pollers = mode.wait.then(|| Pollers::read(session, &key, replaces)).transpose()?;
+    let mut md5 = new.map(|(content, _)| content::md5(content));
+    if !mode.dry_run && old != new {
+        match new {
+            Some((content, metadata)) => api::publish(session, &key, content, metadata, replaces)?,
+            None => api::delete(session, &key)?,
+        }
+    }
+    if key.is_encrypted() && new.is_some() && !mode.dry_run {
+        // Listeners compare the MD5 of the ciphertext.
+        md5 = api::read(session, &key)?.map(|stored| stored.md5);
+    }
+    let pending = pollers.map_or_else(Vec::new, |pollers| {
+        let expected = Expected { key: key.clone(), md5: md5.clone().unwrap_or_default(), pollers };
+        delivery::wait(session, vec![expected], mode.wait_timeout)
+    });
+    let result = json!({
+        "group": key.group,
+        "dataId": key.data_id,
+        "action": action,
+        "md5": md5,
+        "dryRun": mode.dry_run,
+        "pending": pending,
+    });
+    let suffix = if mode.dry_run { " (dry run)" } else { "" };
+    session.output.print(&result, || format!("{action} {key}{suffix}\n"))?;
+    delivery::result(&pending)
+}
+
+/// Reads a config and checks `--if-md5`.
+fn read_if(
+    session: &Session,
+    key: &Key,
+    write: &ConditionalWrite,
+) -> Result<Option<Config>, Error> {
+    match (api::read(session, key)?, &write.if_md5) {
+        (None, Some(_)) => Err(Error::Conflict(format!("{key} does not exist"))),
+        (Some(now), Some(md5)) if now.md5 != *md5 => {
+            Err(Error::Conflict(format!("{key} has MD5 {}, not {md5}", now.md5)))
+        }
+        (current, _) => Ok(current),
+    }
+}
+
+/// Rejects a config that only its clients can encrypt: a publish would drop its data key.
+fn check_decrypted(key: &Key, encrypted_data_key: &str) -> Result<(), Error> {
+    if encrypted_data_key.trim().is_empty() || key.data_id.starts_with("cipher-aes-") {
+        return Ok(());
+    }
+    Err(Error::Input(format!("{key} is encrypted by a client plugin; publish it with that client")))
+}
+
+fn not_found(session: &Session, key: &Key) -> Error {
+    Error::NotFound(format!("config {key} does not exist in namespace {}", session.namespace))
+}
+
+fn operation(entry: &HistoryEntry) -> &str {
+    match entry.op_type.trim() {
+        "I" => "create",
+        "U" => "update",
+        "D" => "delete",
+        other => other,
+    }
+}
+
+fn entry_json(entry: &HistoryEntry) -> Value {
+    let mut json = json!({
+        "id": entry.id,
+        "time": entry.modify_time,
+        "operation": operation(entry),
+        "release": entry.publish_type,
+        "user": entry.src_user,
+        "address": entry.src_ip,
+        "md5": entry.md5,
+    });
+    if let Some(content) = &entry.content {
+        json["content"] = content.as_str().into();
+    }
+    json
+}

@@ -1,0 +1,200 @@
+//! The config routes of the HTTP API.
+
+use crate::args::ConfigName;
+use crate::client::Session;
+use crate::error::Error;
+use crate::http::{Method, NO_CONTENT_MD5, Pair};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::fmt;
+
+const CONFIG: &str = "/v3/console/cs/config";
+
+/// A config's name within a namespace.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Key {
+    #[serde(alias = "groupName")]
+    pub group: String,
+    pub data_id: String,
+}
+
+impl Key {
+    /// Whether the data ID selects an encryption plugin.
+    pub fn is_encrypted(&self) -> bool {
+        self.data_id.starts_with("cipher-")
+    }
+
+    /// The parameters that name this config.
+    pub fn pairs<'a>(&'a self, session: &'a Session) -> [Pair<'a>; 3] {
+        [("namespaceId", &session.namespace), ("groupName", &self.group), ("dataId", &self.data_id)]
+    }
+}
+
+impl From<&ConfigName> for Key {
+    fn from(name: &ConfigName) -> Self {
+        Self { group: name.group.clone(), data_id: name.data_id.clone() }
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = format!("{}/{}", self.group, self.data_id);
+        f.write_str(&nacre_runtime::escape::line(&name))
+    }
+}
+
+/// The fields that a publish replaces along with the content.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Metadata {
+    #[serde(rename = "type")]
+    pub config_type: String,
+    #[serde(alias = "appName")]
+    pub app: String,
+    // The second aliases are the names in a history entry.
+    #[serde(alias = "configTags", alias = "config_tags")]
+    pub tags: String,
+    #[serde(alias = "desc", alias = "c_desc")]
+    pub description: String,
+    #[serde(rename = "use", alias = "c_use")]
+    pub usage: String,
+    pub effect: String,
+    #[serde(alias = "c_schema")]
+    pub schema: String,
+}
+
+/// A published config.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Config {
+    #[serde(flatten)]
+    pub key: Key,
+    pub content: String,
+    /// Of the stored content, which differs from `content` if the server has decrypted it.
+    pub md5: String,
+    pub modify_time: u64,
+    #[serde(flatten)]
+    pub metadata: Metadata,
+    #[serde(default, skip_serializing)]
+    pub encrypted_data_key: String,
+}
+
+/// A config in a list.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Summary {
+    #[serde(flatten)]
+    pub key: Key,
+    pub md5: String,
+    pub modify_time: u64,
+    #[serde(rename = "type")]
+    pub config_type: String,
+    #[serde(alias = "appName")]
+    pub app: String,
+}
+
+/// A history entry. The content and the fields after it are absent in lists.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HistoryEntry {
+    pub id: String,
+    pub md5: String,
+    pub modify_time: u64,
+    pub op_type: String,
+    pub publish_type: String,
+    pub src_user: String,
+    pub src_ip: String,
+    pub app_name: String,
+    pub content: Option<String>,
+    pub ext_info: Option<String>,
+    pub encrypted_data_key: Option<String>,
+}
+
+pub fn read(session: &Session, key: &Key) -> Result<Option<Config>, Error> {
+    let config = session.client.find(CONFIG, &key.pairs(session));
+    config.map_err(|error| error.during(format_args!("failed to read {key}")))
+}
+
+/// The readable configs, sorted by name. One request, so that concurrent changes cannot shift a
+/// config between pages.
+pub fn list(session: &Session, group: Option<&str>) -> Result<Vec<Summary>, Error> {
+    let namespace = &*session.namespace;
+    // The server uses the group only for authorization.
+    let pairs = [("namespaceId", namespace), ("groupName", group.unwrap_or_default())];
+    let all = session.client.get("/v3/console/cs/history/configs", &pairs);
+    let mut all: Vec<Summary> =
+        all.map_err(|error| error.during(format_args!("failed to list namespace {namespace}")))?;
+    if all.is_empty() && !session.has_namespace()? {
+        let text = format!("namespace {namespace} does not exist; specify its ID, not its name");
+        return Err(Error::Input(text));
+    }
+    all.retain(|config| group.is_none_or(|group| group == config.key.group));
+    all.sort_by(|one, other| one.key.cmp(&other.key));
+    Ok(all)
+}
+
+/// Publishes a content if the config still has the MD5 `replaces`, or does not exist.
+pub fn publish(
+    session: &Session,
+    key: &Key,
+    content: &str,
+    metadata: &Metadata,
+    replaces: Option<&str>,
+) -> Result<(), Error> {
+    let fields = [
+        ("content", content),
+        ("type", &metadata.config_type),
+        ("appName", &metadata.app),
+        ("configTags", &metadata.tags),
+        ("desc", &metadata.description),
+        ("use", &metadata.usage),
+        ("effect", &metadata.effect),
+        ("schema", &metadata.schema),
+    ];
+    let pairs = [&key.pairs(session)[..], &fields].concat();
+    let headers = [("casMd5", replaces.unwrap_or(NO_CONTENT_MD5))];
+    match session.client.call(|http| http.json(Method::Post, CONFIG, &pairs, &headers)) {
+        // An attempt whose response was lost may have succeeded.
+        Err(Error::Conflict(_)) => match read(session, key)? {
+            Some(now) if now.content == content && now.metadata == *metadata => Ok(()),
+            _ => Err(changed_concurrently(key)),
+        },
+        result => written(result, "publish", key),
+    }
+}
+
+pub fn delete(session: &Session, key: &Key) -> Result<(), Error> {
+    let pairs = key.pairs(session);
+    written(
+        session.client.call(|http| http.json(Method::Delete, CONFIG, &pairs, &[])),
+        "delete",
+        key,
+    )
+}
+
+fn written(result: Result<Value, Error>, verb: &str, key: &Key) -> Result<(), Error> {
+    match result {
+        Ok(Value::Bool(true)) => Ok(()),
+        Ok(other) => Err(Error::Request(format!("failed to {verb} {key}: response {other}"))),
+        Err(error @ Error::Unavailable(_)) => {
+            Err(error.during(format_args!("the request to {verb} {key} has an unknown outcome")))
+        }
+        Err(error) => Err(error.during(format_args!("failed to {verb} {key}"))),
+    }
+}
+
+pub fn changed_concurrently(key: &Key) -> Error {
+    Error::Conflict(format!("{key} has changed on the server while the command ran"))
+}
+
+/// The newest history entries first.
+pub fn history(session: &Session, key: &Key, limit: usize) -> Result<Vec<HistoryEntry>, Error> {
+    session.client.pages("/v3/console/cs/history/list", &key.pairs(session), limit)
+}
+
+pub fn history_entry(session: &Session, key: &Key, id: &str) -> Result<HistoryEntry, Error> {
+    let pairs = [&key.pairs(session)[..], &[("nid", id)]].concat();
+    let entry = session.client.find("/v3/console/cs/history", &pairs)?;
+    entry.ok_or_else(|| Error::NotFound(format!("{key} has no history entry {id}")))
+}

@@ -1,0 +1,95 @@
+//! Reads and validates contents before they are published.
+
+use super::api::Key;
+use crate::error::{Error, listing};
+use nacre_shards::config::md5::Md5;
+use nacre_shards::config::rules::Rules;
+use nacre_shards::naming::check::{is_blank, is_longer};
+use nacre_shards::validate;
+use std::io::Read;
+
+/// Above the server's default limit of 10 Mi UTF-16 units, each at most three bytes.
+const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
+
+/// Returns the syntax errors of a content (second argument) for a config type (first argument).
+pub type FormatCheck = fn(&str, &str) -> Vec<String>;
+
+pub fn md5(content: &str) -> String {
+    String::from_utf8_lossy(&Md5::of(content).hex()).into_owned()
+}
+
+/// Reads a content without any conversion.
+pub fn read(source: impl Read) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(format!("larger than {} MiB", FILE_BYTES_MAX >> 20));
+    }
+    String::from_utf8(bytes).map_err(|error| {
+        let (bytes, offset) = (error.as_bytes(), error.utf8_error().valid_up_to());
+        if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
+            return "not UTF-8: it has a UTF-16 or UTF-32 byte order mark; save it as UTF-8".into();
+        }
+        let line = 1 + bytes[..offset].iter().filter(|byte| **byte == b'\n').count();
+        let byte = bytes[offset];
+        format!("not UTF-8: invalid byte {byte:#04x} in line {line}; save it as UTF-8")
+    })
+}
+
+/// The type of a new config.
+pub fn type_by_extension(data_id: &str) -> &'static str {
+    let extension = data_id.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase());
+    match extension.as_deref() {
+        Some("yaml" | "yml") => "yaml",
+        Some("properties") => "properties",
+        Some("json") => "json",
+        Some("xml") => "xml",
+        Some("html" | "htm") => "html",
+        Some("toml") => "toml",
+        _ => "text",
+    }
+}
+
+/// Collects the problems of contents, so that one run reports all of them.
+pub struct Validator {
+    /// `None` with `--no-validate`.
+    check_format: Option<FormatCheck>,
+    problems: Vec<String>,
+}
+
+impl Validator {
+    pub fn new(check_format: FormatCheck, no_validate: bool) -> Self {
+        Self { check_format: (!no_validate).then_some(check_format), problems: Vec::new() }
+    }
+
+    /// Checks a config against the server's default rules, and its content against its type.
+    pub fn check(&mut self, key: &Key, is_new: bool, config_type: &str, content: &str) {
+        let mut report = |problem: &str| self.problems.push(format!("{key}: {problem}"));
+        if is_blank(content) {
+            return report("the content is empty, which the server does not allow");
+        }
+        let Some(check_format) = self.check_format else { return };
+        let rules = Rules::default();
+        let name = [Some(&*key.data_id), Some(&*key.group), None];
+        if is_new && let Err(error) = validate::config::named(name, &rules) {
+            report(&error.text);
+        }
+        if is_longer(content, rules.content_units_max) {
+            return report(&format!("longer than {} characters", rules.content_units_max));
+        }
+        if content.contains('\0') {
+            return report("contains a NUL byte: the file is binary or UTF-16");
+        }
+        let text = content.strip_prefix('\u{feff}').unwrap_or(content);
+        for problem in check_format(config_type, text) {
+            report(&format!("invalid {config_type}: {problem}"));
+        }
+    }
+
+    pub fn finish(self) -> Result<(), Error> {
+        match self.problems.is_empty() {
+            true => Ok(()),
+            false => Err(Error::Input(listing("validation failed", &self.problems))),
+        }
+    }
+}

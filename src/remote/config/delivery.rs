@@ -1,0 +1,203 @@
+//! `--wait`: polls until the listeners on all nodes have a version.
+
+use super::api::Key;
+use crate::client::{JOBS, Session};
+use crate::error::{Error, listing};
+use crate::parallel;
+use nacre_runtime::executor::now;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const INTERVAL_MIN: Duration = Duration::from_millis(50);
+const INTERVAL_MAX: Duration = Duration::from_secs(1);
+
+/// A version that listeners must receive.
+pub struct Expected {
+    pub key: Key,
+    /// Empty for a deletion.
+    pub md5: String,
+    pub pollers: Pollers,
+}
+
+/// The long-polling clients before a change. The server forgets such a client when it responds, so
+/// only its next poll shows that it has the new version.
+#[derive(Default)]
+pub struct Pollers {
+    count: u64,
+    /// Also includes gRPC listeners, which the route does not distinguish.
+    addresses: Vec<String>,
+    replaced_md5: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Report {
+    clients: usize,
+    have_newest: usize,
+    long_polls: u64,
+    /// At most 100; outdated listeners first.
+    rows: Vec<Listener>,
+    /// The nodes that did not respond.
+    silent: Vec<String>,
+    versions: Option<Vec<NodeVersion>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Listener {
+    client_id: String,
+    ip: String,
+    app_name: String,
+    has_newest: bool,
+}
+
+#[derive(Deserialize)]
+struct NodeVersion {
+    node: String,
+    /// `None` on a node of an older release.
+    md5: Option<String>,
+}
+
+impl Pollers {
+    /// Call this before the config with `replaced_md5` is changed.
+    pub fn read(session: &Session, key: &Key, replaced_md5: Option<&str>) -> Result<Self, Error> {
+        let report = report(session, key)?;
+        if report.versions.is_none() {
+            return Err(Error::Request("--wait requires a newer server".to_owned()));
+        }
+        if report.long_polls == 0 {
+            return Ok(Self::default());
+        }
+        Ok(Self {
+            count: report.long_polls,
+            addresses: addresses(session, key)?.into_keys().collect(),
+            replaced_md5: replaced_md5.unwrap_or_default().to_owned(),
+        })
+    }
+}
+
+fn report(session: &Session, key: &Key) -> Result<Report, Error> {
+    session.client.get("/v3/console/cs/config/delivery", &key.pairs(session))
+}
+
+/// The MD5 that each listening address has.
+fn addresses(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Response {
+        listeners_status: BTreeMap<String, String>,
+    }
+    let path = "/v3/console/cs/config/listener";
+    Ok(session.client.get::<Response>(path, &key.pairs(session))?.listeners_status)
+}
+
+/// The nodes and gRPC listeners that are not known to have the version.
+fn outdated(report: &Report, md5: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for node in &report.silent {
+        found.push(format!("node {node} did not respond, so its listeners are unknown"));
+    }
+    if report.versions.is_none() {
+        found.push("the server is too old to report its version".to_owned());
+    }
+    for NodeVersion { node, md5: own } in report.versions.iter().flatten() {
+        let node = if node.is_empty() { "the server".to_owned() } else { format!("node {node}") };
+        match own {
+            None => found.push(format!("{node} is too old to report its version")),
+            Some(own) if own != md5 => found.push(format!("{node} has another version")),
+            Some(_) => {}
+        }
+    }
+    let listeners: Vec<_> = report.rows.iter().filter(|row| !row.has_newest).collect();
+    for Listener { client_id, ip, app_name, .. } in &listeners {
+        let app = if app_name.is_empty() { "unknown" } else { app_name };
+        found.push(format!("listener {ip} (application {app}, connection {client_id})"));
+    }
+    let unnamed = report.clients.saturating_sub(report.have_newest + listeners.len());
+    if unnamed > 0 {
+        found.push(format!("{unnamed} more listeners"));
+    }
+    found
+}
+
+fn pending(session: &Session, expected: &Expected) -> Result<Vec<String>, Error> {
+    let Expected { key, md5, pollers } = expected;
+    let report = report(session, key)?;
+    let mut found = outdated(&report, md5);
+    if pollers.count == 0 || pollers.replaced_md5 == *md5 {
+        return Ok(found);
+    }
+    let current = addresses(session, key)?;
+    let missing = pollers.count.saturating_sub(report.long_polls);
+    if missing > 0 {
+        found
+            .push(format!("{missing} of {} long-polling clients have not returned", pollers.count));
+    }
+    for address in &pollers.addresses {
+        let is_named = report.rows.iter().any(|row| row.ip == *address && !row.has_newest);
+        let is_outdated =
+            current.get(address).map_or(missing > 0, |it| *it == pollers.replaced_md5);
+        if is_outdated && !is_named {
+            found.push(format!("listener {address}"));
+        }
+    }
+    Ok(found)
+}
+
+/// Returns what is still pending after the timeout; nothing if all versions were delivered.
+pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) -> Vec<String> {
+    let deadline = now() + Duration::from_secs(timeout_seconds);
+    let mut waiting: Vec<_> =
+        expected.iter().map(|it| (it, vec!["not checked in time".to_owned()])).collect();
+    let mut interval = INTERVAL_MIN;
+    loop {
+        waiting = parallel::each(&waiting, JOBS, |(expected, before)| {
+            let found = match now() < deadline {
+                true => pending(session, expected).unwrap_or_else(|error| vec![error.to_string()]),
+                false => before.clone(),
+            };
+            (*expected, found)
+        });
+        waiting.retain(|(_, found)| !found.is_empty());
+        let left = deadline.saturating_duration_since(now());
+        if waiting.is_empty() || left.is_zero() {
+            break;
+        }
+        std::thread::sleep(interval.min(left));
+        interval = (interval * 2).min(INTERVAL_MAX);
+    }
+    let mut lines = Vec::new();
+    for (expected, found) in waiting {
+        lines.extend(found.iter().map(|item| format!("{}: {item}", expected.key)));
+    }
+    lines
+}
+
+/// The result of a command whose wait returned `pending`.
+pub fn result(pending: &[String]) -> Result<(), Error> {
+    let heading = "the change is stored, but --wait timed out for";
+    if pending.is_empty() { Ok(()) } else { Err(Error::Undelivered(listing(heading, pending))) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn listeners_of_a_lagging_or_older_node_do_not_count_as_current() {
+        let report = json!({
+            "clients": 5, "haveNewest": 3, "longPolls": 0, "rows": [], "silent": [],
+            "versions": [
+                {"node": "a", "md5": "new"}, {"node": "b", "md5": "old"}, {"node": "c", "md5": null},
+            ],
+        });
+        let expected = [
+            "node b has another version",
+            "node c is too old to report its version",
+            "2 more listeners",
+        ];
+        assert_eq!(outdated(&serde_json::from_value(report).unwrap(), "new"), expected);
+    }
+}

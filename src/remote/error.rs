@@ -1,0 +1,74 @@
+//! Errors and exit codes.
+
+use std::fmt::Display;
+use std::path::Path;
+
+pub const SUCCESS: u8 = 0;
+
+/// The command ran, with a negative result: not found, different or unhealthy.
+pub const NEGATIVE: u8 = 1;
+
+/// Items that one message lists.
+const LISTED_MAX: usize = 100;
+
+/// Why a command failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("{0}")]
+    NotFound(String),
+    /// An argument or a local file is invalid or unusable.
+    #[error("{0}")]
+    Input(String),
+    /// The server rejected the request, or its response is invalid.
+    #[error("{0}")]
+    Request(String),
+    /// No server is reachable and ready. A retry may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Denied(String),
+    #[error("{0}")]
+    Conflict(String),
+    /// `--wait` timed out.
+    #[error("{0}")]
+    Undelivered(String),
+    #[error("standard output is closed")]
+    OutputClosed,
+}
+
+impl Error {
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Self::NotFound(_) => NEGATIVE,
+            Self::Input(_) | Self::Request(_) | Self::Unavailable(_) | Self::OutputClosed => 2,
+            // 3 is an invalid server setting.
+            Self::Denied(_) => 4,
+            Self::Conflict(_) => 5,
+            Self::Undelivered(_) => 6,
+        }
+    }
+
+    pub(crate) fn file(path: &Path, reason: impl Display) -> Self {
+        Self::Input(format!("{}: {reason}", path.display()))
+    }
+
+    /// Prefixes the message with the operation that failed.
+    pub(crate) fn during(mut self, operation: impl Display) -> Self {
+        if let Self::Request(text) | Self::Unavailable(text) | Self::Denied(text) = &mut self {
+            *text = format!("{operation}: {text}");
+        }
+        self
+    }
+}
+
+/// A heading, followed by one indented line per item.
+pub fn listing(heading: &str, items: &[String]) -> String {
+    let mut text = format!("{heading}:");
+    for item in items.iter().take(LISTED_MAX) {
+        text += &format!("\n  {}", nacre_runtime::escape::line(item));
+    }
+    if items.len() > LISTED_MAX {
+        text += &format!("\n  and {} more", items.len() - LISTED_MAX);
+    }
+    text
+}

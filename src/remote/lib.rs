@@ -1,0 +1,118 @@
+//! Clients of the HTTP API: `nacre config`, `service`, `instance`, `login` and `status --server`.
+
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+
+pub mod args;
+mod client;
+mod config;
+mod error;
+pub mod http;
+mod output;
+pub mod parallel;
+pub mod resolver;
+mod service;
+mod status;
+mod sync;
+pub mod variable;
+mod watch;
+
+use args::{ConfigCommand, Connection, Options, Remote, ServiceCommand};
+use client::{Client, Session};
+use config::content::FormatCheck;
+pub use error::Error;
+use error::SUCCESS;
+use http::Login;
+use nacre_shards::key::PUBLIC;
+use nacre_shards::naming::check::{self, Params};
+use output::Output;
+use serde_json::json;
+use std::time::Duration;
+use variable::Environment;
+
+/// What the binary provides to the commands.
+pub struct Context<'a> {
+    pub environment: &'a Environment,
+    pub login: Login,
+    pub check_format: FormatCheck,
+}
+
+/// Runs a command and returns its exit code.
+///
+/// # Errors
+/// See [`Error`].
+pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
+    let open = |options, is_watch| {
+        session(options, if is_watch { watch::HOLD } else { Duration::ZERO }, context)
+    };
+    match command {
+        Remote::Config { options, command } => {
+            let session = open(options, matches!(command, ConfigCommand::Watch { .. }))?;
+            return run_config(&session, command, context.check_format);
+        }
+        Remote::Service { options, command } => {
+            let session = open(options, matches!(command, ServiceCommand::Watch { .. }))?;
+            match command {
+                ServiceCommand::List(filter) => service::list(&session, filter)?,
+                ServiceCommand::Get(name) => service::get(&session, name)?,
+                ServiceCommand::Watch { name, count } => watch::service(&session, name, *count)?,
+            }
+        }
+        Remote::Instance { options, command } => {
+            service::set_enabled(&open(options, false)?, command)?;
+        }
+        Remote::Login { connection, json } => {
+            if !matches!(context.login, Login::Password { .. }) {
+                return Err(Error::Input("login needs --user or NACRE_USER".to_owned()));
+            }
+            let token = client(connection, Duration::ZERO, context)?.token()?;
+            Output { json: *json }
+                .print(&json!({ "accessToken": token }), || format!("{token}\n"))?;
+        }
+    }
+    Ok(SUCCESS)
+}
+
+/// Runs `nacre status --server` and returns its exit code.
+///
+/// # Errors
+/// No server responds, or the login fails.
+pub fn status(connection: &Connection, json: bool, context: &Context<'_>) -> Result<u8, Error> {
+    status::run(&client(connection, Duration::ZERO, context)?, Output { json })
+}
+
+fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) -> Result<u8, Error> {
+    match command {
+        ConfigCommand::Get(name) => config::get(session, name)?,
+        ConfigCommand::Put(put) => config::put(session, put, check)?,
+        ConfigCommand::Delete { name, write } => config::delete(session, name, write)?,
+        ConfigCommand::List(filter) => config::list(session, filter)?,
+        ConfigCommand::History { name, id: Some(id), .. } => config::version(session, name, *id)?,
+        ConfigCommand::History { name, id: None, limit } => config::history(session, name, *limit)?,
+        ConfigCommand::Rollback { name, to, write } => config::rollback(session, name, *to, write)?,
+        ConfigCommand::Watch { name, count } => watch::config(session, name, *count)?,
+        ConfigCommand::Pull(pull) => sync::pull(session, pull)?,
+        ConfigCommand::Diff(diff) => return sync::diff(session, diff, check),
+        ConfigCommand::Apply(apply) => sync::apply(session, apply, check)?,
+    }
+    Ok(SUCCESS)
+}
+
+fn client(connection: &Connection, hold: Duration, context: &Context<'_>) -> Result<Client, Error> {
+    Client::new(connection, context.environment, &context.login, hold)
+}
+
+fn session(options: &Options, hold: Duration, context: &Context<'_>) -> Result<Session, Error> {
+    let inherited = variable::get(context.environment, variable::NAMESPACE);
+    let namespace = options.namespace.as_deref().or(inherited).unwrap_or(PUBLIC);
+    // The server would treat a blank namespace, such as an unset shell variable, as `public`.
+    if namespace.trim().is_empty() {
+        return Err(Error::Input("the namespace is empty; the default one is public".to_owned()));
+    }
+    check::params(&Params { namespace: Some(namespace), ..Params::default() }, usize::MAX)
+        .map_err(|error| Error::Input(format!("invalid namespace ID {namespace:?}: {error}")))?;
+    Ok(Session {
+        client: client(&options.connection, hold, context)?,
+        namespace: namespace.to_owned(),
+        output: Output { json: options.json },
+    })
+}

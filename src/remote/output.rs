@@ -1,0 +1,84 @@
+//! Standard output and standard error. Everything is escaped, except a config's content when it is
+//! redirected.
+
+use crate::error::Error;
+use nacre_runtime::escape;
+use nacre_transport::http1::date::plain_date;
+use serde_json::Value;
+use std::io::{self, ErrorKind, IsTerminal, Write};
+
+/// The format of a command's result.
+#[derive(Debug, Clone, Copy)]
+pub struct Output {
+    pub json: bool,
+}
+
+impl Output {
+    /// Prints `value` as one line of JSON, or the text.
+    pub fn print(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Error> {
+        write(&escape::output(&if self.json { format!("{value}\n") } else { text() }))
+    }
+
+    /// Prints `value` as JSON, or the content byte for byte unless the output is a terminal.
+    pub fn content(self, value: &Value, content: &str) -> Result<(), Error> {
+        match self.json || io::stdout().is_terminal() {
+            true => self.print(value, || lines(content)),
+            false => write(content),
+        }
+    }
+}
+
+fn write(text: &str) -> Result<(), Error> {
+    let mut out = io::stdout().lock();
+    out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|error| match error.kind() {
+        ErrorKind::BrokenPipe => Error::OutputClosed,
+        _ => Error::Input(format!("failed to write to standard output: {error}")),
+    })
+}
+
+/// Prints one line to standard error.
+pub fn note(text: &str) {
+    let _ = writeln!(io::stderr(), "nacre: {}", escape::line(text));
+}
+
+/// A content for display, with a line feed after each line.
+pub fn lines(content: &str) -> String {
+    content.lines().flat_map(|line| [line, "\n"]).collect()
+}
+
+/// A JSON value as the text of a cell.
+pub fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+/// Unix milliseconds as a date and time in UTC.
+pub fn time(unix_ms: u64) -> String {
+    plain_date(unix_ms).split('.').next().unwrap_or_default().to_owned()
+}
+
+/// Aligned columns. Each row stays on one line, whatever its cells contain.
+pub fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let escaped = |cell: String| match cell.is_empty() {
+        true => "-".to_owned(),
+        false => escape::line(&cell).into_owned(),
+    };
+    let rows = std::iter::once(header.map(str::to_owned)).chain(rows.map(|row| row.map(escaped)));
+    let rows: Vec<_> = rows.collect();
+    let widths: [usize; N] = std::array::from_fn(|column| {
+        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
+    });
+    let mut text = String::new();
+    for row in &rows {
+        for (cell, width) in row.iter().zip(widths).take(N - 1) {
+            text += cell;
+            text += &" ".repeat(width - cell.chars().count() + 2);
+        }
+        text += &row[N - 1];
+        text.push('\n');
+    }
+    text
+}

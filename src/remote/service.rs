@@ -1,0 +1,148 @@
+//! The commands on services and instances.
+
+use crate::args::{Filter, InstanceCommand, Instances, ServiceName};
+use crate::client::Session;
+use crate::error::Error;
+use crate::http::{Method, Pair};
+use crate::output::{cell, table};
+use nacre_runtime::escape;
+use nacre_transport::outbound::authority;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Service {
+    #[serde(alias = "groupName")]
+    group: String,
+    name: String,
+    #[serde(alias = "ipCount")]
+    instances: u64,
+    #[serde(alias = "healthyInstanceCount")]
+    healthy: u64,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Instance {
+    ip: String,
+    port: u16,
+    #[serde(alias = "clusterName")]
+    cluster: String,
+    weight: f64,
+    healthy: bool,
+    enabled: bool,
+    ephemeral: bool,
+    #[serde(default)]
+    metadata: Value,
+}
+
+impl Instance {
+    fn address(&self) -> String {
+        authority(self.ip.trim_matches(['[', ']']), Some(self.port))
+    }
+}
+
+/// The parameters that name a service.
+pub fn pairs<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a>; 3] {
+    [
+        ("namespaceId", &session.namespace),
+        ("groupName", &name.group),
+        ("serviceName", &name.service),
+    ]
+}
+
+pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
+    let (group, name) = (filter.group.as_deref(), filter.name.as_deref());
+    let pairs = [
+        ("namespaceId", &*session.namespace),
+        ("groupNameParam", group.unwrap_or_default()),
+        ("serviceNameParam", name.unwrap_or_default()),
+    ];
+    let mut all: Vec<Service> =
+        session.client.pages("/v3/console/ns/service/list", &pairs, usize::MAX)?;
+    // The server also matches a part of the group.
+    all.retain(|service| group.is_none_or(|group| group == service.group));
+    session.output.print(&json!(all), || {
+        let row =
+            |it: Service| [it.group, it.name, it.instances.to_string(), it.healthy.to_string()];
+        table(["GROUP", "SERVICE", "INSTANCES", "HEALTHY"], all.into_iter().map(row))
+    })
+}
+
+/// All instances of a service, sorted by address.
+pub fn instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>, Error> {
+    let all =
+        session.client.pages("/v3/console/ns/instance/list", &pairs(session, name), usize::MAX);
+    let mut all: Vec<Instance> = all.map_err(|error| match error {
+        Error::NotFound(_) => Error::NotFound(format!(
+            "service {}/{} does not exist in namespace {}",
+            name.group, name.service, session.namespace
+        )),
+        error => error,
+    })?;
+    all.sort_by_cached_key(|it| (it.ip.clone(), it.port, it.cluster.clone()));
+    Ok(all)
+}
+
+pub fn instance_table(instances: &[Instance]) -> String {
+    let rows = instances.iter().map(|it| {
+        let [healthy, enabled, ephemeral] =
+            [it.healthy, it.enabled, it.ephemeral].map(|flag| flag.to_string());
+        let metadata = it.metadata.as_object().into_iter().flatten();
+        let metadata: Vec<_> = metadata.map(|(key, it)| format!("{key}={}", cell(it))).collect();
+        let weight = it.weight.to_string();
+        [it.address(), it.cluster.clone(), healthy, enabled, ephemeral, weight, metadata.join(",")]
+    });
+    table(["ADDRESS", "CLUSTER", "HEALTHY", "ENABLED", "EPHEMERAL", "WEIGHT", "METADATA"], rows)
+}
+
+pub fn get(session: &Session, name: &ServiceName) -> Result<(), Error> {
+    let all = instances(session, name)?;
+    session.output.print(&json!(all), || instance_table(&all))
+}
+
+pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), Error> {
+    let (wanted, enabled, is_guarded) = match command {
+        InstanceCommand::Enable(instances) => (instances, true, false),
+        InstanceCommand::Disable { instances, force } => (instances, false, !force),
+    };
+    let all = instances(session, &wanted.name)?;
+    // The server accepts unknown addresses without an error.
+    let selected = select(&all, wanted)?;
+    let serving: Vec<_> = all.iter().filter(|it| it.enabled && it.healthy).collect();
+    if is_guarded && !serving.is_empty() && serving.iter().all(|it| selected.contains(it)) {
+        let service = &wanted.name.service;
+        let text = format!("{service} would have no healthy, enabled instance; use --force");
+        return Err(Error::Input(text));
+    }
+    let place = |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "clusterName": it.cluster });
+    let places = selected.iter().map(place).collect::<Value>().to_string();
+    let change = [("instances", &*places), ("enabled", &*enabled.to_string())];
+    let pairs = [&pairs(session, &wanted.name)[..], &change].concat();
+    session
+        .client
+        .call(|http| http.json(Method::Put, "/v3/console/nacre/instances", &pairs, &[]))?;
+    let result = |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "cluster": it.cluster, "enabled": enabled });
+    session.output.print(&selected.iter().map(result).collect(), || {
+        let state = if enabled { "enabled" } else { "disabled" };
+        selected.iter().map(|it| format!("{state} {}\n", escape::line(&it.address()))).collect()
+    })
+}
+
+fn select<'a>(all: &'a [Instance], wanted: &Instances) -> Result<Vec<&'a Instance>, Error> {
+    let mut selected = Vec::new();
+    for (ip, port) in &wanted.addresses {
+        let (address, service) = (authority(ip, Some(*port)), &wanted.name.service);
+        let is_in_cluster = |it: &&Instance| wanted.cluster.iter().all(|name| *name == it.cluster);
+        let mut found = all.iter().filter(is_in_cluster).filter(|it| it.address() == address);
+        let Some(first) = found.next() else {
+            return Err(Error::NotFound(format!("{service} has no instance {address}")));
+        };
+        if found.clone().any(|other| other.cluster != first.cluster) {
+            return Err(Error::Input(format!("{address} is in several clusters; use --cluster")));
+        }
+        selected.push(first);
+        selected.extend(found);
+    }
+    Ok(selected)
+}

@@ -1,0 +1,69 @@
+//! `nacre status --server`: the readiness of each address, and the members of the cluster.
+
+use crate::client::{Client, JOBS, STATE};
+use crate::error::{Error, NEGATIVE, SUCCESS};
+use crate::http::{Http, Method};
+use crate::output::{Output, cell, note, table};
+use crate::parallel;
+use nacre_runtime::escape;
+use serde_json::{Value, json};
+
+pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
+    let cluster_id = client.cluster_id()?;
+    let servers = parallel::each(&client.servers(), JOBS, |http| server(http, &cluster_id));
+    let members = match client.get::<Vec<Value>>("/v3/console/core/cluster/nodes", &[]) {
+        Ok(members) => Some(members.iter().map(member).collect::<Vec<_>>()),
+        Err(Error::Denied(reason)) => {
+            note(&format!("the members were not checked: {reason}"));
+            None
+        }
+        Err(error) => return Err(error),
+    };
+    let healthy = servers.iter().all(|server| server["ready"] == true)
+        && members.as_ref().is_none_or(|members| {
+            members.iter().all(|member| member["state"] == "UP")
+                && members.iter().any(|member| member["leader"] == true)
+        });
+    let status = json!({ "healthy": healthy, "clusterId": cluster_id, "servers": servers, "members": members });
+    output.print(&status, || {
+        let verdict = if healthy { "healthy" } else { "needs attention" };
+        let mut text = format!("Cluster {}: {verdict}\n\n", escape::line(&cluster_id));
+        let row = |it: &Value| ["url", "version", "ready", "error"].map(|key| cell(&it[key]));
+        text += &table(["SERVER", "VERSION", "READY", "ERROR"], servers.iter().map(row));
+        if let Some(members) = &members {
+            let row = |it: &Value| ["address", "state", "leader"].map(|key| cell(&it[key]));
+            text.push('\n');
+            text += &table(["MEMBER", "STATE", "LEADER"], members.iter().map(row));
+        }
+        text
+    })?;
+    Ok(if healthy { SUCCESS } else { NEGATIVE })
+}
+
+fn server(http: &Http, cluster_id: &str) -> Value {
+    let state = http.json(Method::Get, STATE, &[], &[]);
+    let error = match &state {
+        Err(fault) => Some(fault.to_string()),
+        Ok(state)
+            if state["cluster_id"].as_str().is_some_and(|id| id != cluster_id)
+                && state["external_database"] != "true" =>
+        {
+            Some("belongs to another cluster".to_owned())
+        }
+        Ok(_) => {
+            let readiness = http.json(Method::Get, "/v3/console/health/readiness", &[], &[]);
+            readiness.err().map(|fault| fault.to_string())
+        }
+    };
+    let version = state.unwrap_or_default().get("version").cloned();
+    json!({ "url": http.base(), "version": version, "ready": error.is_none(), "error": error })
+}
+
+fn member(member: &Value) -> Value {
+    // The API names the leader by its host and Raft port.
+    let (address, details) = (cell(&member["address"]), &member["extendInfo"]);
+    let leader = &details["raftMetaData"]["metaDataMap"]["naming_persistent_service_v2"]["leader"];
+    let host = address.rsplit_once(':').map_or("", |(host, _)| host);
+    let is_leader = *leader == format!("{host}:{}", cell(&details["raftPort"]));
+    json!({ "address": address, "state": member["state"], "leader": is_leader })
+}

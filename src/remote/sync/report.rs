@@ -1,0 +1,80 @@
+//! The output of `pull` and `apply`.
+
+use super::plan::Action;
+use super::workspace::Item;
+use crate::error::{Error, listing};
+use crate::output::Output;
+use serde_json::{Value, json};
+
+/// The items that were changed or kept so far.
+pub struct Report {
+    output: Output,
+    dry_run: bool,
+    changes: Vec<Value>,
+    unchanged: usize,
+    /// The first output error. It does not interrupt the changes.
+    error: Option<Error>,
+}
+
+pub fn entry(item: &Item) -> Value {
+    json!({
+        "group": item.key.group,
+        "dataId": item.key.data_id,
+        "action": item.action.name(),
+        "reason": item.action.reason(),
+    })
+}
+
+impl Report {
+    /// Fails with all conflicts, if there are any.
+    pub fn start(
+        output: Output,
+        items: &[Item],
+        dry_run: bool,
+        remedy: &str,
+    ) -> Result<Self, Error> {
+        let unchanged = items.iter().filter(|item| item.action == Action::Unchanged).count();
+        let mut report = Self { output, dry_run, changes: Vec::new(), unchanged, error: None };
+        let conflicts = items.iter().filter(|item| matches!(item.action, Action::Conflict(_)));
+        let describe =
+            |it: &Item| format!("{}: {}", it.key, it.action.reason().unwrap_or_default());
+        let lines: Vec<_> = conflicts.clone().map(describe).collect();
+        if lines.is_empty() {
+            let kept = items.iter().filter(|item| matches!(item.action, Action::Keep(_)));
+            kept.for_each(|item| report.add(item));
+            return Ok(report);
+        }
+        report.changes = conflicts.map(entry).collect();
+        let text = format!("{}\n{remedy}", listing("conflicts; nothing was changed", &lines));
+        report.finish(Err(Error::Conflict(text)), &[]).map(|()| report)
+    }
+
+    /// Text is printed immediately, so that an interrupted run shows what it has done.
+    pub fn add(&mut self, item: &Item) {
+        self.changes.push(entry(item));
+        if !self.output.json && self.error.is_none() {
+            let reason = item.action.reason().map(|it| format!(" ({it})")).unwrap_or_default();
+            let line = || format!("{} {}{reason}\n", item.action.name(), item.key);
+            self.error = self.output.print(&Value::Null, line).err();
+        }
+    }
+
+    /// Prints the summary and returns `result`.
+    pub fn finish(&mut self, result: Result<(), Error>, pending: &[String]) -> Result<(), Error> {
+        let Self { changes, unchanged, dry_run, .. } = &*self;
+        let json = json!({
+            "changes": changes,
+            "unchanged": unchanged,
+            "dryRun": dry_run,
+            "pending": pending,
+            "error": result.as_ref().err().map(ToString::to_string),
+        });
+        let printed = self.output.print(&json, || {
+            let [created, updated, deleted] = ["create", "update", "delete"]
+                .map(|action| changes.iter().filter(|change| change["action"] == action).count());
+            let suffix = if *dry_run { " (dry run)" } else { "" };
+            format!("{created} created, {updated} updated, {deleted} deleted, {unchanged} unchanged{suffix}\n")
+        });
+        result.and(self.error.take().map_or(printed, Err))
+    }
+}

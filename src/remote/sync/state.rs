@@ -1,0 +1,89 @@
+//! `.nacre/state.json`: the versions that a directory has pulled, applied or diffed.
+
+use super::directory::Directory;
+use crate::error::Error;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io::{BufReader, Read};
+
+const DIRECTORY: &str = ".nacre";
+const FILE: &str = "state.json";
+const FORMAT: u32 = 1;
+const BYTES_MAX: u64 = 256 * 1024 * 1024;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct State {
+    format: u32,
+    /// By `CLUSTER_ID/NAMESPACE`, then by the path of the file.
+    pub targets: BTreeMap<String, BTreeMap<String, Record>>,
+}
+
+/// The recorded versions of one config, as MD5s.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// The content when the file and the config were last equal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub base: Option<String>,
+    /// The server's content in a later diff; empty if the config did not exist.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub diffed: Option<String>,
+}
+
+impl Record {
+    /// The server's version that `apply` may replace; `None` if the config must not exist.
+    pub fn expected(&self) -> Option<&str> {
+        self.diffed.as_deref().or(self.base.as_deref()).filter(|md5| !md5.is_empty())
+    }
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self { format: FORMAT, targets: BTreeMap::new() }
+    }
+}
+
+impl State {
+    pub fn load(root: &Directory) -> Result<Self, Error> {
+        let Some(directory) = root.child(DIRECTORY)? else { return Ok(Self::default()) };
+        let Some(file) = directory.open_file(FILE)? else { return Ok(Self::default()) };
+        Self::parse(BufReader::new(file.take(BYTES_MAX))).map_err(|reason| {
+            directory.error(FILE, format_args!("{reason}; delete it, then run config diff"))
+        })
+    }
+
+    fn parse(source: impl Read) -> Result<Self, String> {
+        let state: Self = serde_json::from_reader(source).map_err(|error| error.to_string())?;
+        match state.format {
+            FORMAT => Ok(state),
+            other => Err(format!("format {other} is not supported")),
+        }
+    }
+
+    pub fn save(&self, root: &Directory) -> Result<(), Error> {
+        let directory = root.create_child(DIRECTORY)?;
+        // The state describes one working copy, so it does not belong in the repository.
+        if directory.open_file(".gitignore")?.is_none() {
+            directory.write(".gitignore", b"*\n")?;
+        }
+        let json = serde_json::to_vec_pretty(self).map_err(|error| directory.error(FILE, error))?;
+        directory.write(FILE, &json)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn format_1_is_readable() {
+        let fixture = include_str!("state-1.json");
+        let state = State::parse(fixture.as_bytes()).unwrap();
+        let expected: Vec<_> =
+            state.targets.values().flat_map(BTreeMap::values).map(Record::expected).collect();
+        let [pulled, diffed] =
+            ["0cc175b9c0f1b6a831c399e269772661", "92eb5ffee6ae2fec3ad71c777531578f"];
+        assert_eq!(expected, [Some(pulled), Some(diffed), None]);
+        assert_eq!(serde_json::to_string_pretty(&state).unwrap(), fixture.trim_end());
+        assert!(State::parse(&br#"{"format":2,"targets":{}}"#[..]).is_err());
+    }
+}

@@ -1,0 +1,21 @@
+//! The environment variables of remote commands. None of them is the name of a server setting.
+
+pub const SERVER: &str = "NACRE_SERVER";
+pub const CONTEXT_PATH: &str = "NACRE_CONTEXT_PATH";
+pub const CA_FILE: &str = "NACRE_CA_FILE";
+pub const USER: &str = "NACRE_USER";
+pub const PASSWORD: &str = "NACRE_PASSWORD";
+pub const TOKEN: &str = "NACRE_TOKEN";
+pub const NAMESPACE: &str = "NACRE_NAMESPACE";
+
+/// A server that inherits these does not report them as unknown settings.
+pub const ALL: [&str; 7] = [SERVER, CONTEXT_PATH, CA_FILE, USER, PASSWORD, TOKEN, NAMESPACE];
+
+/// Names and values.
+pub type Environment = [(String, String)];
+
+/// The value of a variable, unless it is unset or empty.
+pub fn get<'a>(environment: &'a Environment, name: &str) -> Option<&'a str> {
+    let (_, value) = environment.iter().find(|(other, _)| other == name)?;
+    Some(value.as_str()).filter(|value| !value.is_empty())
+}

@@ -1,0 +1,111 @@
+//! `config watch` and `service watch`: long polls that survive restarts and failover.
+
+use crate::args::{ConfigName, ServiceName};
+use crate::client::Session;
+use crate::config::api::Key;
+use crate::error::Error;
+use crate::http::Method;
+use crate::output::{lines, note, time};
+use crate::service;
+use nacre_runtime::clock::wall_ms;
+use serde::Deserialize;
+use serde_json::json;
+use std::thread::sleep;
+use std::time::Duration;
+
+/// How long a server holds a poll, at most.
+pub const HOLD: Duration = Duration::from_secs(30);
+
+/// Pause after no server was available.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause after a poll that brought no change, in case the server responds immediately.
+const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(PartialEq, Deserialize)]
+struct Version {
+    content: String,
+    md5: String,
+}
+
+pub fn config(session: &Session, name: &ConfigName, count: Option<u64>) -> Result<(), Error> {
+    let key = Key::from(name);
+    let next = |previous: Option<&Option<Version>>| {
+        if let Some(previous) = previous {
+            let (md5, namespace) = (previous.as_ref().map_or("", |it| &it.md5), &session.namespace);
+            let probe = format!("{}\u{2}{}\u{2}{md5}\u{2}{namespace}\u{1}", key.data_id, key.group);
+            let pairs = [("Listening-Configs", &*probe)];
+            let headers = [("Long-Pulling-Timeout", &*HOLD.as_millis().to_string())];
+            let path = "/v1/cs/configs/listener";
+            session.client.call(|http| http.text(Method::Post, path, &pairs, &headers))?;
+        }
+        // The same variant as the poll compares with, which may be a gray release.
+        session.client.find::<Version>("/v3/client/cs/config", &key.pairs(session))
+    };
+    run(count, next, |version| {
+        let (md5, content) = version.as_ref().map(|it| (&it.md5, &it.content)).unzip();
+        let now_ms = wall_ms();
+        session.output.print(&json!({ "time": now_ms, "md5": md5, "content": content }), || {
+            let state = md5.map_or("does not exist", |md5| md5);
+            format!("--- {} {key} {state}\n{}", time(now_ms), lines(content.map_or("", |it| it)))
+        })
+    })
+}
+
+pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Result<(), Error> {
+    #[derive(Deserialize)]
+    struct Changes {
+        since: u64,
+    }
+    let mut revision = 0;
+    let next = |previous: Option<&Vec<service::Instance>>| {
+        if previous.is_some() {
+            // After an error, the next poll returns immediately.
+            let since = std::mem::take(&mut revision).to_string();
+            let pairs = [&service::pairs(session, name)[..], &[("since", &*since)]].concat();
+            revision = session.client.get::<Changes>("/v3/console/nacre/changes", &pairs)?.since;
+        }
+        match service::instances(session, name) {
+            Err(Error::NotFound(_)) => Ok(Vec::new()),
+            result => result.inspect_err(|_| revision = 0),
+        }
+    };
+    run(count, next, |instances| {
+        let now_ms = wall_ms();
+        session.output.print(&json!({ "time": now_ms, "instances": instances }), || {
+            format!("--- {}\n{}", time(now_ms), service::instance_table(instances))
+        })
+    })
+}
+
+/// Prints each state that differs from the one before. `next` waits for a change of the previous
+/// state. An unavailable server is an error only for the first state.
+fn run<T: PartialEq>(
+    count: Option<u64>,
+    mut next: impl FnMut(Option<&T>) -> Result<T, Error>,
+    print: impl Fn(&T) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let mut state = next(None)?;
+    print(&state)?;
+    let (mut printed, mut is_failing) = (1, false);
+    while count.is_none_or(|count| printed < count) {
+        match next(Some(&state)) {
+            Err(Error::Unavailable(reason)) => {
+                if !std::mem::replace(&mut is_failing, true) {
+                    note(&format!("retrying: {}", reason.replace("\n ", "")));
+                }
+                sleep(RETRY_INTERVAL);
+                continue;
+            }
+            Err(error) => return Err(error),
+            Ok(same) if same == state => sleep(IDLE_INTERVAL),
+            Ok(changed) => {
+                state = changed;
+                print(&state)?;
+                printed += 1;
+            }
+        }
+        is_failing = false;
+    }
+    Ok(())
+}

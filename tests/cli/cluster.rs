@@ -1,0 +1,60 @@
+//! `--wait`, failover and status on three nodes.
+
+use crate::nodes::Nodes;
+use crate::server::Server;
+use crate::support::{Cli, assert_contains};
+use crate::wait::until;
+use nacre_client::{Client, Profile};
+use serde_json::{Value, json};
+
+/// A listener that reads the config only when the test calls [`read`].
+fn listen(node: &Server, ip: &str, md5: &Value) -> Client {
+    let profile = Profile { client_ip: ip.to_owned(), ..Profile::module("config") };
+    let client = Client::connect(node.grpc_address(), profile).expect("connect");
+    let context = json!({"dataId": "a", "group": "g", "tenant": "", "md5": md5});
+    let body = json!({"listen": true, "configListenContexts": [context]}).to_string();
+    client.call_raw("ConfigBatchListenRequest", body.as_bytes(), &[]).expect("listen");
+    client
+}
+
+fn read(client: &Client, content: &str) {
+    until("the listener reads the new content", || {
+        let response = client.call_raw("ConfigQueryRequest", br#"{"dataId":"a","group":"g"}"#, &[]);
+        response.expect("query").json().expect("JSON")["content"] == content
+    });
+}
+
+#[test]
+fn wait_covers_all_nodes_and_requests_fail_over() {
+    let mut cluster = Nodes::start(3);
+    let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
+    let cli = Cli::new(&addresses.join(","));
+    until("the cluster is healthy", || cli.start("status", "").code() == Some(0));
+    cli.write("d/g/a", "1");
+    cli.ok("config apply d --wait");
+    let md5 = cli.json("config get a -g g")["md5"].take();
+    let prompt = listen(&cluster.nodes[1], "192.0.2.1", &md5);
+    let slow = listen(&cluster.nodes[2], "192.0.2.2", &md5);
+
+    cli.write("d/g/a", "2");
+    let output = cli.exits(6, "config apply d --wait --wait-timeout 1 --json");
+    assert_contains(&output.stdout, "192.0.2.1");
+    read(&prompt, "2");
+    // The rerun publishes nothing, but still waits.
+    let output = cli.exits(6, "config apply d --wait --wait-timeout 1");
+    assert_contains(&output.stderr, "g/a: listener 192.0.2.2");
+    assert!(!output.stderr.contains("192.0.2.1"), "{}", output.stderr);
+    let waiting = cli.start("config apply d --wait", "");
+    read(&slow, "2");
+    waiting.exits(0);
+
+    cluster.nodes[0].kill();
+    until("the other nodes have a leader", || cluster.publish(1, "probe", "1"));
+    cli.write("d/g/a", "3");
+    let silent = format!("node {} did not respond", addresses[0]);
+    cli.fails(6, "config apply d --wait --wait-timeout 1", &silent);
+    assert_eq!(cli.get("a -g g"), "3");
+    let status: Value = serde_json::from_str(&cli.exits(1, "status --json").stdout).unwrap();
+    assert_eq!(status["servers"][0]["ready"], false);
+    assert_eq!(status["members"].as_array().map(Vec::len), Some(3));
+}

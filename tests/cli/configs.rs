@@ -1,0 +1,145 @@
+//! The commands on single configs.
+
+use crate::nodes::ask;
+use crate::support::{assert_contains, request, start};
+use crate::wait::until;
+use serde_json::{Value, json};
+
+#[test]
+fn a_publish_keeps_the_metadata_and_can_be_rolled_back() {
+    let (server, cli) = start();
+    let fields = "type=yaml&appName=shop&configTags=a,b&desc=text&use=u&effect=e&schema=s";
+    let name = "dataId=app&groupName=DEFAULT_GROUP";
+    request(&server, "POST", &format!("/v3/console/cs/config?{name}&content=v:+1&{fields}"));
+    let metadata = || {
+        let config = cli.json("config get app");
+        json!(
+            ["type", "app", "tags", "description", "use", "effect", "schema"].map(|it| &config[it])
+        )
+    };
+    let expected = json!(["yaml", "shop", "a,b", "text", "u", "e", "s"]);
+    assert_eq!(cli.put("app", "v: 2"), "update DEFAULT_GROUP/app\n");
+    assert_eq!(cli.put("app", "v: 2"), "unchanged DEFAULT_GROUP/app\n");
+    assert_eq!(metadata(), expected);
+    cli.ok("config pull d");
+    cli.write("d/DEFAULT_GROUP/app", "v: 3");
+    cli.ok("config apply d");
+    assert_eq!(metadata(), expected);
+
+    let history = cli.json("config history app");
+    assert_eq!(history.as_array().unwrap().len(), 3);
+    assert_eq!(history[2]["operation"], "create");
+    let first = history[2]["id"].as_str().unwrap();
+    assert_eq!(cli.ok(&format!("config history app --id {first}")), "v: 1");
+    cli.ok("config rollback app --dry-run");
+    assert_eq!(cli.get("app"), "v: 3");
+    cli.ok("config rollback app");
+    assert_eq!(cli.get("app"), "v: 2");
+    cli.ok(&format!("config rollback app --to {first}"));
+    cli.fails(1, "config rollback app --to 999", "no history entry 999");
+    cli.ok("config delete app");
+    cli.fails(1, "config get app", "does not exist");
+    cli.fails(1, "config delete app", "does not exist");
+    cli.ok("config rollback app");
+    assert_eq!((cli.get("app"), metadata()), ("v: 1".to_owned(), expected));
+    cli.put("app --tags= --description new", "v: 1");
+    assert_eq!(metadata(), json!(["yaml", "shop", "", "new", "u", "e", "s"]));
+}
+
+#[test]
+fn bad_input_and_failed_conditions_write_nothing() {
+    let (_server, cli) = start();
+    cli.put("a.json", "{}");
+    let before = cli.json("config list");
+    for (content, message) in [
+        (&b"{\n\"caf\xe9\": 1}"[..], "not UTF-8: invalid byte 0xe9 in line 2"),
+        (b"\xff\xfe{\0}\0", "UTF-16"),
+        (b"{\0}\0", "NUL byte"),
+        (b" \n", "empty"),
+        (b"{\n,}", "invalid json"),
+        (&vec![b'1'; 33 << 20], "larger than 32 MiB"),
+    ] {
+        cli.write("file", content);
+        cli.fails(2, "config put a.json file", message);
+    }
+    cli.write("file", "[]");
+    cli.fails(2, "config put a.json absent", "absent: No such file");
+    cli.fails(2, "config put a/b file", "dataId");
+    cli.fails(2, "config put a.json file -n typo", "namespace typo does not exist");
+    cli.fails(2, "config put a.json file --namespace=", "namespace is empty");
+    cli.fails(2, "config put a.json file --data .", "--data");
+    cli.fails(5, "config put a.json file --if-absent", "already exists");
+    let other = "0".repeat(32);
+    cli.fails(5, &format!("config put a.json file --if-md5 {other}"), "has MD5");
+    cli.fails(5, &format!("config delete a.json --if-md5 {other}"), "has MD5");
+    cli.ok("config put a.json file --dry-run");
+    cli.ok("config delete a.json --dry-run");
+    assert_eq!(cli.json("config list"), before);
+
+    cli.put(&format!("a.json --if-md5 {}", before[0]["md5"].as_str().unwrap()), "[]");
+    cli.put("a.json --no-validate", "{");
+    assert_eq!(cli.get("a.json"), "{");
+}
+
+#[test]
+fn encrypted_configs_stay_out_of_directories() {
+    let (server, cli) = start();
+    cli.put("cipher-aes-db --wait", "first");
+    cli.put("cipher-aes-db --wait", "second");
+    cli.ok("config rollback cipher-aes-db");
+    assert_eq!(cli.get("cipher-aes-db"), "first");
+    cli.fails(0, "config pull d", "ignoring encrypted configs");
+    assert!(!cli.path("d/DEFAULT_GROUP").exists());
+    let config = "dataId=cipher-kms-db&groupName=G&content=x&encryptedDataKey=key";
+    request(&server, "POST", &format!("/v3/console/cs/config?{config}"));
+    cli.write("file", "plain");
+    cli.fails(2, "config put cipher-kms-db file -g G", "encrypted by a client plugin");
+}
+
+#[test]
+fn watch_prints_each_version_and_survives_a_restart() {
+    let (mut server, cli) = start();
+    let watch = cli.start("config watch w --json --count 4", "");
+    watch.wait_for("null");
+    cli.put("w", "first");
+    watch.wait_for("first");
+    server.kill();
+    until("the watch retries", || watch.output().stderr.contains("retrying"));
+    server.start_again();
+    cli.put("w", "second");
+    watch.wait_for("second");
+    cli.ok("config delete w");
+    let content = |line| serde_json::from_str::<Value>(line).unwrap()["content"].take();
+    let output = watch.exits(0).stdout;
+    assert_eq!(
+        output.lines().map(content).collect::<Value>(),
+        json!([null, "first", "second", null])
+    );
+}
+
+#[test]
+fn wait_expects_long_polling_clients_to_return() {
+    let (server, cli) = start();
+    let is_polling = || {
+        let path = "/v3/console/cs/config/delivery?dataId=p&groupName=DEFAULT_GROUP";
+        request(&server, "GET", path)["longPolls"] == 1
+    };
+    cli.put("p", "first");
+    let watch = cli.start("config watch p", "");
+    until("the watch polls", is_polling);
+    cli.put("p --wait", "second");
+    assert_contains(&watch.output().stdout, "second");
+    drop(watch);
+    until("the poll has ended", || !is_polling());
+
+    let md5 = cli.json("config get p")["md5"].as_str().unwrap().to_owned();
+    let poll =
+        format!("/nacos/v1/cs/configs/listener?Listening-Configs=p%02DEFAULT_GROUP%02{md5}%01");
+    let port = server.http_port();
+    let once =
+        std::thread::spawn(move || ask(port, "POST", &poll, "long-pulling-timeout: 90000\r\n"));
+    until("the client polls", is_polling);
+    let output = cli.start("config put p - --wait --wait-timeout 1", "third").exits(6);
+    assert_contains(&output.stderr, "listener 127.0.0.1");
+    once.join().unwrap().expect("a response");
+}

@@ -1,0 +1,94 @@
+//! Authentication, TLS, context paths and environment variables.
+
+use crate::certificates::{Certificates, borrowed};
+use crate::server::{Directory, Server, free_port};
+use crate::support::{Cli, assert_contains};
+use crate::wait::until;
+use std::net::TcpStream;
+
+const PASSWORD: &str = "correct-horse-battery";
+const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
+
+/// Runs a local command on the server's data directory, with the password as its input.
+fn administer(server: &Server, command: &str) {
+    let cli = Cli::new(&server.address());
+    let cli = cli.with("NACRE_DATA", server.home().join("data").to_str().unwrap());
+    cli.start(command, PASSWORD).exits(0);
+}
+
+#[test]
+fn login_over_tls_with_a_context_path() {
+    let certificates = Certificates::make();
+    let mut server = Server::start_with(&AUTHENTICATION);
+    administer(&server, "user admin");
+    administer(&server, "user add guest");
+    server.kill();
+    server.add_arguments(&borrowed(&certificates.http()));
+    server.add_arguments(&["-D", "nacos.server.contextPath=/registry"]);
+    server.begin_again();
+    until("the server listens", || TcpStream::connect(server.grpc_address()).is_ok());
+
+    let url = format!("https://{}/registry", server.address());
+    let anonymous = Cli::new(&url).with("NACRE_CA_FILE", &certificates.path("authority"));
+    let admin = anonymous.with("NACRE_USER", "nacos").with("NACRE_PASSWORD", PASSWORD);
+    until("the server is ready", || admin.start("status", "").code() == Some(0));
+    admin.put("a --wait", "1");
+    assert_eq!(admin.json("config history a")[0]["user"], "nacos");
+    anonymous.fails(4, "config get a", "authentication is required");
+    anonymous.fails(2, "config get a --user nacos", "NACRE_PASSWORD");
+    anonymous.fails(0, "status", "members were not checked");
+    admin.with("NACRE_PASSWORD", "wrong").fails(4, "config get a", "login as nacos");
+    admin.fails(4, "config get a --user guest", "failed to read DEFAULT_GROUP/a");
+
+    anonymous.write("password", format!("{PASSWORD}\r\n"));
+    let token = anonymous.ok("login --user nacos --password-file password");
+    anonymous.write("token", &token);
+    assert_eq!(anonymous.get("a --token-file token"), "1");
+    assert_eq!(anonymous.with("NACRE_TOKEN", token.trim()).get("a"), "1");
+
+    let address = server.address();
+    assert_eq!(admin.get(&format!("a --server {address} --context-path /registry")), "1");
+    admin.fails(2, &format!("config get a --server {address}/wrong"), "context path");
+    admin.fails(2, &format!("config get a --server http://{address}"), "does not use https");
+    admin.fails(2, "config get a --ca-file password", "password: ");
+    let other = Certificates::make();
+    admin.with("NACRE_CA_FILE", &other.path("authority")).fails(2, "config get a", "certificate");
+}
+
+#[test]
+fn a_watch_logs_in_again_when_its_token_expires() {
+    let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=5"];
+    let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());
+    administer(&server, "user admin");
+    let anonymous = Cli::new(&server.address());
+    let admin = anonymous.with("NACRE_USER", "nacos").with("NACRE_PASSWORD", PASSWORD);
+    let watch = admin.start("config watch a --count 2", "");
+    watch.wait_for("does not exist");
+    let later = anonymous.with("NACRE_TOKEN", admin.ok("login").trim());
+    until("a later token has expired", || {
+        std::thread::sleep(std::time::Duration::from_millis(200));
+        later.start("config get a", "").code() == Some(4)
+    });
+    admin.put("a", "after the expiry");
+    assert_contains(&watch.exits(0).stdout, "after the expiry");
+}
+
+#[test]
+fn the_variables_do_not_affect_a_server_or_its_local_status() {
+    let unused = format!("127.0.0.1:{}", free_port());
+    let environment = nacre_remote::variable::ALL.map(|name| (name, "value-of-a-client"));
+    let server = Server::start_in(Directory::new("server"), &[], &environment);
+    let cli = Cli::new(&unused);
+    let all = environment.iter().fold(cli.clone(), |cli, (name, it)| cli.with(name, it));
+    let report = all.exits(0, "check-config --all");
+    for text in [server.log(), report.stdout, report.stderr] {
+        assert!(!text.contains("value-of-a-client"), "{text}");
+        assert!(environment.iter().all(|(name, _)| !text.contains(name)), "{text}");
+    }
+    std::os::unix::fs::symlink(server.home().join("data"), cli.path("data")).unwrap();
+    let local = cli.start("status --data data --json", "");
+    local.wait_for(r#""fine""#);
+    cli.fails(2, "status", &unused);
+    cli.fails(2, &format!("status --data data --server {unused}"), "--data");
+    assert_contains(&cli.ok(&format!("status --server {}", server.address())), "healthy");
+}

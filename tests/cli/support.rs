@@ -1,0 +1,155 @@
+//! Runs the command in a working directory of its own, with only the given environment.
+
+use crate::server::{Directory, Server, binary};
+use crate::wait::until;
+use serde_json::Value;
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+#[derive(Clone)]
+pub struct Cli {
+    home: Directory,
+    environment: Vec<(String, String)>,
+}
+
+pub struct Output {
+    pub stdout: String,
+    pub stderr: String,
+}
+
+/// A running command; killed when dropped.
+pub struct Running {
+    child: Child,
+    logs: Directory,
+    line: String,
+}
+
+impl Cli {
+    pub fn new(addresses: &str) -> Self {
+        Self { home: Directory::new("cli"), environment: Vec::new() }
+            .with("NACRE_SERVER", addresses)
+    }
+
+    /// The same working directory with one more variable.
+    pub fn with(&self, name: &str, value: &str) -> Self {
+        let mut environment = self.environment.clone();
+        environment.push((name.to_owned(), value.to_owned()));
+        Self { home: self.home.clone(), environment }
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    pub fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
+        fs::write(self.path(name), content).unwrap();
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).expect(name)
+    }
+
+    /// Starts a command whose arguments are separated by spaces.
+    pub fn start(&self, line: &str, input: &str) -> Running {
+        let logs = Directory::new("output");
+        let path = |name| logs.path().join(name);
+        fs::write(path("stdin"), input).unwrap();
+        let child = Command::new(binary())
+            .args(line.split(' '))
+            .current_dir(self.home.path())
+            .env_clear()
+            .envs(self.environment.clone())
+            .stdin(Stdio::from(File::open(path("stdin")).unwrap()))
+            .stdout(File::create(path("stdout")).unwrap())
+            .stderr(File::create(path("stderr")).unwrap())
+            .spawn()
+            .expect("start the command");
+        Running { child, logs, line: line.to_owned() }
+    }
+
+    #[track_caller]
+    pub fn exits(&self, code: i32, line: &str) -> Output {
+        self.start(line, "").exits(code)
+    }
+
+    #[track_caller]
+    pub fn ok(&self, line: &str) -> String {
+        self.exits(0, line).stdout
+    }
+
+    #[track_caller]
+    pub fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.ok(&format!("{line} --json"))).expect("JSON")
+    }
+
+    /// Asserts the exit code and a part of the error message.
+    #[track_caller]
+    pub fn fails(&self, code: i32, line: &str, message: &str) {
+        assert_contains(&self.exits(code, line).stderr, message);
+    }
+
+    /// Publishes a content; `name` may be followed by flags.
+    #[track_caller]
+    pub fn put(&self, name: &str, content: &str) -> String {
+        self.start(&format!("config put {name} -"), content).exits(0).stdout
+    }
+
+    #[track_caller]
+    pub fn get(&self, name: &str) -> String {
+        self.ok(&format!("config get {name}"))
+    }
+}
+
+impl Running {
+    pub fn output(&self) -> Output {
+        let read = |name| fs::read_to_string(self.logs.path().join(name)).unwrap();
+        Output { stdout: read("stdout"), stderr: read("stderr") }
+    }
+
+    pub fn wait_for(&self, text: &str) {
+        until(text, || self.output().stdout.contains(text));
+    }
+
+    /// Waits for the exit code.
+    pub fn code(&mut self) -> Option<i32> {
+        until(&self.line, || self.child.try_wait().unwrap().is_some());
+        self.child.wait().unwrap().code()
+    }
+
+    #[track_caller]
+    pub fn exits(mut self, code: i32) -> Output {
+        let (actual, output) = (self.code(), self.output());
+        assert_eq!(actual, Some(code), "{}\n{}{}", self.line, output.stdout, output.stderr);
+        output
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+pub fn start() -> (Server, Cli) {
+    let server = Server::start();
+    let cli = Cli::new(&server.address());
+    (server, cli)
+}
+
+/// Sends a request without a body, and returns the data of its successful response.
+#[track_caller]
+pub fn request(server: &Server, method: &str, target: &str) -> Value {
+    let response = crate::nodes::ask(server.http_port(), method, &format!("/nacos{target}"), "");
+    let response = response.expect("a response");
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    let (_, body) = response.split_once("\r\n\r\n").unwrap();
+    serde_json::from_str::<Value>(body).expect("JSON")["data"].take()
+}
+
+#[track_caller]
+pub fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "expected {part:?} in:\n{text}");
+}
