@@ -21,7 +21,7 @@ fn files_round_trip_byte_for_byte() {
         ("large", &large),
     ];
     files.iter().for_each(|(name, content)| cli.write(&format!("in/G/{name}"), content));
-    cli.write("in/README.md", "ignored");
+    cli.write("in/LICENSE", "ignored");
     cli.write("in/.git/config", "ignored");
     assert_contains(&cli.ok("config apply in --dry-run"), "5 created");
     assert_eq!((count(&cli), cli.path("in/.nacre").exists()), (0, false));
