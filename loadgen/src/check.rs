@@ -9,7 +9,7 @@ use nacre_proto::client::response::Response;
 /// Valid responses that are remembered, most recent first: one per service or page in rotation.
 const KNOWN_MAX: usize = 64;
 
-/// Longer responses are not remembered but decoded each time.
+/// Of longer responses only the last one is remembered.
 const KNOWN_BYTES_MAX: usize = 16 << 10;
 
 /// An additional check of the body of a successful response.
@@ -17,9 +17,11 @@ pub type Test = Box<dyn Fn(&[u8]) -> Result<(), String>>;
 
 /// Checks responses and counts the wrong ones.
 pub struct Judge {
-    kind: &'static str,
+    /// `None` if the responses are not a `Payload`.
+    kind: Option<&'static str>,
     test: Test,
     known: Vec<Vec<u8>>,
+    known_long: Option<Vec<u8>>,
     wrong: u64,
     first_wrong: Option<String>,
 }
@@ -27,7 +29,12 @@ pub struct Judge {
 impl Judge {
     /// Accepts responses of this type whose body passes `test`.
     pub fn new(kind: &'static str, test: Test) -> Self {
-        Self { kind, test, known: Vec::new(), wrong: 0, first_wrong: None }
+        Self { kind: Some(kind), ..Self::raw(test) }
+    }
+
+    /// Accepts the messages of another protocol that pass `test`.
+    pub fn raw(test: Test) -> Self {
+        Self { kind: None, test, known: Vec::new(), known_long: None, wrong: 0, first_wrong: None }
     }
 
     /// Accepts successful responses of this type.
@@ -43,11 +50,16 @@ impl Judge {
             }
             return true;
         }
+        if self.known_long.as_deref() == Some(message) {
+            return true;
+        }
         match self.decode(message) {
             Ok(()) => {
                 if message.len() <= KNOWN_BYTES_MAX {
                     self.known.truncate(KNOWN_MAX - 1);
                     self.known.push(message.to_vec());
+                } else {
+                    self.known_long = Some(message.to_vec());
                 }
                 true
             }
@@ -60,12 +72,13 @@ impl Judge {
     }
 
     fn decode(&self, message: &[u8]) -> Result<(), String> {
+        let Some(kind) = self.kind else { return (self.test)(message) };
         let payload = envelope::decode(message).map_err(|error| error.to_string())?;
         let show = || format!("{} {}", payload.kind, String::from_utf8_lossy(payload.body));
         let outcome: Response = serde_json::from_slice(payload.body)
             .map_err(|error| format!("{error} in {}", show()))?;
-        if payload.kind != self.kind || outcome.result_code != 200 {
-            return Err(format!("wanted a successful {}, got {}", self.kind, show()));
+        if payload.kind != kind || outcome.result_code != 200 {
+            return Err(format!("wanted a successful {kind}, got {}", show()));
         }
         (self.test)(payload.body).map_err(|why| format!("{why} in {}", show()))
     }

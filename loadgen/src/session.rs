@@ -13,6 +13,7 @@ mod receive;
 mod script;
 #[cfg(test)]
 mod tests;
+mod upload;
 
 pub use script::Script;
 
@@ -20,6 +21,7 @@ use nacre_client::envelope::Envelope;
 use nacre_client::http2::frame::{self, flag, kind, setting};
 use nacre_client::http2::hpack::Decoder;
 use std::fmt;
+use upload::Upload;
 
 /// The receive window per stream and per connection, as in Java.
 const WINDOW_BYTES: u32 = 1 << 20;
@@ -130,12 +132,13 @@ pub struct Session {
     partial: Vec<u8>,
     pushed: Vec<u8>,
     block: Option<Box<Block>>,
+    upload: Option<Box<Upload>>,
     out: Vec<u8>,
 }
 
 /// A run may have a million sessions. With its socket, known lists and table entries a client takes
 /// less than 1 KiB.
-const _: () = assert!(size_of::<Session>() <= 232 && size_of::<Call>() <= 48);
+const _: () = assert!(size_of::<Session>() <= 240 && size_of::<Call>() <= 48);
 
 impl Session {
     /// A new connection; its first bytes can be taken at once.
@@ -158,6 +161,7 @@ impl Session {
             partial: Vec::new(),
             pushed: Vec::new(),
             block: None,
+            upload: None,
             out: script.buffer(),
         };
         session.out.extend_from_slice(frame::PREFACE);
@@ -186,11 +190,12 @@ impl Session {
 
     /// Whether there are bytes to send.
     pub fn has_output(&self) -> bool {
-        !self.out.is_empty()
+        !self.out.is_empty() || self.uploadable_bytes() > 0
     }
 
     /// Takes the bytes to send.
     pub fn take_output(&mut self) -> Vec<u8> {
+        self.continue_upload();
         std::mem::take(&mut self.out)
     }
 
@@ -199,8 +204,11 @@ impl Session {
     #[must_use]
     pub fn call(&mut self, script: &mut Script, message: &[u8], tag: u32, intended: u64) -> bool {
         debug_assert!(tag < TAG_OWN);
-        let len = message.len() as i64;
-        let room = self.window.min(self.stream_window) >= len
+        let fits = match upload::is_needed(message) {
+            true => self.upload.is_none(),
+            false => self.window.min(self.stream_window) >= message.len() as i64,
+        };
+        let room = fits
             && self.calls.len() + 1 < self.streams_max as usize
             && self.out.len() < OUT_BYTES_MAX
             && self.next_stream < STREAM_MAX;
@@ -217,7 +225,11 @@ impl Session {
         let block = script.unary_block(self.plain, self.introduced);
         self.introduced = true;
         self.put_headers(stream, block);
-        self.put_data(stream, flag::END_STREAM, message);
+        if upload::is_needed(message) {
+            self.begin_upload(stream, message);
+        } else {
+            self.put_data(stream, flag::END_STREAM, message);
+        }
         let body = script.buffer();
         if self.calls.capacity() == 0 {
             // Most clients never have more than one call in progress; a plain push would allocate

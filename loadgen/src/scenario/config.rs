@@ -122,6 +122,8 @@ struct Notified {
 struct Readers<'a> {
     plan: &'a Plan,
     contents: Contents,
+    /// The config, body and sequence number of the last correct query response.
+    last_read: Option<(usize, Vec<u8>, u64)>,
     listeners: Listeners,
     publishes: Schedule,
     looks: Schedule,
@@ -167,6 +169,7 @@ impl<'a> Readers<'a> {
         Self {
             plan,
             contents: Contents::new(plan.content_bytes),
+            last_read: None,
             listeners: Listeners::new(plan.clients, plan.each, plan.configs),
             publishes: never,
             looks: never,
@@ -429,9 +432,18 @@ impl<'a> Readers<'a> {
         if !good {
             return None;
         }
+        if let Some((last_config, last_body, sequence)) = &self.last_read
+            && *last_config == config
+            && last_body == body
+        {
+            return Some(*sequence);
+        }
         let answer = serde_json::from_slice::<wire::Queried>(body).map_err(|e| e.to_string());
         let read =
             answer.and_then(|answer| self.contents.read(config, &answer.content, &answer.md5));
+        if let Ok(sequence) = read {
+            self.last_read = Some((config, body.to_vec(), sequence));
+        }
         read.map_err(|why| {
             self.wrong += 1;
             self.first_wrong.get_or_insert(why);

@@ -16,7 +16,7 @@ const BLOCK_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of a response or push: Nacos' own limit.
 const MESSAGE_BYTES_MAX: usize = 10 << 20;
 
-/// When a response exceeds this size, its stream's window is returned before it ends.
+/// The window of a response's stream is returned in steps of this size.
 const LONG_ANSWER_BYTES: usize = 256 << 10;
 
 /// Receives the events.
@@ -104,7 +104,10 @@ impl Session {
                 match head.stream {
                     0 => self.window += increment,
                     stream if stream == self.push_stream => self.push_window += increment,
-                    _ => {}
+                    stream => {
+                        let upload = self.upload.iter_mut().filter(|it| it.stream == stream);
+                        upload.for_each(|upload| upload.window += increment);
+                    }
                 }
                 Ok(())
             }
@@ -128,6 +131,7 @@ impl Session {
                     let delta = i64::from(value) - self.stream_window;
                     self.stream_window = i64::from(value);
                     self.push_window += delta;
+                    self.upload.iter_mut().for_each(|upload| upload.window += delta);
                 }
                 _ => {}
             }
@@ -160,9 +164,13 @@ impl Session {
         if call.body.len() + bytes.len() > MESSAGE_BYTES_MAX {
             return Err(Fault::Malformed("answer over 10 MiB"));
         }
-        call.body.extend_from_slice(bytes);
+        let steps = call.body.len() / LONG_ANSWER_BYTES;
+        append(&mut call.body, bytes);
         if head.has(flag::END_STREAM) {
             self.end_call(at, script, each)?;
+        } else if call.body.len() / LONG_ANSWER_BYTES > steps {
+            self.reserve_output(script);
+            frame::put_window_update(head.stream, LONG_ANSWER_BYTES as u32, &mut self.out);
         }
         Ok(())
     }
@@ -181,14 +189,6 @@ impl Session {
                 let bytes = std::mem::take(&mut self.push_unreturned);
                 frame::put_window_update(head.stream, bytes, &mut self.out);
             }
-        } else if self
-            .calls
-            .iter()
-            .any(|c| c.stream == head.stream && c.body.len() > LONG_ANSWER_BYTES)
-        {
-            // In a long response the bytes of each frame are returned at once.
-            self.reserve_output(script);
-            frame::put_window_update(head.stream, len.max(1), &mut self.out);
         }
     }
 
@@ -202,7 +202,7 @@ impl Session {
         let whole = pushed.is_empty();
         let mut rest = bytes;
         if !whole {
-            pushed.extend_from_slice(bytes);
+            append(&mut pushed, bytes);
             rest = &pushed;
         }
         while let Some((message, used)) = split(rest)? {
@@ -220,6 +220,8 @@ impl Session {
         }
         if rest.is_empty() {
             script.give_back(pushed);
+        } else if !whole && rest.len() == pushed.len() {
+            self.pushed = pushed;
         } else {
             let mut kept = script.buffer();
             kept.extend_from_slice(rest);
@@ -312,6 +314,7 @@ impl Session {
             return Err(Fault::Reset(code));
         }
         if let Some(at) = self.calls.iter().position(|call| call.stream == stream) {
+            self.cancel_upload(stream);
             let call = self.calls.remove(at);
             let Call { tag, intended_ns, body, .. } = call;
             script.give_back(body);
@@ -325,7 +328,8 @@ impl Session {
     }
 
     fn end_call(&mut self, at: usize, script: &mut Script, each: Each<'_>) -> Result<(), Fault> {
-        let Call { tag, intended_ns, status, body, .. } = self.calls.remove(at);
+        let Call { stream, tag, intended_ns, status, body } = self.calls.remove(at);
+        self.cancel_upload(stream);
         if self.calls.is_empty() && self.phase != Phase::Ready {
             self.calls = Vec::new();
         }
@@ -382,6 +386,15 @@ impl Session {
         script.health_check = probe;
         Ok(())
     }
+}
+
+/// Appends to an incomplete gRPC message. The buffer grows once, to the length in its prefix.
+fn append(message: &mut Vec<u8>, bytes: &[u8]) {
+    if let Some(&[_, a, b, c, d]) = message.first_chunk() {
+        let length = (u32::from_be_bytes([a, b, c, d]) as usize).min(MESSAGE_BYTES_MAX);
+        message.reserve_exact((envelope::PREFIX_BYTES + length).saturating_sub(message.len()));
+    }
+    message.extend_from_slice(bytes);
 }
 
 fn split(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, Fault> {

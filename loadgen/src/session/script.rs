@@ -52,15 +52,6 @@ pub struct Script {
 impl Script {
     /// For clients of one module (label `module`) that connect to one authority.
     pub fn new(authority: &str, module: &str) -> Self {
-        let labels = [("source", "sdk"), ("module", module), ("AppName", "nacre-loadgen")];
-        let setup = ConnectionSetupRequest {
-            // Like the Go SDK, the generator needs no workaround. A Java client would get a
-            // repeated first push (`docs/clients.md`), which the scenarios report as a fault.
-            client_version: "Nacos-Go-Client:v2.2.7".into(),
-            labels: labels.into_iter().map(|(k, v)| (k.into(), v.into())).collect(),
-            ability_table: Some([("fuzzyWatch".into(), true)].into()),
-            ..ConnectionSetupRequest::default()
-        };
         Self {
             first: first_block(authority),
             stream: stream_block(),
@@ -69,11 +60,24 @@ impl Script {
             plain_stream: plain_block(authority, STREAM_PATH),
             table_bytes: table_bytes(authority),
             server_check: Self::message(&ServerCheckRequest::default()),
-            setup: Self::message(&setup),
+            setup: Self::setup_message(module),
             health_check: Self::message(&HealthCheckRequest::default()),
             pool: Pool::default(),
             spare: Vec::new(),
         }
+    }
+
+    /// The first message on the stream of a client of this module.
+    pub fn setup_message(module: &str) -> Vec<u8> {
+        let labels = [("source", "sdk"), ("module", module), ("AppName", "nacre-loadgen")];
+        Self::message(&ConnectionSetupRequest {
+            // Like the Go SDK, the generator needs no workaround. A Java client would get a
+            // repeated first push (`docs/clients.md`), which the scenarios report as a fault.
+            client_version: "Nacos-Go-Client:v2.2.7".into(),
+            labels: labels.into_iter().map(|(k, v)| (k.into(), v.into())).collect(),
+            ability_table: Some([("fuzzyWatch".into(), true)].into()),
+            ..ConnectionSetupRequest::default()
+        })
     }
 
     /// A request as a complete gRPC message, with the metadata that Java sends.
@@ -117,14 +121,19 @@ impl Script {
 
     /// The gRPC message that acknowledges a push.
     pub(super) fn ack(&mut self, push_kind: &str, request_id: &str) -> Vec<u8> {
+        let mut message = self.buffer();
+        Self::put_ack(push_kind, request_id, &mut message);
+        message
+    }
+
+    /// Appends the gRPC message that acknowledges a push.
+    pub fn put_ack(push_kind: &str, request_id: &str, message: &mut Vec<u8>) {
         let mut kind = String::with_capacity(push_kind.len() + 1);
         kind.push_str(push_kind.strip_suffix("Request").unwrap_or(push_kind));
         kind.push_str("Response");
         let response = Response { request_id: Some(request_id.to_owned()), ..Response::default() };
         let body = serde_json::to_vec(&response).expect("text and numbers");
-        let mut message = self.buffer();
-        envelope::encode_message(&kind, "", &[], &body, &mut message);
-        message
+        envelope::encode_message(&kind, "", &[], &body, message);
     }
 }
 

@@ -3,6 +3,7 @@
 
 use crate::md5::Md5;
 use std::cell::RefCell;
+use std::collections::VecDeque;
 
 /// Number of digits of the sequence number, which comes first.
 const SEQUENCE_DIGITS: usize = 12;
@@ -10,13 +11,16 @@ const SEQUENCE_DIGITS: usize = 12;
 /// The text that fills the rest.
 const FILLING: &str = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-=";
 
+/// Number of cached contents. Listeners alternate between a config's previous and current one.
+const RECENT_MAX: usize = 8;
+
 /// Creates and checks contents of one length.
 #[derive(Debug, Clone)]
 pub(super) struct Contents {
     bytes: usize,
     md5: Md5,
-    /// The last created content, since all listeners of a config query the same one.
-    last: RefCell<Option<Made>>,
+    /// The last created contents, since all listeners of a config query the same one.
+    recent: RefCell<VecDeque<Made>>,
 }
 
 /// A content and its md5.
@@ -32,7 +36,7 @@ impl Contents {
     /// Contents of about so many bytes, but never shorter than the sequence number and the config's
     /// number.
     pub(super) fn new(bytes: usize) -> Self {
-        Self { bytes, md5: Md5::default(), last: RefCell::default() }
+        Self { bytes, md5: Md5::default(), recent: RefCell::default() }
     }
 
     pub(super) fn text(&self, config: usize, sequence: u64) -> String {
@@ -47,19 +51,18 @@ impl Contents {
         self.with(config, sequence, |made| made.sum.clone())
     }
 
-    /// Calls `look` with a content, which is created unless it is the last one.
+    /// Calls `look` with a content, which is created unless it is cached.
     fn with<T>(&self, config: usize, sequence: u64, look: impl FnOnce(&Made) -> T) -> T {
-        let mut last = self.last.borrow_mut();
-        let same =
-            last.as_ref().is_some_and(|made| made.config == config && made.sequence == sequence);
-        if !same {
-            *last = None;
+        let mut recent = self.recent.borrow_mut();
+        if let Some(made) = recent.iter().find(|it| it.config == config && it.sequence == sequence)
+        {
+            return look(made);
         }
-        look(last.get_or_insert_with(|| {
-            let text = self.text(config, sequence);
-            let sum = self.md5.hex(text.as_bytes());
-            Made { config, sequence, text, sum }
-        }))
+        let text = self.text(config, sequence);
+        let sum = self.md5.hex(text.as_bytes());
+        recent.truncate(RECENT_MAX - 1);
+        recent.push_front(Made { config, sequence, text, sum });
+        look(&recent[0])
     }
 
     /// The sequence number of a content, if every byte and the md5 are correct.

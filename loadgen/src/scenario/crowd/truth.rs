@@ -98,11 +98,11 @@ impl Glances {
     }
 }
 
-/// A hash of the lengths and every 16th byte, which differs for most different lists.
+/// A hash of the lengths and some evenly spaced bytes, which differs for most different lists.
 fn sample(before: &[u8], after: &[u8]) -> u64 {
     let mix = |sum: u64, byte: u64| (sum ^ byte).wrapping_mul(0x0000_0100_0000_01b3);
     let lengths = mix(before.len() as u64, after.len() as u64);
-    let bytes = before.iter().chain(after).step_by(16);
+    let bytes = before.iter().chain(after).step_by(((before.len() + after.len()) / 512).max(16));
     bytes.fold(lengths, |sum, byte| mix(sum, u64::from(*byte)))
 }
 

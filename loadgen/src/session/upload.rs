@@ -1,0 +1,56 @@
+//! A request that is too long to be written at once: it is sent as the peer's windows allow.
+
+use super::{OUT_BYTES_MAX, Session};
+use nacre_client::http2::frame::flag;
+
+/// Longer requests are uploaded in chunks. Half of the initial window.
+const WHOLE_BYTES_MAX: usize = 32 << 10;
+
+/// The part of the connection's window that an upload leaves to other calls and acknowledgements.
+const RESERVED_BYTES: i64 = 8 << 10;
+
+/// The request that a session is uploading; there is at most one.
+#[derive(Debug)]
+pub(super) struct Upload {
+    pub(super) stream: u32,
+    /// The send window of its stream.
+    pub(super) window: i64,
+    message: Vec<u8>,
+    sent: usize,
+}
+
+pub(super) fn is_needed(message: &[u8]) -> bool {
+    message.len() > WHOLE_BYTES_MAX
+}
+
+impl Session {
+    pub(super) fn begin_upload(&mut self, stream: u32, message: &[u8]) {
+        let (window, message) = (self.stream_window, message.to_vec());
+        self.upload = Some(Box::new(Upload { stream, window, message, sent: 0 }));
+    }
+
+    /// The size of the next chunk.
+    pub(super) fn uploadable_bytes(&self) -> usize {
+        let Some(upload) = &self.upload else { return 0 };
+        let window = upload.window.min(self.window - RESERVED_BYTES).max(0) as usize;
+        window.min(upload.message.len() - upload.sent).min(OUT_BYTES_MAX)
+    }
+
+    /// Appends the next chunk to the output.
+    pub(super) fn continue_upload(&mut self) {
+        let bytes = self.uploadable_bytes();
+        let Some(mut upload) = self.upload.take_if(|_| bytes > 0) else { return };
+        let end = upload.sent + bytes;
+        let is_last = end == upload.message.len();
+        let flags = if is_last { flag::END_STREAM } else { 0 };
+        self.put_data(upload.stream, flags, &upload.message[upload.sent..end]);
+        upload.sent = end;
+        upload.window -= bytes as i64;
+        self.upload = (!is_last).then_some(upload);
+    }
+
+    /// Abandons the upload of a stream that the peer has ended.
+    pub(super) fn cancel_upload(&mut self, stream: u32) {
+        self.upload.take_if(|upload| upload.stream == stream);
+    }
+}
