@@ -8,7 +8,7 @@ use clap::{Args, Parser, Subcommand};
 use nacre_loadgen::engine::interrupt;
 use nacre_loadgen::probe::Probe;
 use nacre_loadgen::report::Report;
-use nacre_loadgen::scenario::Target;
+use nacre_loadgen::scenario::{NODES_MAX, Target};
 use nacre_loadgen::tls::Tls;
 use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -47,6 +47,10 @@ enum Task {
     Closes(loads::Closes),
     /// The server restarts: how long it takes until the last client is complete again
     Reconnect(crowds::Reconnect),
+    /// A cluster loses a node: whether live instances stay listed while its clients fail over
+    NodeLoss(crowds::NodeLoss),
+    /// A rolling deployment of one large service, and its effect on other services
+    Rolling(crowds::Rolling),
     /// The clients of fleet, which also send queries, list requests and short registrations
     Mixed(crowds::Mixed),
     /// Configurations: publishes, queries, listening, notifications
@@ -62,14 +66,17 @@ enum Task {
 
 #[derive(Args)]
 struct Common {
-    /// NAME=HOST:PORT with the HTTP port (gRPC is +1000); several targets take turns, round by
-    /// round
+    /// NAME=HOST:PORT with the HTTP port (gRPC is +1000), or NAME=HOST:PORT,HOST:PORT,... for the
+    /// nodes of a cluster; several targets take turns, round by round
     #[arg(long = "target", default_value = "nacre=127.0.0.1:8848", value_parser = parse_target)]
     targets: Vec<Address>,
     /// Process of each target's server, in order, as a number or @FILE: adds its CPU and memory to
-    /// the report
+    /// the report. The processes of a cluster are separated by commas, and their figures added
     #[arg(long = "server-pid")]
     pids: Vec<String>,
+    /// Threads that share the clients and the load; their histograms and counts are merged
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1_024))]
+    threads: u16,
     /// Addresses to connect from, with clients distributed evenly [default: 127.1.0.x for many
     /// clients on loopback, else chosen by the system]
     #[arg(long, value_delimiter = ',')]
@@ -90,15 +97,25 @@ struct Common {
 struct Address {
     name: String,
     grpc: SocketAddr,
+    other_nodes: Vec<SocketAddr>,
 }
 
 fn parse_target(text: &str) -> Result<Address, String> {
-    let (name, addr) = text.split_once('=').unwrap_or(("server", text));
+    let (name, list) = text.split_once('=').unwrap_or(("server", text));
+    let mut nodes = list.split(',').map(parse_node).collect::<Result<Vec<_>, _>>()?;
+    if nodes.len() > NODES_MAX {
+        return Err(format!("{} nodes; at most {NODES_MAX} are supported", nodes.len()));
+    }
+    Ok(Address { name: name.to_owned(), grpc: nodes.remove(0), other_nodes: nodes })
+}
+
+/// The gRPC address of a node with this HTTP address.
+fn parse_node(addr: &str) -> Result<SocketAddr, String> {
     let mut addrs = addr.to_socket_addrs().map_err(|error| format!("{addr}: {error}"))?;
     let mut grpc = addrs.next().ok_or_else(|| format!("{addr}: no address"))?;
     let port = grpc.port().checked_add(GRPC_OFFSET);
     grpc.set_port(port.ok_or_else(|| format!("port {} leaves no room for +1000", grpc.port()))?);
-    Ok(Address { name: name.to_owned(), grpc })
+    Ok(grpc)
 }
 
 /// Parses `5s`, `250ms`, `1.5s`, `2m`.
@@ -129,6 +146,8 @@ impl Arguments {
             Task::Churn(arguments) => arguments.run(),
             Task::Closes(arguments) => arguments.run(),
             Task::Reconnect(arguments) => arguments.run(),
+            Task::NodeLoss(arguments) => arguments.run(),
+            Task::Rolling(arguments) => arguments.run(),
             Task::Mixed(arguments) => arguments.run(),
             Task::Config(arguments) => arguments.run(),
             Task::Echo(arguments) => arguments.run(),
@@ -185,7 +204,11 @@ impl Common {
     fn target(&self, at: usize) -> io::Result<Target> {
         let address = &self.targets[at];
         let server = self.pids.get(at).map(|pid| Probe::parse(pid)).transpose()?;
-        let target = Target::new(&address.name, address.grpc);
+        let target = Target {
+            other_nodes: address.other_nodes.clone(),
+            threads: self.threads.into(),
+            ..Target::new(&address.name, address.grpc)
+        };
         let tls = self.tls.as_deref().map(|file| Tls::trusting(file, address.grpc.ip()));
         Ok(Target { bind: self.bind.clone(), tls: tls.transpose()?, server, ..target })
     }
@@ -213,6 +236,10 @@ mod tests {
         let target = parse_target("a=127.0.0.1:8848").unwrap_or_else(|why| panic!("{why}"));
         assert_eq!((target.name.as_str(), target.grpc.port()), ("a", 9_848));
         assert!(parse_target("127.0.0.1:65000").is_err());
+        let cluster = parse_target("a=127.0.0.1:1,127.0.0.2:2").unwrap_or_else(|it| panic!("{it}"));
+        assert_eq!(cluster.other_nodes, [SocketAddr::from(([127, 0, 0, 2], 1_002))]);
+        assert!(parse_target("a=127.0.0.1:1,").is_err());
+        assert!(parse_target(&["127.0.0.1:1"; NODES_MAX + 1].join(",")).is_err());
         Arguments::command().debug_assert();
     }
 }

@@ -1,4 +1,4 @@
-//! The event loop of the only thread: connects sessions with sockets and passes events to a
+//! The event loop of one thread: connects sessions with sockets and passes events to a
 //! scenario.
 //!
 //! Each turn submits everything that the last one produced to the kernel, waits once, reads the
@@ -6,15 +6,16 @@
 
 pub(crate) mod sources;
 
-use crate::engine::{self, Address, Engine, interrupt};
+use crate::engine::{self, Engine, interrupt};
 use crate::progress::Progress;
+use crate::scenario::Target;
 use crate::session::{Event, Script, Session};
-use crate::tls::{Layer, Tls};
-use nacre_client::clock;
+use crate::team;
+use crate::tls::Layer;
 use sources::Sources;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 /// Maximum number of connections that are being set up at the same time: below any listen backlog.
@@ -30,7 +31,7 @@ const REASONS_MAX: usize = 16;
 /// event.
 pub struct Turn<'a> {
     pub client: u32,
-    /// Nanoseconds since the event loop was created, when the events of this turn were read.
+    /// Nanoseconds since the start of the run, when the events of this turn were read.
     pub now_ns: u64,
     /// Time since the sockets were read before: the event may have waited up to so long.
     pub blind_ns: u64,
@@ -70,6 +71,8 @@ struct Link {
     sending: bool,
     dirty: bool,
     gone: bool,
+    /// The index of its node among the target's.
+    node: u8,
 }
 
 /// Bytes above TCP, including setups, since the event loop was created.
@@ -89,7 +92,7 @@ pub struct Drive {
     dirty: Vec<u32>,
     began: Instant,
     now_ns: u64,
-    target: Address,
+    target: Target,
     sources: Sources,
     asked: usize,
     connecting: usize,
@@ -104,26 +107,21 @@ pub struct Drive {
 }
 
 impl Drive {
-    /// Allocates room for `clients` clients of one module, without connecting them. They connect
-    /// from the addresses `bind`, if any, and encrypt if `tls` says how.
-    pub fn new(
-        target: SocketAddr,
-        module: &str,
-        clients: usize,
-        bind: &[IpAddr],
-        tls: Option<Tls>,
-    ) -> io::Result<Self> {
+    /// Allocates room for `clients` clients of one module, without connecting them.
+    pub fn new(target: &Target, module: &str, clients: usize) -> io::Result<Self> {
+        // The threads' clients are interleaved over the source addresses.
+        let all_clients = clients * target.team.size();
         Ok(Self {
             engine: Engine::new(clients)?,
-            script: Script::new(&target.to_string(), module),
+            script: Script::new(&target.address.to_string(), module),
             sessions: Vec::with_capacity(clients),
-            layer: Layer::new(tls, clients),
+            layer: Layer::new(target.tls.clone(), clients),
             links: Vec::with_capacity(clients),
             dirty: Vec::new(),
-            began: clock::now(),
-            now_ns: 0,
-            target: target.into(),
-            sources: Sources::new(target.ip(), clients, bind),
+            began: target.team.epoch(),
+            now_ns: target.team.now_ns(),
+            target: target.clone(),
+            sources: Sources::new(target.address.ip(), all_clients, &target.bind),
             asked: 0,
             connecting: 0,
             ready: 0,
@@ -145,7 +143,7 @@ impl Drive {
         self.sends_per_look = sends.max(1);
     }
 
-    /// Nanoseconds since the event loop was created, as of the last turn.
+    /// Nanoseconds since the start of the run, as of the last turn.
     pub fn now_ns(&self) -> u64 {
         self.now_ns
     }
@@ -184,6 +182,12 @@ impl Drive {
     /// Whether the kernel has accepted all output of all clients.
     pub fn is_flushed(&self) -> bool {
         self.dirty.is_empty() && self.sending == 0
+    }
+
+    /// Whether a connected client has output that the kernel has not accepted yet.
+    pub fn is_sending(&self, client: u32) -> bool {
+        let link = self.links[client as usize];
+        !link.gone && (link.dirty || link.sending)
     }
 
     /// The longest time between two reads of the sockets since the last call. Responses and
@@ -239,26 +243,52 @@ impl Drive {
     pub fn connect_more(&mut self, until: usize) {
         while self.asked < until && self.connecting < CONNECTING_MAX {
             self.sessions.push(Session::new(&mut self.script));
-            self.links.push(Link::default());
+            let node = self.target.first_node(self.asked);
+            self.links.push(Link { node, ..Link::default() });
             self.asked += 1;
             self.connect(self.asked - 1);
         }
     }
 
-    /// Opens a lost connection again, with a new session.
-    pub fn reopen(&mut self, client: u32) {
+    /// The number of clients that have begun to connect.
+    pub fn opened(&self) -> usize {
+        self.asked
+    }
+
+    /// Opens a lost connection again, with a new session. As in the SDKs, it goes to the next node
+    /// of the target, or to the one that a redirect has named (an IP address and, if known, a gRPC
+    /// port) if the target has it.
+    pub fn reopen(&mut self, client: u32, redirect: Option<(IpAddr, Option<u16>)>) {
         let at = client as usize;
+        let count = self.target.node_count();
+        let in_turn =
+            (1..=count).map(|step| ((usize::from(self.links[at].node) + step) % count) as u8);
+        let is_named = |node: &u8| {
+            let address = self.target.node(*node);
+            redirect.is_some_and(|(ip, port)| {
+                ip == address.ip() && port.is_none_or(|port| port == address.port())
+            })
+        };
+        let node = in_turn.clone().find(is_named).or(in_turn.clone().next()).unwrap_or(0);
         assert!(self.links[at].gone, "only what is lost is opened again");
         self.sessions[at] = Session::new(&mut self.script);
         // The client may still be in the list of those with output.
-        self.links[at] = Link { dirty: self.links[at].dirty, ..Link::default() };
+        self.links[at] = Link { dirty: self.links[at].dirty, node, ..Link::default() };
         self.connect(at);
     }
 
     fn connect(&mut self, at: usize) {
         self.connecting += 1;
-        self.layer.begin(at);
-        self.engine.connect(at as u32, self.target, self.sources.of(at));
+        let (node, team) = (self.links[at].node, &self.target.team);
+        let address = self.target.node(node);
+        self.layer.begin(at, (node > 0).then_some(address.ip()));
+        let source = self.sources.of(at * team.size() + team.index());
+        self.engine.connect(at as u32, address.into(), source);
+    }
+
+    /// Serves the clients until the other threads have reached the same point.
+    pub fn barrier(&mut self, scenario: &mut impl Scenario) -> io::Result<()> {
+        self.target.team.clone().barrier(|| self.turn(team::POLL, scenario))
     }
 
     /// One turn: sends, waits at most `wait`, reads the clock, handles the events.

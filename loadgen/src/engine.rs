@@ -11,6 +11,7 @@
 mod address;
 mod buffers;
 pub mod interrupt;
+pub mod priority;
 mod ring;
 
 pub use address::Address;
@@ -55,6 +56,7 @@ pub struct Engine {
 impl Engine {
     /// Creates enough rings for so many sockets. None is connected yet.
     pub fn new(sockets: usize) -> io::Result<Self> {
+        require_io_uring()?;
         let nofile = nofile()?;
         let ring_sockets = if nofile >= sockets + OWN_FILES {
             sockets.clamp(1, RING_SOCKETS_MAX)
@@ -132,6 +134,17 @@ impl Engine {
         let socket = socket as usize;
         (socket / self.ring_sockets, (socket % self.ring_sockets) as u32)
     }
+}
+
+/// Fails with an explanation where this process may not use io_uring.
+pub fn require_io_uring() -> io::Result<()> {
+    io_uring::IoUring::new(1).map(drop).map_err(|error| {
+        let text = format!(
+            "io_uring is not available: {error}. Both drivers need it: check the sysctl \
+             kernel.io_uring_disabled and, in a container, the seccomp profile"
+        );
+        io::Error::new(error.kind(), text)
+    })
 }
 
 /// The soft limit of open files.

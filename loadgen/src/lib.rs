@@ -6,6 +6,7 @@
 pub mod check;
 pub mod drive;
 pub mod engine;
+pub mod h2_driver;
 pub mod md5;
 pub mod probe;
 pub mod progress;
@@ -14,4 +15,5 @@ pub mod report;
 pub mod scenario;
 pub mod series;
 pub mod session;
+pub mod team;
 pub mod tls;

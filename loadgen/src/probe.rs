@@ -12,6 +12,10 @@ enum Source {
     Folder(String),
     /// A file with the current process id, read at each measurement.
     File(PathBuf),
+    /// The nodes of a cluster, whose values are added.
+    Several(Vec<Probe>),
+    /// The calling thread, and the memory of its process.
+    Thread,
 }
 
 impl Probe {
@@ -24,8 +28,12 @@ impl Probe {
     }
 
     /// A process id, or `@FILE` with the id in it. The file may change when the server is
-    /// restarted.
+    /// restarted. Commas separate the processes of a cluster.
     pub fn parse(text: &str) -> io::Result<Self> {
+        if text.contains(',') {
+            let probes = text.split(',').map(Self::parse).collect::<io::Result<_>>()?;
+            return Ok(Self(Source::Several(probes)));
+        }
         if let Some(path) = text.strip_prefix('@') {
             let probe = Self(Source::File(path.into()));
             probe.cpu_ns()?;
@@ -40,10 +48,17 @@ impl Probe {
         Self(Source::Folder("/proc/self".to_owned()))
     }
 
+    /// The thread that reads the values.
+    pub fn own_thread() -> Self {
+        Self(Source::Thread)
+    }
+
     fn folder(&self) -> io::Result<String> {
         match &self.0 {
             Source::Folder(folder) => Ok(folder.clone()),
             Source::File(path) => Ok(format!("/proc/{}", fs::read_to_string(path)?.trim())),
+            Source::Thread => Ok("/proc/thread-self".to_owned()),
+            Source::Several(_) => Err(io::Error::other("several processes have no one folder")),
         }
     }
 
@@ -59,6 +74,16 @@ impl Probe {
     }
 
     fn schedstat(&self, field: usize) -> io::Result<u64> {
+        let parse = |text: &str| {
+            text.split_whitespace().nth(field).and_then(|ns| ns.parse::<u64>().ok()).unwrap_or(0)
+        };
+        match &self.0 {
+            Source::Several(all) => return all.iter().map(|it| it.schedstat(field)).sum(),
+            Source::Thread => {
+                return Ok(parse(&fs::read_to_string("/proc/thread-self/schedstat")?));
+            }
+            Source::Folder(_) | Source::File(_) => {}
+        }
         let mut sum = 0;
         for task in fs::read_dir(format!("{}/task", self.folder()?))? {
             let text = match fs::read_to_string(task?.path().join("schedstat")) {
@@ -67,14 +92,16 @@ impl Probe {
                 Err(error) if gone(&error) => continue,
                 Err(error) => return Err(error),
             };
-            let ns = text.split_whitespace().nth(field).and_then(|ns| ns.parse::<u64>().ok());
-            sum += ns.unwrap_or(0);
+            sum += parse(&text);
         }
         Ok(sum)
     }
 
     /// Resident memory in bytes.
     pub fn resident_bytes(&self) -> io::Result<u64> {
+        if let Source::Several(all) = &self.0 {
+            return all.iter().map(Self::resident_bytes).sum();
+        }
         let status = fs::read_to_string(format!("{}/status", self.folder()?))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let kib = line.and_then(|rest| rest.trim().strip_suffix(" kB"));

@@ -3,6 +3,7 @@
 pub mod compare;
 pub mod curve;
 pub mod file;
+mod merge;
 
 use crate::series::{Series, TimeSlice, latencies};
 use hdrhistogram::Histogram;
@@ -19,11 +20,28 @@ pub struct Report {
     target: String,
     scenario: String,
     workload: String,
-    lines: Vec<(String, String)>,
+    lines: Vec<Line>,
     figures: Map<String, Value>,
     histograms: Vec<(&'static str, Vec<TimeSlice>)>,
     notes: Vec<String>,
     faults: Vec<String>,
+}
+
+/// A line of the table.
+#[derive(Debug, Clone)]
+struct Line {
+    label: String,
+    text: String,
+    source: Source,
+}
+
+/// The figure or series that a line shows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Source {
+    Text,
+    Count(String),
+    Figure(String),
+    Series(&'static str),
 }
 
 impl Report {
@@ -49,12 +67,13 @@ impl Report {
     /// Adds a figure: its JSON name and value, and its label and text in the table.
     pub fn figure(&mut self, name: &str, value: f64, label: &str, text: String) {
         self.figures.insert(name.to_owned(), json!(value));
-        self.line(label, text);
+        self.add_line(label, text, Source::Figure(name.to_owned()));
     }
 
     /// Adds a count.
     pub fn count(&mut self, name: &str, value: u64, label: &str) {
-        self.figure(name, value as f64, label, value.to_string());
+        self.hidden_figure(name, value as f64);
+        self.add_line(label, value.to_string(), Source::Count(name.to_owned()));
     }
 
     /// Adds a figure to the file but not to the table.
@@ -64,7 +83,11 @@ impl Report {
 
     /// Adds a line to the table but not to the file.
     pub fn line(&mut self, label: &str, text: String) {
-        self.lines.push((label.to_owned(), text));
+        self.add_line(label, text, Source::Text);
+    }
+
+    fn add_line(&mut self, label: &str, text: String, source: Source) {
+        self.lines.push(Line { label: label.to_owned(), text, source });
     }
 
     /// Adds latencies over time, with a line for their percentiles. Does nothing when there are
@@ -104,7 +127,7 @@ impl Report {
             self.figures.insert(format!("{name}_ns_{}", point.replace('.', "_")), json!(ns));
         }
         let text = points.map(|(name, ns)| format!("{name} {}", human_ns(ns))).join("  ");
-        self.line(label, text);
+        self.add_line(label, text, Source::Series(name));
         self.histograms.push((name, stretches));
     }
 
@@ -141,7 +164,8 @@ impl Report {
     /// The table.
     pub fn text(&self) -> String {
         let mut text = format!("{}\n", self.title());
-        text += &table(&self.lines);
+        let lines = self.lines.iter().map(|line| (line.label.clone(), line.text.clone()));
+        text += &table(&lines.collect::<Vec<_>>());
         for note in &self.notes {
             text += &format!("  NOTE: {note}\n");
         }

@@ -11,7 +11,9 @@ pub mod feed;
 pub mod fleet;
 pub mod idle;
 pub mod mixed;
+pub mod node_loss;
 pub mod reconnect;
+pub mod rolling;
 mod schedule;
 pub mod unary;
 
@@ -19,19 +21,41 @@ use crate::check::Judge;
 use crate::drive::Drive;
 use crate::probe::Probe;
 use crate::report::Report;
+use crate::team::Team;
 use crate::tls::Tls;
 use costs::Costs;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-/// The server under test, and how to connect.
-#[derive(Debug)]
+/// Maximum number of nodes of a target: a client stores the index of its node in a byte.
+pub const NODES_MAX: usize = 256;
+
+/// The HTTP/2 and socket implementation of the clients.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Driver {
+    /// The generator's own HTTP/2 client on io_uring
+    #[default]
+    Native,
+    /// glommio and the h2 crate
+    H2,
+}
+
+/// The server or cluster under test, and how to connect.
+#[derive(Debug, Clone)]
 pub struct Target {
     /// Its name in reports.
     pub name: String,
     /// The gRPC address.
     pub address: SocketAddr,
+    /// The gRPC addresses of the other nodes of a cluster.
+    pub other_nodes: Vec<SocketAddr>,
+    /// The number of threads that share the clients.
+    pub threads: usize,
+    /// Only `unary` and `fanout` support [`Driver::H2`].
+    pub driver: Driver,
+    /// The thread that uses this value; set for the duration of a run.
+    pub team: Team,
     /// Source addresses to use; if empty, they are chosen automatically.
     pub bind: Vec<IpAddr>,
     /// How clients encrypt; `None`: in the clear.
@@ -43,7 +67,17 @@ pub struct Target {
 impl Target {
     /// A server whose process is not measured.
     pub fn new(name: &str, address: SocketAddr) -> Self {
-        Self { name: name.to_owned(), address, bind: Vec::new(), tls: None, server: None }
+        Self {
+            name: name.to_owned(),
+            address,
+            other_nodes: Vec::new(),
+            threads: 1,
+            driver: Driver::Native,
+            team: Team::new(1),
+            bind: Vec::new(),
+            tls: None,
+            server: None,
+        }
     }
 
     /// The same with a process to measure.
@@ -54,7 +88,65 @@ impl Target {
 
     /// An event loop for so many clients of a module.
     fn drive(&self, module: &str, clients: usize) -> io::Result<Drive> {
-        Drive::new(self.address, module, clients, &self.bind, self.tls.clone())
+        Drive::new(self, module, clients)
+    }
+
+    pub(crate) fn node_count(&self) -> usize {
+        1 + self.other_nodes.len()
+    }
+
+    /// The gRPC address of a node.
+    pub(crate) fn node(&self, node: u8) -> SocketAddr {
+        usize::from(node).checked_sub(1).map_or(self.address, |other| self.other_nodes[other])
+    }
+
+    /// The node to which one of this thread's clients connects first.
+    pub(crate) fn first_node(&self, client: usize) -> u8 {
+        ((client + self.team.index()) % self.node_count()) as u8
+    }
+
+    /// Fails unless each thread gets at least one of so many things.
+    fn check_divisible(&self, count: usize, what: &str) -> io::Result<()> {
+        match self.threads {
+            threads if threads <= count.max(1) => Ok(()),
+            threads => {
+                Err(io::Error::other(format!("{count} {what} are too few for {threads} threads")))
+            }
+        }
+    }
+
+    /// Runs a scenario on each thread, and merges their reports.
+    fn in_threads(
+        &self,
+        scenario: &str,
+        workload: String,
+        work: impl Fn(&Self, &mut Report) -> io::Result<()> + Sync,
+    ) -> io::Result<Report> {
+        self.in_team(self.threads, scenario, workload, work)
+    }
+
+    /// [`Target::in_threads`] with an explicit number of threads.
+    fn in_team(
+        &self,
+        size: usize,
+        scenario: &str,
+        mut workload: String,
+        work: impl Fn(&Self, &mut Report) -> io::Result<()> + Sync,
+    ) -> io::Result<Report> {
+        if self.driver == Driver::H2 {
+            workload += ", h2 driver";
+        }
+        for (count, what) in [(self.threads, "threads"), (self.node_count(), "nodes")] {
+            if count > 1 {
+                workload += &format!(", {count} {what}");
+            }
+        }
+        let parts = Team::run(size, |team| {
+            let mut report = Report::new(&self.name, scenario, workload.clone());
+            work(&Self { team, ..self.clone() }, &mut report)?;
+            Ok(report)
+        })?;
+        Ok(Report::merge(parts))
     }
 }
 

@@ -48,8 +48,9 @@ impl Tls {
         Ok(Self { config: Arc::new(config), server: server.into() })
     }
 
-    fn connection(&self) -> ClientConnection {
-        let connection = ClientConnection::new(self.config.clone(), self.server.clone());
+    fn connection(&self, other_node: Option<IpAddr>) -> ClientConnection {
+        let server = other_node.map_or_else(|| self.server.clone(), ServerName::from);
+        let connection = ClientConnection::new(self.config.clone(), server);
         let mut connection = connection.expect("these rules are fine for every connection");
         // Sessions limit what they send.
         connection.set_buffer_limit(None);
@@ -71,12 +72,13 @@ impl Layer {
         Self { tls, connections: Vec::with_capacity(clients), opened: Vec::new() }
     }
 
-    /// Begins a connection: of the next client, or again of one who had one.
-    pub(crate) fn begin(&mut self, client: usize) {
+    /// Begins a connection: of the next client, or again of one who had one. `other_node` is
+    /// the address that the certificate must have, if not that of the first node.
+    pub(crate) fn begin(&mut self, client: usize, other_node: Option<IpAddr>) {
         let Some(tls) = &self.tls else { return };
         match self.connections.get_mut(client) {
-            Some(connection) => *connection = tls.connection(),
-            None => self.connections.push(tls.connection()),
+            Some(connection) => *connection = tls.connection(other_node),
+            None => self.connections.push(tls.connection(other_node)),
         }
     }
 

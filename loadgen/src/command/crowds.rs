@@ -2,8 +2,9 @@
 
 use super::{Common, parse_duration, run_name};
 use clap::Args;
-use nacre_loadgen::scenario::{churn, fleet, mixed, reconnect};
+use nacre_loadgen::scenario::{churn, fleet, mixed, node_loss, reconnect, rolling};
 use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Arguments that all of these scenarios have.
@@ -133,6 +134,98 @@ impl Reconnect {
                 redo: self.redo,
             };
             reconnect::run(&plan, target)
+        })
+    }
+}
+
+#[derive(Args)]
+#[command(mut_arg("hold", |hold| hold.default_value("35s").help(
+    "Time to keep checking the lists after the last client has returned; the default covers the \
+     expiry of retained instances"
+)))]
+pub(super) struct NodeLoss {
+    #[command(flatten)]
+    crowd: Crowd,
+    /// File to create when all clients are complete and a node may be stopped
+    #[arg(long)]
+    ready_file: Option<PathBuf>,
+    /// How long to wait for the loss of a node
+    #[arg(long, default_value = "60s", value_parser = parse_duration)]
+    wait: Duration,
+    /// Period of each client's task that registers and subscribes again
+    #[arg(long, default_value = "3s", value_parser = parse_duration)]
+    redo: Duration,
+}
+
+impl NodeLoss {
+    pub(super) fn run(self) -> io::Result<bool> {
+        self.crowd.common.each("node-loss", |target, round| {
+            let plan = node_loss::Plan {
+                fleet: self.crowd.plan(Duration::ZERO, "node-loss", round),
+                ready_file: self.ready_file.clone(),
+                wait: self.wait,
+                redo: self.redo,
+            };
+            node_loss::run(&plan, target)
+        })
+    }
+}
+
+#[derive(Args)]
+pub(super) struct Rolling {
+    #[command(flatten)]
+    common: Common,
+    /// Instances of the service, each with a client of its own
+    #[arg(long, default_value_t = 5_000)]
+    instances: usize,
+    /// Subscribers of the service; --threads applies to them
+    #[arg(long, default_value_t = 5_000)]
+    subscribers: usize,
+    /// Instances that are replaced at a time [default: a tenth]
+    #[arg(long)]
+    batch: Option<usize>,
+    /// Minimum time between two batches
+    #[arg(long, default_value = "3s", value_parser = parse_duration)]
+    every: Duration,
+    /// Clients of unrelated services of ten instances, which change before and during the deployment
+    #[arg(long, default_value_t = 100)]
+    bystanders: usize,
+    /// Time between one bystander's change and the next one's
+    #[arg(long, default_value = "5ms", value_parser = parse_duration)]
+    bystander_every: Duration,
+    /// Time before the deployment, in which bystanders are measured alone
+    #[arg(long, default_value = "10s", value_parser = parse_duration)]
+    quiet: Duration,
+    /// HealthCheck period of each client; 0s for none
+    #[arg(long, default_value = "5s", value_parser = parse_duration)]
+    keepalive: Duration,
+    /// How long to wait for registrations and lists without any progress
+    #[arg(long, default_value = "60s", value_parser = parse_duration)]
+    patience: Duration,
+    /// Run providers and subscribers at idle priority, so that they do not delay the bystanders.
+    /// Use it when the generator has fewer cores than --threads + 2
+    #[arg(long)]
+    idle_priority: bool,
+}
+
+impl Rolling {
+    pub(super) fn run(self) -> io::Result<bool> {
+        let instances = self.instances.clamp(1, rolling::INSTANCES_MAX);
+        self.common.each("rolling", |target, round| {
+            let plan = rolling::Plan {
+                instances,
+                subscribers: self.subscribers.max(1),
+                batch: self.batch.unwrap_or(instances / 10).clamp(1, instances),
+                every: self.every,
+                bystanders: self.bystanders.max(1),
+                bystander_every: self.bystander_every,
+                quiet: self.quiet,
+                keepalive: self.keepalive,
+                patience: self.patience,
+                idle_priority: self.idle_priority,
+                run: run_name("rolling", round),
+            };
+            rolling::run(&plan, target)
         })
     }
 }

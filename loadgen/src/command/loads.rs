@@ -3,7 +3,7 @@
 use super::{Address, Common, parse_duration, run_name};
 use clap::Args;
 use nacre_loadgen::scenario::unary::{self, Request};
-use nacre_loadgen::scenario::{closes, config, echo, fanout, idle};
+use nacre_loadgen::scenario::{Driver, Target, closes, config, echo, fanout, idle};
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -16,6 +16,9 @@ const QUIET: Duration = Duration::from_secs(5);
 pub(super) struct Unary {
     #[command(flatten)]
     common: Common,
+    /// HTTP/2 and socket implementation of the clients
+    #[arg(long, value_enum, default_value_t)]
+    driver: Driver,
     /// Request to send
     #[arg(long, value_enum)]
     request: Request,
@@ -34,8 +37,8 @@ pub(super) struct Unary {
     /// Time before the measurement
     #[arg(long, default_value = "1s", value_parser = parse_duration)]
     warmup: Duration,
-    /// Services to register first and to request in turn [default: 64000 for register and
-    /// service-list, else 1]
+    /// Services to register first and to request in turn [default: 64000 for register,
+    /// service-list, config-publish and etcd-put, else 1]
     #[arg(long)]
     services: Option<usize>,
 }
@@ -44,7 +47,7 @@ impl Unary {
     pub(super) fn run(self) -> io::Result<bool> {
         let many = matches!(
             self.request,
-            Request::Register | Request::ServiceList | Request::ConfigPublish
+            Request::Register | Request::ServiceList | Request::ConfigPublish | Request::EtcdPut
         );
         self.common.each(unary::request_name(self.request), |target, round| {
             let plan = unary::Plan {
@@ -57,7 +60,7 @@ impl Unary {
                 services: self.services.unwrap_or(if many { 64_000 } else { 1 }).max(1),
                 run: run_name("unary", round),
             };
-            unary::run(&plan, target)
+            unary::run(&plan, &Target { driver: self.driver, ..target.clone() })
         })
     }
 }
@@ -96,6 +99,9 @@ impl Idle {
 pub(super) struct Fanout {
     #[command(flatten)]
     common: Common,
+    /// HTTP/2 and socket implementation of the clients
+    #[arg(long, value_enum, default_value_t)]
+    driver: Driver,
     /// Subscribers of the one service
     #[arg(long, default_value_t = 1_000)]
     subscribers: usize,
@@ -133,7 +139,7 @@ impl Fanout {
                 }),
                 run: run_name("fanout", round),
             };
-            fanout::run(&plan, target)
+            fanout::run(&plan, &Target { driver: self.driver, ..target.clone() })
         })
     }
 }
@@ -232,10 +238,21 @@ impl Echo {
             warmup: self.warmup,
             duration: self.duration,
         };
-        let targets = vec![Address { name: "engine".to_owned(), grpc: self.address }];
+        let targets = vec![Address {
+            name: "engine".to_owned(),
+            grpc: self.address,
+            other_nodes: Vec::new(),
+        }];
         let pids = self.pid.into_iter().collect();
-        let common =
-            Common { targets, pids, bind: Vec::new(), tls: None, out: self.out, rounds: 1 };
+        let common = Common {
+            targets,
+            pids,
+            threads: 1,
+            bind: Vec::new(),
+            tls: None,
+            out: self.out,
+            rounds: 1,
+        };
         common.each("echo", |target, _| echo::run(&plan, target))
     }
 }
@@ -262,6 +279,10 @@ impl Closes {
     pub(super) fn run(self) -> io::Result<bool> {
         if !self.common.bind.is_empty() {
             return Err(io::Error::other("closes does not support --bind"));
+        }
+        let is_cluster = self.common.targets.iter().any(|it| !it.other_nodes.is_empty());
+        if self.common.threads > 1 || is_cluster {
+            return Err(io::Error::other("closes supports one thread and one node"));
         }
         if self.common.tls.is_some() {
             return Err(io::Error::other("closes does not support --tls"));

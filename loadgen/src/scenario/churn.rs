@@ -48,7 +48,6 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.keepalive.as_secs_f64(),
         plan.hold.as_secs_f64()
     );
-    let mut report = Report::new(&target.name, "churn", workload);
     let habits = CrowdSettings {
         clients: plan.clients,
         each: plan.each.clamp(1, EACH_MAX),
@@ -61,7 +60,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         run: plan.run.clone(),
     };
     let stay = Stay { warmup_clients: plan.warmup_clients, settle: plan.settle, hold: plan.hold };
-    let mut gathered = stay::gather(habits, &stay, target, &mut report)?;
-    gathered.hold(&stay, target, &mut report)?;
-    Ok(report)
+    target.in_threads("churn", workload, |target, report| {
+        stay::gather(habits.clone(), &stay, target, report)?.hold(&stay, target, report)
+    })
 }

@@ -19,6 +19,7 @@ use crate::push;
 use crate::report::Report;
 use crate::series::Series;
 use crate::session::{Event, Script};
+use crate::team;
 use content::Contents;
 use listener::{Listeners, Step};
 use nacre_proto::client::request::HealthCheckRequest;
@@ -87,7 +88,24 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.query_rate,
         plan.hold.as_secs_f64()
     );
-    let mut report = Report::new(&target.name, "config", workload);
+    target.check_divisible(plan.clients, "clients")?;
+    target.check_divisible(plan.configs / plan.each.max(1), "sets of configs")?;
+    // Each thread has configs of its own, with as many listeners each as in a single thread.
+    target.in_threads("config", workload, |target, report| {
+        let team = &target.team;
+        let plan = Plan {
+            clients: team.share(plan.clients),
+            configs: team.share(plan.configs),
+            publish_rate: team.share(plan.publish_rate),
+            query_rate: team.share(plan.query_rate),
+            run: team.name(&plan.run),
+            ..*plan
+        };
+        run_thread(&plan, target, report)
+    })
+}
+
+fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut drive = target.drive("config", plan.clients)?;
     let mut readers = Readers::new(plan);
     drive.open(plan.clients, &mut readers)?;
@@ -97,6 +115,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         return Err(io::Error::other(format!("the configs cannot be published: {why}")));
     }
     readers.listen(&mut drive)?;
+    target.team.barrier(|| readers.hold(team::POLL, &mut drive))?;
     drive.limit_sends(WORK_PER_LOOK);
     let server = target.server.as_ref();
     readers.measure(&mut drive);
@@ -105,11 +124,10 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let after = Costs::now(server, &drive)?;
     let behind = readers.settle(&mut drive)?;
     report.count("clients_held", drive.ready() as u64, "clients held");
-    after.report_server(&before, Some(("publish", readers.published)), &mut report);
-    after.report_own(&before, &mut report);
-    readers.report(behind, &drive, &mut report);
-    readers.all("configs removed", TAG_REMOVE, &mut drive)?;
-    Ok(report)
+    after.report_server(&before, Some(("publish", readers.published)), report);
+    after.report_own(&before, report);
+    readers.report(behind, &drive, report);
+    readers.all("configs removed", TAG_REMOVE, &mut drive)
 }
 
 #[derive(Deserialize)]

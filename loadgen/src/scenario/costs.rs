@@ -14,7 +14,7 @@ const OWN_CPU_MAX: f64 = 0.9;
 /// the measurement.
 const STARVED_MAX: f64 = 0.05;
 
-/// CPU time and memory that server and generator have used so far.
+/// CPU time and memory that the server and one of the generator's threads have used so far.
 pub(super) struct Costs {
     /// False when the server's process is not measured, or has ended.
     watched: bool,
@@ -40,7 +40,7 @@ impl Costs {
             Ok::<_, io::Error>((probe.cpu_ns()?, probe.starved_ns()?, probe.resident_bytes()?))
         };
         let server = server.and_then(|probe| all(probe).ok());
-        let own = all(&Probe::own())?;
+        let own = all(&Probe::own_thread())?;
         let (server_cpu_ns, server_starved_ns, server_resident) = server.unwrap_or_default();
         Ok(Self {
             watched: server.is_some(),

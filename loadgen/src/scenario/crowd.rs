@@ -1,4 +1,4 @@
-//! Many complete clients: the common part of `fleet`, `churn`, `reconnect` and `mixed`.
+//! Many complete clients: the common part of `fleet`, `churn`, `reconnect`, `node-loss` and `mixed`.
 //!
 //! Each client sets up its connection, registers its instances, subscribes to its services, sends
 //! keep-alives and acknowledges pushes. It is complete when all its registrations and subscriptions
@@ -11,7 +11,7 @@ pub(super) mod mix;
 pub(super) mod redo;
 mod shape;
 pub(super) mod stay;
-mod truth;
+pub(super) mod truth;
 
 use super::feed;
 use super::schedule::Schedule;
@@ -23,6 +23,7 @@ use crate::push;
 use crate::report::Report;
 use crate::series::Series;
 use crate::session::{Event, Fault, Script};
+use crate::team::{self, Team};
 use mix::Mix;
 use nacre_proto::client::request::HealthCheckRequest;
 use redo::Redo;
@@ -150,20 +151,25 @@ impl Crowd {
         let mut progress =
             Progress::new("clients", self.whole as u64, until as u64, drive.now_ns());
         let mut moved = ((0, 0, 0), drive.now_ns());
-        while self.whole + drive.lost().0 as usize + (self.failed as usize) < until {
+        // Clients that fail over are not given up.
+        let returns = self.redo.is_some();
+        let given_up = |drive: &Drive| if returns { 0 } else { drive.lost().0 };
+        while self.whole + given_up(drive) as usize + (self.failed as usize) < until {
             if drive.is_interrupted() {
                 return Ok(());
             }
             drive.connect_more(until);
             self.turn(drive.now_ns() + GROW_TURN_NS, drive)?;
             progress.at(self.whole as u64, drive.now_ns());
-            let now = (drive.ready(), drive.lost().0, self.stepped);
+            let now = (drive.ready(), given_up(drive), self.stepped);
             if now != moved.0 {
                 moved = (now, drive.now_ns());
             } else if drive.now_ns() - moved.1 > self.habits.patience.as_nanos() as u64 {
                 let (ready, whole) = (drive.ready(), self.whole);
                 let why = format!(
-                    "{whole} of {until} clients complete, {ready} set up, then no progress"
+                    "{whole} of {until} clients complete, {ready} set up, then no progress; \
+                     lost: {:?}",
+                    drive.lost().1
                 );
                 return Err(io::Error::new(io::ErrorKind::TimedOut, why));
             }
@@ -187,6 +193,15 @@ impl Crowd {
         drive.take_longest_turn_ns();
         self.changes = Schedule::new(self.habits.change_period, self.habits.changers, now_ns);
         self.truth.set_steady(self.truth.behind(|_| true) == 0);
+    }
+
+    pub(super) fn clients(&self) -> usize {
+        self.shape.clients
+    }
+
+    /// Runs everything that is due until the other threads have reached the same point.
+    pub(super) fn barrier(&mut self, team: &Team, drive: &mut Drive) -> io::Result<()> {
+        team.barrier(|| self.turn(drive.now_ns() + team::POLL.as_nanos() as u64, drive))
     }
 
     /// Stops the changes.
@@ -478,7 +493,9 @@ impl Scenario for Crowd {
                         self.look(turn.client, turn.now_ns, push.body, Way::Push);
                     }
                     "ConnectResetRequest" => {
-                        self.redo.iter_mut().for_each(|redo| redo.asked_to_leave(turn.client));
+                        if let Some(redo) = &mut self.redo {
+                            redo.asked_to_leave(turn.client, push.body);
+                        }
                     }
                     _ => {}
                 }
@@ -488,7 +505,9 @@ impl Scenario for Crowd {
 
     fn lost(&mut self, client: u32, now_ns: u64) {
         let was_whole = self.lost_one(client);
-        self.redo.iter_mut().for_each(|redo| redo.lost(client, was_whole, now_ns));
+        if let Some(redo) = &mut self.redo {
+            redo.disconnected(client, was_whole, now_ns);
+        }
     }
 }
 

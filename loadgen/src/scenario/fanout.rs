@@ -3,18 +3,24 @@
 //!
 //! With bystanders, clients of other services change on a schedule at the same time. Their
 //! latencies show what a broadcast costs other clients.
+//!
+//! The subscribers are divided among the threads. The first one also has the publisher and the
+//! bystanders.
 
 mod audience;
+mod h2;
 
 use super::crowd::{Crowd, CrowdSettings};
 use super::feed;
-use super::{Costs, Target, report_lost};
+use super::{Costs, Driver, Target, report_lost};
 use crate::drive::{Drive, Scenario, Turn};
 use crate::report::{Report, human_ns};
 use crate::series::Series;
 use crate::session::{Event, Script};
-use audience::{Audience, PATIENCE};
+use crate::team::{self, Team};
+use audience::{Audience, Broadcast, PATIENCE};
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Changes before the measured ones.
@@ -58,38 +64,73 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         let every = plan.bystander_every.as_secs_f64() * 1e3;
         workload += &format!(", {} bystanders, a change every {every} ms", plan.bystanders);
     }
-    let mut report = Report::new(&target.name, "fanout", workload);
-    let mut drive = target.drive("naming", plan.bystanders + plan.subscribers + 1)?;
-    let mut hall = AllClients::open(plan, &mut drive)?;
-    hall.subscribe(&mut drive)?;
-    for sequence in 1..=WARMUP_CHANGES {
-        hall.broadcast(sequence, &mut drive)?;
+    target.check_divisible(plan.subscribers, "subscribers")?;
+    if target.driver == Driver::H2 && plan.bystanders > 0 {
+        return Err(io::Error::other("--driver h2 does not support --bystanders"));
     }
-    let quiet = hall.quiet(&mut drive)?;
-    hall.audience.measured_from = WARMUP_CHANGES + 1;
-    hall.audience.begin_series(drive.now_ns(), plan.every.saturating_mul(plan.changes as u32));
-    let server = target.server.as_ref();
-    let before = Costs::now(server, &drive)?;
-    for sequence in WARMUP_CHANGES + 1..=WARMUP_CHANGES + plan.changes {
-        if drive.is_interrupted() || drive.ready() == 0 || hall.audience.has_failed() {
-            break;
+    let broadcast = Arc::new(Broadcast::new(plan.subscribers));
+    target.in_threads("fanout", workload, |target, report| {
+        let subscribers = target.team.share(plan.subscribers);
+        let bystanders = if target.team.is_leader() { plan.bystanders } else { 0 };
+        let plan = Plan { subscribers, bystanders, ..plan.clone() };
+        let audience = Audience::new(bystanders as u32, subscribers, broadcast.clone());
+        match target.driver {
+            Driver::Native => run_native(&plan, audience, target, report),
+            Driver::H2 => h2::run(&plan, audience, target, report),
         }
-        let next_ns = drive.now_ns() + plan.every.as_nanos() as u64;
-        hall.broadcast(sequence, &mut drive)?;
-        while drive.now_ns() < next_ns && !drive.is_interrupted() && drive.ready() > 0 {
-            hall.turn(next_ns, &mut drive)?;
+    })
+}
+
+fn run_native(
+    plan: &Plan,
+    audience: Audience,
+    target: &Target,
+    report: &mut Report,
+) -> io::Result<()> {
+    let (team, server) = (&target.team, target.server.as_ref());
+    let drive = &mut target.drive("naming", plan.bystanders + plan.subscribers + 1)?;
+    let mut hall = AllClients::open(plan, team, audience, drive)?;
+    hall.subscribe(drive)?;
+    hall.barrier(drive)?;
+    if team.is_leader() {
+        for sequence in 1..=WARMUP_CHANGES {
+            hall.broadcast(sequence, drive)?;
         }
     }
-    let after = Costs::now(server, &drive)?;
-    after.report_server(&before, Some(("push", hall.audience.pushes_measured)), &mut report);
-    after.report_own(&before, &mut report);
-    hall.report(quiet, &mut drive, &mut report)?;
-    Ok(report)
+    hall.barrier(drive)?;
+    let quiet = hall.quiet(drive)?;
+    hall.audience.measure(plan, drive.now_ns());
+    hall.barrier(drive)?;
+    let before = Costs::now(server, drive)?;
+    if team.is_leader() {
+        hall.measured_changes(drive)?;
+    }
+    hall.barrier(drive)?;
+    let after = Costs::now(server, drive)?;
+    after.report_server(&before, Some(("push", hall.audience.pushes_measured)), report);
+    after.report_own(&before, report);
+    hall.report(quiet, drive, report)?;
+    // The publisher's disconnect changes the list, so all threads must have reported.
+    hall.barrier(drive)
+}
+
+/// Reports the latencies of the bystanders' changes without and with the main load.
+pub(super) fn report_bystanders(quiet: &Series, beside: &Series, report: &mut Report) {
+    report.series("beside_quiet", "bystanders, before", quiet);
+    report.series("beside", "bystanders, meanwhile", beside);
+    let p99 = |series: &Series| series.total().value_at_quantile(0.99);
+    if !quiet.is_empty() && !beside.is_empty() {
+        let ratio = p99(beside) as f64 / p99(quiet).max(1) as f64;
+        let (was, is) = (human_ns(p99(quiet)), human_ns(p99(beside)));
+        let text = format!("{ratio:.2} times ({was} to {is})");
+        report.figure("beside_p99_ratio", ratio, "bystanders' p99", text);
+    }
 }
 
 /// All clients, numbered in this order: bystanders, subscribers of the one service, the publisher.
 struct AllClients<'a> {
     plan: &'a Plan,
+    team: &'a Team,
     crowd: Option<Crowd>,
     audience: Audience,
     /// Latencies of the bystanders' changes during broadcasts.
@@ -97,7 +138,12 @@ struct AllClients<'a> {
 }
 
 impl<'a> AllClients<'a> {
-    fn open(plan: &'a Plan, drive: &mut Drive) -> io::Result<Self> {
+    fn open(
+        plan: &'a Plan,
+        team: &'a Team,
+        audience: Audience,
+        drive: &mut Drive,
+    ) -> io::Result<Self> {
         let mut crowd = (plan.bystanders > 0).then(|| {
             Crowd::new(CrowdSettings {
                 clients: plan.bystanders,
@@ -114,9 +160,9 @@ impl<'a> AllClients<'a> {
         if let Some(crowd) = &mut crowd {
             crowd.grow(plan.bystanders, drive)?;
         }
-        let audience = Audience::new(plan.bystanders as u32, plan.subscribers);
-        let mut hall = Self { plan, crowd, audience, beside: Series::default() };
-        drive.open(plan.bystanders + plan.subscribers + 1, &mut hall)?;
+        let mut hall = Self { plan, team, crowd, audience, beside: Series::default() };
+        drive
+            .open(plan.bystanders + plan.subscribers + usize::from(team.is_leader()), &mut hall)?;
         drive.limit_sends(ACKS_PER_LOOK);
         Ok(hall)
     }
@@ -127,9 +173,32 @@ impl<'a> AllClients<'a> {
         drive.turn(Duration::from_nanos(wait), self)
     }
 
+    fn barrier(&mut self, drive: &mut Drive) -> io::Result<()> {
+        let team = self.team;
+        team.barrier(|| self.turn(drive.now_ns() + team::POLL.as_nanos() as u64, drive))
+    }
+
+    /// Sends the measured changes.
+    fn measured_changes(&mut self, drive: &mut Drive) -> io::Result<()> {
+        for sequence in WARMUP_CHANGES + 1..=WARMUP_CHANGES + self.plan.changes {
+            if drive.is_interrupted() || drive.ready() == 0 || self.audience.has_failed() {
+                break;
+            }
+            let next_ns = drive.now_ns() + self.plan.every.as_nanos() as u64;
+            self.broadcast(sequence, drive)?;
+            while drive.now_ns() < next_ns && !drive.is_interrupted() && drive.ready() > 0 {
+                self.turn(next_ns, drive)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Registers the instance for the first time and subscribes all subscribers.
     fn subscribe(&mut self, drive: &mut Drive) -> io::Result<()> {
-        self.publish(0, drive)?;
+        if self.team.is_leader() {
+            self.publish(0, drive)?;
+        }
+        self.barrier(drive)?;
         let message = Script::message(&feed::subscribe(&self.plan.run, 0, true));
         for at in 0..self.plan.subscribers {
             let client = (self.plan.bystanders + at) as u32;
@@ -176,18 +245,22 @@ impl<'a> AllClients<'a> {
         self.swap_bystander_series();
         let published = self.publish(sequence, drive);
         let mut moved = (usize::MAX, drive.now_ns());
-        while self.audience.waiting > 0 && drive.ready() > 0 && !drive.is_interrupted() {
-            self.turn(drive.now_ns() + 100_000_000, drive)?;
-            if self.audience.waiting != moved.0 {
-                moved = (self.audience.waiting, drive.now_ns());
+        while self.audience.waiting() > 0 && drive.ready() > 0 && !drive.is_interrupted() {
+            // No event reports that another thread's subscribers have received the change.
+            self.turn(drive.now_ns() + team::POLL.as_nanos() as u64, drive)?;
+            if self.audience.waiting() != moved.0 {
+                moved = (self.audience.waiting(), drive.now_ns());
             } else if drive.now_ns() - moved.1 > PATIENCE.as_nanos() as u64 {
                 break;
             }
         }
-        while !drive.is_flushed() && self.audience.waiting == 0 && !drive.is_interrupted() {
+        while !drive.is_flushed() && self.audience.waiting() == 0 && !drive.is_interrupted() {
             self.turn(drive.now_ns(), drive)?;
         }
-        self.audience.acked(drive.now_ns());
+        // The acknowledgements of other threads are not visible here.
+        if self.team.size() == 1 {
+            self.audience.acked(drive.now_ns());
+        }
         self.swap_bystander_series();
         match published {
             // In the measured part a failure is a result, not an error.
@@ -224,15 +297,7 @@ impl<'a> AllClients<'a> {
     fn report(&mut self, quiet: Series, drive: &mut Drive, report: &mut Report) -> io::Result<()> {
         self.audience.report(report);
         if self.crowd.is_some() {
-            report.series("beside_quiet", "bystanders, before", &quiet);
-            report.series("beside", "bystanders, meanwhile", &self.beside);
-            let p99 = |series: &Series| series.total().value_at_quantile(0.99);
-            if !quiet.is_empty() && !self.beside.is_empty() {
-                let ratio = p99(&self.beside) as f64 / p99(&quiet).max(1) as f64;
-                let (was, is) = (human_ns(p99(&quiet)), human_ns(p99(&self.beside)));
-                let text = format!("{ratio:.2} times ({was} to {is})");
-                report.figure("beside_p99_ratio", ratio, "bystanders' p99", text);
-            }
+            report_bystanders(&quiet, &self.beside, report);
             if let Some(mut crowd) = self.crowd.take() {
                 self.settle(&mut crowd, drive)?;
                 let behind = crowd.truth.behind(|client| drive.is_ready(client));

@@ -91,19 +91,24 @@ impl Register {
     /// Registrations of so many services that are distributed over so many clients.
     pub fn new(run: &str, services: usize, clients: usize) -> Self {
         let message = Script::message(&register(run, 0, instance(0, 0, 0)));
-        Self::of(message, &service_name(run, 0), services, clients)
+        Self::from_template(message, &service_name(run, 0), services, clients)
     }
 
     /// Publishes of so many configs that are distributed over so many clients.
     pub fn publishes(run: &str, configs: usize, clients: usize, content_bytes: usize) -> Self {
         let padding = "x".repeat(content_bytes.saturating_sub(SEQUENCE_DIGITS));
         let message = wire::publish(run, 0, sequence_text(0) + &padding);
-        Self::of(message, &wire::data_id(run, 0), configs, clients)
+        Self::from_template(message, &wire::data_id(run, 0), configs, clients)
     }
 
     /// From one message, in which the number at the end of `name` and the sequence number are
     /// replaced.
-    fn of(message: Vec<u8>, name: &str, services: usize, clients: usize) -> Self {
+    pub(super) fn from_template(
+        message: Vec<u8>,
+        name: &str,
+        services: usize,
+        clients: usize,
+    ) -> Self {
         let find = |text: &str| {
             let found = message.windows(text.len()).position(|window| window == text.as_bytes());
             found.expect("the request was built with this text")

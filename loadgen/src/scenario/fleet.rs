@@ -60,8 +60,11 @@ impl Plan {
 
 /// Connects and holds the clients, changes metadata, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
-    let mut report = Report::new(&target.name, "fleet", plan.workload());
-    let mut gathered = stay::gather(plan.habits(), &plan.stay(), target, &mut report)?;
-    gathered.hold(&plan.stay(), target, &mut report)?;
-    Ok(report)
+    target.in_threads("fleet", plan.workload(), |target, report| {
+        stay::gather(plan.habits(), &plan.stay(), target, report)?.hold(
+            &plan.stay(),
+            target,
+            report,
+        )
+    })
 }

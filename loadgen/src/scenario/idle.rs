@@ -38,16 +38,26 @@ impl Scenario for Idle {
 
 /// Connects and holds the clients, closes them, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
+    target.check_divisible(plan.clients, "clients")?;
+    let workload = format!("{} clients held {} s", plan.clients, plan.hold.as_secs_f64());
+    target.in_threads("idle", workload, |target, report| {
+        let clients = target.team.share(plan.clients);
+        let warmup_clients = target.team.share(plan.warmup_clients);
+        run_thread(&Plan { clients, warmup_clients, ..*plan }, target, report)
+    })
+}
+
+fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut idle = Idle::default();
     let mut drive = target.drive("naming", plan.clients)?;
-    let workload = format!("{} clients held {} s", plan.clients, plan.hold.as_secs_f64());
-    let mut report = Report::new(&target.name, "idle", workload);
     let warm = plan.warmup_clients.min(plan.clients);
     let server = target.server.as_ref();
     drive.open(warm, &mut idle)?;
+    drive.barrier(&mut idle)?;
     drive.run_for(plan.settle, &mut idle)?;
     let first = Costs::now(server, &drive)?;
     drive.open(plan.clients, &mut idle)?;
+    drive.barrier(&mut idle)?;
     let connected = Costs::now(server, &drive)?;
     drive.run_for(plan.settle, &mut idle)?;
     let pushes = idle.pushes;
@@ -61,23 +71,24 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     if grown > 0 {
         let rate = grown as f64 * 1e9 / (connected.at_ns - first.at_ns).max(1) as f64;
         report.figure("connects_per_s", rate, "connects/s", format!("{rate:.0}"));
-        connected.report_each(&first, "connect", grown as u64, &mut report);
-        connected.note_limit(&first, "the connect rate", &mut report);
+        connected.report_each(&first, "connect", grown as u64, report);
+        connected.note_limit(&first, "the connect rate", report);
     }
     report.count("detections", answered, "detections answered");
-    before.report_memory(&first, grown, &mut report);
+    before.report_memory(&first, grown, report);
     let each = (answered > 0).then_some(("detection", answered));
-    after.report_server(&before, each, &mut report);
-    after.report_own(&before, &mut report);
-    report_lost(&drive, &mut report);
+    after.report_server(&before, each, report);
+    after.report_own(&before, report);
+    report_lost(&drive, report);
     if idle.acks_missed > 0 {
         report.fault(format!("{} pushes found no window to be acked", idle.acks_missed));
     }
     if drive.is_interrupted() {
         report.note("interrupted: figures are of the part that was run".to_owned());
     }
+    drive.barrier(&mut idle)?;
     drive.close_all();
     drive.run_for(plan.settle, &mut idle)?;
-    Costs::now(server, &drive)?.report_left(&mut report);
-    Ok(report)
+    Costs::now(server, &drive)?.report_left(report);
+    Ok(())
 }

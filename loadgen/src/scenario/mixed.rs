@@ -19,12 +19,12 @@ pub struct Plan {
 /// Connects the clients, holds them under mixed load, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!("{}, {} mixed calls/s", plan.fleet.workload(), plan.rate);
-    let mut report = Report::new(&target.name, "mixed", workload);
     let stay = plan.fleet.stay();
-    let mut gathered = stay::gather(plan.fleet.habits(), &stay, target, &mut report)?;
-    let mut mix = Mix::new(plan.rate, &plan.fleet.run);
-    mix.measure(stay.hold, gathered.drive.now_ns());
-    gathered.crowd.mix = Some(mix);
-    gathered.hold(&stay, target, &mut report)?;
-    Ok(report)
+    target.in_threads("mixed", workload, |target, report| {
+        let mut gathered = stay::gather(plan.fleet.habits(), &stay, target, report)?;
+        let mut mix = Mix::new(target.team.share(plan.rate), &target.team.name(&plan.fleet.run));
+        mix.measure(stay.hold, gathered.drive.now_ns());
+        gathered.crowd.mix = Some(mix);
+        gathered.hold(&stay, target, report)
+    })
 }

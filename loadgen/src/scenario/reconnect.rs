@@ -32,19 +32,21 @@ pub struct Plan {
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let redo = plan.redo.as_secs_f64();
     let workload = format!("{}, redo every {redo} s", plan.fleet.workload());
-    let mut report = Report::new(&target.name, "reconnect", workload);
-    let stay = plan.fleet.stay();
-    let mut gathered = stay::gather(plan.fleet.habits(), &stay, target, &mut report)?;
-    gathered.crowd.redo = Some(Redo::new(plan.fleet.clients, plan.redo));
-    gathered.stand(plan, &mut report)?;
-    let mut command = plan.restart.as_deref().map(shell).transpose()?;
-    let outcome = gathered.come_back(plan, target, &mut report);
-    if let Some(command) = &mut command {
-        report_command(command, &mut report)?;
-    }
-    outcome?;
-    gathered.finish(&mut report)?;
-    Ok(report)
+    target.in_threads("reconnect", workload, |target, report| {
+        let mut gathered = stay::gather(plan.fleet.habits(), &plan.fleet.stay(), target, report)?;
+        let clients = gathered.crowd.clients();
+        gathered.crowd.redo.get_or_insert_with(|| Redo::new(clients, plan.redo)).restart(plan.redo);
+        gathered.stand(plan, report)?;
+        gathered.crowd.barrier(&target.team, &mut gathered.drive)?;
+        let restart = plan.restart.as_deref().filter(|_| target.team.is_leader());
+        let mut command = restart.map(shell).transpose()?;
+        let outcome = gathered.come_back(plan, target, report);
+        if let Some(command) = &mut command {
+            report_command(command, report)?;
+        }
+        outcome?;
+        gathered.finish(report)
+    })
 }
 
 fn shell(command: &str) -> io::Result<Child> {
@@ -82,7 +84,7 @@ impl Gathered {
     /// Waits until the server has stopped and every client is complete again, or nothing changes
     /// any more.
     fn come_back(&mut self, plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-        let clients = plan.fleet.clients;
+        let clients = self.crowd.clients();
         let before = Costs::now(target.server.as_ref(), &self.drive)?;
         let wait_ns = self.drive.now_ns() + plan.wait.as_nanos() as u64;
         while self.first_lost_ns().is_none() {

@@ -4,11 +4,13 @@
 //! schedule, independent of the server, and latency counts from the scheduled time, so that delays
 //! are measured in full.
 
+mod etcd;
+mod h2;
 mod load;
 
 use super::config::wire;
 use super::feed::{self, Feed, Register};
-use super::{Costs, Target};
+use super::{Costs, Driver, Target};
 use crate::check::Judge;
 use crate::drive::{Drive, Traffic};
 use crate::report::Report;
@@ -46,6 +48,10 @@ pub enum Request {
     Subscribe,
     ConfigPublish,
     ConfigQuery,
+    /// etcd's Put of 1 KiB; needs --driver h2, and etcd's client port at the target's port + 1000
+    EtcdPut,
+    /// etcd's serializable Range of one such key
+    EtcdRange,
 }
 
 /// The settings of a run.
@@ -66,10 +72,38 @@ pub struct Plan {
 
 /// Prepares the server's data, sends the load, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
+    if matches!(plan.request, Request::EtcdPut | Request::EtcdRange) && target.driver != Driver::H2
+    {
+        return Err(io::Error::other("etcd requests need --driver h2"));
+    }
+    target.check_divisible(plan.connections, "connections")?;
+    match plan.rate {
+        Some(rate) => target.check_divisible(rate as usize, "calls per second")?,
+        None => target.check_divisible(plan.in_flight, "calls in flight")?,
+    }
+    target.in_threads(request_name(plan.request), workload(plan), |target, report| {
+        let team = &target.team;
+        let plan = Plan {
+            connections: team.share(plan.connections),
+            in_flight: team.share(plan.in_flight),
+            rate: plan.rate.map(|rate| team.share(rate as usize) as u64),
+            services: team.share(plan.services).max(1),
+            run: team.name(&plan.run),
+            ..*plan
+        };
+        match target.driver {
+            Driver::Native => run_native(&plan, target, report),
+            Driver::H2 => h2::run(&plan, target, report),
+        }
+    })
+}
+
+fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut drive = target.drive("naming", plan.connections)?;
     prepare(plan, &mut drive)?;
     let (feed, judge) = feed_of(plan);
     let mut load = Load::new(feed, judge, plan.rate.is_none());
+    drive.barrier(&mut load)?;
     let begin_ns = drive.now_ns() + plan.warmup.as_nanos() as u64;
     load.window = (begin_ns, begin_ns + plan.duration.as_nanos() as u64);
     load.latency.begin(begin_ns, plan.duration);
@@ -84,11 +118,10 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let after = Costs::now(server, &drive)?;
     let late = pacer.late();
     load.drain(&mut drive)?;
-    let mut report = Report::new(&target.name, request_name(plan.request), workload(plan));
-    after.report_requests(&before, done, &load.latency, &mut report);
-    report_wire(began, ended, done, &mut report);
-    load.faults(&drive, late, &mut report);
-    Ok(report)
+    after.report_requests(&before, done, &load.latency, report);
+    report_wire(began, ended, done, report);
+    load.faults(&drive, late, report);
+    Ok(())
 }
 
 /// Reports the bytes of a call and its response on the wire: the sizes for a comparison with
@@ -113,6 +146,8 @@ pub fn request_name(request: Request) -> &'static str {
         Request::Subscribe => "subscribe",
         Request::ConfigPublish => "config-publish",
         Request::ConfigQuery => "config-query",
+        Request::EtcdPut => "etcd-put",
+        Request::EtcdRange => "etcd-range",
     }
 }
 
@@ -135,21 +170,11 @@ fn prepare(plan: &Plan, drive: &mut Drive) -> io::Result<()> {
         let (_, reasons) = drive.lost();
         return Err(io::Error::other(format!("no client could set up: {reasons:?}")));
     }
-    match plan.request {
-        Request::HealthCheck | Request::ServerCheck => return Ok(()),
-        Request::ServiceQuery => {
-            setup.feed = Feed::cycle((0..plan.services).map(|at| batch(&plan.run, at)));
-            setup.judge = Judge::success("BatchInstanceResponse");
-            // Once each, because a second batch from another client would add instances.
-            setup.limit = plan.services as u64;
-        }
-        Request::Register | Request::ServiceList | Request::Subscribe => {
-            setup.feed = register_feed(plan);
-        }
-        Request::ConfigPublish | Request::ConfigQuery => {
-            setup.feed = publish_feed(plan);
-            setup.judge = Judge::success("ConfigPublishResponse");
-        }
+    let Some(requests) = preparation(plan) else { return Ok(()) };
+    (setup.feed, setup.judge) = requests;
+    if plan.request == Request::ServiceQuery {
+        // Once each, because a second batch from another client would add instances.
+        setup.limit = plan.services as u64;
     }
     setup.window = (0, u64::MAX);
     setup.fill(drive, plan.connections, plan.in_flight.max(plan.connections));
@@ -167,6 +192,24 @@ fn prepare(plan: &Plan, drive: &mut Drive) -> io::Result<()> {
             let why = why.unwrap_or_default();
             Err(io::Error::other(format!("{count} wrong answers while preparing, first: {why}")))
         }
+    }
+}
+
+/// The requests that create the data for the measured ones, and the check of their responses.
+fn preparation(plan: &Plan) -> Option<(Feed, Judge)> {
+    match plan.request {
+        Request::HealthCheck | Request::ServerCheck => None,
+        Request::ServiceQuery => {
+            let feed = Feed::cycle((0..plan.services).map(|at| batch(&plan.run, at)));
+            Some((feed, Judge::success("BatchInstanceResponse")))
+        }
+        Request::Register | Request::ServiceList | Request::Subscribe => {
+            Some((register_feed(plan), Judge::success("InstanceResponse")))
+        }
+        Request::ConfigPublish | Request::ConfigQuery => {
+            Some((publish_feed(plan), Judge::success("ConfigPublishResponse")))
+        }
+        Request::EtcdPut | Request::EtcdRange => Some(etcd::puts(plan)),
     }
 }
 
@@ -203,6 +246,8 @@ fn feed_of(plan: &Plan) -> (Feed, Judge) {
         }
         Request::Register => (register_feed(plan), Judge::success("InstanceResponse")),
         Request::ConfigPublish => (publish_feed(plan), Judge::success("ConfigPublishResponse")),
+        Request::EtcdPut => etcd::puts(plan),
+        Request::EtcdRange => etcd::ranges(plan),
         Request::ConfigQuery => {
             let query = |at| wire::query(&plan.run, at, false);
             let feed = Feed::Cycle((0..plan.services).map(query).collect());

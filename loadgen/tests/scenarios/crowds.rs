@@ -169,6 +169,25 @@ fn every_listener_has_the_last_content() {
     assert_eq!(registry.configs(), 0, "what was made is removed");
 }
 
+/// The content exceeds the flow-control windows of both sides.
+#[test]
+fn a_config_of_a_megabyte_reaches_its_listeners() {
+    let registry = Registry::start(true);
+    let plan = config::Plan {
+        clients: 3,
+        configs: 1,
+        each: 1,
+        content_bytes: 1_100_000,
+        publish_rate: 1,
+        query_rate: 0,
+        patience: Duration::from_secs(60),
+        ..config_plan()
+    };
+    let report = config::run(&plan, &watched(&registry)).unwrap();
+    assert!(report.is_clean(), "{}", report.text());
+    assert!(report.get("known_last_ns_max").is_some(), "{}", report.text());
+}
+
 fn faults_of_configs(lie: RegistryFault) -> Report {
     let registry = Registry::start(true);
     registry.lie(lie);

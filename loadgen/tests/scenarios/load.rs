@@ -5,9 +5,18 @@ use nacre_loadgen::probe::Probe;
 use nacre_loadgen::report::Report;
 use nacre_loadgen::scenario::unary::{self, Plan, Request};
 use nacre_loadgen::scenario::{Target, fanout, fleet, idle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-fn plan(request: Request) -> Plan {
+/// Waits for a condition, for at most a minute.
+pub fn wait_for(what: &str, condition: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !condition() {
+        assert!(began.elapsed() < Duration::from_secs(60), "timed out waiting for {what}");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+pub fn plan(request: Request) -> Plan {
     Plan {
         request,
         connections: 3,

@@ -8,8 +8,11 @@
 
 mod client;
 mod closes;
+mod clusters;
 mod command;
 mod crowds;
 mod echo;
 mod load;
 mod registry;
+mod rolling;
+mod threads;

@@ -12,6 +12,7 @@ use nacre_loadgen::md5::Md5;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -59,7 +60,9 @@ struct Config {
 struct State {
     lie: RegistryFault,
     pushes: u64,
-    hang_up: Option<Arc<tokio::sync::Notify>>,
+    /// Whether an instance stays listed after its connection has ended, until it is superseded.
+    retains: bool,
+    wrong_types: u64,
     /// For each service the connections and their instances.
     services: BTreeMap<String, BTreeMap<u64, Vec<Value>>>,
     /// For each service the connections that subscribe to it.
@@ -72,12 +75,21 @@ struct State {
     revision: u64,
     acks: Vec<String>,
     negotiates: bool,
+    connections: u64,
+}
+
+/// What the nodes of a registry do not share.
+#[derive(Default)]
+struct Node {
+    hang_up: tokio::sync::Notify,
+    accepted: AtomicUsize,
 }
 
 /// A running registry, which ends with the process.
 #[derive(Clone)]
 pub struct Registry {
     pub addr: SocketAddr,
+    node: Arc<Node>,
     state: Arc<Mutex<State>>,
 }
 
@@ -85,26 +97,55 @@ impl Registry {
     /// Starts a registry on a free loopback port. `negotiates`: whether it sends a
     /// `SetupAckRequest`.
     pub fn start(negotiates: bool) -> Self {
-        let hang_up = Some(Arc::default());
-        let state = State { negotiates, hang_up, ..State::default() };
-        let state = Arc::new(Mutex::new(state));
+        Self::listen(Arc::new(Mutex::new(State { negotiates, ..State::default() })))
+    }
+
+    /// Serves the same state on another port.
+    pub fn add_node(&self) -> Self {
+        Self::listen(self.state.clone())
+    }
+
+    fn listen(state: Arc<Mutex<State>>) -> Self {
+        let node = Arc::new(Node::default());
         let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-        let shared = state.clone();
+        let (shared, own) = (state.clone(), node.clone());
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.unwrap().block_on(async move {
                 let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
                 sender.send(listener.local_addr().unwrap()).unwrap();
-                let mut id = 0;
                 loop {
                     let (socket, peer) = listener.accept().await.unwrap();
-                    id += 1;
-                    let link = Link { id, peer, state: shared.clone() };
+                    own.accepted.fetch_add(1, Ordering::SeqCst);
+                    let mut state = shared.lock().unwrap();
+                    state.connections += 1;
+                    let id = state.connections;
+                    let link = Link { id, peer, node: own.clone(), state: shared.clone() };
                     tokio::spawn(link.serve(socket));
                 }
             });
         });
-        Self { addr: receiver.recv().unwrap(), state }
+        Self { addr: receiver.recv().unwrap(), node, state }
+    }
+
+    /// The number of connections that this node has accepted.
+    pub fn accepted(&self) -> usize {
+        self.node.accepted.load(Ordering::SeqCst)
+    }
+
+    /// Keeps the instances of closed connections from now on.
+    pub fn retain_instances(&self) {
+        self.state.lock().unwrap().retains = true;
+    }
+
+    /// The number of responses with [`RegistryFault::WrongType`].
+    pub fn wrong_types(&self) -> u64 {
+        self.state.lock().unwrap().wrong_types
+    }
+
+    /// The number of subscriptions.
+    pub fn subscriptions(&self) -> usize {
+        self.state.lock().unwrap().subscribers.values().map(BTreeMap::len).sum()
     }
 
     /// Type and request id of every acknowledgement so far.
@@ -117,10 +158,9 @@ impl Registry {
         self.state.lock().unwrap().lie = lie;
     }
 
-    /// Closes all current connections.
+    /// Closes all current connections of this node.
     pub fn hang_up(&self) {
-        let notify = self.state.lock().unwrap().hang_up.clone().unwrap();
-        notify.notify_waiters();
+        self.node.hang_up.notify_waiters();
     }
 
     /// Sends a message on every open stream.
@@ -150,6 +190,7 @@ impl Registry {
 struct Link {
     id: u64,
     peer: SocketAddr,
+    node: Arc<Node>,
     state: Arc<Mutex<State>>,
 }
 
@@ -157,8 +198,7 @@ impl Link {
     async fn serve(self, socket: TcpStream) {
         socket.set_nodelay(true).unwrap();
         if let Ok(mut connection) = h2::server::handshake(socket).await {
-            let notify = self.state.lock().unwrap().hang_up.clone().unwrap();
-            let mut end = std::pin::pin!(notify.notified());
+            let mut end = std::pin::pin!(self.node.hang_up.notified());
             loop {
                 let accepted = std::future::poll_fn(|context| {
                     if end.as_mut().poll(context).is_ready() {
@@ -177,6 +217,9 @@ impl Link {
         }
         for config in state.configs.values_mut() {
             config.listeners.remove(&self.id);
+        }
+        if state.retains {
+            return;
         }
         let mut touched = Vec::new();
         for (service, publishers) in &mut state.services {
@@ -239,11 +282,14 @@ impl Link {
         let mut answer = json!({"resultCode": 200, "errorCode": 0, "success": true});
         match kind {
             "HealthCheckRequest" if state.lie == RegistryFault::WrongType => {
+                state.wrong_types += 1;
                 return ("InstanceResponse".into(), answer);
             }
             "HealthCheckRequest" => state.health_checks += 1,
             "InstanceRequest" => {
+                let retains = state.retains;
                 let publishers = state.services.entry(service.clone()).or_default();
+                publishers.retain(|_, hosts| !retains || hosts[0]["ip"] != body["instance"]["ip"]);
                 if body["type"] == "registerInstance" {
                     publishers.insert(self.id, vec![body["instance"].clone()]);
                 } else {

@@ -3,12 +3,15 @@
 //! A lost connection is opened again at once; each further attempt waits 100 ms longer, 5 s at most
 //! (`RpcClient.reconnect`). A task that runs every 3 s registers and subscribes again
 //! (`NamingGrpcRedoService`), so each client first waits for its next run. A client also reconnects
-//! when the server sends it a `ConnectResetRequest`.
+//! when the server sends it a `ConnectResetRequest`. In a cluster each attempt goes to the next
+//! node, or to the one that the request names.
 
 use super::{Crowd, Drive};
 use crate::series::Series;
+use nacre_proto::client::push::ConnectResetRequest;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BinaryHeap, HashMap};
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// The additional delay of each further attempt, and the maximum number of such steps.
@@ -22,6 +25,22 @@ const CONNECTING_MAX: usize = 1_024;
 /// Not lost.
 const NEVER: u64 = u64::MAX;
 
+/// The period of Java's task that registers and subscribes again.
+pub(super) const PERIOD: Duration = Duration::from_secs(3);
+
+/// Difference between the gRPC port and the HTTP port, which a redirect names.
+const GRPC_OFFSET: u16 = 1_000;
+
+/// The clients whose connection has failed, without those that were only redirected.
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::scenario) struct Failover {
+    pub(in crate::scenario) lost: u64,
+    pub(in crate::scenario) returned: u64,
+    /// The time of the first loss and of the last return.
+    pub(in crate::scenario) first_ns: Option<u64>,
+    pub(in crate::scenario) last_ns: u64,
+}
+
 /// The clients that have to reconnect, and the results of those that have.
 #[derive(Debug)]
 pub(in crate::scenario) struct Redo {
@@ -33,7 +52,14 @@ pub(in crate::scenario) struct Redo {
     /// (time, client): connections to open again, and registrations and subscriptions to repeat.
     reconnects: BinaryHeap<Reverse<(u64, u32)>>,
     redos: BinaryHeap<Reverse<(u64, u32)>>,
+    /// Whether each client waits for the next run of its task.
+    awaits_redo: Vec<bool>,
+    /// Whether each client counts as lost in `failover` and has not returned.
+    failing_over: Vec<bool>,
     leaving: Vec<u32>,
+    /// The IP address and gRPC port to which a client was redirected.
+    redirects: HashMap<u32, (IpAddr, Option<u16>)>,
+    pub(in crate::scenario) failover: Failover,
     pub(in crate::scenario) first_lost_ns: Option<u64>,
     pub(in crate::scenario) last_whole_ns: u64,
     pub(in crate::scenario) lost: u64,
@@ -50,7 +76,11 @@ impl Redo {
             lost_ns: vec![NEVER; clients],
             reconnects: BinaryHeap::new(),
             redos: BinaryHeap::new(),
+            awaits_redo: vec![false; clients],
+            failing_over: vec![false; clients],
             leaving: Vec::new(),
+            redirects: HashMap::new(),
+            failover: Failover::default(),
             first_lost_ns: None,
             last_whole_ns: 0,
             lost: 0,
@@ -59,7 +89,26 @@ impl Redo {
         }
     }
 
-    pub(super) fn lost(&mut self, client: u32, was_whole: bool, now_ns: u64) {
+    /// Sets the period, and discards the results so far. Clients that are reconnecting continue.
+    pub(in crate::scenario) fn restart(&mut self, period: Duration) {
+        self.period_ns = period.as_nanos() as u64;
+        (self.first_lost_ns, self.lost, self.asked_to_leave) = (None, 0, 0);
+        (self.failover, self.outage) = Default::default();
+        self.failing_over.fill(false);
+    }
+
+    /// Handles a connection that has failed or that the server has closed.
+    pub(super) fn disconnected(&mut self, client: u32, was_whole: bool, now_ns: u64) {
+        if !std::mem::replace(&mut self.failing_over[client as usize], true) {
+            self.failover.lost += 1;
+            self.failover.first_ns.get_or_insert(now_ns);
+        }
+        self.lost(client, was_whole, now_ns);
+    }
+
+    fn lost(&mut self, client: u32, was_whole: bool, now_ns: u64) {
+        self.awaits_redo[client as usize] = false;
+        self.leaving.retain(|other| *other != client);
         if was_whole {
             self.lost += 1;
             self.lost_ns[client as usize] = now_ns;
@@ -80,6 +129,7 @@ impl Redo {
         self.attempts[client as usize] = 0;
         let redoes = self.lost_ns[client as usize] != NEVER;
         if redoes {
+            self.awaits_redo[client as usize] = true;
             let phase_ns = phase(client) % self.period_ns.max(1);
             self.redos.push(Reverse((now_ns + phase_ns, client)));
         }
@@ -87,6 +137,10 @@ impl Redo {
     }
 
     pub(super) fn whole(&mut self, client: u32, now_ns: u64) {
+        if std::mem::take(&mut self.failing_over[client as usize]) {
+            self.failover.returned += 1;
+            self.failover.last_ns = now_ns;
+        }
         let lost_ns = std::mem::replace(&mut self.lost_ns[client as usize], NEVER);
         if lost_ns != NEVER {
             self.outage.record(now_ns, now_ns - lost_ns);
@@ -99,7 +153,13 @@ impl Redo {
         self.first_lost_ns.is_some()
     }
 
-    pub(super) fn asked_to_leave(&mut self, client: u32) {
+    /// Handles the body of a `ConnectResetRequest`.
+    pub(super) fn asked_to_leave(&mut self, client: u32, body: &[u8]) {
+        let request: ConnectResetRequest = serde_json::from_slice(body).unwrap_or_default();
+        if let Some(ip) = request.server_ip.and_then(|ip| ip.parse().ok()) {
+            let port = request.server_port.and_then(|port| port.parse::<u16>().ok());
+            self.redirects.insert(client, (ip, port.and_then(|it| it.checked_add(GRPC_OFFSET))));
+        }
         self.asked_to_leave += 1;
         self.leaving.push(client);
     }
@@ -107,18 +167,24 @@ impl Redo {
     /// Begins what is due, and returns when the next step is.
     pub(super) fn begin_due(&mut self, crowd: &mut Crowd, drive: &mut Drive) -> u64 {
         let now_ns = drive.now_ns();
-        for client in std::mem::take(&mut self.leaving) {
+        // A client leaves when its acknowledgement has been sent.
+        let (sending, sent): (Vec<_>, Vec<_>) =
+            self.leaving.drain(..).partition(|client| drive.is_sending(*client));
+        for client in sent {
             if drive.leave(client) {
                 let was_whole = crowd.lost_one(client);
                 self.lost(client, was_whole, now_ns);
             }
         }
+        self.leaving = sending;
         while drive.connecting() < CONNECTING_MAX {
             let Some(client) = due(&mut self.reconnects, now_ns) else { break };
-            drive.reopen(client);
+            drive.reopen(client, self.redirects.remove(&client));
         }
         while let Some(client) = due(&mut self.redos, now_ns) {
-            if let Some((message, tag)) = crowd.next_step(client) {
+            if std::mem::take(&mut self.awaits_redo[client as usize])
+                && let Some((message, tag)) = crowd.next_step(client)
+            {
                 // If the client was lost again, its reconnect schedules this step again.
                 let _ = drive.call(client, &message, tag, now_ns);
             }

@@ -1,5 +1,6 @@
 //! The phases of a run with a crowd: connect, hold with changes, settle; and the cost of each.
 
+use super::redo::{self, Redo};
 use super::{Crowd, CrowdSettings, Drive};
 use crate::report::Report;
 use crate::scenario::{Costs, Target};
@@ -23,22 +24,33 @@ pub(in crate::scenario) struct Gathered {
     pub(in crate::scenario) drive: Drive,
 }
 
-/// Connects all clients, and reports what a client costs to set up and to keep.
+/// Connects this thread's share of the clients, and reports what a client costs to set up and to
+/// keep. Each thread has services of its own. In a cluster the clients fail over.
 pub(in crate::scenario) fn gather(
     habits: CrowdSettings,
     stay: &Stay,
     target: &Target,
     report: &mut Report,
 ) -> io::Result<Gathered> {
-    let clients = habits.clients;
+    let team = &target.team;
+    let (all, per_service) = (habits.clients, habits.per_service.min(habits.clients));
+    target.check_divisible(all / per_service.max(1), "services")?;
+    let clients = team.share(all);
+    let (changers, run) = (team.share(habits.changers), team.name(&habits.run));
+    let habits = CrowdSettings { clients, changers, run, ..habits };
     let mut drive = target.drive("naming", clients)?;
     let mut crowd = Crowd::new(habits);
+    if target.node_count() > 1 {
+        crowd.redo = Some(Redo::new(clients, redo::PERIOD));
+    }
     let server = target.server.as_ref();
-    let warm = stay.warmup_clients.min(clients);
+    let warm = team.share(stay.warmup_clients).min(clients);
     crowd.grow(warm, &mut drive)?;
+    crowd.barrier(team, &mut drive)?;
     crowd.hold(stay.settle, &mut drive)?;
     let first = Costs::now(server, &drive)?;
     crowd.grow(clients, &mut drive)?;
+    crowd.barrier(team, &mut drive)?;
     let whole = Costs::now(server, &drive)?;
     crowd.hold(stay.settle, &mut drive)?;
     let held = Costs::now(server, &drive)?;
@@ -70,6 +82,10 @@ impl Gathered {
         let after = Costs::now(server, drive)?;
         let answered = crowd.keepalives_answered - answered;
         report.count("clients_held", drive.ready() as u64, "clients held");
+        if let Some(redo) = &crowd.redo {
+            report.count("asked_to_leave", redo.asked_to_leave, "clients redirected");
+            report.count("clients_returned", redo.failover.returned, "clients failed over");
+        }
         after.report_server(&before, Some(("keepalive", answered)), report);
         after.report_own(&before, report);
         self.finish(report)

@@ -9,7 +9,7 @@ use crate::push;
 use crate::scenario::feed::{self, SEQUENCE_KEY};
 use serde::Deserialize;
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 /// Maximum number of lists in [`Glances`]: enough for the changes in progress at the same time.
@@ -125,6 +125,15 @@ impl Glance {
 }
 
 impl Glance {
+    pub(in crate::scenario) fn revision(&self) -> i64 {
+        self.last_ref_time
+    }
+
+    /// The numbers that the hosts have in [`feed::instance`]; very large for other addresses.
+    pub(in crate::scenario) fn instances(&self) -> impl Iterator<Item = usize> {
+        self.hosts.iter().map(|(ip, _)| ip.wrapping_sub(address(0)) as usize)
+    }
+
     /// Whether the list is of this service and has so many hosts.
     pub(super) fn is_whole(&self, service: usize, hosts: usize) -> bool {
         self.service == service && self.hosts.len() == hosts
@@ -178,6 +187,10 @@ pub(in crate::scenario) struct Wrongs {
     pub(in crate::scenario) emptied: u64,
     /// Lists with fewer hosts than the service has, to clients that had all.
     pub(in crate::scenario) shrunk: u64,
+    /// After [`Truth::expect_complete_lists`]: lists without one of the service's instances, and
+    /// other lists that differ from the expected one.
+    pub(in crate::scenario) incomplete: u64,
+    pub(in crate::scenario) surplus: u64,
 }
 
 /// The sequence number of an instance that was never registered.
@@ -197,6 +210,8 @@ pub(in crate::scenario) struct Truth {
     /// Every client has the correct lists, and only our own changes modify them: any other list is
     /// stale.
     steady: bool,
+    /// After [`Truth::expect_complete_lists`]: the instances that some list has lacked.
+    missing: Option<HashSet<usize>>,
     wrongs: Wrongs,
 }
 
@@ -210,6 +225,7 @@ impl Truth {
             sequences: vec![UNREGISTERED; shape.instances()],
             pending: HashMap::new(),
             steady: false,
+            missing: None,
             wrongs: Wrongs::default(),
         }
     }
@@ -260,6 +276,28 @@ impl Truth {
         self.steady = steady;
     }
 
+    /// From now on no instance changes or ends, whatever happens to the connections.
+    pub(in crate::scenario) fn expect_complete_lists(&mut self) {
+        self.missing = Some(HashSet::new());
+    }
+
+    /// The number of instances that some list has lacked since then.
+    pub(in crate::scenario) fn missing_instances(&self) -> u64 {
+        self.missing.as_ref().map_or(0, |missing| missing.len() as u64)
+    }
+
+    /// Records how a wrong list differs, if complete lists are expected.
+    fn record_missing(&mut self, glance: &Glance) {
+        let Some(missing) = &mut self.missing else { return };
+        let listed: HashSet<usize> = glance.instances().collect();
+        let first = glance.service * self.shape.per_service;
+        let all = first..first + self.shape.subscribers(glance.service);
+        let absent: Vec<usize> = all.filter(|instance| !listed.contains(instance)).collect();
+        self.wrongs.incomplete += u64::from(!absent.is_empty());
+        self.wrongs.surplus += u64::from(absent.is_empty());
+        missing.extend(absent);
+    }
+
     /// Resets what was pushed to a client whose connection is closed.
     pub(super) fn forget_pushes(&mut self, client: usize) {
         for at in 0..self.shape.each {
@@ -283,6 +321,9 @@ impl Truth {
         let index = self.shape.instance(client, at);
         self.compare(index, glance, way);
         let is_true = glance.fingerprint == self.lists[service];
+        if !is_true {
+            self.record_missing(glance);
+        }
         let Some(pending) = self.pending.get_mut(&service) else {
             self.wrongs.stale += u64::from(self.steady && !is_true);
             return None;

@@ -1,6 +1,6 @@
 //! The subscribers of the one service: which change each of them has received, and when.
 
-use super::{TAG_REGISTER, Turn};
+use super::{Plan, TAG_REGISTER, Turn, WARMUP_CHANGES};
 use crate::check::Judge;
 use crate::drive::Scenario;
 use crate::push;
@@ -9,8 +9,12 @@ use crate::scenario::feed::{self, SEQUENCE_KEY};
 use crate::scenario::report_counts;
 use crate::series::Series;
 use crate::session::Event;
+use nacre_client::envelope::Envelope;
 use nacre_proto::client::push::NotifySubscriberRequest;
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 /// How long a broadcast may make no progress before the run continues without it.
@@ -19,15 +23,29 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 /// No change received yet.
 const NOTHING: u64 = u64::MAX;
 
-/// All subscribers of the one service.
+/// The current change, shared by all threads.
+#[derive(Default)]
+pub(super) struct Broadcast {
+    subscribers: usize,
+    sequence: AtomicU64,
+    began_ns: AtomicU64,
+    /// Subscribers that have not received it yet.
+    waiting: AtomicUsize,
+}
+
+impl Broadcast {
+    pub(super) fn new(subscribers: usize) -> Self {
+        Self { subscribers, ..Self::default() }
+    }
+}
+
+/// One thread's subscribers of the one service.
 pub(super) struct Audience {
     /// The number of the first subscriber among all clients.
     pub(super) base: u32,
     /// The newest change that each subscriber has received.
     seen: Vec<u64>,
-    current: u64,
-    began_ns: u64,
-    pub(super) waiting: usize,
+    broadcast: Arc<Broadcast>,
     pub(super) measured_from: u64,
     pub(super) pushes_measured: u64,
     pub(super) registered: u64,
@@ -45,13 +63,11 @@ pub(super) struct Audience {
 }
 
 impl Audience {
-    pub(super) fn new(base: u32, subscribers: usize) -> Self {
+    pub(super) fn new(base: u32, subscribers: usize, broadcast: Arc<Broadcast>) -> Self {
         Self {
             base,
             seen: vec![NOTHING; subscribers],
-            current: 0,
-            began_ns: 0,
-            waiting: 0,
+            broadcast,
             measured_from: u64::MAX,
             pushes_measured: 0,
             registered: 0,
@@ -70,7 +86,9 @@ impl Audience {
     }
 
     /// Starts to record latencies.
-    pub(super) fn begin_series(&mut self, now_ns: u64, time: Duration) {
+    pub(super) fn measure(&mut self, plan: &Plan, now_ns: u64) {
+        self.measured_from = WARMUP_CHANGES + 1;
+        let time = plan.every.saturating_mul(plan.changes as u32);
         for series in [&mut self.first, &mut self.each, &mut self.last, &mut self.acked] {
             series.begin(now_ns, time);
         }
@@ -78,15 +96,28 @@ impl Audience {
 
     /// Records that a change is being sent.
     pub(super) fn begin(&mut self, sequence: u64, now_ns: u64) {
-        self.current = sequence;
-        self.began_ns = now_ns;
-        self.waiting = self.seen.len();
+        self.broadcast.sequence.store(sequence, SeqCst);
+        self.broadcast.began_ns.store(now_ns, SeqCst);
+        self.broadcast.waiting.store(self.broadcast.subscribers, SeqCst);
+    }
+
+    /// The subscribers of all threads that have not received the current change.
+    pub(super) fn waiting(&self) -> usize {
+        self.broadcast.waiting.load(SeqCst)
+    }
+
+    fn current(&self) -> u64 {
+        self.broadcast.sequence.load(SeqCst)
+    }
+
+    fn latency_ns(&self, now_ns: u64) -> u64 {
+        now_ns.saturating_sub(self.broadcast.began_ns.load(SeqCst))
     }
 
     /// Records when the kernel accepted the last acknowledgement.
     pub(super) fn acked(&mut self, now_ns: u64) {
-        if self.waiting == 0 && self.current >= self.measured_from {
-            self.acked.record(now_ns, now_ns - self.began_ns);
+        if self.waiting() == 0 && self.current() >= self.measured_from {
+            self.acked.record(now_ns, self.latency_ns(now_ns));
         }
     }
 
@@ -116,21 +147,21 @@ impl Audience {
             self.stale += 1;
             return false;
         }
-        let news = *seen != sequence && sequence == self.current && self.waiting > 0;
-        *seen = sequence;
-        if !news {
+        if std::mem::replace(seen, sequence) == sequence || sequence != self.current() {
             return false;
         }
-        let latency_ns = now_ns - self.began_ns;
-        let first = self.waiting == self.seen.len();
-        self.waiting -= 1;
+        // Before the count falls: at zero the publisher may begin the next change.
+        let latency_ns = self.latency_ns(now_ns);
+        let counted = self.broadcast.waiting.fetch_update(SeqCst, SeqCst, |it| it.checked_sub(1));
+        let Ok(waiting) = counted else { return false };
+        let first = waiting == self.broadcast.subscribers;
         if sequence >= self.measured_from {
             self.pushes_measured += 1;
             self.each.record(now_ns, latency_ns);
             if first {
                 self.first.record(now_ns, latency_ns);
             }
-            if self.waiting == 0 {
+            if waiting == 1 {
                 self.last.record(now_ns, latency_ns);
             }
         }
@@ -150,13 +181,40 @@ impl Audience {
         self.unreadable += u64::from(!good);
     }
 
+    pub(super) fn on_registered(&mut self, message: &[u8]) {
+        self.register_judge.check(message);
+        self.registered += 1;
+    }
+
+    pub(super) fn on_subscribed(&mut self, client: u32, message: &[u8], now_ns: u64) {
+        self.subscribe_judge.check(message);
+        self.subscribed += 1;
+        if let Some(sequence) = push::number_after(message, br#""seq""#) {
+            self.saw(client, sequence, now_ns);
+        }
+    }
+
+    pub(super) fn on_push(&mut self, client: u32, push: &Envelope<'_>, now_ns: u64) {
+        if push.kind != "NotifySubscriberRequest" {
+            return;
+        }
+        match push::number_after(push.body, br#""seq""#) {
+            // The first push of each change is decoded completely; the others carry the same list.
+            Some(sequence) if self.saw(client, sequence, now_ns) => {
+                self.decode(push.body, sequence)
+            }
+            Some(_) => {}
+            None => self.unreadable += 1,
+        }
+    }
+
     /// Reports latencies and faults.
     pub(super) fn report(&self, report: &mut Report) {
         report.series("first", "change to first subscriber", &self.first);
         report.series("each", "change to each subscriber", &self.each);
         report.series("last", "change to last subscriber", &self.last);
         report.series("acked", "change to last acknowledgement", &self.acked);
-        let behind = self.seen.iter().filter(|seen| **seen != self.current).count();
+        let behind = self.seen.iter().filter(|seen| **seen != self.current()).count();
         let counts = [
             (behind as u64, "subscribers without the final state"),
             (self.stale, "pushes older than one before them"),
@@ -174,35 +232,14 @@ impl Scenario for Audience {
     fn event(&mut self, mut turn: Turn<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
-            Event::Answer { tag: TAG_REGISTER, message, .. } => {
-                self.register_judge.check(message);
-                self.registered += 1;
-            }
-            Event::Answer { message, .. } => {
-                self.subscribe_judge.check(message);
-                self.subscribed += 1;
-                let sequence = push::number_after(message, br#""seq""#);
-                if let Some(sequence) = sequence {
-                    self.saw(turn.client, sequence, turn.now_ns);
-                }
-            }
+            Event::Answer { tag: TAG_REGISTER, message, .. } => self.on_registered(message),
+            Event::Answer { message, .. } => self.on_subscribed(turn.client, message, turn.now_ns),
             Event::Failed { fault, .. } => {
                 self.failed.get_or_insert_with(|| fault.to_string());
             }
             Event::Push(push) => {
                 self.acks_missed += u64::from(!push::acknowledge(&mut turn, &push));
-                if push.kind != "NotifySubscriberRequest" {
-                    return;
-                }
-                match push::number_after(push.body, br#""seq""#) {
-                    // The first push of each change is decoded completely; the others carry the
-                    // same list.
-                    Some(sequence) if self.saw(turn.client, sequence, turn.now_ns) => {
-                        self.decode(push.body, sequence);
-                    }
-                    Some(_) => {}
-                    None => self.unreadable += 1,
-                }
+                self.on_push(turn.client, &push, turn.now_ns);
             }
         }
     }

@@ -14,7 +14,7 @@ use std::io;
 use std::time::Duration;
 
 /// How long to wait for missing responses after the end.
-const DRAIN: Duration = Duration::from_secs(5);
+pub(super) const DRAIN: Duration = Duration::from_secs(5);
 
 /// Maximum number of scheduled calls that wait for room on a connection.
 const BACKLOG_MAX: usize = 1 << 20;

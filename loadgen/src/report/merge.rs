@@ -1,0 +1,137 @@
+//! Merges the reports of the threads of a run, which measured during the same time.
+
+use super::{Line, Report, Source, human_bytes, sum};
+use crate::series::TimeSlice;
+use std::collections::BTreeMap;
+
+/// How the threads' values of a figure are combined.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Rule {
+    /// Counts and rates.
+    Sum,
+    /// A cost of a whole process, which each thread has divided by its own events only.
+    SharedCost,
+    /// A thread's own cost per event.
+    Mean,
+    /// Durations, the busiest thread, and what all threads read from the same process.
+    Max,
+}
+
+impl Rule {
+    fn new(name: &str, is_count: bool) -> Self {
+        if is_count || name.ends_with("_per_s") {
+            Self::Sum
+        } else if name.starts_with("server_cpu_us_per_") || name.ends_with("_bytes_per_client") {
+            Self::SharedCost
+        } else if name.starts_with("own_cpu_us_per_") || name.ends_with("_wire_bytes") {
+            Self::Mean
+        } else {
+            Self::Max
+        }
+    }
+
+    fn apply(self, values: &[f64]) -> f64 {
+        match self {
+            Self::Sum => values.iter().sum(),
+            Self::SharedCost => values.iter().map(|value| value.recip()).sum::<f64>().recip(),
+            Self::Mean => values.iter().sum::<f64>() / values.len() as f64,
+            Self::Max => values.iter().copied().fold(f64::MIN, f64::max),
+        }
+    }
+}
+
+impl Report {
+    /// One report for all threads. Percentiles are those of the merged histograms.
+    pub fn merge(mut parts: Vec<Self>) -> Self {
+        if parts.len() == 1 {
+            return parts.remove(0);
+        }
+        let mut merged = Self::new(&parts[0].target, &parts[0].scenario, parts[0].workload.clone());
+        for name in parts.iter().flat_map(Self::names).filter(|name| !name.contains("_ns_")) {
+            let values: Vec<f64> = parts.iter().filter_map(|part| part.get(name)).collect();
+            merged.hidden_figure(name, rule(&parts, name).apply(&values));
+        }
+        for line in parts.iter().flat_map(|part| &part.lines) {
+            if merged.lines.iter().any(|known| known.source == line.source) {
+                continue;
+            }
+            match &line.source {
+                Source::Text => {}
+                Source::Series(name) => {
+                    let slices = merge_slices(&parts, name);
+                    merged.stretches(name, &line.label, &sum(&slices), slices);
+                }
+                Source::Count(name) | Source::Figure(name) => {
+                    let text = text(&parts, line, name, merged.get(name).unwrap_or_default());
+                    merged.lines.push(Line { text, ..line.clone() });
+                }
+            }
+        }
+        for (index, part) in parts.iter().enumerate() {
+            let labelled = |text: &String| format!("thread {index}: {text}");
+            merged.notes.extend(part.notes.iter().map(labelled));
+            merged.faults.extend(part.faults.iter().map(labelled));
+        }
+        merged
+    }
+}
+
+fn rule(parts: &[Report], name: &str) -> Rule {
+    let mut lines = parts.iter().flat_map(|part| &part.lines);
+    Rule::new(name, lines.any(|line| matches!(&line.source, Source::Count(it) if it == name)))
+}
+
+/// The text of a merged figure: that of a thread with the same value, if there is one.
+fn text(parts: &[Report], line: &Line, name: &str, value: f64) -> String {
+    let same = parts.iter().filter(|part| part.get(name) == Some(value));
+    match same.flat_map(|part| &part.lines).find(|other| other.source == line.source) {
+        Some(other) => other.text.clone(),
+        None if name.contains("bytes") => human_bytes(value),
+        None if name.contains("_us_") => format!("{value:.3} µs"),
+        None => format!("{value:.0}"),
+    }
+}
+
+/// The intervals of a series; those with the same start are added.
+fn merge_slices(parts: &[Report], name: &str) -> Vec<TimeSlice> {
+    let mut by_start = BTreeMap::<_, Vec<TimeSlice>>::new();
+    let series = parts.iter().flat_map(|part| &part.histograms).filter(|(it, _)| *it == name);
+    for slice in series.flat_map(|(_, slices)| slices) {
+        by_start.entry(slice.start).or_default().push(slice.clone());
+    }
+    by_start.values().map(|it| TimeSlice::new(it[0].start, it[0].length, &sum(it))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::series::Series;
+
+    /// A thread that made so many requests while the server used 1,000 µs of CPU.
+    fn part(requests: u64, latency_ns: u64, busy: f64) -> Report {
+        let mut report = Report::new("nacre", "test", "x".into());
+        report.count("pushes", requests, "pushes");
+        report.figure("requests_per_s", requests as f64, "requests/s", requests.to_string());
+        report.hidden_figure("server_cpu_us_per_request", 1_000.0 / requests as f64);
+        report.figure("own_cpu_share", busy, "generator CPU", format!("{busy} busy"));
+        let mut series = Series::default();
+        (0..requests).for_each(|_| series.record(0, latency_ns));
+        report.series("latency", "latency", &series);
+        report
+    }
+
+    #[test]
+    fn figures_are_those_of_the_whole_run() {
+        let mut slow = part(5, 900, 0.75);
+        slow.fault("lost 1".into());
+        let merged = Report::merge(vec![part(95, 100, 0.5), slow]);
+        let get = |name| merged.get(name).unwrap();
+        assert_eq!((get("pushes"), get("requests_per_s")), (100.0, 100.0));
+        assert!((get("server_cpu_us_per_request") - 10.0).abs() < 1e-9);
+        assert_eq!((get("latency_ns_p90"), get("latency_ns_p99")), (100.0, 900.0));
+        let slices = &merged.histograms[0].1;
+        assert_eq!((slices.len(), sum(slices).len()), (1, 100));
+        let text = merged.text();
+        assert!(text.contains("0.75 busy") && text.contains("FAULT: thread 1: lost 1"), "{text}");
+    }
+}

@@ -1,0 +1,136 @@
+//! `fanout` on the h2 driver: a task per subscriber.
+
+use super::audience::{Audience, PATIENCE};
+use super::{Plan, WARMUP_CHANGES};
+use crate::engine::interrupt;
+use crate::h2_driver::{self, Connection, barrier, timeout};
+use crate::report::Report;
+use crate::scenario::{Costs, Target, feed, report_losses};
+use crate::session::Script;
+use crate::team::{self, Team};
+use bytes::Bytes;
+use glommio::timer::sleep;
+use std::cell::RefCell;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The client that changes the service; only the first thread has one.
+struct Publisher<'a> {
+    plan: &'a Plan,
+    team: &'a Team,
+    connection: Connection,
+    audience: &'a RefCell<Audience>,
+}
+
+pub(super) fn run(
+    plan: &Plan,
+    audience: Audience,
+    target: &Target,
+    report: &mut Report,
+) -> io::Result<()> {
+    let (team, server) = (&target.team, target.server.as_ref());
+    let audience = Rc::new(RefCell::new(audience));
+    h2_driver::block_on(target, async {
+        let mut publisher = None;
+        if team.is_leader() {
+            let connection = Connection::nacos(target.address, |_| {}).await?;
+            publisher
+                .insert(Publisher { plan, team, connection, audience: &audience })
+                .publish(0)
+                .await?;
+        }
+        barrier(team).await?;
+        let subscribers = subscribe(plan, target, &audience).await?;
+        barrier(team).await?;
+        if let Some(publisher) = &publisher {
+            for sequence in 1..=WARMUP_CHANGES {
+                publisher.broadcast(sequence).await?;
+            }
+        }
+        barrier(team).await?;
+        sleep(plan.quiet).await;
+        audience.borrow_mut().measure(plan, team.now_ns());
+        barrier(team).await?;
+        let before = Costs::at(server, team.now_ns())?;
+        if let Some(publisher) = &publisher
+            && let Err(error) = publisher.measured_changes().await
+        {
+            audience.borrow_mut().fail(&error);
+        }
+        barrier(team).await?;
+        let after = Costs::at(server, team.now_ns())?;
+        after.report_server(&before, Some(("push", audience.borrow().pushes_measured)), report);
+        after.report_own(&before, report);
+        audience.borrow().report(report);
+        let all = || subscribers.iter().chain(publisher.iter().map(|it| &it.connection));
+        let (lost, reasons) = h2_driver::losses(all());
+        report_losses(lost, &reasons, report);
+        // The publisher's disconnect changes the list, so all threads must have reported.
+        barrier(team).await?;
+        for connection in all() {
+            connection.close().await;
+        }
+        Ok(())
+    })
+}
+
+async fn subscribe(
+    plan: &Plan,
+    target: &Target,
+    audience: &Rc<RefCell<Audience>>,
+) -> io::Result<Vec<Connection>> {
+    let message = Bytes::from(Script::message(&feed::subscribe(&plan.run, 0, true)));
+    let mut subscribers = Vec::new();
+    for client in (0..plan.subscribers).take_while(|_| !interrupt::is_asked()) {
+        let (shared, team) = (audience.clone(), target.team.clone());
+        let connection = Connection::nacos(target.node(target.first_node(client)), move |push| {
+            shared.borrow_mut().on_push(client as u32, push, team.now_ns());
+        });
+        let connection = connection.await?;
+        let response = timeout(PATIENCE, "subscribe", connection.call(message.clone())).await?;
+        audience.borrow_mut().on_subscribed(client as u32, &response, target.team.now_ns());
+        audience.borrow().check_refusals()?;
+        subscribers.push(connection);
+    }
+    Ok(subscribers)
+}
+
+impl Publisher<'_> {
+    /// Sends a change and waits for its response.
+    async fn publish(&self, sequence: u64) -> io::Result<()> {
+        let instance = feed::instance(0, sequence, 0);
+        let message = Script::message(&feed::register(&self.plan.run, 0, instance));
+        self.audience.borrow_mut().begin(sequence, self.team.now_ns());
+        let response = timeout(PATIENCE, "register", self.connection.call(message.into())).await?;
+        self.audience.borrow_mut().on_registered(&response);
+        self.audience.borrow().check_refusals()
+    }
+
+    /// Sends a change and waits until every subscriber has it, or none has received it for some
+    /// time.
+    async fn broadcast(&self, sequence: u64) -> io::Result<()> {
+        self.publish(sequence).await?;
+        let mut moved = (usize::MAX, self.team.now_ns());
+        loop {
+            let (waiting, now_ns) = (self.audience.borrow().waiting(), self.team.now_ns());
+            if waiting != moved.0 {
+                moved = (waiting, now_ns);
+            }
+            let is_stalled = now_ns - moved.1 > PATIENCE.as_nanos() as u64;
+            if waiting == 0 || is_stalled || interrupt::is_asked() {
+                return Ok(());
+            }
+            sleep(team::POLL).await;
+        }
+    }
+
+    async fn measured_changes(&self) -> io::Result<()> {
+        for change in (1..=self.plan.changes).take_while(|_| !interrupt::is_asked()) {
+            let next_ns = self.team.now_ns() + self.plan.every.as_nanos() as u64;
+            self.broadcast(WARMUP_CHANGES + change).await?;
+            sleep(Duration::from_nanos(next_ns.saturating_sub(self.team.now_ns()))).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,138 @@
+//! `node-loss`: a cluster loses a node, and its clients fail over to the others.
+//!
+//! Every client stays alive and none changes its instance, so every list that a subscriber receives
+//! must be complete. The node is stopped from outside; the generator stops nothing.
+
+use super::crowd::redo::Redo;
+use super::crowd::stay::{self, Gathered};
+use super::{Costs, Target, fleet, report_counts};
+use crate::progress::Progress;
+use crate::report::Report;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
+
+/// The longest wait of a turn.
+const TURN_NS: u64 = 100_000_000;
+
+/// The settings of a run.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    /// Its `hold` is the time for which the lists are still checked after the last client has
+    /// returned.
+    pub fleet: fleet::Plan,
+    /// Created when all clients have complete lists: a node may then be stopped.
+    pub ready_file: Option<PathBuf>,
+    /// How long to wait for the loss of a node.
+    pub wait: Duration,
+    /// Period of the task that registers and subscribes again (Java's is 3 s).
+    pub redo: Duration,
+}
+
+/// Connects the clients, waits for the loss of a node and for their return, and reports.
+pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
+    if target.other_nodes.is_empty() {
+        return Err(io::Error::other("node-loss needs several addresses in --target"));
+    }
+    let workload = format!("{}, redo every {} s", plan.fleet.workload(), plan.redo.as_secs_f64());
+    let fleet = fleet::Plan { change_every: Duration::ZERO, ..plan.fleet.clone() };
+    target.in_threads("node-loss", workload, |target, report| {
+        let mut gathered = stay::gather(fleet.habits(), &fleet.stay(), target, report)?;
+        prepare(&mut gathered, plan, target, report)?;
+        let before = Costs::now(None, &gathered.drive)?;
+        follow(&mut gathered, plan, report)?;
+        Costs::now(None, &gathered.drive)?.report_own(&before, report);
+        // The end of one thread's clients must not load the cluster while another one measures.
+        gathered.crowd.barrier(&target.team, &mut gathered.drive)?;
+        report_failover(&mut gathered, report);
+        gathered.finish(report)
+    })
+}
+
+/// Waits until all lists are complete, and requires from then on that they stay so.
+fn prepare(
+    Gathered { crowd, drive }: &mut Gathered,
+    plan: &Plan,
+    target: &Target,
+    report: &mut Report,
+) -> io::Result<()> {
+    let wrong = crowd.settle(drive)?;
+    if wrong > 0 {
+        return Err(io::Error::other(format!("{wrong} lists are wrong before the node loss")));
+    }
+    crowd.barrier(&target.team, drive)?;
+    let (lost, reasons) = drive.take_losses();
+    if lost > 0 {
+        report.fault(format!("{lost} connections lost during the setup: {reasons:?}"));
+    }
+    crowd.measure(plan.wait.min(Duration::from_secs(120)), drive);
+    crowd.truth.set_steady(false);
+    crowd.truth.expect_complete_lists();
+    crowd.redo.iter_mut().for_each(|redo| redo.restart(plan.redo));
+    crowd.barrier(&target.team, drive)?;
+    if target.team.is_leader() && !drive.is_interrupted() {
+        eprintln!("all clients are complete: stop a node now");
+        plan.ready_file.iter().try_for_each(|path| fs::write(path, ""))?;
+    }
+    Ok(())
+}
+
+/// Runs until all disconnected clients have returned and the hold time has passed.
+fn follow(
+    Gathered { crowd, drive }: &mut Gathered,
+    plan: &Plan,
+    report: &mut Report,
+) -> io::Result<()> {
+    let began_ns = drive.now_ns();
+    let has_passed = |since_ns: u64, now_ns: u64, time: Duration| {
+        now_ns.saturating_sub(since_ns) > time.as_nanos() as u64
+    };
+    let mut progress = None;
+    while let Some(outage) = crowd.redo.as_ref().map(|redo| redo.failover) {
+        let now_ns = drive.now_ns();
+        let Some(first_ns) = outage.first_ns else {
+            if has_passed(began_ns, now_ns, plan.wait) || drive.is_interrupted() {
+                report.fault("no node was lost".to_owned());
+                break;
+            }
+            crowd.turn(now_ns + TURN_NS, drive)?;
+            continue;
+        };
+        let (absent, moved_ns) = (outage.lost - outage.returned, outage.last_ns.max(first_ns));
+        let time = if absent == 0 { plan.fleet.hold } else { plan.fleet.patience };
+        if has_passed(moved_ns, now_ns, time) || drive.is_interrupted() {
+            report_counts(&[(absent, "clients have not returned")], report);
+            break;
+        }
+        let clients = crowd.clients() as u64;
+        let bar = progress.get_or_insert_with(|| Progress::new("clients", 0, clients, now_ns));
+        bar.at(crowd.whole as u64, now_ns);
+        crowd.turn(now_ns + TURN_NS, drive)?;
+    }
+    Ok(())
+}
+
+fn report_failover(Gathered { crowd, drive }: &mut Gathered, report: &mut Report) {
+    let (_, reasons) = drive.take_losses();
+    let Some(redo) = &crowd.redo else { return };
+    let outage = redo.failover;
+    report.count("clients_lost", outage.lost, "clients disconnected");
+    report.count("clients_returned", outage.returned, "clients returned");
+    if let Some(first_ns) = outage.first_ns.filter(|_| outage.returned == outage.lost) {
+        let seconds = (outage.last_ns - first_ns) as f64 / 1e9;
+        report.figure("whole_again_s", seconds, "until all returned", format!("{seconds:.2} s"));
+    }
+    report.count("asked_to_leave", redo.asked_to_leave, "clients redirected");
+    report.series("outage", "outage of each client", &redo.outage);
+    let (wrongs, missing) = (crowd.truth.wrongs(), crowd.truth.missing_instances());
+    report.count("missing_instances", missing, "live instances ever missing");
+    report.count("incomplete_lists", wrongs.incomplete, "lists without a live instance");
+    let counts = [
+        (missing, "live instances were missing from a subscriber's list"),
+        (wrongs.surplus, "lists with a duplicate or unknown instance"),
+    ];
+    report_counts(&counts, report);
+    if !reasons.is_empty() {
+        report.note(Redo::note(&reasons));
+    }
+}

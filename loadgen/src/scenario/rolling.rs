@@ -1,0 +1,118 @@
+//! `rolling`: a rolling deployment of one large service with many subscribers.
+//!
+//! Instances are replaced in batches: the new ones connect and register, then as many old ones
+//! disconnect. Every list must have each instance or its replacement, and every subscriber must end
+//! with exactly the new ones. Bystanders, the clients of small unrelated services, measure what the
+//! deployment costs them.
+//!
+//! Providers and bystanders each have a thread besides those of the subscribers, so that they do
+//! not wait while large lists are read. All threads pass the same barriers, in this order: the old
+//! instances are registered; the subscribers have their list; the quiet time is over; all
+//! instances are replaced; the subscribers have the final list; all threads have reported.
+
+mod group;
+mod providers;
+mod subscribers;
+
+use super::crowd::{Crowd, CrowdSettings};
+use super::{Target, fanout};
+use crate::engine::priority;
+use crate::report::Report;
+use crate::team;
+use std::io;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+/// The threads of the providers and the bystanders; those of the subscribers follow. Bystanders
+/// run on the caller's thread, whose priority must not change.
+const BYSTANDERS: usize = 0;
+const PROVIDERS: usize = 1;
+const SUBSCRIBERS: usize = 2;
+
+/// Instances and subscribers of each service of the bystanders.
+const PER_SERVICE: usize = 10;
+
+/// Old and new instances together must have distinct addresses in 10/8.
+pub const INSTANCES_MAX: usize = 1 << 23;
+
+/// The settings of a run.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    pub instances: usize,
+    pub subscribers: usize,
+    /// Instances that are replaced at a time, and the minimum time between two batches.
+    pub batch: usize,
+    pub every: Duration,
+    pub bystanders: usize,
+    /// Time between one bystander's change and the next one's.
+    pub bystander_every: Duration,
+    /// Time before the deployment, in which bystanders are measured alone.
+    pub quiet: Duration,
+    pub keepalive: Duration,
+    /// How long to wait for registrations and lists without any progress.
+    pub patience: Duration,
+    /// Whether providers and subscribers run only when the bystanders leave the core idle.
+    pub idle_priority: bool,
+    pub run: String,
+}
+
+/// Deploys the service, replaces all its instances, checks the lists, and reports.
+pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
+    let workload = format!(
+        "{} instances, {} subscribers, {} replaced every {} ms, {} bystanders",
+        plan.instances,
+        plan.subscribers,
+        plan.batch,
+        plan.every.as_millis(),
+        plan.bystanders
+    );
+    target.check_divisible(plan.subscribers, "subscribers")?;
+    let threads = target.threads;
+    // When the last old instances began to disconnect.
+    let deployed_ns = AtomicU64::new(0);
+    target.in_team(SUBSCRIBERS + threads, "rolling", workload, |target, report| {
+        let index = target.team.index();
+        if plan.idle_priority && index != BYSTANDERS {
+            priority::make_idle()?;
+        }
+        match index {
+            BYSTANDERS => bystanders(plan, target, report),
+            PROVIDERS => providers::run(plan, &deployed_ns, target, report),
+            _ => {
+                let clients = team::share(plan.subscribers, index - SUBSCRIBERS, threads);
+                subscribers::run(plan, clients, &deployed_ns, target, report)
+            }
+        }
+    })
+}
+
+fn bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
+    let (team, drive) = (&target.team, &mut target.drive("naming", plan.bystanders)?);
+    let mut crowd = Crowd::new(CrowdSettings {
+        clients: plan.bystanders,
+        each: 1,
+        per_service: PER_SERVICE,
+        metadata_bytes: 0,
+        keepalive: plan.keepalive,
+        changers: plan.bystanders,
+        change_period: plan.bystander_every.saturating_mul(plan.bystanders as u32),
+        patience: plan.patience,
+        run: format!("{}-beside", plan.run),
+    });
+    crowd.grow(plan.bystanders, drive)?;
+    crowd.barrier(team, drive)?;
+    crowd.barrier(team, drive)?;
+    crowd.measure(plan.quiet, drive);
+    crowd.hold(plan.quiet, drive)?;
+    crowd.settle(drive)?;
+    let quiet = std::mem::take(&mut crowd.change_each);
+    crowd.barrier(team, drive)?;
+    crowd.measure(Duration::ZERO, drive);
+    crowd.barrier(team, drive)?;
+    crowd.barrier(team, drive)?;
+    let behind = crowd.settle(drive)?;
+    fanout::report_bystanders(&quiet, &std::mem::take(&mut crowd.change_each), report);
+    report.count("disconnects", drive.lost().0, "disconnects");
+    crowd.report(behind, drive, report);
+    crowd.barrier(team, drive)
+}

@@ -1,0 +1,205 @@
+//! The event loop of one thread's providers or subscribers, with their keep-alives.
+
+use super::Plan;
+use crate::check::Judge;
+use crate::drive::{Drive, Scenario, Turn};
+use crate::push;
+use crate::report::Report;
+use crate::scenario::schedule::Schedule;
+use crate::scenario::{Target, report_counts, report_lost, wrong_answers};
+use crate::session::{Event, Script};
+use crate::team::{self, Team};
+use nacre_proto::client::request::HealthCheckRequest;
+use std::io;
+use std::time::Duration;
+
+const TAG_KEEPALIVE: u32 = 0;
+const TAG_REQUEST: u32 = 1;
+
+/// Maximum number of registrations or subscriptions in progress.
+const IN_FLIGHT_MAX: usize = 64;
+
+/// The longest wait of a turn.
+const TURN: Duration = Duration::from_millis(10);
+
+/// Receives the bodies of the responses and of the pushed lists, with their client and time.
+pub(super) trait Receiver {
+    fn receive(&mut self, client: u32, body: &[u8], now_ns: u64);
+}
+
+pub(super) struct Group<R> {
+    pub(super) drive: Drive,
+    pub(super) events: Events<R>,
+    clients: usize,
+    team: Team,
+    patience: Duration,
+    keepalives: Schedule,
+    health_check: Vec<u8>,
+}
+
+pub(super) struct Events<R> {
+    pub(super) receiver: R,
+    judge: Judge,
+    keepalive_judge: Judge,
+    /// Whether each client's request is in progress.
+    calling: Vec<bool>,
+    in_flight: usize,
+    failed: u64,
+    no_room: u64,
+}
+
+impl<R: Receiver> Group<R> {
+    /// Clients that each make one request, whose response has this type.
+    pub(super) fn new(
+        plan: &Plan,
+        clients: usize,
+        response: &'static str,
+        receiver: R,
+        target: &Target,
+    ) -> io::Result<Self> {
+        let drive = target.drive("naming", clients)?;
+        Ok(Self {
+            keepalives: Schedule::new(plan.keepalive, clients, drive.now_ns()),
+            drive,
+            events: Events {
+                receiver,
+                judge: Judge::success(response),
+                keepalive_judge: Judge::success("HealthCheckResponse"),
+                calling: vec![false; clients],
+                in_flight: 0,
+                failed: 0,
+                no_room: 0,
+            },
+            clients,
+            team: target.team.clone(),
+            patience: plan.patience,
+            health_check: Script::message(&HealthCheckRequest::default()),
+        })
+    }
+
+    fn turn(&mut self, wait: Duration) -> io::Result<()> {
+        while let Some((number, due_ns)) = self.keepalives.next(self.drive.now_ns()) {
+            let client = (number % self.clients as u64) as u32;
+            let begun = self.drive.call(client, &self.health_check, TAG_KEEPALIVE, due_ns);
+            self.events.no_room += u64::from(!begun && self.drive.is_ready(client));
+        }
+        self.drive.turn(wait, &mut self.events)
+    }
+
+    pub(super) fn barrier(&mut self) -> io::Result<()> {
+        self.team.clone().barrier(|| self.turn(team::POLL))
+    }
+
+    pub(super) fn run_until(&mut self, end_ns: u64) -> io::Result<()> {
+        while self.drive.now_ns() < end_ns && !self.drive.is_interrupted() {
+            self.turn(Duration::from_nanos(end_ns - self.drive.now_ns()).min(TURN))?;
+        }
+        Ok(())
+    }
+
+    /// Runs until `step` returns zero, or its result has not decreased within the plan's patience.
+    /// Returns its last result.
+    pub(super) fn converge(
+        &mut self,
+        mut step: impl FnMut(&mut Self) -> usize,
+    ) -> io::Result<usize> {
+        let mut least = (usize::MAX, self.drive.now_ns());
+        loop {
+            let (left, now_ns) = (step(self), self.drive.now_ns());
+            if left < least.0 {
+                least = (left, now_ns);
+            }
+            let is_stalled = now_ns - least.1 > self.patience.as_nanos() as u64;
+            if left == 0 || is_stalled || self.drive.is_interrupted() {
+                return Ok(left);
+            }
+            self.turn(TURN)?;
+        }
+    }
+
+    /// Connects the clients below `end` that were never connected.
+    pub(super) fn connect(&mut self, end: usize) -> io::Result<()> {
+        let left = self.converge(|group| {
+            group.drive.connect_more(end);
+            end - group.drive.opened() + group.drive.connecting()
+        })?;
+        self.require_none(left, "connection setups")
+    }
+
+    /// Sends the request of each of these clients that is connected, and waits for the responses.
+    pub(super) fn call(
+        &mut self,
+        mut clients: std::ops::Range<usize>,
+        message: impl Fn(usize) -> Vec<u8>,
+    ) -> io::Result<()> {
+        let left = self.converge(|Self { drive, events, .. }| {
+            while events.in_flight < IN_FLIGHT_MAX {
+                let Some(client) = clients.next() else { break };
+                let begun = drive.call(client as u32, &message(client), TAG_REQUEST, 0);
+                events.no_room += u64::from(!begun && drive.is_ready(client as u32));
+                events.calling[client] = begun;
+                events.in_flight += usize::from(begun);
+            }
+            clients.len() + events.in_flight
+        })?;
+        self.require_none(left, "requests")
+    }
+
+    fn require_none(&self, left: usize, what: &str) -> io::Result<()> {
+        if left == 0 || self.drive.is_interrupted() {
+            return Ok(());
+        }
+        Err(io::Error::new(io::ErrorKind::TimedOut, format!("{left} {what} made no progress")))
+    }
+
+    pub(super) fn report(&self, report: &mut Report) {
+        report.count("disconnects", self.drive.lost().0, "disconnects");
+        report_lost(&self.drive, report);
+        let Events { judge, keepalive_judge, failed, no_room, .. } = &self.events;
+        wrong_answers(judge, None, report);
+        wrong_answers(keepalive_judge, None, report);
+        let counts = [(*failed, "calls failed"), (*no_room, "calls or acks found no room")];
+        report_counts(&counts, report);
+    }
+}
+
+impl<R> Events<R> {
+    fn end_request(&mut self, client: u32) {
+        self.in_flight -= usize::from(std::mem::take(&mut self.calling[client as usize]));
+    }
+}
+
+impl<R: Receiver> Scenario for Events<R> {
+    fn event(&mut self, mut turn: Turn<'_>, event: Event<'_>) {
+        match event {
+            Event::Ready => {}
+            Event::Answer { tag: TAG_KEEPALIVE, message, .. } => {
+                self.keepalive_judge.check(message);
+            }
+            Event::Answer { message, .. } => {
+                self.end_request(turn.client);
+                if self.judge.check(message)
+                    && let Ok(payload) = nacre_client::envelope::decode(message)
+                {
+                    self.receiver.receive(turn.client, payload.body, turn.now_ns);
+                }
+            }
+            Event::Failed { tag, .. } => {
+                self.failed += 1;
+                if tag == TAG_REQUEST {
+                    self.end_request(turn.client);
+                }
+            }
+            Event::Push(push) => {
+                self.no_room += u64::from(!push::acknowledge(&mut turn, &push));
+                if push.kind == "NotifySubscriberRequest" {
+                    self.receiver.receive(turn.client, push.body, turn.now_ns);
+                }
+            }
+        }
+    }
+
+    fn lost(&mut self, client: u32, _now_ns: u64) {
+        self.end_request(client);
+    }
+}

@@ -1,0 +1,67 @@
+//! The providers of a rolling deployment. Client `i` registers instance `i`, and client
+//! `instances + i` replaces it.
+
+use super::Plan;
+use super::group::{Group, Receiver};
+use crate::progress::Progress;
+use crate::report::Report;
+use crate::scenario::{Costs, Target, feed};
+use crate::session::Script;
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Providers do not subscribe.
+struct Providers;
+
+impl Receiver for Providers {
+    fn receive(&mut self, _client: u32, _body: &[u8], _now_ns: u64) {}
+}
+
+pub(super) fn run(
+    plan: &Plan,
+    deployed_ns: &AtomicU64,
+    target: &Target,
+    report: &mut Report,
+) -> io::Result<()> {
+    let (instances, server) = (plan.instances, target.server.as_ref());
+    let mut group = Group::new(plan, 2 * instances, "InstanceResponse", Providers, target)?;
+    start(plan, 0..instances, &mut group)?;
+    group.barrier()?;
+    group.barrier()?;
+    group.barrier()?;
+    let before = Costs::now(server, &group.drive)?;
+    let mut progress = Progress::new("instances replaced", 0, instances as u64, before.at_ns);
+    let mut due_ns = before.at_ns;
+    for first in (0..instances).step_by(plan.batch) {
+        group.run_until(due_ns)?;
+        if group.drive.is_interrupted() {
+            break;
+        }
+        due_ns = group.drive.now_ns() + plan.every.as_nanos() as u64;
+        let end = instances.min(first + plan.batch);
+        start(plan, instances + first..instances + end, &mut group)?;
+        deployed_ns.store(group.drive.now_ns(), Ordering::SeqCst);
+        for old in first..end.min(group.drive.opened()) {
+            group.drive.leave(old as u32);
+        }
+        progress.at(end as u64, group.drive.now_ns());
+    }
+    drop(progress);
+    group.barrier()?;
+    group.barrier()?;
+    let after = Costs::now(server, &group.drive)?;
+    let seconds = (after.at_ns - before.at_ns) as f64 / 1e9;
+    report.figure("deployment_s", seconds, "first batch to last list", format!("{seconds:.2} s"));
+    after.report_server(&before, None, report);
+    group.report(report);
+    group.barrier()
+}
+
+/// Connects these providers and registers their instances.
+fn start(plan: &Plan, clients: Range<usize>, group: &mut Group<Providers>) -> io::Result<()> {
+    group.connect(clients.end)?;
+    group.call(clients, |client| {
+        Script::message(&feed::register(&plan.run, 0, feed::instance(client, 0, 0)))
+    })
+}

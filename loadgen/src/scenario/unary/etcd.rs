@@ -1,0 +1,90 @@
+//! etcd's nearest equivalents of publishing and querying a config: `Put` and `Range` of its KV
+//! service. The few protobuf fields are encoded by hand.
+
+use super::{CONTENT_BYTES, Plan};
+use crate::check::Judge;
+use crate::scenario::feed::{self, Feed, Register};
+
+pub(super) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
+pub(super) const RANGE_PATH: &str = "/etcdserverpb.KV/Range";
+
+/// Field keys: `key` of both requests, `PutRequest.value`, `KeyValue.value`, and the `header` of
+/// all responses.
+const KEY: u8 = 1 << 3 | 2;
+const PUT_VALUE: u8 = 2 << 3 | 2;
+const STORED_VALUE: u8 = 5 << 3 | 2;
+const HEADER: u8 = 1 << 3 | 2;
+
+/// `RangeRequest.serializable = true`: a read from the member's own state, like a config query.
+const SERIALIZABLE: [u8; 2] = [7 << 3, 1];
+
+/// `RangeResponse.count = 1`, its last field.
+const COUNT_ONE: [u8; 2] = [4 << 3, 1];
+
+/// Puts that change the run's keys in turn.
+pub(super) fn puts(plan: &Plan) -> (Feed, Judge) {
+    let key = feed::service_name(&plan.run, 0);
+    let value = format!("{:x<CONTENT_BYTES$}", feed::sequence_text(0));
+    let message = message(&[field(KEY, key.as_bytes()), field(PUT_VALUE, value.as_bytes())]);
+    let test = |response: &[u8]| match response.first() {
+        Some(&HEADER) => Ok(()),
+        _ => Err("a PutResponse without a header".to_owned()),
+    };
+    let feed = Register::from_template(message, &key, plan.services, plan.connections);
+    (Feed::Register(feed), Judge::raw(Box::new(test)))
+}
+
+/// Reads of one key each.
+pub(super) fn ranges(plan: &Plan) -> (Feed, Judge) {
+    let range = |at| {
+        message(&[field(KEY, feed::service_name(&plan.run, at).as_bytes()), SERIALIZABLE.into()])
+    };
+    (Feed::Cycle((0..plan.services).map(range).collect()), Judge::raw(Box::new(has_value)))
+}
+
+/// Checks that a `RangeResponse` has one key, with a value of the written length.
+fn has_value(response: &[u8]) -> Result<(), String> {
+    let before_value = response
+        .strip_suffix(&COUNT_ONE)
+        .and_then(|rest| rest.get(..rest.len().checked_sub(CONTENT_BYTES)?));
+    match before_value {
+        Some(bytes) if bytes.ends_with(&field_head(STORED_VALUE, CONTENT_BYTES)) => Ok(()),
+        _ => Err(format!("a RangeResponse without one value of {CONTENT_BYTES} bytes")),
+    }
+}
+
+fn field_head(key: u8, mut length: usize) -> Vec<u8> {
+    let mut head = vec![key];
+    while length >= 0x80 {
+        head.push(length as u8 | 0x80);
+        length >>= 7;
+    }
+    head.push(length as u8);
+    head
+}
+
+fn field(key: u8, value: &[u8]) -> Vec<u8> {
+    [&field_head(key, value.len()), value].concat()
+}
+
+/// A gRPC message of these fields.
+fn message(fields: &[Vec<u8>]) -> Vec<u8> {
+    let body = fields.concat();
+    [&[0][..], &(body.len() as u32).to_be_bytes(), &body].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_without_the_value_is_wrong() {
+        let response = |bytes: usize| {
+            let stored = [field(KEY, b"k"), field(STORED_VALUE, &vec![b'x'; bytes])].concat();
+            [field(HEADER, &[8, 1]), field(2 << 3 | 2, &stored), COUNT_ONE.into()].concat()
+        };
+        assert_eq!(has_value(&response(CONTENT_BYTES)), Ok(()));
+        assert!(has_value(&response(CONTENT_BYTES - 1)).is_err());
+        assert!(has_value(&field(HEADER, &[8, 1])).is_err(), "the key does not exist");
+    }
+}

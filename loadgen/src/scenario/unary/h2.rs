@@ -1,0 +1,264 @@
+//! `unary` on the h2 driver: a task per call in progress.
+
+use super::load::DRAIN;
+use super::{Plan, Request, etcd, feed_of, preparation};
+use crate::check::Judge;
+use crate::engine::interrupt;
+use crate::h2_driver::{self, Connection};
+use crate::report::Report;
+use crate::scenario::feed::Feed;
+use crate::scenario::schedule::Schedule;
+use crate::scenario::{Costs, Target, report_counts, report_losses, wrong_answers};
+use crate::series::Series;
+use crate::team::Team;
+use bytes::Bytes;
+use glommio::spawn_local;
+use glommio::timer::sleep;
+use std::cell::RefCell;
+use std::io;
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Maximum number of calls in progress in the open loop.
+const IN_FLIGHT_MAX: u64 = 1 << 16;
+
+/// How often the main task checks for the end of a phase.
+const POLL: Duration = Duration::from_millis(10);
+
+/// How long the preparation may receive no response.
+const PREPARATION_TIMEOUT_NS: u64 = 30_000_000_000;
+
+/// The calls of one phase.
+struct Load {
+    team: Team,
+    connections: Rc<[Connection]>,
+    closed_loop: bool,
+    /// Latencies in this time span are recorded.
+    window: Range<u64>,
+    state: RefCell<State>,
+}
+
+struct State {
+    feed: Feed,
+    judge: Judge,
+    begun: u64,
+    finished: u64,
+    /// Valid responses.
+    done: u64,
+    failed: u64,
+    first_failure: Option<String>,
+    /// Scheduled calls that were omitted because too many were in progress.
+    omitted: u64,
+    latency: Series,
+}
+
+pub(super) fn run(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
+    h2_driver::block_on(target, async {
+        let connections = connect(plan, target, plan.request).await?;
+        prepare(plan, target, &connections).await?;
+        h2_driver::barrier(&target.team).await?;
+        measure(plan, target, &connections, report).await?;
+        close(&connections).await;
+        Ok(())
+    })
+}
+
+async fn connect(plan: &Plan, target: &Target, request: Request) -> io::Result<Rc<[Connection]>> {
+    let mut connections = Vec::new();
+    for client in 0..plan.connections {
+        let address = target.node(target.first_node(client));
+        connections.push(match request {
+            Request::EtcdPut => Connection::open(address, etcd::PUT_PATH).await?,
+            Request::EtcdRange => Connection::open(address, etcd::RANGE_PATH).await?,
+            _ => Connection::nacos(address, |_| {}).await?,
+        });
+    }
+    Ok(connections.into())
+}
+
+async fn close(connections: &[Connection]) {
+    for connection in connections {
+        connection.close().await;
+    }
+}
+
+/// Creates the data that the requests need.
+async fn prepare(plan: &Plan, target: &Target, connections: &Rc<[Connection]>) -> io::Result<()> {
+    let Some((feed, judge)) = preparation(plan) else { return Ok(()) };
+    let writers = match plan.request {
+        Request::EtcdRange => connect(plan, target, Request::EtcdPut).await?,
+        _ => connections.clone(),
+    };
+    let load = Load::new(&target.team, &writers, (feed, judge), true, 0..0);
+    load.start_closed_loop(plan.connections, |state, _| !state.feed.is_covered(state.begun));
+    let mut moved = (0, target.team.now_ns());
+    loop {
+        sleep(POLL).await;
+        let (state, now_ns) = (load.state.borrow(), target.team.now_ns());
+        if let Some(why) = state.judge.wrong().1.or(state.first_failure.as_deref()) {
+            return Err(io::Error::other(format!("preparing failed: {why}")));
+        }
+        if state.finished == state.begun && state.feed.is_covered(state.begun) {
+            break;
+        }
+        if state.finished != moved.0 {
+            moved = (state.finished, now_ns);
+        }
+        if now_ns - moved.1 > PREPARATION_TIMEOUT_NS || interrupt::is_asked() {
+            return Err(io::Error::other(format!("preparing stopped after {} calls", moved.0)));
+        }
+    }
+    if !Rc::ptr_eq(&writers, connections) {
+        close(&writers).await;
+    }
+    Ok(())
+}
+
+async fn measure(
+    plan: &Plan,
+    target: &Target,
+    connections: &Rc<[Connection]>,
+    report: &mut Report,
+) -> io::Result<()> {
+    let (team, server) = (&target.team, target.server.as_ref());
+    let begin_ns = team.now_ns() + plan.warmup.as_nanos() as u64;
+    let end_ns = begin_ns + plan.duration.as_nanos() as u64;
+    let load = Load::new(team, connections, feed_of(plan), plan.rate.is_none(), begin_ns..end_ns);
+    load.state.borrow_mut().latency.begin(begin_ns, plan.duration);
+    match plan.rate {
+        Some(rate) => drop(spawn_local(load.clone().open_loop(rate)).detach()),
+        None => load.start_closed_loop(plan.in_flight, move |_, now_ns| now_ns < end_ns),
+    }
+    load.sleep_until(begin_ns).await;
+    let (before, done_before) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
+    load.sleep_until(end_ns).await;
+    let (after, done) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
+    let drained_ns = team.now_ns() + DRAIN.as_nanos() as u64;
+    while load.in_flight() > 0 && team.now_ns() < drained_ns {
+        sleep(POLL).await;
+    }
+    let state = load.state.borrow();
+    after.report_requests(&before, done - done_before, &state.latency, report);
+    let (lost, reasons) = h2_driver::losses(connections.iter());
+    report_losses(lost, &reasons, report);
+    wrong_answers(&state.judge, None, report);
+    let failure = format!("calls failed, first: {}", state.first_failure.as_deref().unwrap_or(""));
+    let counts = [
+        (state.failed, failure.as_str()),
+        (load.in_flight(), "calls without a response after the end"),
+        (state.omitted, "scheduled calls omitted: too many in progress"),
+    ];
+    report_counts(&counts, report);
+    if interrupt::is_asked() {
+        report.note("interrupted: figures are of the part that was run".to_owned());
+    }
+    Ok(())
+}
+
+impl Load {
+    fn new(
+        team: &Team,
+        connections: &Rc<[Connection]>,
+        (feed, judge): (Feed, Judge),
+        closed_loop: bool,
+        window: Range<u64>,
+    ) -> Rc<Self> {
+        let state = RefCell::new(State {
+            feed,
+            judge,
+            begun: 0,
+            finished: 0,
+            done: 0,
+            failed: 0,
+            first_failure: None,
+            omitted: 0,
+            latency: Series::default(),
+        });
+        let (team, connections) = (team.clone(), connections.clone());
+        Rc::new(Self { team, connections, closed_loop, window, state })
+    }
+
+    fn in_flight(&self) -> u64 {
+        let state = self.state.borrow();
+        state.begun - state.finished
+    }
+
+    fn is_stopped(&self) -> bool {
+        interrupt::is_asked() || self.connections.iter().all(Connection::is_lost)
+    }
+
+    async fn sleep_until(&self, end_ns: u64) {
+        while self.team.now_ns() < end_ns && !self.is_stopped() {
+            sleep(Duration::from_nanos(end_ns.saturating_sub(self.team.now_ns())).min(POLL)).await;
+        }
+    }
+
+    /// Starts so many tasks that call one after the other while `continues` holds. A task ends
+    /// with its first failed call.
+    fn start_closed_loop(
+        self: &Rc<Self>,
+        tasks: usize,
+        continues: impl Fn(&State, u64) -> bool + Copy + 'static,
+    ) {
+        for task in 0..tasks {
+            let (load, client) = (self.clone(), task % self.connections.len());
+            let calls = async move {
+                loop {
+                    let now_ns = load.team.now_ns();
+                    let is_due = continues(&load.state.borrow(), now_ns) && !interrupt::is_asked();
+                    if !is_due || !load.call(client, load.begin(client), now_ns).await {
+                        return;
+                    }
+                }
+            };
+            spawn_local(calls).detach();
+        }
+    }
+
+    async fn open_loop(self: Rc<Self>, rate: u64) {
+        let mut schedule = Schedule::new(Duration::from_secs(1), rate as usize, self.team.now_ns());
+        while schedule.due_ns() < self.window.end && !self.is_stopped() {
+            let now_ns = self.team.now_ns();
+            let Some((number, intended_ns)) = schedule.next(now_ns) else {
+                sleep(Duration::from_nanos(schedule.due_ns() - now_ns)).await;
+                continue;
+            };
+            if self.in_flight() >= IN_FLIGHT_MAX {
+                self.state.borrow_mut().omitted += 1;
+                continue;
+            }
+            let (load, client) = (self.clone(), number as usize % self.connections.len());
+            let message = self.begin(client);
+            spawn_local(async move { load.call(client, message, intended_ns).await }).detach();
+            glommio::yield_if_needed().await;
+        }
+    }
+
+    /// Counts a new call and returns its message.
+    fn begin(&self, client: usize) -> Bytes {
+        let state = &mut *self.state.borrow_mut();
+        state.begun += 1;
+        Bytes::copy_from_slice(state.feed.next(client as u32, state.begun - 1))
+    }
+
+    /// Makes a call and records its result; false if it has no response.
+    async fn call(&self, client: usize, message: Bytes, intended_ns: u64) -> bool {
+        let result = self.connections[client].call(message).await;
+        let (state, now_ns) = (&mut *self.state.borrow_mut(), self.team.now_ns());
+        state.finished += 1;
+        match &result {
+            Ok(response) => {
+                state.done += u64::from(state.judge.check(response));
+                if self.window.contains(if self.closed_loop { &now_ns } else { &intended_ns }) {
+                    state.latency.record(now_ns, now_ns - intended_ns);
+                }
+            }
+            Err(error) => {
+                state.failed += 1;
+                state.first_failure.get_or_insert_with(|| error.to_string());
+            }
+        }
+        result.is_ok()
+    }
+}

@@ -1,0 +1,174 @@
+//! The threads of a run. Each has its own event loop and clients; they share a clock and wait for
+//! each other between the phases of a scenario.
+
+use nacre_client::clock;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+/// How often a waiting thread checks whether the others have arrived.
+pub const POLL: Duration = Duration::from_millis(1);
+
+/// One thread's view of its team.
+#[derive(Debug, Clone)]
+pub struct Team {
+    index: usize,
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    epoch: Instant,
+    /// The number of barriers that each thread has reached; `usize::MAX` when it has ended.
+    reached: Vec<AtomicUsize>,
+    failed: AtomicBool,
+}
+
+/// Releases the other threads when one ends, also by a panic.
+struct Exit<'a> {
+    team: &'a Team,
+    succeeded: bool,
+}
+
+impl Drop for Exit<'_> {
+    fn drop(&mut self) {
+        self.team.shared.failed.fetch_or(!self.succeeded, Ordering::SeqCst);
+        self.team.shared.reached[self.team.index].store(usize::MAX, Ordering::SeqCst);
+    }
+}
+
+impl Team {
+    /// The first thread of a team of this size.
+    pub fn new(size: usize) -> Self {
+        let reached = (0..size.max(1)).map(|_| AtomicUsize::new(0)).collect();
+        let shared = Shared { epoch: clock::now(), reached, failed: AtomicBool::new(false) };
+        Self { index: 0, shared: Arc::new(shared) }
+    }
+
+    /// Runs `work` on so many threads. Returns their results in order, or the error that ended the
+    /// run.
+    pub fn run<T: Send>(
+        size: usize,
+        work: impl Fn(Self) -> io::Result<T> + Sync,
+    ) -> io::Result<Vec<T>> {
+        let first = Self::new(size);
+        let member = |index| {
+            let team = Self { index, ..first.clone() };
+            let mut exit = Exit { team: &team, succeeded: false };
+            let result = work(team.clone());
+            exit.succeeded = result.is_ok();
+            result
+        };
+        let mut results = std::thread::scope(|scope| {
+            let member = &member;
+            let others: Vec<_> = (1..size).map(|at| scope.spawn(move || member(at))).collect();
+            let mut results = vec![member(0)];
+            for thread in others {
+                results.push(thread.join().unwrap_or_else(|it| std::panic::resume_unwind(it)));
+            }
+            results
+        });
+        // A stable sort: the errors of threads that only followed another one come last.
+        results.sort_by_key(|it| it.as_ref().is_err_and(|error| error.kind() == ABORTED));
+        results.into_iter().collect()
+    }
+
+    pub fn index(&self) -> usize {
+        self.index
+    }
+
+    pub fn size(&self) -> usize {
+        self.shared.reached.len()
+    }
+
+    /// Whether this thread does the work that is done only once.
+    pub fn is_leader(&self) -> bool {
+        self.index == 0
+    }
+
+    /// Time zero of all threads.
+    pub fn epoch(&self) -> Instant {
+        self.shared.epoch
+    }
+
+    pub fn now_ns(&self) -> u64 {
+        self.shared.epoch.elapsed().as_nanos() as u64
+    }
+
+    /// This thread's part of a total.
+    pub fn share(&self, total: usize) -> usize {
+        share(total, self.index, self.size())
+    }
+
+    /// A prefix for the names of this thread's services.
+    pub fn name(&self, run: &str) -> String {
+        if self.size() == 1 { run.to_owned() } else { format!("{run}-t{}", self.index) }
+    }
+
+    /// Arrives at the next barrier, without waiting.
+    pub fn arrive(&self) {
+        self.shared.reached[self.index].fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Whether all threads have reached this thread's barrier. An error if one has failed.
+    pub fn all_arrived(&self) -> io::Result<bool> {
+        let reached = |count: &AtomicUsize| count.load(Ordering::SeqCst);
+        let own = reached(&self.shared.reached[self.index]);
+        let arrived = self.shared.reached.iter().all(|other| reached(other) >= own);
+        if self.shared.failed.load(Ordering::SeqCst) {
+            return Err(io::Error::new(ABORTED, "another thread has failed"));
+        }
+        Ok(arrived)
+    }
+
+    /// Waits for the other threads. `turn` serves this thread's clients meanwhile, for at most
+    /// [`POLL`] at a time.
+    pub fn barrier(&self, mut turn: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+        self.arrive();
+        while !self.all_arrived()? {
+            turn()?;
+        }
+        Ok(())
+    }
+}
+
+/// The kind of error of a thread that ends because another one has failed.
+const ABORTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
+
+/// Part `index` of a total that is divided into `parts` almost equal ones.
+pub fn share(total: usize, index: usize, parts: usize) -> usize {
+    total / parts + usize::from(index < total % parts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn wait(team: &Team) -> io::Result<()> {
+        team.barrier(|| {
+            std::thread::yield_now();
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn no_thread_passes_a_barrier_early() {
+        let total = AtomicUsize::new(0);
+        let seen = Team::run(3, |team| {
+            total.fetch_add(team.share(10), Ordering::SeqCst);
+            wait(&team)?;
+            Ok((team.index(), total.load(Ordering::SeqCst)))
+        });
+        assert_eq!(seen.unwrap(), [(0, 10), (1, 10), (2, 10)]);
+    }
+
+    #[test]
+    fn a_failed_thread_ends_the_run_with_its_error() {
+        let result = Team::run(3, |team| match team.index() {
+            2 => Err(io::Error::other("the cause")),
+            _ => wait(&team),
+        });
+        assert_eq!(result.unwrap_err().to_string(), "the cause");
+    }
+}

@@ -1,0 +1,89 @@
+//! Tests of several nodes: failover, redirects, and the lists that `node-loss` must detect.
+
+use crate::load::{fleet_plan, wait_for};
+use crate::registry::{Registry, RegistryFault};
+use nacre_loadgen::report::Report;
+use nacre_loadgen::scenario::{Target, fleet, node_loss};
+use serde_json::json;
+use std::time::Duration;
+
+const CLIENTS: usize = 48;
+
+fn cluster() -> ([Registry; 3], Target) {
+    let first = Registry::start(true);
+    let nodes = [first.clone(), first.add_node(), first.add_node()];
+    let other_nodes = vec![nodes[1].addr, nodes[2].addr];
+    (nodes, Target { other_nodes, threads: 2, ..Target::new("cluster", first.addr) })
+}
+
+/// Runs `node-loss`, and calls `disturb` when all clients are complete.
+fn node_loss(target: &Target, disturb: impl FnOnce() + Send) -> Report {
+    let name = format!("nacre-node-loss-{}-{}", std::process::id(), target.address.port());
+    let ready = std::env::temp_dir().join(name);
+    let plan = node_loss::Plan {
+        fleet: fleet::Plan { clients: CLIENTS, per_service: 6, ..fleet_plan() },
+        ready_file: Some(ready.clone()),
+        wait: Duration::from_secs(60),
+        redo: Duration::from_millis(100),
+    };
+    let report = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            wait_for("the ready file", || ready.exists());
+            disturb();
+        });
+        node_loss::run(&plan, target).unwrap()
+    });
+    std::fs::remove_file(ready).unwrap();
+    report
+}
+
+#[test]
+fn clients_of_a_lost_node_return_on_the_next_one() {
+    let (nodes, target) = cluster();
+    nodes[0].retain_instances();
+    let report = node_loss(&target, || nodes[0].hang_up());
+    assert!(report.is_clean(), "{}", report.text());
+    let counts = ["clients_lost", "clients_returned", "missing_instances"].map(|it| report.get(it));
+    assert_eq!(counts, [16.0, 16.0, 0.0].map(Some), "{}", report.text());
+    assert!(report.get("whole_again_s").unwrap() > 0.0, "{}", report.text());
+    assert_eq!(nodes.map(|node| node.accepted()), [16, 32, 16]);
+}
+
+#[test]
+fn instances_that_vanish_with_their_node_are_detected() {
+    let (nodes, target) = cluster();
+    let report = node_loss(&target, || nodes[0].hang_up());
+    assert!(report.text().contains("live instances were missing"), "{}", report.text());
+    let missing = report.get("missing_instances").unwrap();
+    assert!((1.0..=16.0).contains(&missing), "{}", report.text());
+}
+
+#[test]
+fn an_instance_that_is_missing_from_one_push_is_detected() {
+    let (nodes, target) = cluster();
+    nodes[0].retain_instances();
+    let report = node_loss(&target, || {
+        nodes[0].lie(RegistryFault::TakenBack);
+        nodes[0].hang_up();
+    });
+    assert!(report.text().contains("live instances were missing"), "{}", report.text());
+}
+
+#[test]
+fn a_redirect_is_acknowledged_and_leads_to_the_named_node() {
+    let (nodes, target) = cluster();
+    nodes[0].retain_instances();
+    let report = node_loss(&target, || {
+        let port = (nodes[2].addr.port() - 1_000).to_string();
+        let redirect = json!({"requestId": "9", "serverIp": "127.0.0.1", "serverPort": port});
+        nodes[0].broadcast("ConnectResetRequest", &redirect);
+        wait_for("all clients on the last node", || nodes[2].accepted() == 16 + CLIENTS);
+        let accepted = nodes.each_ref().map(Registry::accepted);
+        assert_eq!(accepted, [16, 16, 16 + CLIENTS]);
+        let acks = || nodes[0].acks().iter().filter(|it| *it == "ConnectResetResponse 9").count();
+        wait_for("the acknowledgements", || acks() > 0);
+        nodes[2].hang_up();
+    });
+    assert_eq!(report.get("asked_to_leave"), Some(CLIENTS as f64), "{}", report.text());
+    assert_eq!(report.get("missing_instances"), Some(0.0), "{}", report.text());
+}

@@ -1,0 +1,77 @@
+//! Tests of the rolling deployment: a correct server, and the faults that it must detect.
+
+use crate::load::wait_for;
+use crate::registry::{Registry, RegistryFault};
+use nacre_loadgen::report::Report;
+use nacre_loadgen::scenario::{Target, rolling};
+use std::time::Duration;
+
+fn plan() -> rolling::Plan {
+    rolling::Plan {
+        instances: 7,
+        subscribers: 21,
+        batch: 3,
+        every: Duration::from_millis(100),
+        bystanders: 2,
+        bystander_every: Duration::from_millis(10),
+        quiet: Duration::from_millis(200),
+        keepalive: Duration::from_millis(200),
+        patience: Duration::from_secs(30),
+        idle_priority: false,
+        run: "rolling".into(),
+    }
+}
+
+fn run(plan: &rolling::Plan, registry: &Registry) -> Report {
+    rolling::run(plan, &Target { threads: 2, ..Target::new("registry", registry.addr) }).unwrap()
+}
+
+/// A run without changes of bystanders, so that only the deployment's pushes are faulty.
+fn faulty_run(fault: RegistryFault) -> Report {
+    let registry = Registry::start(true);
+    registry.lie(fault);
+    let patience = Duration::from_secs(3);
+    run(&rolling::Plan { bystander_every: Duration::ZERO, patience, ..plan() }, &registry)
+}
+
+#[test]
+fn all_subscribers_end_with_the_new_instances() {
+    let report = run(&plan(), &Registry::start(true));
+    assert!(report.is_clean(), "{}", report.text());
+    for name in ["disconnects", "wrong_final_lists", "incomplete_lists"] {
+        assert_eq!(report.get(name), Some(0.0), "{name}: {}", report.text());
+    }
+    assert_eq!(report.get("lists"), Some(2.0 * 7.0 * 21.0), "{}", report.text());
+    assert!(report.get("beside_p99_ratio").unwrap() > 0.0, "{}", report.text());
+}
+
+#[test]
+fn a_lost_last_push_is_detected() {
+    let report = faulty_run(RegistryFault::LostPush);
+    assert!(report.text().contains("subscribers lack the final list"), "{}", report.text());
+    let wrong = report.get("wrong_final_lists").unwrap();
+    assert!((2.0..=3.0).contains(&wrong), "a tenth of 21: {}", report.text());
+}
+
+#[test]
+fn a_list_without_a_live_instance_is_detected() {
+    let text = faulty_run(RegistryFault::TakenBack).text();
+    assert!(text.contains("neither an instance nor its replacement"), "{text}");
+}
+
+#[test]
+fn disconnects_are_counted() {
+    let registry = Registry::start(true);
+    // The bystanders' quiet time ends early when they are disconnected.
+    let plan = rolling::Plan { quiet: Duration::from_secs(60), ..plan() };
+    let report = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            wait_for("all subscriptions", || registry.subscriptions() == 21 + 2);
+            wait_for("the bystanders' changes", || registry.acks().len() > 20);
+            registry.hang_up();
+        });
+        run(&plan, &registry)
+    });
+    assert_eq!(report.get("disconnects"), Some(7.0 + 21.0 + 2.0), "{}", report.text());
+    assert!(!report.is_clean());
+}
