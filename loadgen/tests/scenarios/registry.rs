@@ -480,7 +480,8 @@ impl State {
             if lies && self.lie == RegistryFault::TwicePushed {
                 outbox.try_send(push.clone()).unwrap();
             }
-            outbox.try_send(push).unwrap();
+            // The subscriber may have disconnected.
+            assert!(!matches!(outbox.try_send(push), Err(mpsc::error::TrySendError::Full(_))));
         }
     }
 }

@@ -63,7 +63,7 @@ fn the_h2_driver_makes_every_scheduled_call() {
             unary::Plan { rate: Some(300), duration: Duration::from_secs(1), ..plan(request) };
         let report = unary::run(&plan, &target(&registry, Driver::H2)).unwrap();
         assert!(report.is_clean(), "{}", report.text());
-        assert!((294..=303).contains(&values(&report, "latency")), "{}", report.text());
+        assert_eq!(values(&report, "latency"), 300, "{}", report.text());
     }
 }
 

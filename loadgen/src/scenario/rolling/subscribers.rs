@@ -119,9 +119,10 @@ pub(super) fn run(
     let wrong_before = group.converge(|group| lacking(group, Contents::Old))?;
     wait_for_silence(&mut group)?;
     group.barrier()?;
-    group.barrier()?;
-    let (before, traffic) = (Costs::now(None, &group.drive)?, group.drive.traffic());
     group.events.receiver.lists = 0;
+    let traffic = group.drive.traffic();
+    group.barrier()?;
+    let before = Costs::now(None, &group.drive)?;
     group.barrier()?;
     group.converge(|group| lacking(group, Contents::New))?;
     group.barrier()?;

@@ -122,18 +122,22 @@ async fn measure(
     report: &mut Report,
 ) -> io::Result<()> {
     let (team, server) = (&target.team, target.server.as_ref());
-    let begin_ns = team.now_ns() + plan.warmup.as_nanos() as u64;
+    let start_ns = team.now_ns();
+    let begin_ns = start_ns + plan.warmup.as_nanos() as u64;
     let end_ns = begin_ns + plan.duration.as_nanos() as u64;
     let load = Load::new(team, connections, feed_of(plan), plan.rate.is_none(), begin_ns..end_ns);
     load.state.borrow_mut().latency.begin(begin_ns, plan.duration);
-    match plan.rate {
-        Some(rate) => drop(spawn_local(load.clone().open_loop(rate)).detach()),
-        None => load.start_closed_loop(plan.in_flight, move |_, now_ns| now_ns < end_ns),
+    let pacer = plan.rate.map(|rate| spawn_local(load.clone().open_loop(rate, start_ns)));
+    if pacer.is_none() {
+        load.start_closed_loop(plan.in_flight, move |_, now_ns| now_ns < end_ns);
     }
     load.sleep_until(begin_ns).await;
     let (before, done_before) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
     load.sleep_until(end_ns).await;
     let (after, done) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
+    if let Some(pacer) = pacer {
+        pacer.await;
+    }
     let drained_ns = team.now_ns() + DRAIN.as_nanos() as u64;
     while load.in_flight() > 0 && team.now_ns() < drained_ns {
         sleep(POLL).await;
@@ -216,8 +220,8 @@ impl Load {
         }
     }
 
-    async fn open_loop(self: Rc<Self>, rate: u64) {
-        let mut schedule = Schedule::new(Duration::from_secs(1), rate as usize, self.team.now_ns());
+    async fn open_loop(self: Rc<Self>, rate: u64, start_ns: u64) {
+        let mut schedule = Schedule::new(Duration::from_secs(1), rate as usize, start_ns);
         while schedule.due_ns() < self.window.end && !self.is_stopped() {
             let now_ns = self.team.now_ns();
             let Some((number, intended_ns)) = schedule.next(now_ns) else {
