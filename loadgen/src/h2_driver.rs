@@ -41,8 +41,11 @@ const MESSAGE_BYTES_MAX: usize = 10 << 20;
 /// Entries of each of the executor's rings.
 const RING_DEPTH: usize = 1_024;
 
-/// The longest time that runnable tasks may delay timers and sockets.
-const PREEMPT: Duration = Duration::from_millis(5);
+/// glommio 0.9 parks with runnable tasks if its preemption timer expires just before it would run
+/// them, as when the thread is descheduled. A long timer makes that rare, and a periodic wake-up
+/// ends such a stall. Our tasks wait for I/O often enough to need no preemption.
+const PREEMPT: Duration = Duration::from_secs(2);
+const WAKE_UP: Duration = Duration::from_millis(100);
 
 /// The `errorCode` of a request on a connection that the server has not registered yet.
 const UNREGISTERED: i32 = 301;
@@ -56,7 +59,14 @@ pub fn block_on<T>(target: &Target, work: impl Future<Output = io::Result<T>>) -
     engine::require_io_uring()?;
     let builder = LocalExecutorBuilder::new(Placement::Unbound);
     let executor = builder.io_memory(0).ring_depth(RING_DEPTH).preempt_timer(PREEMPT).make();
-    executor.map_err(|error| io::Error::other(format!("cannot start glommio: {error}")))?.run(work)
+    let executor =
+        executor.map_err(|it| io::Error::other(format!("cannot start glommio: {it}")))?;
+    let wake_ups = async {
+        loop {
+            sleep(WAKE_UP).await;
+        }
+    };
+    executor.run(future::or(work, wake_ups))
 }
 
 /// Waits for the other threads while this one's tasks run.

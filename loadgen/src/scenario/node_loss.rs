@@ -3,6 +3,7 @@
 //! Every client stays alive and none changes its instance, so every list that a subscriber receives
 //! must be complete. The node is stopped from outside; the generator stops nothing.
 
+use super::crowd::Crowd;
 use super::crowd::redo::Redo;
 use super::crowd::stay::{self, Gathered};
 use super::{Costs, Target, fleet, report_counts};
@@ -39,9 +40,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     target.in_threads("node-loss", workload, |target, report| {
         let mut gathered = stay::gather(fleet.habits(), &fleet.stay(), target, report)?;
         prepare(&mut gathered, plan, target, report)?;
-        let before = Costs::now(None, &gathered.drive)?;
         follow(&mut gathered, plan, report)?;
-        Costs::now(None, &gathered.drive)?.report_own(&before, report);
         // The end of one thread's clients must not load the cluster while another one measures.
         gathered.crowd.barrier(&target.team, &mut gathered.drive)?;
         report_failover(&mut gathered, report);
@@ -83,33 +82,35 @@ fn follow(
     plan: &Plan,
     report: &mut Report,
 ) -> io::Result<()> {
-    let began_ns = drive.now_ns();
-    let has_passed = |since_ns: u64, now_ns: u64, time: Duration| {
-        now_ns.saturating_sub(since_ns) > time.as_nanos() as u64
-    };
-    let mut progress = None;
-    while let Some(outage) = crowd.redo.as_ref().map(|redo| redo.failover) {
-        let now_ns = drive.now_ns();
-        let Some(first_ns) = outage.first_ns else {
-            if has_passed(began_ns, now_ns, plan.wait) || drive.is_interrupted() {
-                report.fault("no node was lost".to_owned());
-                break;
-            }
-            crowd.turn(now_ns + TURN_NS, drive)?;
-            continue;
-        };
-        let (absent, moved_ns) = (outage.lost - outage.returned, outage.last_ns.max(first_ns));
-        let time = if absent == 0 { plan.fleet.hold } else { plan.fleet.patience };
-        if has_passed(moved_ns, now_ns, time) || drive.is_interrupted() {
-            report_counts(&[(absent, "clients have not returned")], report);
-            break;
+    let failover = |crowd: &Crowd| crowd.redo.as_ref().map(|it| it.failover).unwrap_or_default();
+    let end_ns = drive.now_ns() + plan.wait.as_nanos() as u64;
+    while failover(crowd).lost == 0 {
+        if drive.now_ns() > end_ns || drive.is_interrupted() {
+            report.fault("no node was lost".to_owned());
+            return Ok(());
         }
-        let clients = crowd.clients() as u64;
-        let bar = progress.get_or_insert_with(|| Progress::new("clients", 0, clients, now_ns));
-        bar.at(crowd.whole as u64, now_ns);
+        crowd.turn(drive.now_ns() + TURN_NS, drive)?;
+    }
+    // The generator's load counts only until the clients have returned.
+    let (before, mut after) = (Costs::now(None, drive)?, None);
+    let mut progress = Progress::new("clients", 0, crowd.clients() as u64, before.at_ns);
+    loop {
+        let (failover, now_ns) = (failover(crowd), drive.now_ns());
+        let absent = failover.lost - failover.returned;
+        if absent > 0 {
+            progress.at(crowd.whole as u64, now_ns);
+        } else if after.as_ref().is_none_or(|it: &Costs| it.at_ns < failover.last_ns) {
+            after = Some(Costs::now(None, drive)?);
+        }
+        let time = if absent == 0 { plan.fleet.hold } else { plan.fleet.patience };
+        let quiet_ns = now_ns - failover.last_ns.max(before.at_ns);
+        if quiet_ns > time.as_nanos() as u64 || drive.is_interrupted() {
+            report_counts(&[(absent, "clients have not returned")], report);
+            after.unwrap_or(Costs::now(None, drive)?).report_own(&before, report);
+            return Ok(());
+        }
         crowd.turn(now_ns + TURN_NS, drive)?;
     }
-    Ok(())
 }
 
 fn report_failover(Gathered { crowd, drive }: &mut Gathered, report: &mut Report) {
