@@ -187,7 +187,7 @@ pub(super) struct Rolling {
     /// Minimum time between two batches
     #[arg(long, default_value = "3s", value_parser = parse_duration)]
     every: Duration,
-    /// Clients of unrelated services of ten instances, which change before and during the deployment
+    /// Clients of small unrelated services, which change before and during the deployment
     #[arg(long, default_value_t = 100)]
     bystanders: usize,
     /// Time between one bystander's change and the next one's

@@ -1,4 +1,4 @@
-//! Many complete clients: the common part of `fleet`, `churn`, `reconnect`, `node-loss` and `mixed`.
+//! Many complete clients: the common part of `fleet`, `churn`, `reconnect`, `node-loss`, `mixed`.
 //!
 //! Each client sets up its connection, registers its instances, subscribes to its services, sends
 //! keep-alives and acknowledges pushes. It is complete when all its registrations and subscriptions
