@@ -83,6 +83,12 @@ impl Judge {
         (self.test)(payload.body).map_err(|why| format!("{why} in {}", show()))
     }
 
+    /// Returns the number of wrong responses so far, and resets it.
+    pub fn take_wrong(&mut self) -> u64 {
+        self.first_wrong = None;
+        std::mem::take(&mut self.wrong)
+    }
+
     /// The number of wrong responses, and the reason of the first.
     pub fn wrong(&self) -> (u64, Option<&str>) {
         (self.wrong, self.first_wrong.as_deref())

@@ -109,6 +109,7 @@ fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     load.latency.begin(begin_ns, plan.duration);
     let mut pacer = Pacer::new(plan, drive.now_ns());
     pacer.until(begin_ns, &mut drive, &mut load)?;
+    end_warmup(&mut load.judge, report);
     let server = target.server.as_ref();
     let before = Costs::now(server, &drive)?;
     let began = drive.traffic();
@@ -122,6 +123,15 @@ fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     report_wire(began, ended, done, report);
     load.faults(&drive, late, report);
     Ok(())
+}
+
+/// Nacos serves a new config only some time after it has acknowledged the publish. If the errors of
+/// the warm-up begin with that, they are a note instead of a fault.
+fn end_warmup(judge: &mut Judge, report: &mut Report) {
+    if judge.wrong().1.is_some_and(|first| first.contains("config data not exist")) {
+        let count = judge.take_wrong();
+        report.note(format!("{count} warm-up queries failed, first: config data not exist"));
+    }
 }
 
 /// Reports the bytes of a call and its response on the wire: the sizes for a comparison with

@@ -1,7 +1,7 @@
 //! `unary` on the h2 driver: a task per call in progress.
 
 use super::load::DRAIN;
-use super::{Plan, Request, etcd, feed_of, preparation};
+use super::{Plan, Request, end_warmup, etcd, feed_of, preparation};
 use crate::check::Judge;
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection};
@@ -132,6 +132,7 @@ async fn measure(
         load.start_closed_loop(plan.in_flight, move |_, now_ns| now_ns < end_ns);
     }
     load.sleep_until(begin_ns).await;
+    end_warmup(&mut load.state.borrow_mut().judge, report);
     let (before, done_before) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
     load.sleep_until(end_ns).await;
     let (after, done) = (Costs::at(server, team.now_ns())?, load.state.borrow().done);
