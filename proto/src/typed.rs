@@ -6,3 +6,12 @@ pub mod status;
 pub use crate::generated::nacre::config::v1 as config;
 pub use crate::generated::nacre::events::v1 as events;
 pub use crate::generated::nacre::naming::v1 as naming;
+
+use prost::encoding::{WireType, encode_key, encode_varint};
+
+/// Appends what precedes the value of a string or message field, for a value of `bytes` bytes that
+/// is encoded separately.
+pub fn put_field_prefix(field: u32, bytes: usize, out: &mut Vec<u8>) {
+    encode_key(field, WireType::LengthDelimited, out);
+    encode_varint(bytes as u64, out);
+}

@@ -8,15 +8,20 @@
 
 mod access;
 mod audit;
+mod body_cache;
 mod config;
+mod contents;
+mod deltas;
 mod events;
 mod feeds;
 mod lists;
 mod naming;
 mod reader;
 mod refusal;
+mod updates;
 
 use access::{Caller, Grant};
+pub(crate) use contents::plain_content;
 pub use feeds::Feeds;
 use futures_lite::future;
 pub use lists::Lists;
@@ -27,7 +32,7 @@ use nacre_node::hooks::Plugins;
 use nacre_node::rate_limit::{Limits, Point};
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_node::reactor::task_calls::{Call, Client, Handler, Reply, Said};
+use nacre_node::reactor::task_calls::{Call, Client, Encoded, Handler, Reply, Said};
 use nacre_node::telemetry::health::{Readiness, State};
 use nacre_node::telemetry::metrics;
 use nacre_proto::standard::Message;
@@ -167,7 +172,7 @@ impl Handler for TypedApi {
                 let then = move |answer| reply.end(said(answered.message(&api, answer)));
                 self.shard_client.ask_then(call, then);
             }
-            Err(refusal) => reply.end(said(Err(refusal))),
+            Err(refusal) => reply.end(said::<Encoded>(Err(refusal))),
         }
         None
     }
@@ -183,8 +188,7 @@ impl Handler for TypedApi {
             Op::Watch => Box::pin(serve(api, op, call, config::watch)),
             Op::Events => Box::pin(serve(api, op, call, events::watch)),
             _ => Box::pin(serve(api, op, call, async move |caller, message, client| {
-                client.ready().await;
-                answer_unary(op, caller, message).await
+                answer_unary(op, caller, message, client).await
             })),
         }
     }
@@ -193,11 +197,11 @@ impl Handler for TypedApi {
 /// Answers a call with what `work` returns. A block instead of an async function, which would have
 /// room for the call twice.
 #[allow(clippy::manual_async_fn, reason = "see above")]
-fn serve(
+fn serve<M: Into<Encoded>>(
     api: Rc<TypedApi>,
     op: Op,
     call: Call,
-    work: impl AsyncFnOnce(&Caller<'_>, &[u8], &Client) -> Outcome<Vec<u8>>,
+    work: impl AsyncFnOnce(&Caller<'_>, &[u8], &Client) -> Outcome<M>,
 ) -> impl Future<Output = ()> {
     async move {
         // Each method takes one message.
@@ -222,23 +226,28 @@ fn serve(
     }
 }
 
-fn said(answered: Outcome<Vec<u8>>) -> Said {
+fn said<M: Into<Encoded>>(answered: Outcome<M>) -> Said {
     match answered {
-        Ok(bytes) => Said::Reply(bytes),
+        Ok(message) => Said::Reply(message.into()),
         Err(Refusal { status, text, details }) => Said::Fail { status, text, details },
     }
 }
 
-async fn answer_unary(op: Op, caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+async fn answer_unary(
+    op: Op,
+    caller: &Caller<'_>,
+    message: &[u8],
+    client: &Client,
+) -> Outcome<Encoded> {
     match op {
         Op::Register => naming::register(caller, message).await,
-        Op::Deregister => naming::deregister(caller, message).await,
-        Op::Renew => naming::renew(caller, message).await,
-        Op::Query => naming::query(caller, message).await,
-        Op::List => naming::list(caller, message).await,
-        Op::Publish => config::publish(caller, message).await,
-        Op::Get => config::get(caller, message).await,
-        Op::Remove => config::remove(caller, message).await,
+        Op::Deregister => naming::deregister(caller, message).await.map(Encoded::from),
+        Op::Renew => naming::renew(caller, message).await.map(Encoded::from),
+        Op::Query => naming::query(caller, message, client).await,
+        Op::List => naming::list(caller, message).await.map(Encoded::from),
+        Op::Publish => config::publish(caller, message).await.map(Encoded::from),
+        Op::Get => config::get(caller, message, client).await,
+        Op::Remove => config::remove(caller, message).await.map(Encoded::from),
         Op::Hold | Op::Subscribe | Op::Watch | Op::Events => unreachable!("they are streams"),
     }
 }

@@ -3,6 +3,7 @@
 
 use super::resource::Resource;
 use super::watch::Protocol;
+use bytes::Bytes;
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
 use nacre_proto::xds::discovery::{self, DeltaDiscoveryResponse, DiscoveryResponse};
@@ -19,17 +20,12 @@ struct Body {
     /// The type of the messages, which differs between names for the same resources.
     message: String,
     resources: Vec<Rc<Resource>>,
-    bytes: Rc<[u8]>,
+    bytes: Bytes,
 }
 
 impl Bodies {
     /// The field of a response that has these resources.
-    pub fn of(
-        &self,
-        protocol: Protocol,
-        message: String,
-        resources: Vec<Rc<Resource>>,
-    ) -> Rc<[u8]> {
+    pub fn of(&self, protocol: Protocol, message: String, resources: Vec<Rc<Resource>>) -> Bytes {
         let mut latest = self.0.borrow_mut();
         let is_same = |body: &&Body| {
             let mut pairs = body.resources.iter().zip(&resources);
@@ -39,10 +35,10 @@ impl Bodies {
                 && pairs.all(|(known, now)| Rc::ptr_eq(known, now))
         };
         if let Some(body) = latest.as_ref().filter(is_same) {
-            return Rc::clone(&body.bytes);
+            return body.bytes.clone();
         }
-        let bytes: Rc<[u8]> = encode(protocol, &message, &resources).into();
-        *latest = Some(Body { protocol, message, resources, bytes: Rc::clone(&bytes) });
+        let bytes: Bytes = encode(protocol, &message, &resources).into();
+        *latest = Some(Body { protocol, message, resources, bytes: bytes.clone() });
         bytes
     }
 
@@ -88,7 +84,7 @@ mod tests {
             bodies.of(protocol, "t".to_owned(), all)
         };
         let first = of(Protocol::Whole, &[&a, &b]);
-        assert!(Rc::ptr_eq(&first, &of(Protocol::Whole, &[&a, &b])));
+        assert_eq!(first.as_ptr(), of(Protocol::Whole, &[&a, &b]).as_ptr());
         for other in [of(Protocol::Delta, &[&a, &b]), of(Protocol::Delta, &[&a])] {
             assert_ne!(first, other);
         }

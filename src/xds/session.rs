@@ -10,6 +10,7 @@ use super::services::Service;
 use super::signal::{Changes, Signal};
 use super::watch::{Entry, Kind, Protocol, Watch};
 use nacre_api::typed_api::{Reader, Refusal};
+use nacre_node::reactor::task_calls::Encoded;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
 use nacre_runtime::executor::now;
@@ -381,7 +382,7 @@ impl Session {
     }
 
     /// The next response that is due. What has changed while the last one was sent is in it.
-    pub fn respond(&mut self) -> Option<Vec<u8>> {
+    pub fn respond(&mut self) -> Option<Encoded> {
         for kind in Kind::ALL {
             for at in 0..self.watches.len() {
                 let watch = &self.watches[at];
@@ -409,7 +410,7 @@ impl Session {
     }
 
     /// All resources of a type, if one of them has changed.
-    fn whole(&mut self, watch: &mut Watch) -> Option<Vec<u8>> {
+    fn whole(&mut self, watch: &mut Watch) -> Option<Encoded> {
         if watch.is_owed && !self.is_settled(watch) {
             // The first response must not take from the client what it has.
             return None;
@@ -454,7 +455,7 @@ impl Session {
     }
 
     /// What has changed of a type, as much as one response holds.
-    fn part(&mut self, watch: &mut Watch) -> Option<Vec<u8>> {
+    fn part(&mut self, watch: &mut Watch) -> Option<Encoded> {
         let must_settle = watch.is_owed || !watch.known.is_empty();
         let is_settled = !must_settle || self.is_settled(watch);
         if watch.is_owed && !is_settled {
@@ -543,12 +544,12 @@ impl Session {
         watch: &mut Watch,
         resources: Vec<Rc<Resource>>,
         removed: Vec<Rc<str>>,
-    ) -> Vec<u8> {
+    ) -> Encoded {
         self.responses += 1;
         self.xds.metrics.inc(Counter::XdsResponses);
         watch.nonce = self.responses.to_string();
         let message = watch.kind.message(&watch.url, self.protocol);
         let body = self.xds.bodies.of(self.protocol, message, resources);
-        super::wire::response(self.protocol, watch, &body, &removed)
+        super::wire::response(self.protocol, watch, body, &removed)
     }
 }

@@ -5,7 +5,9 @@ use super::limits::TYPES_PER_STREAM_MAX;
 use super::resource::Version;
 use super::session::Session;
 use super::watch::{Kind, Protocol, Watch};
+use bytes::Bytes;
 use nacre_api::typed_api::{Refusal, read};
+use nacre_node::reactor::task_calls::Encoded;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
 use nacre_proto::xds;
@@ -196,9 +198,9 @@ impl Session {
 }
 
 /// Encodes a response. `body` has its resources; `removed` is only said in delta.
-pub fn response(protocol: Protocol, watch: &Watch, body: &[u8], removed: &[Rc<str>]) -> Vec<u8> {
+pub fn response(protocol: Protocol, watch: &Watch, body: Bytes, removed: &[Rc<str>]) -> Encoded {
     let (type_url, nonce, version) = (watch.url.clone(), watch.nonce.clone(), watch.sum.text());
-    let mut bytes = Vec::with_capacity(body.len() + HEAD_BYTES);
+    let mut bytes = Vec::with_capacity(HEAD_BYTES);
     let head = match protocol {
         Protocol::Whole => {
             DiscoveryResponse { version_info: version, type_url, nonce, resources: Vec::new() }
@@ -222,6 +224,5 @@ pub fn response(protocol: Protocol, watch: &Watch, body: &[u8], removed: &[Rc<st
     };
     head.expect("a vector grows");
     // Messages of one type, one behind the other, are one message with the fields of both.
-    bytes.extend_from_slice(body);
-    bytes
+    Encoded { head: bytes, shared: body }
 }

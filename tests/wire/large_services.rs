@@ -1,5 +1,9 @@
 //! Large lists and configs: slow readers get backpressure and stay connected.
 
+mod deltas;
+mod streams;
+mod watchers;
+
 use crate::server::Server;
 use crate::support::*;
 use nacre_client::{Client, Profile, Push, ServiceName, instance};

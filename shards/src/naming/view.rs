@@ -15,6 +15,9 @@ use nacre_proto::json;
 use std::collections::{HashMap, HashSet};
 
 mod api;
+mod diff;
+
+pub use diff::Diff;
 
 /// Which part of a service is requested.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]

@@ -24,7 +24,7 @@ pub(super) fn request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
 }
 
 /// Records a call, unless its commands have been recorded.
-pub(super) fn finish(request: &Request, outcome: &Outcome<Vec<u8>>) {
+pub(super) fn finish<T>(request: &Request, outcome: &Outcome<T>) {
     request.finish(match outcome.as_ref().map_err(|refusal| refusal.status) {
         Ok(_) => 200,
         Err(Status::PermissionDenied | Status::Unauthenticated) => 403,

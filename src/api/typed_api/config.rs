@@ -1,11 +1,12 @@
 //! Configurations.
 
 use super::access::Caller;
+use super::contents::plain_content;
 use super::refusal::Refusal;
+use super::updates::send_latest;
 use super::{Outcome, given, read};
-use nacre_node::hooks::encryption;
 use nacre_node::jobs::Tenant;
-use nacre_node::reactor::task_calls::Client;
+use nacre_node::reactor::task_calls::{Client, Encoded};
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::standard::Message;
 use nacre_proto::text::Pairs;
@@ -13,6 +14,7 @@ use nacre_proto::typed::config::{
     GetConfigRequest, GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse,
     RemoveConfigRequest, WatchConfigRequest, WatchConfigResponse,
 };
+use nacre_proto::typed::put_field_prefix;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::of_config;
 use nacre_shards::config::md5::Md5;
@@ -28,6 +30,10 @@ use nacre_shards::validate;
 use nacre_shards::validate::read::{Found, ReadParams};
 use nacre_transport::grpc::Status;
 use std::pin::pin;
+
+/// The field numbers of `content` in `GetConfigResponse` and `WatchConfigResponse`.
+const GET_CONTENT_FIELD: u32 = 1;
+const WATCH_CONTENT_FIELD: u32 = 2;
 
 /// The name of a configuration, with Nacos' defaults.
 fn named(key: Option<Key>) -> Outcome<ConfigKey> {
@@ -126,20 +132,52 @@ pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     Ok(Vec::new())
 }
 
-pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+/// About the size of a response with this content.
+fn content_bytes(found: &Found) -> usize {
+    found.variant().map_or(0, |variant| variant.escaped.len())
+}
+
+/// Encodes a response whose `content`, with this field number, is shared with other readers.
+fn with_content(response: &impl Message, field: u32, found: &Found) -> Outcome<Encoded> {
+    let (mut head, shared) = (response.encode_to_vec(), plain_content(found)?);
+    if !shared.is_empty() {
+        put_field_prefix(field, shared.len(), &mut head);
+    }
+    Ok(Encoded { head, shared })
+}
+
+pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Encoded> {
     let key = named(read::<GetConfigRequest>(message)?.key)?;
     caller.may(Action::Read, &of_config(&key)).await?;
     caller.linearize().await?;
-    let found = caller.find(&key)?;
+    let bytes = |found: &Outcome<Found>| found.as_ref().ok().map(content_bytes);
+    let found = client.ready_with(|| caller.find(&key), bytes).await?;
     let absent = || Refusal::new(Status::NotFound, "there is no such configuration");
     let variant = found.variant().ok_or_else(absent)?;
     let response = GetConfigResponse {
-        content: encryption::readable(key.name().data_id, variant).into_owned(),
+        content: String::new(),
         r#type: variant.details().config_type.to_owned(),
         md5: hex(variant.md5),
         modified_unix_ms: variant.modified_ms,
     };
-    Ok(response.encode_to_vec())
+    with_content(&response, GET_CONTENT_FIELD, &found)
+}
+
+/// Empty for an absent config.
+fn md5_of(found: &Found) -> String {
+    found.variant().map(|variant| hex(variant.md5)).unwrap_or_default()
+}
+
+/// A `WatchConfigResponse`, and its MD5.
+fn update(found: Found) -> Outcome<(Encoded, String)> {
+    let config_type = found.variant().map(|variant| variant.details().config_type);
+    let response = WatchConfigResponse {
+        absent: config_type.is_none(),
+        content: String::new(),
+        r#type: config_type.unwrap_or_default().to_owned(),
+        md5: md5_of(&found),
+    };
+    Ok((with_content(&response, WATCH_CONTENT_FIELD, &found)?, response.md5))
 }
 
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
@@ -155,23 +193,13 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
         if std::mem::take(&mut is_first) {
             caller.linearize().await?;
         }
-        client.ready().await;
-        let found = caller.find(&key)?;
-        let md5 = found.variant().map(|variant| hex(variant.md5)).unwrap_or_default();
-        if md5 != known || !is_told {
-            let response = match found.variant() {
-                Some(variant) => WatchConfigResponse {
-                    absent: false,
-                    content: encryption::readable(key.name().data_id, variant).into_owned(),
-                    r#type: variant.details().config_type.to_owned(),
-                    md5: md5.clone(),
-                },
-                None => WatchConfigResponse { absent: true, ..WatchConfigResponse::default() },
-            };
+        let changed = || {
+            let found = caller.find(&key)?;
+            let bytes = content_bytes(&found);
+            Ok((!is_told || md5_of(&found) != known).then_some((found, bytes)))
+        };
+        if let Some(md5) = send_latest(client, changed, update).await? {
             (known, is_told) = (md5, true);
-            let message = response.encode_to_vec();
-            drop((response, found));
-            client.push(message).await;
             continue;
         }
         let item = PollItem { key: key.clone(), md5: known.as_str().into(), with_tenant: true };

@@ -2,6 +2,7 @@
 //! streams, and forgotten with the last of them.
 
 use super::Outcome;
+use super::deltas::DeltaLogs;
 use super::refusal::Refusal;
 use ahash::RandomState;
 use nacre_node::reactor::limits::SUBSCRIBED_SERVICES_MAX;
@@ -37,6 +38,7 @@ pub struct Feed {
     /// Dropping it ends the task that follows.
     task: RefCell<Option<Task<()>>>,
     home: Weak<Feeds>,
+    pub delta_logs: DeltaLogs,
 }
 
 impl Feeds {
@@ -62,6 +64,7 @@ impl Feeds {
             wakers: RefCell::default(),
             task: RefCell::default(),
             home: Rc::downgrade(self),
+            delta_logs: DeltaLogs::default(),
         });
         self.followed.borrow_mut().insert(key, Rc::downgrade(&feed));
         let task = spawn(keep(self.shard_client.clone(), Rc::downgrade(&feed)));
@@ -78,6 +81,11 @@ impl Feed {
     /// The state of the service, as soon as its revision is higher than this one.
     pub fn newer(&self, after: u64) -> Newer<'_> {
         Newer { feed: self, after, place: None }
+    }
+
+    /// The latest state of the service; `None` until the owner core has responded.
+    pub fn latest(&self) -> Result<Option<Arc<View>>, Refused> {
+        self.latest.borrow().clone().transpose()
     }
 
     fn has_ended(&self) -> bool {

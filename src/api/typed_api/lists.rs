@@ -2,8 +2,9 @@
 //! lists as JSON, for clients of Nacos, and reading it costs more than all else in a query.
 
 use super::Outcome;
+use super::body_cache::BodyCache;
 use super::refusal::Refusal;
-use ahash::RandomState;
+use bytes::Bytes;
 use nacre_proto::client::{Instance as Listed, ServiceInfo};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::naming::{Instance, QueryInstancesResponse};
@@ -12,88 +13,34 @@ use nacre_shards::key::ServiceKey;
 use nacre_shards::message::answer::Refused;
 use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::grpc::Status;
-use std::cell::RefCell;
-use std::collections::HashMap;
 
-/// Bytes of messages kept on a core. Beyond it all are forgotten.
-const KEPT_BYTES_MAX: usize = 4 << 20;
-
-/// Bytes that count for each message besides its own.
-const OVERHEAD_BYTES: usize = 128;
-
-/// Filters of a service whose messages are kept.
-const FILTERS_MAX: usize = 16;
-
-/// The latest messages of one core.
+/// The latest message for each service and filter, with its revision, on one core.
 #[derive(Debug, Default)]
-pub struct Lists {
-    kept: RefCell<Kept>,
-}
-
-#[derive(Debug, Default)]
-struct Kept {
-    /// One for each filter in use; a newer one replaces the older.
-    messages: HashMap<ServiceKey, Vec<Known>, RandomState>,
-    bytes: usize,
-}
-
-#[derive(Debug)]
-struct Known {
-    filter: Filter,
-    revision: u64,
-    message: Vec<u8>,
-}
+pub struct Lists(BodyCache<(ServiceKey, Filter), u64>);
 
 impl Lists {
     /// What a filter shows of a service, as a message. One revision of a service never has two
     /// contents.
-    pub fn message(&self, view: &View, filter: &Filter) -> Outcome<Vec<u8>> {
-        if let Some(known) = self.kept.borrow().find(view, filter) {
-            return Ok(known.message.clone());
+    pub fn message(&self, view: &View, filter: &Filter) -> Outcome<Bytes> {
+        let key = (view.service().clone(), filter.clone());
+        if let Some(message) = self.0.get(&key, |revision| *revision == view.revision) {
+            return Ok(message);
         }
         // The JSON, its parsed form and the message.
         let _room = heap::reserve(view.bytes() * 3)
             .ok_or_else(|| Refused::busy(heap::RESPONSE_REJECTED))?;
         let message = instances(&view.body(filter))?.encode_to_vec();
         // Services that nobody has registered have a new revision each time.
-        if !view.is_empty() {
-            self.kept.borrow_mut().keep(view, filter, &message);
+        if view.is_empty() {
+            return Ok(message.into());
         }
-        Ok(message)
+        let key_bytes = key.0.text().len() + filter.clusters.as_deref().map_or(0, str::len);
+        Ok(self.0.insert(key, key_bytes, view.revision, message))
     }
 }
 
-impl Kept {
-    fn find(&self, view: &View, filter: &Filter) -> Option<&Known> {
-        let known = self.messages.get(view.service())?;
-        known.iter().find(|known| known.revision == view.revision && known.filter == *filter)
-    }
-
-    fn keep(&mut self, view: &View, filter: &Filter, message: &[u8]) {
-        let bytes = message.len() + OVERHEAD_BYTES;
-        if self.bytes + bytes > KEPT_BYTES_MAX {
-            *self = Self::default();
-        }
-        if bytes > KEPT_BYTES_MAX {
-            return;
-        }
-        let known = self.messages.entry(view.service().clone()).or_default();
-        let older = known.iter().position(|known| known.filter == *filter);
-        if let Some(at) = older.or((known.len() >= FILTERS_MAX).then_some(0)) {
-            self.bytes -= known.swap_remove(at).message.len() + OVERHEAD_BYTES;
-        }
-        self.bytes += bytes;
-        let (filter, revision) = (filter.clone(), view.revision);
-        known.push(Known { filter, revision, message: message.to_vec() });
-    }
-}
-
-/// `SubscribeResponse` has the same fields, so one encoding serves both calls.
-fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
-    let info: ServiceInfo = serde_json::from_slice(list).map_err(|error| {
-        Refusal::new(Status::Internal, format!("failed to decode the instance list: {error}"))
-    })?;
-    let instance = |host: Listed| Instance {
+pub(super) fn instance(host: Listed) -> Instance {
+    Instance {
         ip: host.ip,
         port: u32::try_from(host.port).unwrap_or_default(),
         cluster: host.cluster_name.unwrap_or_default(),
@@ -102,7 +49,14 @@ fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
         healthy: Some(host.healthy),
         persistent: !host.ephemeral,
         metadata: host.metadata.unwrap_or_default().into_iter().collect(),
-    };
+    }
+}
+
+/// A full `SubscribeResponse` has the same fields, so one encoding serves both calls.
+fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
+    let info: ServiceInfo = serde_json::from_slice(list).map_err(|error| {
+        Refusal::new(Status::Internal, format!("failed to decode the instance list: {error}"))
+    })?;
     let revision = u64::try_from(info.last_ref_time).unwrap_or_default();
     Ok(QueryInstancesResponse {
         instances: info.hosts.into_iter().map(instance).collect(),
@@ -113,6 +67,7 @@ fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ahash::RandomState;
     use nacre_shards::key::Core;
     use nacre_shards::naming::host::{Host, Ids};
     use nacre_shards::naming::view::Frame;
@@ -152,21 +107,8 @@ mod tests {
             }
         }
         assert_eq!(shown(&view("t", 8, "10.0.0.3"), &Filter::all()).1, "10.0.0.3");
-        let kept = lists.kept.borrow();
-        assert_eq!(kept.messages.values().map(Vec::len).sum::<usize>(), 3);
-        let known = kept.messages.values().flatten();
-        let bytes: usize = known.map(|known| known.message.len() + OVERHEAD_BYTES).sum();
-        assert_eq!(kept.bytes, bytes);
-    }
-
-    #[test]
-    fn what_is_kept_has_a_limit() {
-        let lists = Lists::default();
-        for number in 0..KEPT_BYTES_MAX / OVERHEAD_BYTES {
-            let view = view(&format!("s{number}"), 1, "10.0.0.1");
-            lists.message(&view, &Filter::all()).expect("a list");
-            assert!(lists.kept.borrow().bytes <= KEPT_BYTES_MAX);
-        }
-        assert!(lists.kept.borrow().messages.len() < KEPT_BYTES_MAX / OVERHEAD_BYTES);
+        let message = || lists.message(&view("s", 8, "10.0.0.2"), &east).expect("a list");
+        let (first, second) = (message(), message());
+        assert_eq!(first.as_ptr(), second.as_ptr());
     }
 }

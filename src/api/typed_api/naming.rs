@@ -1,11 +1,14 @@
 //! Services and their instances.
 
 use super::access::Caller;
+use super::deltas::Position;
 use super::feeds::Feed;
 use super::refusal::Refusal;
+use super::updates::send_latest;
 use super::{Outcome, TypedApi, given, read};
+use bytes::Bytes;
 use futures_lite::future;
-use nacre_node::reactor::task_calls::Client;
+use nacre_node::reactor::task_calls::{Client, Encoded};
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::standard::Message;
@@ -143,14 +146,16 @@ pub enum Answered {
 }
 
 impl Answered {
-    pub fn message(&self, api: &TypedApi, answer: Answer) -> Outcome<Vec<u8>> {
+    pub fn message(&self, api: &TypedApi, answer: Answer) -> Outcome<Encoded> {
         match (self, answer) {
             (_, Answer::Refused(refused)) => Err(refused.into()),
             (Self::Registered { lease_ms }, answer) => {
                 decided(answer)?;
-                Ok(RegisterInstanceResponse { lease_ms: *lease_ms }.encode_to_vec())
+                Ok(RegisterInstanceResponse { lease_ms: *lease_ms }.encode_to_vec().into())
             }
-            (Self::Listed, Answer::Instances { view, filter }) => api.lists.message(&view, &filter),
+            (Self::Listed, Answer::Instances { view, filter }) => {
+                Ok(api.lists.message(&view, &filter)?.into())
+            }
             (Self::Listed, other) => Err(strange(&other)),
         }
     }
@@ -162,7 +167,7 @@ pub fn registration_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
     Ok((call, Answered::Registered { lease_ms }))
 }
 
-pub async fn register(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn register(caller: &Caller<'_>, message: &[u8]) -> Outcome<Encoded> {
     let (call, lease_ms) = Asked::read(caller, message).await?.registration()?;
     let answer = caller.api.ask(call).await?;
     Answered::Registered { lease_ms }.message(caller.api, answer)
@@ -204,7 +209,7 @@ pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outco
     let (call, lease_ms) = asked.clone().registration()?;
     decided(caller.api.ask(call).await?)?;
     let _held = Held { caller, asked: &asked };
-    client.push(Vec::new()).await;
+    client.push(Encoded::default()).await;
     loop {
         sleep(Duration::from_millis(u64::from(lease_ms / 6))).await;
         // It may have been removed while this process stood still, or by somebody else.
@@ -246,47 +251,70 @@ pub fn list_asked(message: &[u8]) -> Outcome<(Call, Answered)> {
     Ok((call, Answered::Listed))
 }
 
-pub async fn query(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn query(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Encoded> {
     let (call, answered) = list_asked(message)?;
     if let Call::List { name, .. } = &call {
         caller.may_use(Action::Read, name).await?;
     }
+    // The size is not known yet, so this waits only for a client that does not read.
+    client.ready_with(|| (), |()| None).await;
     answered.message(caller.api, caller.api.ask(call).await?)
 }
 
+/// What a subscriber is sent next: a delta, or else the full list of the view.
+struct Update {
+    view: Arc<View>,
+    delta: Option<Bytes>,
+    /// The view's position in the delta log, if the subscriber accepts deltas.
+    position: Option<Rc<Position>>,
+}
+
 pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
-    let (feed, filter, mut after) = follow(caller, message)?;
-    let knows_some = after > 0;
+    let (feed, filter, mut after, accepts_deltas) = follow(caller, message)?;
+    let mut subscriber = accepts_deltas.then(|| feed.delta_logs.subscribe(&filter));
+    let mut position = None;
+    // The client has a list. If this node has just started, the providers may not be back yet.
+    let has_list = after > 0;
+    let is_withheld = |view: &View| has_list && view.is_empty() && !caller.api.redo.is_over();
     loop {
         // A user may lose the right, or his token run out, while he is subscribed.
         caller.may(Action::Read, &of_service(feed.key())).await?;
-        let mut view = feed.newer(after).await?;
-        // The client has a list. If this node has just started, those who provide the service may
-        // not be back yet.
-        if knows_some && view.is_empty() && !caller.api.redo.is_over() {
-            view = Box::pin(settled(caller, &feed, view)).await?;
+        if let Some(empty) = Some(feed.newer(after).await?).filter(|view| is_withheld(view)) {
+            Box::pin(settled(caller, &feed, empty)).await?;
         }
-        after = view.revision;
-        client.ready().await;
-        let message = caller.api.lists.message(&view, &filter)?;
-        drop(view);
-        client.push(message).await;
+        let read = || {
+            let Some(view) = feed.latest()?.filter(|view| !is_withheld(view)) else {
+                return Ok(None);
+            };
+            let advanced = subscriber.as_mut().map(|it| it.advance(position.as_ref(), &view));
+            let (position, delta) = advanced.unzip();
+            let delta = delta.flatten();
+            let bytes = delta.as_ref().map_or(view.bytes(), Bytes::len);
+            Ok(Some((Update { view, delta, position }, bytes)))
+        };
+        let encode = |Update { view, delta, position }| {
+            let message = delta.map_or_else(|| caller.api.lists.message(&view, &filter), Ok)?;
+            Ok((message.into(), (view.revision, position)))
+        };
+        if let Some((revision, next)) = send_latest(client, read, encode).await? {
+            (after, position) = (revision, next);
+        }
     }
 }
 
-/// What a request to subscribe is about: the service, the filter, and the revision that is known.
-fn follow(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64)> {
+/// The service of a request to subscribe, its filter, its `after_revision` and its `deltas`.
+fn follow(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
     let request: SubscribeRequest = read(message)?;
     let filter = filter(&request);
     let key = key_of(&named(request.service)?, true)?;
     let feed = caller.api.feeds.follow(key).inspect_err(|_| {
         caller.api.metrics.inc(Counter::LimitSubscribedServices);
     })?;
-    Ok((feed, filter, request.after_revision))
+    Ok((feed, filter, request.after_revision, request.deltas))
 }
 
-/// The state of a service when it has instances again, or when clients had their time to return.
-async fn settled(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<View>) -> Outcome<Arc<View>> {
+/// Waits until a service has instances again, or until clients had their time to return.
+async fn settled(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<View>) -> Outcome<()> {
     let late = async {
         sleep(caller.api.redo.left()).await;
         None
@@ -296,10 +324,10 @@ async fn settled(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<View>) -> Outc
         let newer = async { Some(feed.newer(empty.revision).await) };
         match future::or(newer, &mut late).await {
             Some(view) => empty = view?,
-            None => return Ok(empty),
+            None => return Ok(()),
         }
         if !empty.is_empty() {
-            return Ok(empty);
+            return Ok(());
         }
     }
 }

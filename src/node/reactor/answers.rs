@@ -50,8 +50,8 @@ impl CoreState {
             let mut outcome = Outcome::Gone;
             let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
                 outcome = match &said {
-                    Said::Reply(bytes) => grpc.reply(stream, whole(bytes), codec, out),
-                    Said::Push(bytes) => grpc.push(stream, whole(bytes), codec, out),
+                    Said::Reply(message) => grpc.reply(stream, message.parts(), codec, out),
+                    Said::Push(message) => grpc.push(stream, message.parts(), codec, out),
                     Said::Finish => grpc.finish(stream, codec, out),
                     Said::Fail { status, text, details } => {
                         grpc.fail_with(stream, (*status, text, details), codec, out)
@@ -60,6 +60,9 @@ impl CoreState {
             });
             self.after_send(sends, conn, backlog, outcome);
             let link = self.links.get(conn.slot, conn.generation);
+            if let Some(link) = link.as_ref().filter(|link| link.congested) {
+                self.task_calls.congested(conn, stream, link.grpc.pending_bytes());
+            }
             match said {
                 // A client that reads too slowly is told more when it has caught up.
                 Said::Push(_) if link.is_some_and(|link| !link.congested) => {

@@ -5,18 +5,22 @@
 //! slow client costs one message, and the task can leave out what is outdated by then. Further
 //! messages of the client wait in the call's [`Inbox`], within limits.
 
+mod gate;
 mod inbox;
 
 use super::limits::TASK_CALLS_PER_CONNECTION_MAX;
+use bytes::Bytes;
+use gate::Gate;
 pub use inbox::Inbox;
 use inbox::{Full, Held, Waiting};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor::{self, Task};
 use nacre_runtime::heap;
 use nacre_shards::key::ConnKey;
-use nacre_transport::grpc::{Kind, Method, Status};
+use nacre_shards::limits::PUSH_WINDOW;
+use nacre_transport::grpc::{Kind, Message, Method, Status};
 use std::cell::{Cell, RefCell};
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::net::IpAddr;
@@ -55,34 +59,59 @@ pub struct Call {
     pub client: Client,
 }
 
+/// An encoded message: `head`, followed by `shared`.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Encoded {
+    pub head: Vec<u8>,
+    /// Sent to many clients. It is not copied while it waits for them.
+    pub shared: Bytes,
+}
+
+impl Encoded {
+    /// Whether a connection can keep the message until its client has read it. Counts a rejection
+    /// otherwise.
+    pub fn fits_in_memory(&self) -> bool {
+        // The connection makes a copy of the head.
+        heap::reserve(self.head.len()).is_some() && heap::admit_backlog(self.shared.len())
+    }
+
+    pub(super) fn parts(&self) -> Message<'_> {
+        Message { head: &self.head, shared: Some(&self.shared), tail: &[] }
+    }
+}
+
+impl From<Vec<u8>> for Encoded {
+    fn from(head: Vec<u8>) -> Self {
+        Self { head, shared: Bytes::new() }
+    }
+}
+
+impl From<Bytes> for Encoded {
+    fn from(shared: Bytes) -> Self {
+        Self { head: Vec::new(), shared }
+    }
+}
+
 /// What a task says.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Said {
     /// The answer of a unary call.
-    Reply(Vec<u8>),
+    Reply(Encoded),
     /// A message on a stream that goes on.
-    Push(Vec<u8>),
+    Push(Encoded),
     /// The end of a stream that succeeded.
     Finish,
     /// The end of a call that failed, with an encoded `google.rpc.Status` or nothing.
     Fail { status: Status, text: String, details: Vec<u8> },
 }
 
-impl Said {
-    fn message_bytes(&self) -> usize {
-        match self {
-            Self::Reply(message) | Self::Push(message) => message.len(),
-            Self::Finish | Self::Fail { .. } => 0,
-        }
-    }
-}
+/// With this much output waiting on a connection, its tasks build no further messages until the
+/// client has read it. One turn's messages and the largest config fit between this and the limit
+/// at which the connection is closed.
+const PENDING_BYTES_MAX: usize = 4 << 20;
 
-/// Tasks build no further messages while this many bytes wait for the reactor. One change can wake
-/// thousands of streams, and each message is a copy.
-const SAID_BYTES_MAX: usize = 1 << 20;
-
-/// Waiting tasks that are woken in one turn.
-const PRODUCERS_PER_TURN: usize = 64;
+/// Messages up to this size do not wait for larger ones of other connections.
+const SMALL_BYTES_MAX: usize = PUSH_WINDOW.large_bytes;
 
 /// The calls of one core; cheap to clone.
 #[derive(Clone)]
@@ -97,10 +126,12 @@ struct Shared {
     /// Bytes in all inboxes of the core.
     held: Held,
     said: RefCell<VecDeque<(ConnKey, u32, Said)>>,
-    /// Bytes of the messages in `said`.
-    said_bytes: Cell<usize>,
-    /// Tasks that wait for `said` to be sent before they build a message.
-    producers: RefCell<VecDeque<Waker>>,
+    /// Counts the small messages, and admits them.
+    small_gate: Gate,
+    /// Counts all messages, and admits the large ones and those of unknown size.
+    large_gate: Gate,
+    /// Connections that have reached [`PENDING_BYTES_MAX`].
+    blocked: RefCell<HashSet<ConnKey, ahash::RandomState>>,
     /// Of each connection, the metadata of calls whose message has not arrived yet. Apart from
     /// `running`, since nearly all connections have none most of the time.
     metadata: RefCell<ByConnection<VecDeque<(u32, Metadata)>>>,
@@ -146,12 +177,16 @@ impl Reply {
 
     fn say(&self, mut said: Said) {
         let shared = &self.calls.0;
-        // The connection makes a copy.
-        if heap::reserve(said.message_bytes()).is_none() {
-            let text = heap::RESPONSE_REJECTED.to_owned();
-            said = Said::Fail { status: Status::Unavailable, text, details: Vec::new() };
+        if let Said::Reply(message) | Said::Push(message) = &said {
+            let bytes = message.parts().len();
+            shared.large_gate.charge(bytes);
+            if bytes <= SMALL_BYTES_MAX {
+                shared.small_gate.charge(bytes);
+            } else if !message.fits_in_memory() {
+                let text = heap::RESPONSE_REJECTED.to_owned();
+                said = Said::Fail { status: Status::Unavailable, text, details: Vec::new() };
+            }
         }
-        shared.said_bytes.set(shared.said_bytes.get() + said.message_bytes());
         shared.said.borrow_mut().push_back((self.conn, self.stream, said));
         shared.core_waker.wake_if_asleep();
     }
@@ -169,24 +204,41 @@ impl Client {
         self.reply.end(said);
     }
 
-    /// Waits until the core has sent the messages of other tasks. Call it before building a message
-    /// that may be large.
+    /// Waits until the core and the connection can take a message of any size. Call it directly
+    /// before building a message that may be large.
     pub async fn ready(&self) {
+        self.ready_with(|| (), |()| Some(usize::MAX)).await;
+    }
+
+    /// Returns the result of `read` once the core and the connection can take a message about it.
+    /// `bytes` estimates the size of that message, or returns `None` if none follows. `read` is
+    /// repeated after each wait, so its result is current.
+    pub fn ready_with<T>(
+        &self,
+        mut read: impl FnMut() -> T,
+        bytes: impl Fn(&T) -> Option<usize>,
+    ) -> impl Future<Output = T> {
         let shared = &self.reply.calls.0;
-        poll_fn(|cx| {
-            if shared.said_bytes.get() < SAID_BYTES_MAX {
-                return Poll::Ready(());
+        let mut tickets = [None; 2];
+        poll_fn(move |cx| {
+            if shared.blocked.borrow().contains(&self.reply.conn) {
+                *self.flow.waker.borrow_mut() = Some(cx.waker().clone());
+                return Poll::Pending;
             }
-            shared.producers.borrow_mut().push_back(cx.waker().clone());
-            Poll::Pending
+            let state = read();
+            let is_admitted = match bytes(&state) {
+                None => true,
+                Some(..=SMALL_BYTES_MAX) => shared.small_gate.admit(&mut tickets[0], cx.waker()),
+                Some(_) => shared.large_gate.admit(&mut tickets[1], cx.waker()),
+            };
+            if is_admitted { Poll::Ready(state) } else { Poll::Pending }
         })
-        .await;
     }
 
     /// Sends a message, and waits until the client takes another one.
-    pub async fn push(&self, message: Vec<u8>) {
+    pub fn push(&self, message: impl Into<Encoded>) -> impl Future<Output = ()> {
         self.flow.is_full.set(true);
-        self.reply.say(Said::Push(message));
+        self.reply.say(Said::Push(message.into()));
         poll_fn(|cx| {
             if !self.flow.is_full.get() {
                 return Poll::Ready(());
@@ -194,7 +246,6 @@ impl Client {
             *self.flow.waker.borrow_mut() = Some(cx.waker().clone());
             Poll::Pending
         })
-        .await;
     }
 }
 
@@ -212,8 +263,9 @@ impl TaskCalls {
             handlers: RefCell::default(),
             held: Held::default(),
             said: RefCell::default(),
-            said_bytes: Cell::new(0),
-            producers: RefCell::default(),
+            small_gate: Gate::default(),
+            large_gate: Gate::default(),
+            blocked: RefCell::default(),
             metadata: RefCell::default(),
             running: RefCell::default(),
         }))
@@ -327,7 +379,7 @@ impl TaskCalls {
         let mut all = self.0.running.borrow_mut();
         let Some(of) = all.get_mut(&conn) else { return };
         let position = of.iter().position(|running| running.stream == stream);
-        let gone = position.map(|at| of.swap_remove(at));
+        let gone = position.map(|at| of.remove(at));
         if of.is_empty() {
             all.remove(&conn);
         }
@@ -339,6 +391,7 @@ impl TaskCalls {
     /// A connection has ended.
     pub(super) fn drop_connection(&self, conn: ConnKey) {
         // Few connections have such calls.
+        self.unblock(conn);
         if !self.0.metadata.borrow().is_empty() {
             self.0.metadata.borrow_mut().remove(&conn);
         }
@@ -351,23 +404,43 @@ impl TaskCalls {
     /// What to send next.
     pub(super) fn take(&self) -> Option<(ConnKey, u32, Said)> {
         let next = self.0.said.borrow_mut().pop_front();
-        if let Some((.., said)) = &next {
-            self.0.said_bytes.set(self.0.said_bytes.get() - said.message_bytes());
-        } else {
-            let mut producers = self.0.producers.borrow_mut();
-            let woken = producers.len().min(PRODUCERS_PER_TURN);
-            producers.drain(..woken).for_each(Waker::wake);
+        if next.is_none() {
+            self.0.small_gate.end_turn();
+            self.0.large_gate.end_turn();
         }
         next
     }
 
     /// True if no task has a message, or waits to build one.
     pub fn is_idle(&self) -> bool {
-        self.0.said.borrow().is_empty() && self.0.producers.borrow().is_empty()
+        self.0.said.borrow().is_empty()
+            && self.0.small_gate.is_idle()
+            && self.0.large_gate.is_idle()
+    }
+
+    /// A stream's message has left its connection congested, with `pending_bytes` of waiting
+    /// output. When the client has caught up, the connection's other streams go first.
+    pub(super) fn congested(&self, conn: ConnKey, stream: u32, pending_bytes: usize) {
+        if pending_bytes >= PENDING_BYTES_MAX {
+            self.0.blocked.borrow_mut().insert(conn);
+        }
+        if let Some(calls) = self.0.running.borrow_mut().get_mut(&conn)
+            && let Some(index) = calls.iter().position(|running| running.stream == stream)
+        {
+            calls[index..].rotate_left(1);
+        }
+    }
+
+    fn unblock(&self, conn: ConnKey) {
+        let mut blocked = self.0.blocked.borrow_mut();
+        if !blocked.is_empty() {
+            blocked.remove(&conn);
+        }
     }
 
     /// A message of a stream has left, or a client reads again: its tasks may go on.
     pub(super) fn go_on(&self, conn: ConnKey, stream: Option<u32>) {
+        self.unblock(conn);
         let all = self.0.running.borrow();
         let Some(of) = all.get(&conn) else { return };
         let wanted = |running: &&Running| stream.is_none_or(|stream| running.stream == stream);

@@ -55,7 +55,7 @@ impl View {
         wanted.peek().is_none() || wanted.any(known)
     }
 
-    fn list(&self, shown: &[HostSpan], protected: bool) -> Bytes {
+    pub(super) fn list(&self, shown: &[HostSpan], protected: bool) -> Bytes {
         let bytes = shown.iter().map(|shown| shown.bytes as usize + 1).sum::<usize>();
         let mut out = Vec::with_capacity(bytes + 2);
         out.push(b'[');

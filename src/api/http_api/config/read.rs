@@ -4,6 +4,7 @@ use super::{Answered, Parts, absent, uncached};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Reply, response};
+use crate::typed_api::plain_content;
 use nacre_node::hooks::encryption;
 use nacre_proto::code::Code;
 use nacre_proto::json;
@@ -23,13 +24,13 @@ pub fn content(api: &Api, input: &Input<'_>) -> Answered {
     let Some(variant) = found.variant() else {
         return Ok(not_found(&found, input));
     };
-    let content = encryption::readable(input.get("dataId").unwrap_or_default(), variant);
     let reply = match input.version {
         Version::V1 => {
             let kind = content_type(variant.details().config_type);
-            reply::with_type(StatusCode::OK, kind, content.into_owned().into_bytes())
+            reply::with_type(StatusCode::OK, kind, plain_content(&found)?)
         }
         Version::V2 | Version::V3 => {
+            let content = encryption::readable(input.get("dataId").unwrap_or_default(), variant);
             let mut data = Vec::with_capacity(content.len() + 2);
             json::write_string(&mut data, &content);
             response::result(&data)

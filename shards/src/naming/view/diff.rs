@@ -1,0 +1,97 @@
+//! The difference between two views of a service, as a filter shows them.
+//!
+//! Its unit is the address (ip, port, cluster), because several clients may publish different
+//! instances at one address. The texts of the instances are compared without parsing them.
+
+use super::{Filter, HostSpan, View};
+use ahash::RandomState;
+use bytes::Bytes;
+use std::collections::{HashMap, HashSet};
+
+/// Two JSON arrays of instances.
+#[derive(Debug)]
+pub struct Diff {
+    /// All current instances at the addresses where something has changed.
+    pub updated: Bytes,
+    /// One former instance for each address that has none any more.
+    pub removed: Bytes,
+}
+
+/// The text of an instance around the value of `healthy`, and the value that clients see.
+type Content<'a> = (&'a [u8], bool, &'a [u8]);
+
+/// Escaped ip, port and cluster.
+type Address<'a> = (&'a [u8], &'a [u8], &'a str);
+
+impl View {
+    /// What turns the list of `base` into the list of this view. `None` if that takes more than
+    /// `bytes_max`. Costs a comparison of both texts and a hash of each address.
+    pub fn diff(
+        &self,
+        base: &View,
+        filter: &Filter,
+        bytes_max: usize,
+        hasher: &RandomState,
+    ) -> Option<Diff> {
+        let (old, new) = (base.select(filter, true), self.select(filter, true));
+        let was_protected = base.protects(&old, filter.healthy_only);
+        let is_protected = self.protects(&new, filter.healthy_only);
+        let old_content = |host: &HostSpan| base.content(*host, was_protected);
+        let new_content = |host: &HostSpan| self.content(*host, is_protected);
+
+        // Most changes keep the order, so that only a few instances need to be hashed.
+        let is_same = |(old, new): &(&HostSpan, &HostSpan)| old_content(old) == new_content(new);
+        let start = old.iter().zip(&new).take_while(is_same).count();
+        let ends = old[start..].iter().rev().zip(new[start..].iter().rev());
+        let end = ends.take_while(is_same).count();
+        let (old_rest, new_rest) = (&old[start..old.len() - end], &new[start..new.len() - end]);
+
+        // Counted, because protection can make two instances equal.
+        let mut balances = HashMap::with_hasher(hasher.clone());
+        for host in old_rest {
+            balances.entry(old_content(host)).or_insert((0, base, *host)).0 -= 1;
+        }
+        for host in new_rest {
+            balances.entry(new_content(host)).or_insert((0, self, *host)).0 += 1;
+        }
+        let mut changed = HashSet::with_hasher(hasher.clone());
+        let unbalanced = balances.into_values().filter(|(balance, ..)| *balance != 0_i32);
+        changed.extend(unbalanced.map(|(_, view, host)| view.address(host)));
+
+        let is_updated = |host: &HostSpan| changed.contains(&self.address(*host));
+        let updated: Vec<_> = new.iter().copied().filter(is_updated).collect();
+        for host in &updated {
+            changed.remove(&self.address(*host));
+        }
+        let is_removed = |host: &HostSpan| changed.remove(&base.address(*host));
+        let removed: Vec<_> = old_rest.iter().copied().filter(is_removed).collect();
+        let bytes: usize = updated.iter().chain(&removed).map(|host| host.bytes as usize).sum();
+        (bytes <= bytes_max).then(|| Diff {
+            updated: self.list(&updated, is_protected),
+            removed: base.list(&removed, was_protected),
+        })
+    }
+
+    fn content(&self, host: HostSpan, is_protected: bool) -> Content<'_> {
+        let text = &self.text[host.start as usize..][..host.bytes as usize];
+        let (before, rest) = text.split_at(host.healthy_at as usize);
+        let stored = if host.healthy() { "true" } else { "false" };
+        (before, host.healthy() || is_protected, &rest[stored.len()..])
+    }
+
+    /// An absent ip counts as empty, and a negative port as 0.
+    fn address(&self, host: HostSpan) -> Address<'_> {
+        const IP: &[u8] = b",\"ip\":\"";
+        // `{"instanceId":"…","ip":"…","port":80,"weight":1.0,"healthy":`
+        let text = &self.text[host.start as usize..][..host.healthy_at as usize];
+        let mut members = text.rsplitn(4, |byte| *byte == b',').skip(2);
+        let port = &members.next().expect("every instance has a port")[b"\"port\":".len()..];
+        let port = if port.starts_with(b"-") { b"0" } else { port };
+        let strings = members.next().expect("every instance has an id");
+        // Quotes inside of a string are escaped, so only the member's name can match.
+        let strings = &strings[..strings.len() - 1];
+        let ip_at = strings.windows(IP.len()).rposition(|window| window == IP);
+        let ip = ip_at.map_or(&[][..], |at| &strings[at + IP.len()..]);
+        (ip, port, &self.clusters[host.cluster()])
+    }
+}

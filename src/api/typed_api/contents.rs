@@ -1,0 +1,53 @@
+//! The plain text of configs, shared by all readers of a core. The tables hold it escaped for JSON,
+//! and possibly encrypted.
+
+use super::body_cache::BodyCache;
+use bytes::Bytes;
+use nacre_node::hooks::encryption;
+use nacre_runtime::heap;
+use nacre_shards::config::entry::Entry;
+use nacre_shards::key::{ConfigKey, ConfigName};
+use nacre_shards::message::answer::Refused;
+use nacre_shards::validate::read::Found;
+use std::sync::{Arc, Weak};
+
+/// Smaller contents are decoded for each reader, and leave the cache to the large ones.
+const SHARED_BYTES_MIN: usize = 4 << 10;
+
+/// By config and index of the gray variant. Each change of a config makes a new [`Entry`].
+type Contents = BodyCache<(ConfigKey, Option<usize>), Weak<Entry>>;
+
+thread_local! {
+    /// Used by both the typed API and the HTTP API.
+    static CONTENTS: Contents = Contents::default();
+}
+
+/// The decrypted content of the variant that was found; empty if there is none.
+///
+/// # Errors
+/// There is not enough memory to decode it.
+pub fn plain_content(found: &Found) -> Result<Bytes, Refused> {
+    let (entry, gray, variant) = match (found, found.variant()) {
+        (Found::Formal(entry), Some(variant)) => (entry, None, variant),
+        (Found::Gray(entry, index), Some(variant)) => (entry, Some(*index), variant),
+        _ => return Ok(Bytes::new()),
+    };
+    let ConfigName { data_id, group, namespace } = entry.key.name();
+    let decode = || encryption::readable(data_id, variant).into_owned().into_bytes();
+    if variant.escaped.len() < SHARED_BYTES_MIN {
+        return Ok(decode().into());
+    }
+    if !encryption::is_meant(data_id) && !variant.escaped.contains(&b'\\') {
+        return Ok(variant.escaped.clone());
+    }
+    CONTENTS.with(|contents| {
+        let key = (entry.key.clone(), gray);
+        if let Some(content) = contents.get(&key, |cached| cached.as_ptr() == Arc::as_ptr(entry)) {
+            return Ok(content);
+        }
+        let _room = heap::reserve(variant.escaped.len())
+            .ok_or_else(|| Refused::busy(heap::RESPONSE_REJECTED))?;
+        let key_bytes = data_id.len() + group.len() + namespace.len();
+        Ok(contents.insert(key, key_bytes, Arc::downgrade(entry), decode()))
+    })
+}

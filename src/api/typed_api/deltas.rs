@@ -1,0 +1,188 @@
+//! Deltas of a service's instance list.
+//!
+//! A core has one log for each filter in use. Each change is compared and encoded once, and all
+//! subscribers at the same revision share one message. A subscriber that lags gets the steps that
+//! it has missed merged into one delta, or the full list if they were dropped.
+
+use super::lists::instance;
+use ahash::RandomState;
+use bytes::Bytes;
+use nacre_proto::client::Instance as Listed;
+use nacre_proto::standard::Message;
+use nacre_proto::typed::naming::{Address, Delta, Instance, SubscribeResponse};
+use nacre_proto::typed::put_field_prefix;
+use nacre_runtime::heap;
+use nacre_shards::naming::view::{Filter, View};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+
+/// A log may be as large as the service's list, within these bounds. Both are measured in JSON,
+/// which is larger than the log's own encoding.
+const LOG_BYTES_MIN: usize = 16 << 10;
+const LOG_BYTES_MAX: usize = 4 << 20;
+
+/// Bytes that count for each step besides its instances.
+const STEP_BYTES: usize = 64;
+
+/// The field number of `SubscribeResponse.delta`.
+const DELTA_FIELD: u32 = 3;
+
+/// The logs of one service.
+#[derive(Default)]
+pub struct DeltaLogs(RefCell<HashMap<Filter, Rc<RefCell<Log>>, RandomState>>);
+
+struct Log {
+    /// The state at the end of the log, and its position.
+    view: Arc<View>,
+    end: Rc<Position>,
+    /// Consecutive steps, oldest first.
+    steps: VecDeque<Step>,
+    bytes: usize,
+}
+
+/// A revision that subscribers have. Steps are kept only from the oldest position in use.
+pub struct Position {
+    revision: u64,
+    /// A later revision, and the message that leads there.
+    message: RefCell<Option<(u64, Bytes)>>,
+}
+
+struct Step {
+    base: Weak<Position>,
+    changes: Vec<Change>,
+    bytes: usize,
+}
+
+/// The new state of one address.
+struct Change {
+    /// An encoded `Address`.
+    address: Vec<u8>,
+    /// An encoded `Delta` with only this change. Concatenated encodings are the merged message.
+    delta: Vec<u8>,
+}
+
+/// One stream's use of a log. The log ends with its last subscriber.
+pub struct Subscriber<'a> {
+    logs: &'a DeltaLogs,
+    filter: &'a Filter,
+    log: Option<Rc<RefCell<Log>>>,
+}
+
+impl DeltaLogs {
+    pub fn subscribe<'a>(&'a self, filter: &'a Filter) -> Subscriber<'a> {
+        Subscriber { logs: self, filter, log: None }
+    }
+}
+
+impl Subscriber<'_> {
+    /// Returns the position of `view`, which must be the service's latest, and the response that
+    /// leads there from `base`. Without a response, the subscriber needs the full list.
+    pub fn advance(
+        &mut self,
+        base: Option<&Rc<Position>>,
+        view: &Arc<View>,
+    ) -> (Rc<Position>, Option<Bytes>) {
+        let log = self.log.get_or_insert_with(|| {
+            let mut logs = self.logs.0.borrow_mut();
+            let new_log = || Rc::new(RefCell::new(Log::new(Arc::clone(view))));
+            Rc::clone(logs.entry(self.filter.clone()).or_insert_with(new_log))
+        });
+        let mut log = log.borrow_mut();
+        debug_assert!(view.revision >= log.view.revision);
+        if view.revision != log.view.revision {
+            log.append(view, self.filter);
+        }
+        (Rc::clone(&log.end), base.and_then(|base| log.message(base)))
+    }
+}
+
+impl Drop for Subscriber<'_> {
+    fn drop(&mut self) {
+        // The other reference is the table's.
+        if self.log.as_ref().is_some_and(|log| Rc::strong_count(log) == 2) {
+            self.logs.0.borrow_mut().remove(self.filter);
+        }
+    }
+}
+
+impl Position {
+    fn new(revision: u64) -> Rc<Self> {
+        Rc::new(Self { revision, message: RefCell::default() })
+    }
+}
+
+impl Log {
+    fn new(view: Arc<View>) -> Self {
+        Self { end: Position::new(view.revision), view, steps: VecDeque::new(), bytes: 0 }
+    }
+
+    fn append(&mut self, view: &Arc<View>, filter: &Filter) {
+        let bytes_max = view.bytes().clamp(LOG_BYTES_MIN, LOG_BYTES_MAX);
+        let Some(step) = self.step_to(view, filter, bytes_max) else {
+            *self = Self::new(Arc::clone(view));
+            return;
+        };
+        self.bytes += step.bytes;
+        self.steps.push_back(step);
+        (self.view, self.end) = (Arc::clone(view), Position::new(view.revision));
+        while let Some(oldest) = self.steps.front()
+            && (self.bytes > bytes_max || oldest.base.strong_count() == 0)
+        {
+            self.bytes -= oldest.bytes;
+            self.steps.pop_front();
+        }
+    }
+
+    /// `None` if the step is too large for the log or for the free memory.
+    fn step_to(&self, view: &View, filter: &Filter, bytes_max: usize) -> Option<Step> {
+        let diff = view.diff(&self.view, filter, bytes_max, &RandomState::new())?;
+        let bytes = STEP_BYTES + diff.updated.len() + diff.removed.len();
+        // The parsed instances and their encoding.
+        let _room = heap::reserve(2 * bytes)?;
+        // The full list reports a text that cannot be parsed.
+        let parse = |json: &[u8]| serde_json::from_slice::<Vec<Listed>>(json).ok();
+        let mut deltas = BTreeMap::<_, Delta>::new();
+        for updated in parse(&diff.updated)?.into_iter().map(instance) {
+            deltas.entry(address(&updated).encode_to_vec()).or_default().updated.push(updated);
+        }
+        for removed in parse(&diff.removed)?.into_iter().map(|host| address(&instance(host))) {
+            deltas.entry(removed.encode_to_vec()).or_default().removed.push(removed);
+        }
+        let change =
+            |(address, delta): (_, Delta)| Change { address, delta: delta.encode_to_vec() };
+        let changes = deltas.into_iter().map(change).collect();
+        Some(Step { base: Rc::downgrade(&self.end), changes, bytes })
+    }
+
+    /// The `SubscribeResponse` from `base` to the end of the log, if the log reaches back to it.
+    fn message(&self, base: &Rc<Position>) -> Option<Bytes> {
+        let (revision, mut cached) = (self.end.revision, base.message.borrow_mut());
+        if let Some((_, message)) = cached.as_ref().filter(|(target, _)| *target == revision) {
+            return Some(message.clone());
+        }
+        *cached = None;
+        let first = self.steps.iter().rposition(|step| step.base.as_ptr() == Rc::as_ptr(base))?;
+        let newest_first = self.steps.range(first..).rev().flat_map(|step| &step.changes);
+        let mut seen = HashSet::with_hasher(RandomState::new());
+        let changes: Vec<_> = newest_first.filter(|change| seen.insert(&change.address)).collect();
+
+        let start = Delta { base_revision: base.revision, ..Delta::default() }.encode_to_vec();
+        let bytes = start.len() + changes.iter().map(|change| change.delta.len()).sum::<usize>();
+        let _room = heap::reserve(bytes)?;
+        let mut message = SubscribeResponse { revision, ..Default::default() }.encode_to_vec();
+        put_field_prefix(DELTA_FIELD, bytes, &mut message);
+        message.reserve_exact(bytes);
+        message.extend_from_slice(&start);
+        changes.iter().for_each(|change| message.extend_from_slice(&change.delta));
+        Some(cached.insert((revision, message.into())).1.clone())
+    }
+}
+
+fn address(instance: &Instance) -> Address {
+    Address { ip: instance.ip.clone(), port: instance.port, cluster: instance.cluster.clone() }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,135 @@
+use super::*;
+use crate::typed_api::Lists;
+use nacre_shards::key::{Core, ServiceKey};
+use nacre_shards::naming::host::{Host, Ids};
+use nacre_shards::naming::view::{Frame, ServiceMetadata};
+use nacre_shards::time::Now;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
+
+type Published = nacre_proto::naming::Instance<'static>;
+
+fn view(revision: u64, instances: &[Published], protect_threshold: Option<f32>) -> Arc<View> {
+    let service = &ServiceKey::new("public", "g", "s").unwrap();
+    let now = Now { tick_ms: 0, unix_ms: 1 };
+    let host = |instance| Host::new(instance, service, &mut Ids::new(Core(0)), now);
+    let hosts: Vec<_> = instances.iter().map(host).collect();
+    let metadata = protect_threshold.map(|protect_threshold| ServiceMetadata { protect_threshold });
+    let hasher = &RandomState::with_seed(7);
+    let frame = Frame { service, revision, cache_ms: 1, metadata, hasher };
+    Arc::new(View::build(&frame, hosts.iter()))
+}
+
+fn at_port(port: i64) -> Published {
+    Published { ip: Some("10.0.0.1".into()), port, ..Published::default() }
+}
+
+/// Few addresses, so that duplicates are common, and texts that look like JSON.
+fn random_instance(random: &mut StdRng) -> Published {
+    let ips = [None, Some(""), Some("10.0.0.1"), Some("é😀"), Some(r#"a","ip":"b,"#)];
+    let ids = [None, None, Some(r#"x","ip":"y"#), Some(",")];
+    Published {
+        ip: ips[random.random_range(0..ips.len())].map(Into::into),
+        instance_id: ids[random.random_range(0..ids.len())].map(Into::into),
+        port: random.random_range(-1..2),
+        cluster_name: Some(["east", "west"][random.random_range(0..2)].into()),
+        weight: random.random_range(1..3).into(),
+        healthy: random.random_bool(0.5),
+        enabled: random.random_bool(0.9),
+        ..Published::default()
+    }
+}
+
+fn mutate(instances: &mut Vec<Published>, random: &mut StdRng) {
+    let index = random.random_range(0..instances.len().max(1));
+    match random.random_range(0..100) {
+        0 => instances.clear(),
+        1..5 => instances.shuffle(random),
+        5..30 if !instances.is_empty() => drop(instances.swap_remove(index)),
+        30..50 if !instances.is_empty() => instances[index].healthy ^= true,
+        50..60 if !instances.is_empty() => {
+            let twin = Published { healthy: !instances[index].healthy, ..instances[index].clone() };
+            instances.push(twin);
+        }
+        _ => instances.insert(index, random_instance(random)),
+    }
+}
+
+fn decode(message: Bytes) -> SubscribeResponse {
+    SubscribeResponse::decode(message).unwrap()
+}
+
+fn sorted(instances: &[Instance]) -> Vec<Instance> {
+    let mut instances = instances.to_vec();
+    instances.sort_by_cached_key(Message::encode_to_vec);
+    instances
+}
+
+#[test]
+fn subscribers_at_any_pace_reconstruct_the_full_list() {
+    let filters = [("", false), ("", true), ("east", false), ("west,north", true)]
+        .map(|(clusters, healthy_only)| Filter { clusters: Some(clusters.into()), healthy_only });
+    let (mut deltas, mut overflows) = (0, 0);
+    for seed in 0..6 {
+        let (random, lists) = (&mut StdRng::seed_from_u64(seed), Lists::default());
+        let (logs, mut instances, mut threshold) = (DeltaLogs::default(), Vec::new(), None);
+        let mut clients: Vec<_> = (filters.iter())
+            .flat_map(|filter| [1.0, 0.3, 0.02].map(|pace| (filter, pace)))
+            .map(|(filter, pace)| (logs.subscribe(filter), pace, None, Vec::<Instance>::new()))
+            .collect();
+        for revision in 1..200 {
+            mutate(&mut instances, random);
+            if random.random_bool(0.1) {
+                threshold = [None, Some(0.5), Some(1.0)][random.random_range(0..3)];
+            }
+            let view = view(revision, &instances, threshold);
+            for (subscriber, pace, position, list) in &mut clients {
+                if !random.random_bool(*pace) {
+                    continue;
+                }
+                let full = decode(lists.message(&view, subscriber.filter).unwrap());
+                let (next, message) = subscriber.advance(position.as_ref(), &view);
+                let base = position.replace(next).map(|base| base.revision);
+                let Some(response) = message.map(decode) else {
+                    overflows += usize::from(base.is_some());
+                    *list = full.instances;
+                    continue;
+                };
+                let delta = response.delta.unwrap();
+                assert_eq!((Some(delta.base_revision), response.revision), (base, revision));
+                let updated: Vec<_> = delta.updated.iter().map(address).collect();
+                assert!(!delta.removed.iter().any(|removed| updated.contains(removed)));
+                list.retain(|it| !updated.iter().chain(&delta.removed).any(|a| *a == address(it)));
+                list.extend(delta.updated);
+                assert_eq!(sorted(list), sorted(&full.instances), "seed {seed} at {revision}");
+                deltas += 1;
+            }
+        }
+        drop(clients);
+        assert!(logs.0.borrow().is_empty());
+    }
+    assert!(overflows > 0 && deltas > 50 * overflows, "{deltas} deltas, {overflows} overflows");
+}
+
+#[test]
+fn a_delta_is_encoded_once_and_the_log_holds_only_what_subscribers_need() {
+    let (logs, filter) = (DeltaLogs::default(), Filter::all());
+    let (mut fast, mut slow) = (logs.subscribe(&filter), logs.subscribe(&filter));
+    let with_port = |port: u64| view(port, &[at_port(0), at_port(port as i64)], None);
+    let steps = || logs.0.borrow()[&filter].borrow().steps.len();
+    let (start, _) = slow.advance(None, &with_port(1));
+    let (mut position, first) = fast.advance(Some(&start), &with_port(2));
+    let (_, second) = slow.advance(Some(&start), &with_port(2));
+    assert_eq!(first.unwrap().as_ptr(), second.unwrap().as_ptr());
+
+    for port in 3..200 {
+        let (next, message) = fast.advance(Some(&position), &with_port(port));
+        let delta = decode(message.unwrap()).delta.unwrap();
+        assert_eq!((delta.updated.len(), delta.removed.len()), (1, 1));
+        assert!(logs.0.borrow()[&filter].borrow().bytes <= LOG_BYTES_MIN);
+        position = next;
+    }
+    assert_eq!(steps(), 1);
+    assert_eq!(slow.advance(Some(&start), &with_port(199)).1, None);
+}

@@ -1,0 +1,53 @@
+//! Sends a stream the latest state of what it watches.
+//!
+//! Nothing is queued: the state is read when the client can receive a message, so a stream that
+//! waits holds no outdated copy, and changes in the meantime are coalesced.
+
+use super::Outcome;
+use super::refusal::Refusal;
+use nacre_node::reactor::task_calls::{Client, Encoded};
+use nacre_runtime::executor::sleep;
+use nacre_runtime::heap;
+use nacre_shards::message::answer::Refused;
+use nacre_transport::http2::limits::HELD_MS;
+use std::time::Duration;
+
+/// The interval at which a stream retries while there is no memory for its message.
+const RETRY_MS: u32 = 200;
+
+/// Retries until the stream ends with UNAVAILABLE. They outlast the connections that hold memory
+/// without reading.
+const RETRIES_MAX: u32 = 2 * HELD_MS / RETRY_MS;
+
+/// Sends one update and waits until the client can receive another.
+///
+/// `read` returns the current state and about the size of its message, or `None` if there is
+/// nothing to send. `encode` returns the message, and a result that describes what was sent. Both
+/// may be called repeatedly.
+pub async fn send_latest<S, T>(
+    client: &Client,
+    mut read: impl FnMut() -> Outcome<Option<(S, usize)>>,
+    mut encode: impl FnMut(S) -> Outcome<(Encoded, T)>,
+) -> Outcome<Option<T>> {
+    let mut retries = 0;
+    let (message, sent) = loop {
+        let bytes = |state: &Outcome<Option<(S, usize)>>| match state {
+            Ok(Some((_, bytes))) => Some(*bytes),
+            _ => None,
+        };
+        let Some((state, _)) = client.ready_with(&mut read, bytes).await? else { return Ok(None) };
+        let refusal = match encode(state) {
+            Ok((message, sent)) if message.fits_in_memory() => break (message, sent),
+            Ok(_) => Refusal::from(Refused::busy(heap::RESPONSE_REJECTED)),
+            Err(refusal) => refusal,
+        };
+        if refusal.text != heap::RESPONSE_REJECTED || retries == RETRIES_MAX {
+            return Err(refusal);
+        }
+        retries += 1;
+        // Boxed, because every idle stream would have room for it.
+        Box::pin(sleep(Duration::from_millis(RETRY_MS.into()))).await;
+    };
+    client.push(message).await;
+    Ok(Some(sent))
+}

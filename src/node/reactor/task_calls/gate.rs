@@ -1,0 +1,82 @@
+//! Limits the bytes that tasks queue in one turn. Tasks that must wait pass in the order in which
+//! they arrived, so that a stream that changes continuously cannot starve the others.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::task::Waker;
+
+/// Tasks build no further messages once this many bytes were queued in a turn. One change can wake
+/// thousands of streams, and the reactor serves no socket while it writes their messages.
+pub const BYTES_PER_TURN_MAX: usize = 1 << 20;
+
+/// Waiting tasks that are woken in one turn.
+const WAKES_PER_TURN: usize = 64;
+
+#[derive(Debug, Default)]
+pub struct Gate {
+    queued_bytes: Cell<usize>,
+    /// Whether the previous turn reached the limit. The tasks that it woke are no longer in
+    /// `waiting`, but must pass before new ones.
+    was_full: Cell<bool>,
+    last_ticket: Cell<u64>,
+    waiting: RefCell<BTreeMap<u64, Waker>>,
+}
+
+impl Gate {
+    /// Whether a task may build a message now. If not, it is woken in a later turn. `ticket` is its
+    /// position in the queue: `None` at first, and kept by the task between attempts.
+    pub fn admit(&self, ticket: &mut Option<u64>, waker: &Waker) -> bool {
+        let mut waiting = self.waiting.borrow_mut();
+        let is_next = match ticket {
+            Some(ticket) => !waiting.contains_key(ticket),
+            None => waiting.is_empty() && !self.was_full.get(),
+        };
+        if is_next && self.queued_bytes.get() < BYTES_PER_TURN_MAX {
+            return true;
+        }
+        let next_ticket = || self.last_ticket.replace(self.last_ticket.get() + 1);
+        waiting.insert(*ticket.get_or_insert_with(next_ticket), waker.clone());
+        false
+    }
+
+    pub fn charge(&self, bytes: usize) {
+        self.queued_bytes.set(self.queued_bytes.get() + bytes);
+    }
+
+    /// Wakes the oldest tasks, after the reactor has taken all queued messages.
+    pub fn end_turn(&self) {
+        self.was_full.set(self.queued_bytes.take() >= BYTES_PER_TURN_MAX);
+        let mut waiting = self.waiting.borrow_mut();
+        let oldest = std::iter::from_fn(|| waiting.pop_first()).take(WAKES_PER_TURN);
+        oldest.for_each(|(_, waker)| waker.wake());
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.waiting.borrow().is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_that_has_passed_queues_behind_all_others() {
+        const TASKS: usize = 2 * WAKES_PER_TURN;
+        let (gate, mut tickets, mut passed) = (Gate::default(), [None; TASKS], Vec::new());
+        let mut order: Vec<usize> = (0..TASKS).collect();
+        for _ in 0..2 * TASKS {
+            for &task in &order {
+                if gate.admit(&mut tickets[task], Waker::noop()) {
+                    gate.charge(BYTES_PER_TURN_MAX);
+                    tickets[task] = None;
+                    passed.push(task);
+                }
+            }
+            // The task that has just passed is polled first.
+            order.sort_by_key(|task| tickets[*task]);
+            gate.end_turn();
+        }
+        assert_eq!(passed, (0..TASKS).chain(0..TASKS).collect::<Vec<_>>());
+    }
+}

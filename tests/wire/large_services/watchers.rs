@@ -1,0 +1,107 @@
+//! Typed watchers and HTTP readers of large configs, under a memory limit.
+
+use super::streams::Streams;
+use crate::http_client::Http;
+use crate::memory::{MB, limited_server, publish};
+use crate::server::Server;
+use crate::support::*;
+use nacre_proto::typed::config::{Key, WatchConfigRequest, WatchConfigResponse};
+
+const REJECTED: &str = r#"nacre_memory_rejected_total{kind="buffer"}"#;
+
+fn watch(connection: &mut Streams, data_id: &str) {
+    let key = Some(Key { namespace: "a".into(), group: "g".into(), data_id: data_id.into() });
+    let request = WatchConfigRequest { key, after_md5: String::new() };
+    connection.open("/nacre.config.v1.ConfigService/WatchConfig", &request);
+}
+
+/// A connection with streams that watch the absent config `c`.
+fn watchers(server: &Server, streams: usize) -> Streams {
+    let mut connection = Streams::connect(server);
+    for _ in 0..streams {
+        watch(&mut connection, "c");
+        assert!(connection.next::<WatchConfigResponse>().1.absent);
+    }
+    connection
+}
+
+/// The line break makes the stored form differ from the one that is sent.
+fn content(version: usize, bytes: usize) -> String {
+    format!("{version}\n{}", "x".repeat(bytes))
+}
+
+fn concurrently<T: Send>(clients: Vec<T>, read: impl Fn(T) + Sync) {
+    std::thread::scope(|scope| {
+        for client in clients {
+            scope.spawn(|| read(client));
+        }
+    });
+}
+
+#[test]
+fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
+    let server = limited_server();
+    let connections = (0..300).map(|_| watchers(&server, 1)).collect();
+    for version in 1..=5 {
+        assert_eq!(publish(&server, "a", "c", &content(version, MB)).status, 200);
+    }
+    let latest = content(5, MB);
+    concurrently(connections, |mut connection| {
+        connection.grant_unlimited_credit();
+        let is_latest = |_| connection.next::<WatchConfigResponse>().1.content == latest;
+        assert!((0..2).any(is_latest), "more than one update was queued");
+    });
+    assert_eq!(metric(&server, REJECTED), 0.0);
+}
+
+/// Together the updates exceed what one connection may have waiting.
+#[test]
+fn the_watchers_of_one_connection_take_turns() {
+    let (server, latest) = (limited_server(), content(2, MB));
+    let mut connection = watchers(&server, 40);
+    for content in [&content(1, MB), &latest] {
+        assert_eq!(publish(&server, "a", "c", content).status, 200);
+    }
+    let mut is_current = [false; 40];
+    while is_current.contains(&false) {
+        let (stream, response) = connection.next::<WatchConfigResponse>();
+        is_current[stream] = response.content == latest;
+    }
+}
+
+#[test]
+fn watchers_of_different_configs_wait_for_memory() {
+    let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB"]);
+    let content = content(1, MB);
+    let is_stored = |number: &usize| publish(&server, "a", &number.to_string(), &content).status;
+    let stored = (0..100).take_while(|number| is_stored(number) == 200).count();
+    let mut connections: Vec<_> = (0..stored).map(|_| Streams::connect(&server)).collect();
+    let rejected = metric(&server, REJECTED);
+    for (number, connection) in connections.iter_mut().enumerate() {
+        watch(connection, &number.to_string());
+    }
+    until_metric(&server, REJECTED, rejected + 1.0);
+    concurrently(connections, |mut connection| {
+        connection.grant_unlimited_credit();
+        assert!(connection.next::<WatchConfigResponse>().1.content == content);
+    });
+}
+
+/// What 1.x clients do when their long polls return.
+#[test]
+fn http_readers_share_a_large_config() {
+    let (server, content) = (limited_server(), content(1, 8 * MB));
+    assert_eq!(publish(&server, "a", "c", &content).status, 200);
+    let mut readers: Vec<_> = (0..30).map(|_| Http::connect(&server)).collect();
+    for reader in &mut readers {
+        reader.begin("GET", "/nacos/v1/cs/configs?tenant=a&group=g&dataId=c", "", b"");
+    }
+    let served = concat!(
+        r#"http_server_requests_seconds_count{exception="None",method="GET",outcome="SUCCESS","#,
+        r#"status="200",uri="/v1/cs/configs"}"#
+    );
+    until_metric(&server, served, 30.0);
+    concurrently(readers, |mut reader| {
+        assert!(reader.answer().unwrap().body == content.as_bytes());
+    });
+}
