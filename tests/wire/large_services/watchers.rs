@@ -1,11 +1,13 @@
-//! Typed watchers and HTTP readers of large configs, under a memory limit.
+//! Typed watchers and HTTP readers of large bodies, under a memory limit.
 
 use super::streams::Streams;
 use crate::http_client::Http;
 use crate::memory::{MB, limited_server, publish};
 use crate::server::Server;
 use crate::support::*;
+use nacre_client::instance;
 use nacre_proto::typed::config::{Key, WatchConfigRequest, WatchConfigResponse};
+use nacre_proto::typed::naming::{Service, SubscribeRequest, SubscribeResponse};
 
 const REJECTED: &str = r#"nacre_memory_rejected_total{kind="buffer"}"#;
 
@@ -69,21 +71,27 @@ fn the_watchers_of_one_connection_take_turns() {
     }
 }
 
+/// Each filter has its own message, and together they exceed the limit.
 #[test]
-fn watchers_of_different_configs_wait_for_memory() {
+fn subscribers_with_different_filters_wait_for_memory() {
     let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB"]);
-    let content = content(1, MB);
-    let is_stored = |number: &usize| publish(&server, "a", &number.to_string(), &content).status;
-    let stored = (0..100).take_while(|number| is_stored(number) == 200).count();
-    let mut connections: Vec<_> = (0..stored).map(|_| Streams::connect(&server)).collect();
-    let rejected = metric(&server, REJECTED);
+    let (provider, padding) = (client(&server), "x".repeat(900));
+    let batch: Vec<_> =
+        (1..=1_000).map(|port| instance("10.0.0.1", port, &[("p", &padding)])).collect();
+    provider.batch(&service("s"), &batch).unwrap();
+    let mut connections: Vec<_> = (0..60).map(|_| Streams::connect(&server)).collect();
     for (number, connection) in connections.iter_mut().enumerate() {
-        watch(connection, &number.to_string());
+        let request = SubscribeRequest {
+            service: Some(Service { name: "s".into(), ..Service::default() }),
+            clusters: vec!["DEFAULT".into(), format!("c{number}")],
+            ..SubscribeRequest::default()
+        };
+        connection.open("/nacre.naming.v1.NamingService/Subscribe", &request);
     }
-    until_metric(&server, REJECTED, rejected + 1.0);
+    until_metric(&server, REJECTED, 1.0);
     concurrently(connections, |mut connection| {
         connection.grant_unlimited_credit();
-        assert!(connection.next::<WatchConfigResponse>().1.content == content);
+        assert_eq!(connection.next::<SubscribeResponse>().1.instances.len(), batch.len());
     });
 }
 
