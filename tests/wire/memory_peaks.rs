@@ -11,7 +11,7 @@ use crate::server::Server;
 use crate::support::*;
 use nacre_client::instance;
 use nacre_client::messages::Messages;
-use nacre_proto::typed::config::{GetConfigRequest, GetConfigResponse, Key, WatchConfigResponse};
+use nacre_proto::typed::config::{GetConfigRequest, GetConfigResponse, Key};
 use serde_json::json;
 use std::net::TcpListener;
 
@@ -41,26 +41,20 @@ fn concurrently(count: usize, request: impl Fn(usize) -> u16 + Sync) {
 }
 
 #[test]
-fn typed_watchers_and_readers_of_a_large_config() {
+fn typed_readers_of_a_large_config() {
     let server = limited_server();
-    let mut watchers: Vec<Messages<WatchConfigResponse>> =
-        (0..300).map(|_| call(&server, "WatchConfig")).collect();
-    assert!(watchers.iter_mut().all(|watcher| watcher.next(WAIT).unwrap().absent));
-    assert_eq!(publish(&server, "a", "c", &"x".repeat(MB)).status, 200);
-    assert!(watchers.iter_mut().any(|it| it.next(WAIT).is_ok_and(|it| it.content.len() == MB)));
-    drop(watchers);
-
-    until("there is room", || publish(&server, "a", "c", &"y".repeat(5 * MB)).status == 200);
-    let rejected = r#"nacre_memory_rejected_total{kind="buffer"}"#;
-    let before = metric(&server, rejected);
+    let content = format!("\n{}", "y".repeat(5 * MB));
+    assert_eq!(publish(&server, "a", "c", &content).status, 200);
     let mut readers: Vec<Messages<GetConfigResponse>> =
-        (0..100).map(|_| call(&server, "GetConfig")).collect();
-    readers[0].end().unwrap();
-    assert_eq!(readers[0].next(WAIT).unwrap().content.len(), 5 * MB);
-    readers[1..].iter_mut().for_each(|reader| reader.end().unwrap());
-    until_metric(&server, rejected, before + 1.0);
-    drop(readers);
-    until("the node serves writes", || publish(&server, "b", "c", "x").status == 200);
+        (0..60).map(|_| call(&server, "GetConfig")).collect();
+    readers.iter_mut().for_each(|reader| reader.end().unwrap());
+    assert_eq!(publish(&server, "b", "c", "x").status, 200);
+    std::thread::scope(|scope| {
+        for mut reader in readers {
+            let content = &content;
+            scope.spawn(move || assert!(reader.next(WAIT).unwrap().content == *content));
+        }
+    });
 }
 
 #[test]

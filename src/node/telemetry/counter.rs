@@ -90,6 +90,7 @@ entries! {
         LimitImports ["limit" = "imports"],
         LimitXdsServices ["limit" = "xds_services"],
         LimitSubscribedServices ["limit" = "subscribed_services"],
+        LimitDeltaLog ["limit" = "delta_log"],
         LimitXdsResources ["limit" = "xds_resources"],
         LimitDnsNames ["limit" = "dns_names"],
         LimitDnsWaiting ["limit" = "dns_waiting"],
