@@ -214,6 +214,14 @@ pub const CHANGE_PACE_MS_MAX: u64 = 500;
 /// up, each in well under a millisecond.
 pub const CLEANED_PER_TICK_MAX: usize = 1_024;
 
+/// Changes that a core records between two writes of the `instances` file, or a quarter of its
+/// publications if that is more. Beyond it the next write is a snapshot.
+pub const UNSAVED_CHANGES_MIN: usize = 4_096;
+
+/// Recent changes whose time a home core keeps to measure push latency, 8 bytes each. An
+/// acknowledgement whose change was displaced is counted, not measured.
+pub const CHANGE_TIMES: usize = 16_384;
+
 /// Instances of one core that are kept alive by heartbeats: some 150 bytes each besides the
 /// instance itself. Beyond it: refused with 503.
 pub const BEATING_PER_CORE_MAX: usize = 4_194_304;

@@ -31,6 +31,7 @@ mod registrations;
 mod replicated;
 mod retention;
 mod settings;
+pub mod unsaved;
 
 use crate::budget::usage::Ledger;
 use crate::counts::ServiceCounts;
@@ -55,6 +56,7 @@ use crate::owner::listing::Listing;
 use crate::owner::poller::Pollers;
 use crate::owner::replicated::Log;
 use crate::owner::retention::Retention;
+use crate::owner::unsaved::Unsaved;
 use crate::response;
 use crate::time::Now;
 use crate::wheel::Wheel;
@@ -102,6 +104,7 @@ pub struct OwnerState {
     /// What other nodes must be told. `None` on a node that runs alone.
     distro: Option<Exchange>,
     retention: Retention,
+    unsaved: Unsaved,
     pub(crate) events: EventRecorder,
     pub(crate) list_readers: ListReaders,
     /// Health changes found by checks are proposed together, not before this time; in running time
@@ -168,6 +171,7 @@ impl OwnerState {
             flips_at_ms: 0,
             distro: None,
             retention: Retention::default(),
+            unsaved: Unsaved::default(),
             events: EventRecorder::new(core, hasher.clone()),
             list_readers: ListReaders::default(),
             pollers: Pollers::new(hasher.clone()),
@@ -351,6 +355,9 @@ impl OwnerState {
             // The flags of an instance from the last run.
             service.publishers.set_version(publisher, version);
         }
+        if put != Put::Same || version != 0 {
+            self.unsaved.record(key, publisher);
+        }
         match put {
             Put::Same => return Ok(id),
             Put::First => self.publications += 1,
@@ -403,6 +410,7 @@ impl OwnerState {
                 _ => distro.changed(&service.key, publisher, version, 0),
             }
         }
+        self.unsaved.record(&service.key, publisher);
         self.publications -= 1;
         self.instances -= instances;
         self.changes.change(now, id, service);

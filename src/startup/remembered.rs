@@ -5,31 +5,23 @@
 //! an empty list. The file is written without fsync: if it is lost or damaged, the start goes on
 //! without it.
 
-use bytes::{Buf, Bytes};
+mod file;
+
+pub use file::encrypt;
 use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::counter::Counter;
+use nacre_node::telemetry::metrics;
 use nacre_runtime::executor::{now, run_blocking, sleep, spawn};
-use nacre_shards::distro::item::{self, Items};
+use nacre_shards::distro::item::Items;
 use nacre_shards::distro::{Part, Peer, Reply, Request};
 use nacre_shards::key::{Core, Map};
 use nacre_shards::limits::SLOW_REDO_MS;
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_storage::at_rest::SmallFileCipher;
-use nacre_storage::raft::files::replace;
-use std::fs::{self, OpenOptions};
-use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-/// The file's name in the data directory.
-const FILE: &str = "instances";
-
-/// Begins the file; its last character is the version of its format.
-const HEAD: &[u8] = b"nacre instances 1\n";
-
-/// Only the owner may read it.
-const MODE: u32 = 0o600;
+use std::{fs, io};
 
 /// Time after the start within which providers register again.
 pub const REDO: Duration = Duration::from_secs(15);
@@ -37,13 +29,20 @@ pub const REDO: Duration = Duration::from_secs(15);
 /// Interval of checking whether a partition has ended.
 const PARTITION_POLL: Duration = Duration::from_secs(1);
 
-/// Shortest interval of writing the file. Longer if writing takes long: at most a fiftieth of the
-/// time is spent on it.
+/// Interval of appending changes to the file.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
+
+/// A snapshot is followed by none for this many times its duration.
 const SHARE: u32 = 50;
 
-/// Largest file, in bytes. What does not fit is left out.
-const BYTES_MAX: u64 = 256 << 20;
+/// Largest snapshot, in bytes. What does not fit is left out.
+const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
+
+/// Bytes of changes that may follow a snapshot, or the snapshot's size if that is more.
+const APPENDED_BYTES_MIN: u64 = 256 << 10;
+
+/// Publications that a core loads in one turn.
+const LOAD_BATCH: usize = 2_048;
 
 /// Pause before a request is repeated that a core had no room for.
 const AGAIN: Duration = Duration::from_millis(2);
@@ -55,20 +54,29 @@ pub struct Remembered {
     texts: SmallFileCipher,
     shard_client: ShardClient,
     map: Map,
+    metrics: metrics::Core,
 }
 
 impl Remembered {
-    pub fn new(data: &Path, texts: SmallFileCipher, shard_client: ShardClient, cores: u16) -> Self {
-        Self { path: data.join(FILE), texts, shard_client, map: Map { cores } }
+    /// `shard_client` and `metrics` are those of the core that runs it.
+    pub fn new(
+        data: &Path,
+        texts: SmallFileCipher,
+        shard_client: &ShardClient,
+        metrics: metrics::Core,
+        cores: u16,
+    ) -> Self {
+        let shard_client = shard_client.clone();
+        Self { path: data.join(file::NAME), texts, shard_client, map: Map { cores }, metrics }
     }
 
     /// Shows the instances of the last run. Call it before clients are served. Returns whether
     /// there are some.
     pub async fn load(&self) -> bool {
         let (path, texts) = (self.path.clone(), self.texts.clone());
-        let read = run_blocking(move || read(&path, &texts)).await;
-        let pieces = match read {
-            Ok(pieces) => pieces,
+        let read = run_blocking(move || file::read(&path, &texts)).await;
+        let saved = match read {
+            Ok(saved) => saved,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return false,
             Err(error) => {
                 let file = self.path.display();
@@ -81,15 +89,15 @@ impl Remembered {
                 return false;
             }
         };
-        if pieces.iter().all(Vec::is_empty) {
+        if saved.is_empty() {
             return false;
         }
         for core in (0..self.map.cores).map(Core) {
             self.ask(core, Request::Departed { peer: Peer::EARLIER, is_gone: true }).await;
         }
-        for items in pieces {
+        for items in saved.chunks(LOAD_BATCH) {
             let mut by_core: Vec<Items> = vec![Vec::new(); usize::from(self.map.cores)];
-            for (slot, item) in items {
+            for (slot, item) in items.iter().cloned() {
                 by_core[usize::from(self.map.core_of_slot(u32::from(slot)).0)].push((slot, item));
             }
             for (core, items) in (0..).map(Core).zip(by_core) {
@@ -139,66 +147,110 @@ impl Remembered {
             })
             .detach();
         }
-        let mut written = None;
+        self.save().await;
+    }
+
+    /// Appends the changes every [`WRITE_EVERY`]. Writes a snapshot instead when the appended
+    /// changes outgrow the last one, or when some are missing from the file.
+    async fn save(&self) {
+        // Bytes that may be appended before the next snapshot.
+        let mut capacity = 0u64;
+        let mut snapshot_at = now();
         loop {
-            let began = now();
-            let edits = self.edits().await;
-            if written.as_ref() != Some(&edits) {
-                match self.write().await {
-                    Ok(()) => written = Some(edits),
-                    Err(error) => {
-                        tracing::debug!(target: "nacre::boot::remembered", %error, "failed to save the ephemeral instances")
-                    }
+            if capacity > 0 {
+                let appended = self.counted(self.append(capacity).await).flatten();
+                capacity = appended.map_or(0, |bytes| capacity.saturating_sub(bytes));
+            }
+            if capacity == 0 && now() >= snapshot_at {
+                let began = now();
+                let written = self.counted(self.snapshot().await);
+                capacity = written.map_or(0, |bytes| bytes.max(APPENDED_BYTES_MIN));
+                snapshot_at = now() + (now() - began) * SHARE;
+            }
+            sleep(WRITE_EVERY).await;
+        }
+    }
+
+    /// Counts and logs a failed write.
+    fn counted<T>(&self, result: io::Result<T>) -> Option<T> {
+        let report = |error: &io::Error| {
+            self.metrics.inc(Counter::InstancesFileErrors);
+            tracing::debug!(
+                target: "nacre::boot::remembered",
+                path = %self.path.display(),
+                %error,
+                "failed to save the ephemeral instances"
+            );
+        };
+        result.inspect_err(report).ok()
+    }
+
+    /// Appends one chunk for each core that has changes, so that a torn write never separates the
+    /// changes of a service. Returns the bytes written; `None` if a core has dropped changes or
+    /// they exceed `capacity`. After that or an error, only a snapshot may follow.
+    async fn append(&self, capacity: u64) -> io::Result<Option<u64>> {
+        let mut written = 0;
+        for core in (0..self.map.cores).map(Core) {
+            let (mut changes, mut bytes) = (Items::new(), written);
+            loop {
+                let Reply::Slots { items, next } = self.ask(core, Request::Edits).await else {
+                    return Ok(None);
+                };
+                bytes += items.iter().map(|(_, item)| item.len() as u64).sum::<u64>();
+                if bytes > capacity {
+                    return Ok(None);
+                }
+                changes.extend(items);
+                if next.is_none() {
+                    break;
                 }
             }
-            sleep(WRITE_EVERY.max((now() - began) * SHARE)).await;
-        }
-    }
-
-    /// Differs whenever instances have changed.
-    async fn edits(&self) -> Vec<u64> {
-        let mut edits = Vec::new();
-        for core in (0..self.map.cores).map(Core) {
-            if let Reply::Edits(of_core) = self.ask(core, Request::Edits).await {
-                edits.push(of_core);
+            if !changes.is_empty() {
+                written += self.write_chunk(self.path.clone(), changes).await?;
             }
         }
-        edits
+        Ok(Some(written))
     }
 
-    /// Writes what clients publish now, those of other nodes too: all may restart together.
-    ///
-    /// # Errors
-    /// The disk is full or broken.
-    pub async fn write(&self) -> io::Result<()> {
+    /// Replaces the file with what clients publish now, those of other nodes too: all may restart
+    /// together. Returns its size.
+    async fn snapshot(&self) -> io::Result<u64> {
         let (path, part) = (self.path.clone(), self.path.with_extension("part"));
-        let mut options = OpenOptions::new();
-        let options = options.write(true).create(true).truncate(true).mode(MODE);
-        let mut file = BufWriter::new(options.open(&part)?);
-        file.write_all(HEAD)?;
+        let written = self.write_snapshot(&part).await;
+        let replaced = run_blocking(move || {
+            let replaced = written.and_then(|bytes| fs::rename(&part, path).map(|()| bytes));
+            // A partial file would take the last space of a full disk.
+            replaced.inspect_err(|_| drop(fs::remove_file(&part)))
+        });
+        replaced.await.inspect(|_| self.metrics.inc(Counter::InstancesFileSnapshots))
+    }
+
+    async fn write_snapshot(&self, part: &Path) -> io::Result<u64> {
+        let path = part.to_owned();
+        run_blocking(move || file::create(&path)).await?;
         let mut written = 0;
         for core in (0..self.map.cores).map(Core) {
             let mut next = Some(0);
-            while let Some(from) = next.filter(|_| written < BYTES_MAX) {
-                let request = Request::Published { from };
-                let Reply::Slots { items, next: rest } = self.ask(core, request).await else {
-                    break;
-                };
-                let piece = self.texts.sealed(FILE, item::pack(&items))?;
-                written += piece.len() as u64;
-                file = run_blocking(move || {
-                    put(&mut file, &piece)?;
-                    Ok::<_, io::Error>(file)
-                })
-                .await?;
+            // The first page is requested even if it does not fit: it restarts the recording.
+            while let Some(from) = next
+                && let Reply::Slots { items, next: rest } =
+                    self.ask(core, Request::Published { from }).await
+                && written < SNAPSHOT_BYTES_MAX
+            {
+                if !items.is_empty() {
+                    written += self.write_chunk(part.to_owned(), items).await?;
+                }
                 next = rest;
             }
         }
-        run_blocking(move || {
-            file.flush()?;
-            fs::rename(part, path)
-        })
-        .await
+        Ok(written)
+    }
+
+    async fn write_chunk(&self, path: PathBuf, items: Items) -> io::Result<u64> {
+        let texts = self.texts.clone();
+        let bytes = run_blocking(move || file::append(&path, &texts, &items)).await?;
+        self.metrics.add(Counter::InstancesFileBytes, bytes);
+        Ok(bytes)
     }
 
     async fn ask(&self, core: Core, request: Request) -> Reply {
@@ -211,59 +263,4 @@ impl Remembered {
             }
         }
     }
-}
-
-/// Reads all pieces that are whole.
-fn read(path: &Path, texts: &SmallFileCipher) -> io::Result<Vec<Items>> {
-    let opened = |piece: Bytes| texts.opened(FILE, piece.into()).map(Bytes::from);
-    let pieces = pieces(fs::read(path)?)?.into_iter().map(opened);
-    let items = |piece: io::Result<Bytes>| piece.map(|mut piece| item::unpack(&mut piece));
-    pieces.map(items).filter_map(Result::transpose).collect()
-}
-
-/// Encrypts the pieces of a file that has been in plain text.
-///
-/// # Errors
-/// Disk errors.
-pub fn encrypt(data: &Path, texts: &SmallFileCipher) -> io::Result<()> {
-    let path = data.join(FILE);
-    // One that cannot be read is not shown either, and written anew.
-    let Ok(plain) = fs::read(&path).and_then(pieces) else { return Ok(()) };
-    if !plain.iter().any(|piece| texts.must_seal(piece)) {
-        return Ok(());
-    }
-    let mut file = HEAD.to_vec();
-    for piece in plain {
-        let is_plain = texts.must_seal(&piece);
-        let piece = Vec::from(piece);
-        put(&mut file, &if is_plain { texts.sealed(FILE, piece)? } else { piece })?;
-    }
-    replace(&path, &file)
-}
-
-/// Writes a piece with its length and checksum.
-fn put(file: &mut impl Write, piece: &[u8]) -> io::Result<()> {
-    file.write_all(&(piece.len() as u32).to_le_bytes())?;
-    file.write_all(&crc32c::crc32c(piece).to_le_bytes())?;
-    file.write_all(piece)
-}
-
-fn pieces(bytes: Vec<u8>) -> io::Result<Vec<Bytes>> {
-    let mut bytes = Bytes::from(bytes);
-    if !bytes.starts_with(HEAD) {
-        return Err(io::Error::other("unsupported version, or not an instances file"));
-    }
-    bytes.advance(HEAD.len());
-    let mut pieces = Vec::new();
-    while let (Ok(length), Ok(checksum)) = (bytes.try_get_u32_le(), bytes.try_get_u32_le()) {
-        if length as usize > bytes.len() {
-            break;
-        }
-        let piece = bytes.split_to(length as usize);
-        if crc32c::crc32c(&piece) != checksum {
-            break;
-        }
-        pieces.push(piece);
-    }
-    Ok(pieces)
 }

@@ -195,8 +195,8 @@ fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
     turn.core_state.task_calls.add_handler(nacre_xds::FIRST, nacre_xds::Xds::new(parts));
 }
 
-/// Starts the tasks that run once for the node: the memory budget, and reloading rate limits and
-/// certificates.
+/// Starts the tasks that run once for the node: the memory budget, the history for the console's
+/// charts, and reloading rate limits and certificates.
 fn start_node_tasks(shared: &Shared) {
     let (budget, members) = (shared.tables.budget().clone(), shared.facts.members.clone());
     executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
@@ -268,7 +268,8 @@ async fn open_store(
 ) -> Result<(), Failure> {
     let cores = shared.settings.cores.len() as u16;
     let (data, texts) = (&shared.settings.data, disk.texts.clone());
-    let remembered = Remembered::new(data, texts, shard_client.clone(), cores);
+    let core = shared.settings.cores.len() - 1;
+    let remembered = Remembered::new(data, texts, &shard_client, shared.metrics.core(core), cores);
     let of = shared.settings.cluster.as_ref();
     let node = cluster::Shared {
         halt: shared.halt.clone(),
@@ -293,7 +294,6 @@ async fn open_store(
     }
     let others = (cluster, remembered, &shared.stop);
     let (stop, of) = (shared.stop.clone(), durable.clone());
-    let core = shared.settings.cores.len() - 1;
     executor::spawn(async move {
         if stop.asked(core).await.is_ok()
             && let Some(database) = of.database()

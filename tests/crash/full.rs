@@ -5,6 +5,7 @@ use crate::configs::{FULL, Outcome, connect, metric, until};
 use crate::mount::Mount;
 use crate::server::Server;
 use crate::store::{Published, all_but_writes_go_on};
+use nacre_client::{Client, Profile, ServiceName, instance};
 use std::fs;
 
 const DISK_BYTES: u64 = 64 << 20;
@@ -80,4 +81,27 @@ fn killed_on_a_full_disk_it_starts_again_and_reads() {
     let client = connect(server.grpc_address()).expect("connect");
     until("writes come back", || published.one_more(&client) == Outcome::Done);
     all_but_writes_go_on(&server, &published);
+}
+
+/// The failed append leaves a partial chunk, behind which nothing could be read.
+#[test]
+fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
+    const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";
+    let Some(mount) = crowded() else { return };
+    let mut server = start(&mount, 0);
+    until("the first snapshot", || metric(&server, SNAPSHOTS) == 1.0);
+    let full = fs::write(mount.data().join("more"), vec![1; DISK_BYTES as usize]);
+    full.expect_err("the disk is full");
+    let provider = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
+    let instances: Vec<_> = (1..=500).map(|port| instance("127.0.0.2", port, &[])).collect();
+    provider.batch(&ServiceName::public("s"), &instances).expect("register");
+    let errors = || metric(&server, "nacre_instances_file_errors_total");
+    until("the append and a snapshot fail", || errors() >= 2.0);
+    until("the partial snapshot is removed", || !mount.data().join("instances.part").exists());
+    free(&mount);
+    until("the next snapshot", || metric(&server, SNAPSHOTS) == 2.0);
+    server.kill();
+    server.start_again();
+    let client = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
+    assert_eq!(client.query(&ServiceName::public("s"), "", false).expect("query").hosts.len(), 500);
 }

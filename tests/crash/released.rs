@@ -97,3 +97,18 @@ fn instances_of_the_last_run_are_shown_after_a_start() {
     shows(&server, &of("kept"), &["10.0.0.1", "\"port\":80", "\"a\":\"b\"", "\"weight\":2.5"]);
     shows(&server, &of("g@@kept"), &["10.0.0.2", "\"port\":81", "far"]);
 }
+
+/// A snapshot with the instances above, followed by two registrations and a deregistration.
+#[test]
+fn an_instances_file_with_appended_changes_is_loaded() {
+    let home = Directory::new("appended-instances");
+    let data = home.path().join("data");
+    fs::create_dir_all(&data).expect("make a data directory");
+    let saved = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data/appended/instances");
+    fs::copy(saved, data.join("instances")).expect("copy the file");
+    let server = Server::start_in(home, &[], &[]);
+    let list = http_get(server.http_port(), "/nacos/v1/ns/instance/list?serviceName=kept");
+    let list = list.expect("a response");
+    let listed = ["10.0.0.1", "10.0.0.3", "10.0.0.4"].map(|ip| list.contains(ip));
+    assert_eq!(listed, [true, false, true], "{list}");
+}

@@ -2,10 +2,12 @@
 
 use crate::grpc_server::{GrpcServer, Reply};
 use crate::http_client::{ask, must};
+use crate::instances_file::{listed, register_and_save};
 use crate::scheduled_backups as scheduled;
 use crate::server::Server;
 use crate::support::*;
 use crate::tool::*;
+use nacre_client::instance;
 use nacre_proto::services::Message;
 use nacre_proto::services::key_management::{
     DECRYPT, DecryptRequest, DecryptResponse, ENCRYPT, EncryptRequest, EncryptResponse, STATUS,
@@ -204,4 +206,26 @@ fn a_panic_in_the_key_service_client_fails_only_that_call() {
     let server = crate::jobs::with_failpoint("kms", &["-D", &service.setting()]);
     assert!(server.log().contains("internal error in kms"), "{}", server.log());
     publish(&server);
+}
+
+#[test]
+fn appended_instances_are_encrypted_and_loaded() {
+    let scratch = scratch("at-rest-instances");
+    let kms = Service::start(scratch.path());
+    let mut server = Server::start();
+    let provider = client(&server);
+    register_and_save(&server, &provider, SECRET, "127.0.1.1");
+    server.kill();
+    server.add_arguments(&["-D", &kms.setting()]);
+    server.start_again();
+    assert_eq!(listed(&server, SECRET), ["127.0.1.1:80"], "the plaintext file is converted");
+    until_metric(&server, "nacre_instances_file_snapshots_total", 1.0);
+    let written = metric(&server, "nacre_instances_file_written_bytes_total");
+    let provider = client(&server);
+    provider.register(&service(SECRET), &instance("127.0.1.2", 80, &[])).expect("register");
+    until_metric(&server, "nacre_instances_file_written_bytes_total", written + 1.0);
+    server.kill();
+    assert_eq!(shown(&data(&server), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    server.start_again();
+    assert_eq!(listed(&server, SECRET), ["127.0.1.1:80", "127.0.1.2:80"]);
 }

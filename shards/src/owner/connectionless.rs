@@ -133,6 +133,7 @@ impl OwnerState {
                 service.publishers.set_version(publisher, version);
                 distro.changed(&service.key, publisher, before, version);
             }
+            self.unsaved.record(&service.key, publisher);
             self.changes.change(now, id, service);
             if let Some(earlier) = earlier {
                 self.events.record_publication(now, (service, publisher), &earlier, cause);

@@ -10,9 +10,8 @@ use crate::message::checked_call::CheckedCall;
 use crate::message::effect::Effect;
 use crate::message::waiter::Waiter;
 use crate::naming::services::{Service, ServiceId};
-use crate::naming::version::Flags;
 use crate::owner::exchange::{Exchange, Waiting};
-use crate::owner::{OwnerState, handover};
+use crate::owner::{OwnerState, handover, unsaved};
 use crate::time::Now;
 use bytes::Bytes;
 use std::collections::{BTreeMap, HashSet};
@@ -70,8 +69,13 @@ impl OwnerState {
                 Reply::Done
             }
             Request::Slots { slots, after } => self.whole_slots(&slots, after),
-            Request::Edits => Reply::Edits(self.changes.revision),
-            Request::Published { from } => self.page_from(from, put_any),
+            Request::Edits => self.take_unsaved(),
+            Request::Published { from } => {
+                if from == 0 {
+                    self.unsaved.restart(self.publications);
+                }
+                self.page_from(from, unsaved::snapshot)
+            }
             Request::Held { peer, from } => {
                 self.page_from(from, |service, items, bytes| put_of(peer, service, items, bytes))
             }
@@ -281,19 +285,6 @@ fn put_of(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usize) {
         let publication = service.publishers.versioned(client).filter(|_| of == peer);
         let Some((version, publication)) = publication else { continue };
         let origin = Origin { core, slot, generation };
-        let item = item::put(&service.key, origin, version, publication);
-        *bytes += item.len();
-        items.push((service.key.slot() as u16, item.into()));
-    }
-}
-
-/// Appends what all clients publish for a service, and what is still shown of the last run. It is
-/// read back as if one node had all of them, so they get new names.
-fn put_any(service: &Service, items: &mut Items, bytes: &mut usize) {
-    for (slot, (_, version, publication)) in (0..).zip(service.publishers.versions()) {
-        let is_slow = Flags::SLOW_REDO.are_in(version);
-        let version = if is_slow { Flags::SLOW_REDO.to_version(0) } else { 0 };
-        let origin = Origin { core: 0, slot, generation: 0 };
         let item = item::put(&service.key, origin, version, publication);
         *bytes += item.len();
         items.push((service.key.slot() as u16, item.into()));

@@ -216,6 +216,8 @@ impl OwnerState {
             return self.take(now, id, client, Cause::Node);
         }
         service.publishers.rename(client, moving);
+        self.unsaved.record(&service.key, moving);
+        self.unsaved.record(&service.key, client);
         if let Some(distro) = &mut self.distro {
             distro.note(&service.key, client, version, 0);
             distro.note(&service.key, moving, 0, version);
@@ -251,6 +253,8 @@ impl OwnerState {
         let client = self.heartbeats.rename(at);
         let Some(service) = self.services.get(id).filter(|_| client != before) else { return };
         service.publishers.rename(before, client);
+        self.unsaved.record(&service.key, client);
+        self.unsaved.record(&service.key, before);
         let version = service.publishers.versioned(client).map_or(0, |(version, _)| version);
         if let Some(distro) = &mut self.distro {
             distro.changed(&service.key, client, 0, version);

@@ -129,6 +129,7 @@ impl OwnerState {
             let counter = self.distro.as_mut().map_or(0, |distro| distro.next_version());
             let version = (Flags::from_version(before) | added).to_version(counter);
             service.publishers.set_version(client, version);
+            self.unsaved.record(key, client);
             if let Some(distro) = &mut self.distro {
                 distro.changed(key, client, before, version);
             }
@@ -262,6 +263,8 @@ impl OwnerState {
         let retained = Flags::RETAINED.to_version(1);
         service.publishers.rename(client, orphan);
         service.publishers.set_version(orphan, retained);
+        self.unsaved.record(&service.key, orphan);
+        self.unsaved.record(&service.key, client);
         distro.note(&service.key, client, version, 0);
         distro.note(&service.key, orphan, 0, retained);
         self.retention.expire_at(until_ms, id, orphan);

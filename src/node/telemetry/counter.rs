@@ -94,6 +94,7 @@ entries! {
         LimitDnsNames ["limit" = "dns_names"],
         LimitDnsWaiting ["limit" = "dns_waiting"],
         LimitDnsConnections ["limit" = "dns_connections"],
+        LimitChangeTimes ["limit" = "change_times"],
         LimitEventReaders ["limit" = "event_readers"],
     }
     "nacre_refusals", "Requests rejected, by class" {
@@ -168,6 +169,15 @@ entries! {
         ConfigNotifyFailed ["outcome" = "failed"],
         ConfigGivenUp ["outcome" = "given_up"],
         ConfigRepeated ["outcome" = "repeated"],
+    }
+    "nacre_instances_file_written_bytes", "Bytes written to the file of ephemeral instances" {
+        InstancesFileBytes []
+    }
+    "nacre_instances_file_snapshots", "Times that the file of ephemeral instances was rewritten" {
+        InstancesFileSnapshots []
+    }
+    "nacre_instances_file_errors", "Failed writes to the file of ephemeral instances" {
+        InstancesFileErrors []
     }
     "nacre_store_commands", "Commands applied" { StoreCommands [] }
     "nacre_store_command_bytes", "Bytes of the commands applied" { StoreCommandBytes [] }

@@ -1,6 +1,7 @@
 use super::*;
 use crate::distro::{Members, Part};
 use crate::key::{Map, Owner};
+use crate::limits::UNSAVED_CHANGES_MIN;
 use crate::message::CoreRequest;
 use crate::message::checked_call::Place;
 use crate::message::event::Cause;
@@ -258,4 +259,67 @@ fn a_heartbeat_is_known_to_whoever_judges_the_client_next() {
     assert_eq!(ports(&there, 1), [80], "it is this node's now");
     let own = there.services.get(there.services.find(&key).unwrap()).unwrap();
     assert!(own.hosts().all(|host| host.healthy()), "as it was registered last");
+}
+
+/// The items of all pages of a snapshot or of the unsaved changes.
+fn saved(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> Items {
+    let (mut all, mut next) = (Items::new(), Some(0));
+    while let Some(from) = next {
+        let Reply::Slots { items, next: rest } = reply(owner, request(from)) else {
+            panic!("the changes were recorded")
+        };
+        all.extend(items);
+        next = rest;
+    }
+    all
+}
+
+/// Older releases load the file without compacting it, and must get the same instances.
+#[test]
+fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
+    let (mut here, mut peer) = (node(), node());
+    let snapshot = |owner: &mut OwnerState| saved(owner, |from| Request::Published { from });
+    (0..4).for_each(|n| publish(&mut here, n, 0, 1));
+    let mut file = snapshot(&mut here);
+    for step in 0..2_000 {
+        let random = crate::key::mix(step);
+        let (n, slot) = (random as u32 % 4, (random >> 8) as u32 % 8);
+        match (random >> 16) % 6 {
+            0 | 1 => publish(&mut here, n, slot, 2 + step as i64),
+            2 => withdraw(&mut here, n, slot),
+            3 => here.retain(now(0), &service(n), client(slot), crate::message::Retain::SlowRedo),
+            4 => {
+                publish(&mut peer, n, slot, 10_000 + step as i64);
+                take(&mut here, changes(&mut peer));
+            }
+            _ => file.extend(saved(&mut here, |_| Request::Edits)),
+        }
+    }
+    file.extend(saved(&mut here, |_| Request::Edits));
+    let (mut compacted, mut expected) = (unsaved::compact(&file), snapshot(&mut here));
+    compacted.sort();
+    expected.sort();
+    assert_eq!(compacted, expected);
+    let mut older = node();
+    reply(&mut older, Request::Departed { peer: Peer::EARLIER, is_gone: true });
+    reply(&mut older, Request::Take { peer: Peer::EARLIER, items: file, digests: None });
+    for n in 0..4 {
+        let [loaded, live] =
+            [&older, &here].map(|owner| HashSet::<i32>::from_iter(ports(owner, n)));
+        assert_eq!(loaded, live);
+    }
+}
+
+#[test]
+fn too_many_unsaved_changes_require_a_snapshot() {
+    let mut here = node();
+    assert_eq!(reply(&mut here, Request::Edits), Reply::Done);
+    for (changes, is_recorded) in [(UNSAVED_CHANGES_MIN + 1, false), (UNSAVED_CHANGES_MIN, true)] {
+        reply(&mut here, Request::Published { from: 0 });
+        (1..=changes).for_each(|port| publish(&mut here, 1, 1, port as i64));
+        match reply(&mut here, Request::Edits) {
+            Reply::Slots { items, next: None } => assert!(is_recorded && items.len() == 1),
+            other => assert!(!is_recorded && other == Reply::Done, "{other:?}"),
+        }
+    }
 }

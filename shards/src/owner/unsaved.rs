@@ -1,0 +1,133 @@
+//! The publications that the `instances` file lacks, and the items that are written to it.
+//!
+//! The file is a snapshot followed by changes (`docs/storage.md`). Both name a publication by its
+//! service and a hash of its client, so a later item replaces or removes an earlier one.
+
+use crate::codec::Reader;
+use crate::distro::item::{self, Items, Origin};
+use crate::distro::{REPLY_BYTES, Reply};
+use crate::key::{ClientKey, ServiceKey, mix};
+use crate::limits::UNSAVED_CHANGES_MIN;
+use crate::naming::host::Publication;
+use crate::naming::services::Service;
+use crate::naming::version::Flags;
+use crate::owner::OwnerState;
+use std::collections::{HashMap, HashSet, VecDeque};
+
+/// Publications that changed since they were last saved, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Unsaved {
+    /// `None` before the first snapshot and after an overflow: the next save must be a snapshot.
+    changes: Option<VecDeque<(ServiceKey, ClientKey)>>,
+    limit: usize,
+}
+
+impl Unsaved {
+    /// Starts recording, because a snapshot of this many publications begins.
+    pub(super) fn restart(&mut self, publications: usize) {
+        self.changes = Some(VecDeque::new());
+        self.limit = UNSAVED_CHANGES_MIN.max(publications / 4);
+    }
+
+    /// Must be called for every publication that is added, changed, renamed or removed.
+    pub(super) fn record(&mut self, service: &ServiceKey, client: ClientKey) {
+        let Some(changes) = &mut self.changes else { return };
+        if changes.len() < self.limit {
+            changes.push_back((service.clone(), client));
+        } else {
+            self.changes = None;
+        }
+    }
+}
+
+impl OwnerState {
+    /// Takes a page of unsaved changes; each item has the current state of its publication.
+    pub(super) fn take_unsaved(&mut self) -> Reply {
+        let Some(changes) = &mut self.unsaved.changes else { return Reply::Done };
+        let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);
+        let mut seen = HashSet::with_hasher(self.hasher.clone());
+        while bytes < REPLY_BYTES
+            && let Some((key, client)) = changes.pop_front()
+        {
+            if !seen.insert((key.clone(), client)) {
+                continue;
+            }
+            let service = self.services.find(&key).and_then(|id| self.services.look(id));
+            let item = match service.and_then(|service| service.publishers.versioned(client)) {
+                Some((version, publication)) => put(&key, client, version, publication),
+                None => item::gone(&key, origin(client)),
+            };
+            bytes += item.len();
+            items.push((key.slot() as u16, item.into()));
+        }
+        if changes.is_empty() {
+            changes.shrink_to_fit();
+        }
+        Reply::Slots { items, next: (!changes.is_empty()).then_some(0) }
+    }
+}
+
+/// Appends all publications of a service to a snapshot, including those of the previous run.
+pub(super) fn snapshot(service: &Service, items: &mut Items, bytes: &mut usize) {
+    for (client, version, publication) in service.publishers.versions() {
+        let item = put(&service.key, client, version, publication);
+        *bytes += item.len();
+        items.push((service.key.slot() as u16, item.into()));
+    }
+}
+
+fn put(
+    service: &ServiceKey,
+    client: ClientKey,
+    version: u32,
+    publication: &Publication,
+) -> Vec<u8> {
+    let is_slow = Flags::SLOW_REDO.are_in(version);
+    let version = if is_slow { Flags::SLOW_REDO.to_version(0) } else { 0 };
+    item::put(service, origin(client), version, publication)
+}
+
+/// The name of a client in the file. The file is loaded as if one peer had sent all of it, and an
+/// [`Origin`] is too short for a peer and its client, hence a 64-bit hash.
+fn origin(client: ClientKey) -> Origin {
+    let (source, slot, generation) = match client {
+        ClientKey::Connection { home, slot, generation } => (home.0.0.into(), slot, generation),
+        ClientKey::Heartbeats { slot, generation } => (1 << 16, slot, generation),
+        ClientKey::Remote { peer, core, slot, generation } => {
+            ((2 << 16) | (u64::from(peer.0) << 8) | u64::from(core), slot, generation)
+        }
+    };
+    let hash = mix(mix(source) ^ ((u64::from(slot) << 32) | u64::from(generation)));
+    Origin { core: 0, slot: (hash >> 32) as u32, generation: hash as u32 }
+}
+
+/// Reduces the items of a file to the latest one of each publication that was not removed.
+/// Publications keep the order in which they were added.
+pub fn compact(items: &Items) -> Items {
+    let mut latest = Vec::new();
+    let mut positions = HashMap::new();
+    for entry in items {
+        let Some((name, is_put)) = publication_name(&entry.1) else { continue };
+        if is_put {
+            let position = *positions.entry(name).or_insert_with(|| {
+                latest.push(None);
+                latest.len() - 1
+            });
+            latest[position] = Some(entry);
+        } else if let Some(position) = positions.remove(name) {
+            latest[position] = None;
+        }
+    }
+    latest.into_iter().flatten().cloned().collect()
+}
+
+/// The encoded service and client of a put or a removal, and whether it is a put: a removal ends
+/// after them. This avoids decoding every instance twice at startup.
+fn publication_name(item: &[u8]) -> Option<(&[u8], bool)> {
+    let body = item.get(1..)?;
+    let mut reader = Reader::new(body);
+    let _service = (reader.bytes().ok()?, reader.bytes().ok()?, reader.bytes().ok()?);
+    let _client = (reader.u8().ok()?, reader.u32().ok()?, reader.u32().ok()?);
+    let rest = reader.rest();
+    Some((&body[..body.len() - rest.len()], !rest.is_empty()))
+}

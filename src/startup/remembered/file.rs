@@ -1,0 +1,94 @@
+//! The format of the `instances` file (`docs/storage.md`): a header, then checksummed chunks of
+//! replication items. All functions block.
+
+use bytes::{Buf, Bytes};
+use nacre_shards::distro::item::{self, Items};
+use nacre_shards::owner::unsaved;
+use nacre_storage::at_rest::SmallFileCipher;
+use nacre_storage::raft::files::replace;
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+/// The file's name in the data directory.
+pub const NAME: &str = "instances";
+
+/// Begins the file; its last character is the version of its format.
+const HEADER: &[u8] = b"nacre instances 1\n";
+
+/// Only the owner may read it.
+const MODE: u32 = 0o600;
+
+/// Creates a file without chunks, or empties one.
+pub fn create(path: &Path) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(MODE).open(path)?.write_all(HEADER)
+}
+
+/// Appends a chunk to an existing file and returns its size. After an error the file may end with
+/// a partial chunk, which hides anything appended later.
+pub fn append(path: &Path, texts: &SmallFileCipher, items: &Items) -> io::Result<u64> {
+    let chunk = framed(&texts.sealed(NAME, item::pack(items))?);
+    OpenOptions::new().append(true).open(path)?.write_all(&chunk)?;
+    Ok(chunk.len() as u64)
+}
+
+/// The publications as of the last chunk before the first damaged one.
+pub fn read(path: &Path, texts: &SmallFileCipher) -> io::Result<Items> {
+    let mut items = Items::new();
+    for payload in payloads(fs::read(path)?)? {
+        let mut packed = Bytes::from(texts.opened(NAME, payload.into())?);
+        let Some(chunk) = item::unpack(&mut packed) else { break };
+        items.extend(chunk);
+    }
+    Ok(unsaved::compact(&items))
+}
+
+/// Encrypts the chunks of a file that was written in plaintext.
+///
+/// # Errors
+/// Disk errors.
+pub fn encrypt(data: &Path, texts: &SmallFileCipher) -> io::Result<()> {
+    let path = data.join(NAME);
+    // An unreadable file is not loaded either, and the first snapshot replaces it.
+    let Ok(plain) = fs::read(&path).and_then(payloads) else { return Ok(()) };
+    if !plain.iter().any(|payload| texts.must_seal(payload)) {
+        return Ok(());
+    }
+    let mut file = HEADER.to_vec();
+    for payload in plain {
+        let is_plain = texts.must_seal(&payload);
+        let payload = Vec::from(payload);
+        file.extend(framed(&if is_plain { texts.sealed(NAME, payload)? } else { payload }));
+    }
+    replace(&path, &file)
+}
+
+/// A chunk: length, checksum and payload.
+fn framed(payload: &[u8]) -> Vec<u8> {
+    let (length, checksum) = (payload.len() as u32, crc32c::crc32c(payload));
+    [&length.to_le_bytes(), &checksum.to_le_bytes(), payload].concat()
+}
+
+/// The payloads of the chunks before the first one that is incomplete or fails its checksum.
+fn payloads(bytes: Vec<u8>) -> io::Result<Vec<Bytes>> {
+    let mut bytes = Bytes::from(bytes);
+    if !bytes.starts_with(HEADER) {
+        return Err(io::Error::other("unsupported version, or not an instances file"));
+    }
+    bytes.advance(HEADER.len());
+    let mut payloads = Vec::new();
+    while let (Ok(length), Ok(checksum)) = (bytes.try_get_u32_le(), bytes.try_get_u32_le()) {
+        // A power loss can leave zeros, which would pass as empty chunks.
+        if length == 0 || length as usize > bytes.len() {
+            break;
+        }
+        let payload = bytes.split_to(length as usize);
+        if crc32c::crc32c(&payload) != checksum {
+            break;
+        }
+        payloads.push(payload);
+    }
+    Ok(payloads)
+}

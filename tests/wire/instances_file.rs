@@ -1,0 +1,104 @@
+//! The `instances` file: what a change costs, and what is loaded after a kill.
+
+use crate::http_client::must;
+use crate::server::Server;
+use crate::support::*;
+use nacre_client::{Client, addresses, instance};
+use std::fs;
+use std::path::PathBuf;
+
+const WRITTEN: &str = "nacre_instances_file_written_bytes_total";
+const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";
+
+fn path(server: &Server) -> PathBuf {
+    server.home().join("data/instances")
+}
+
+fn file(server: &Server) -> Vec<u8> {
+    fs::read(path(server)).unwrap_or_default()
+}
+
+/// Registers an instance, and waits until it is in the file, and so are the earlier changes of its
+/// service.
+pub fn register_and_save(server: &Server, client: &Client, name: &str, ip: &str) {
+    client.register(&service(name), &instance(ip, 80, &[])).expect("register");
+    until(ip, || file(server).windows(ip.len()).any(|part| part == ip.as_bytes()));
+}
+
+pub fn listed(server: &Server, name: &str) -> Vec<String> {
+    addresses(&client(server).query(&service(name), "", false).expect("query"))
+}
+
+#[test]
+fn a_change_in_a_large_service_appends_one_publication() {
+    let mut server = Server::start();
+    // So much data that a rewrite, even of this service alone, cannot pass for a change.
+    let (bulk, changing) = (client(&server), client(&server));
+    let instances: Vec<_> = (1..=2_000).map(|port| instance("127.0.0.2", port, &[])).collect();
+    bulk.batch(&service("large"), &instances).expect("register");
+    register_and_save(&server, &changing, "large", "127.0.1.1");
+    let before = file(&server);
+    assert!(before.len() > 40_000, "{}", before.len());
+    for ip in ["127.0.1.2", "127.0.1.3"] {
+        register_and_save(&server, &changing, "large", ip);
+    }
+    let after = file(&server);
+    assert!(after.starts_with(&before));
+    assert!(after.len() - before.len() < 2 * 200, "{} bytes", after.len() - before.len());
+    server.kill();
+    server.start_again();
+    let listed = listed(&server, "large");
+    assert_eq!((listed.len(), listed.contains(&"127.0.1.3:80".to_owned())), (2_001, true));
+}
+
+#[test]
+fn removals_are_saved_and_a_damaged_tail_loses_only_its_own_changes() {
+    let mut server = Server::start();
+    let (stays, leaves) = (client(&server), client(&server));
+    let http = "/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.4&port=80";
+    must(&server, "POST", http);
+    leaves.register(&service("s"), &instance("127.0.0.3", 80, &[])).expect("register");
+    register_and_save(&server, &stays, "s", "127.0.1.1");
+    must(&server, "DELETE", http);
+    leaves.kill();
+    until("the disconnect", || listed(&server, "s").len() == 1);
+    register_and_save(&server, &stays, "s", "127.0.1.2");
+    register_and_save(&server, &stays, "s", "127.0.1.3");
+    server.kill();
+    let whole = file(&server);
+    let torn = whole[..whole.len() - 1].to_vec();
+    let flipped = [&torn[..], &[!whole[whole.len() - 1]]].concat();
+    let zeros = [&whole[..], &[0; 4_096]].concat();
+    for (bytes, expected) in
+        [(torn, "127.0.1.2:80"), (flipped, "127.0.1.2:80"), (zeros, "127.0.1.3:80")]
+    {
+        fs::write(path(&server), bytes).expect("damage the file");
+        // A kill during a snapshot leaves this behind.
+        fs::write(path(&server).with_extension("part"), b"nacre inst").expect("a partial file");
+        server.start_again();
+        assert_eq!(listed(&server, "s"), [expected]);
+        server.kill();
+    }
+}
+
+#[test]
+fn the_file_is_compacted_when_changes_outgrow_the_snapshot() {
+    let mut server = Server::start();
+    let provider = client(&server);
+    let metadata = "x".repeat(1_000);
+    until_metric(&server, SNAPSHOTS, 1.0);
+    // Each batch takes 200 KB, so only one fits behind the empty snapshot.
+    for ip in ["127.0.1.1", "127.0.1.2"] {
+        let written = metric(&server, WRITTEN);
+        let batch: Vec<_> = (1..=200).map(|port| instance(ip, port, &[("k", &metadata)])).collect();
+        provider.batch(&service("s"), &batch).expect("register");
+        until_metric(&server, WRITTEN, written + 200_000.0);
+    }
+    until_metric(&server, SNAPSHOTS, 2.0);
+    assert!(file(&server).len() < 250_000, "{}", file(&server).len());
+    register_and_save(&server, &provider, "s", "127.0.1.3");
+    assert_eq!(metric(&server, SNAPSHOTS), 2.0);
+    server.kill();
+    server.start_again();
+    assert_eq!(listed(&server, "s"), ["127.0.1.3:80"]);
+}
