@@ -17,6 +17,7 @@ pub mod conns;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod lanes;
+pub mod latency;
 pub mod liveness;
 pub mod push;
 pub mod requests;
@@ -31,6 +32,7 @@ use crate::home::config::poll::Polls;
 use crate::home::config::watch::Scan;
 use crate::home::conns::table::Table;
 use crate::home::lanes::Lanes;
+use crate::home::latency::PushLatency;
 use crate::home::push::follower::Followers;
 use crate::home::push::fuzzy::{Configs, Services};
 use crate::home::push::patterns::Patterns;
@@ -85,6 +87,7 @@ pub struct HomeState {
     pub(crate) lanes: Lanes,
     pub(crate) ids: Ids,
     pub(crate) counters: Counters,
+    pub(crate) latency: PushLatency,
     /// Recent pushes and their outcomes, for inspection queries.
     pub(crate) trace: Trace,
     /// While the server is stopping: the first slot whose connection was not yet notified.
@@ -123,6 +126,7 @@ impl HomeState {
             ids: Ids::new(core),
             copied_bytes: 0,
             counters: Counters::default(),
+            latency: PushLatency::default(),
             trace: Trace::default(),
             reset_from: 0,
             stall_window_until_ms: 0,

@@ -11,6 +11,7 @@ use crate::config::table::Tables;
 use crate::core_notifier::Publisher;
 use crate::counts::Counts;
 use crate::home::HomeState;
+use crate::home::latency::Delivery;
 use crate::home::turn::{Phase, Turn};
 use crate::inspect::{Clock, clients};
 use crate::key::{ConnKey, Core, Home, Map, Owner};
@@ -103,6 +104,16 @@ impl Shard {
     pub fn with_revisions_above(mut self, revision: u64) -> Self {
         self.owner.begin_above(revision);
         self
+    }
+
+    /// Sets the time at which this turn began, for [`Self::take_delivery`] only.
+    pub fn set_turn_us(&mut self, turn_us: u64) {
+        self.home.latency.turn_us = turn_us as u32;
+    }
+
+    /// The change whose push the last message acknowledged, if it did.
+    pub fn take_delivery(&mut self) -> Option<Delivery> {
+        self.home.latency.delivery.take()
     }
 
     /// The highest revision any client has seen here, unless the current time is higher.

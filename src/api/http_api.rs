@@ -17,6 +17,7 @@ mod domains;
 mod encoding;
 mod facts;
 mod function_mode;
+mod histograms;
 mod identity;
 mod input;
 mod instance;
@@ -301,10 +302,10 @@ impl Api {
         if let Some(page) = self.page(&head) {
             return page;
         }
-        let mut number = usize::MAX;
+        let (mut number, mut series) = (usize::MAX, None);
         let reply = match self.routes.find(&head.method, path) {
             Found::Route(route) => {
-                number = number_of(route);
+                (number, series) = (number_of(route), histograms::series(route));
                 let reply = match function_mode::disabled_module(self.function_mode(), route) {
                     Some(module) => Box::pin(function_mode::reject(route, module)).await,
                     None => self.serve(route, ends, &head, body).await,
@@ -318,6 +319,9 @@ impl Api {
         let reply = reply::compressed(reply, decodable_encodings(&head));
         let took_us = epoch.elapsed_us().saturating_sub(begun_us);
         counted.path(number, head.method.as_str(), reply.status().as_u16(), took_us);
+        if let Some(series) = series {
+            counted.latency(series, took_us * 1_000);
+        }
         reply
     }
 

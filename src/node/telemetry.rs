@@ -3,6 +3,9 @@
 pub mod counter;
 pub mod exposition;
 pub mod health;
+pub mod histogram;
+pub mod histogram_log;
+pub mod history;
 pub mod log;
 mod log_escape;
 pub mod members;

@@ -184,9 +184,9 @@ impl Clock {
         self.last_ms = self.last_ms.max(until_ms.map_or(now, |until| until.min(now)));
     }
 
-    /// Microseconds since the start, read now instead of once a turn. For measuring latencies.
-    pub fn precise_us(&self) -> u64 {
-        self.epoch.elapsed_us()
+    /// Nanoseconds since the start, read now instead of once a turn. For measuring latencies.
+    pub fn precise_ns(&self) -> u64 {
+        self.epoch.start.elapsed().as_nanos() as u64
     }
 
     fn pass(&mut self, elapsed_ms: u64) -> Tick {

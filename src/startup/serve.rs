@@ -23,6 +23,7 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::turn::{Started, Turn};
 use nacre_node::telemetry::counter::{Counter, Gauge};
 use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::history;
 use nacre_node::telemetry::metrics::Core;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
@@ -200,6 +201,7 @@ fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
 fn start_node_tasks(shared: &Shared) {
     let (budget, members) = (shared.tables.budget().clone(), shared.facts.members.clone());
     executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
+    executor::spawn(history::sample(Arc::clone(&shared.metrics), shared.epoch)).detach();
     hooks::follow_rules(&shared.settings, &shared.facts.limits);
     let tls = &shared.settings.tls;
     for (certificates, port) in [(&tls.grpc, &shared.node.tls), (&tls.http, &shared.http_tls)] {

@@ -174,10 +174,11 @@ fn is_named(path: &str) -> bool {
 
 /// Routes that the console needs for every user, whatever the user's rights.
 fn is_everybodys(path: &str) -> bool {
-    const OF_CONSOLE: [&str; 8] = [
+    const OF_CONSOLE: [&str; 9] = [
         "core/namespace/list",
         "core/namespace/exist",
         "ns/service/selector/types",
+        "nacre/history",
         // They show only what the caller may read.
         "nacre/find",
         "nacre/me",

@@ -36,6 +36,8 @@ pub enum Op {
     Client,
     /// Services that need somebody.
     Troubles,
+    /// The last hour of this node, for charts.
+    History,
     /// Answered when a service has changed.
     Changes,
     /// Changes the state or weight of many instances of a service.
@@ -57,6 +59,7 @@ pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
         Op::Clients => clients::page(api, input).await?,
         Op::Client => clients::one(api, input).await?,
         Op::Troubles => troubles::of_namespace(api, input).await?,
+        Op::History => api.facts.metrics.history.to_json(),
         Op::Changes => changes::of_service(api, input).await?,
         Op::Instances => return instances(api, input).await,
         Op::ClientState => clients::set_enabled(api, input).await?,

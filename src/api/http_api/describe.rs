@@ -312,7 +312,7 @@ fn of_insight(op: console_api::Op) -> Words {
         Op::Client => ("clientId!", ""),
         Op::ClientState => ("clientId! enabled!:b", ""),
         Op::Troubles => ("namespaceId", ""),
-        Op::Rules | Op::EndConnections => ("", ""),
+        Op::History | Op::Rules | Op::EndConnections => ("", ""),
         Op::SetRule => ("pointName! maxCount!:i period monitorType", ""),
         Op::EndRule => ("pointName!", ""),
         Op::SetConnections => ("countLimit:i monitorIpList", ""),
@@ -353,7 +353,7 @@ fn of_ops(op: ops::Op, route: &Route) -> Words {
         Op::DerbyImport => ("%file", ""),
         Op::Announcement => ("language", ""),
         Op::Label => ("entry! label!", ""),
-        Op::Ids | Op::Guide => ("", ""),
+        Op::Ids | Op::Guide | Op::Histograms | Op::ResetHistograms => ("", ""),
     }
 }
 

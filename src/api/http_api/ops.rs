@@ -5,7 +5,7 @@
 use super::cluster::raft_address;
 use super::input::Input;
 use super::route::Version;
-use super::{Api, Outcome, Refused, Reply, response};
+use super::{Api, Outcome, Refused, Reply, histograms, response};
 use nacre_node::audit;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::log;
@@ -28,6 +28,9 @@ pub enum Op {
     Ids,
     /// Numbers of successful and failed pushes.
     PushState,
+    /// The latency histograms since the start or the last reset.
+    Histograms,
+    ResetHistograms,
     /// A query to Nacos' embedded database.
     Derby,
     /// An import into that database.
@@ -48,6 +51,8 @@ pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
             Version::V3 => response::result(b"[]"),
         }),
         Op::PushState => push_state(api, input),
+        Op::Histograms => histograms::export(api).await,
+        Op::ResetHistograms => histograms::reset(api).await,
         Op::Derby => {
             input.required("sql")?;
             Ok(response::said(input.version, "The current storage mode is not Derby"))

@@ -155,6 +155,8 @@ fn need(route: &Route, method: &Method) -> Need {
             | console_api::Op::Client
             | console_api::Op::ClientState,
         ) => return Need::Login(Scope::Console),
+        // Totals of the node, without names.
+        Endpoint::ConsoleApi(console_api::Op::History) => return Need::Login(Scope::Console),
         Endpoint::SelectorTypes if is_of_console(route) => return Need::Login(Scope::Console),
         _ => {}
     }

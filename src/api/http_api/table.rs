@@ -54,6 +54,7 @@ const EVERYBODYS: Endpoint = Endpoint::Targets(Whose::Everybody);
 const NAMESPACE_TARGETS: &str = "/prometheus/namespaceId/{namespaceId}";
 const SERVICE_TARGETS: &str = "/prometheus/namespaceId/{namespaceId}/service/{serviceName}";
 const CONNECTIONS: &str = "/v3/console/nacre/limits/connections";
+const HISTOGRAMS: &str = "/v3/admin/core/ops/histograms";
 const PLUGIN_AVAILABILITY: Endpoint = Plugin(PluginOp::Availability);
 const V3_METADATA: &str = "/v3/admin/ns/instance/metadata/batch";
 
@@ -366,6 +367,7 @@ pub static ROWS: &[Route] = &[
     // The console, beyond Nacos.
     row(Get, "/v3/console/nacre/me", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Me)),
     row(Get, "/v3/console/nacre/health", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Health)),
+    row(Get, "/v3/console/nacre/history", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::History)),
     row(Get, "/v3/console/nacre/changes", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Changes)),
     row(Get, "/v3/console/nacre/troubles", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Troubles)),
     row(Put, "/v3/console/nacre/instances", Unlabelled, WRITE_CONSOLE, ConsoleApi(Seen::Instances)),
@@ -461,6 +463,8 @@ pub static ROWS: &[Route] = &[
     row(Put, "/v3/admin/core/cluster/lookup", Unlabelled, WRITE_ADMIN, Cluster(Node::Lookup)),
     row(Post, "/v3/admin/core/ops/raft", Unlabelled, WRITE_ADMIN, Ops(Do::Raft)),
     row(Get, "/v3/admin/core/ops/ids", Unlabelled, WRITE_ADMIN, Ops(Do::Ids)),
+    row(Get, HISTOGRAMS, Unlabelled, READ_ADMIN, Ops(Do::Histograms)),
+    row(Delete, HISTOGRAMS, Unlabelled, WRITE_ADMIN, Ops(Do::ResetHistograms)),
     row(Put, "/v3/admin/core/ops/log", Unlabelled, WRITE_ADMIN, Ops(Do::Log)),
     row(Get, "/v3/admin/core/loader/current", Unlabelled, READ_ADMIN, Loader(Load::Current)),
     row(Get, "/v3/admin/core/loader/cluster", Unlabelled, READ_ADMIN, Loader(Load::Cluster)),

@@ -92,7 +92,7 @@ pub struct CoreState {
     /// When the clock was last read precisely: once a turn and after each received chunk. The end
     /// of one chunk is the start of the next, so each call is charged for the work on its own
     /// chunk.
-    pub read_us: u64,
+    pub read_ns: u64,
     pub metrics: metrics::Core,
     pub node: Arc<Node>,
     checks: Checks,
@@ -131,7 +131,7 @@ impl CoreState {
             datagrams: None,
             clock,
             now,
-            read_us: 0,
+            read_ns: 0,
             metrics,
             node,
             checks: Checks::default(),
@@ -279,7 +279,8 @@ impl CoreState {
         let mut incoming = Incoming {
             conn,
             now: self.now,
-            now_us: self.read_us,
+            now_ns: self.read_ns,
+            metrics: &self.metrics,
             shard: &mut self.shard,
             effects: &mut self.effects,
             arrivals: &mut self.arrivals,
@@ -297,7 +298,7 @@ impl CoreState {
         let mut verdict = None;
         let write = |out: &mut Vec<u8>| verdict = Some(work(grpc, codec, out, &mut incoming));
         secured::send_with(sends, socket, &mut link.tls, write);
-        self.read_us = self.clock.precise_us();
+        self.read_ns = self.clock.precise_ns();
         self.send_postponed(sends, socket);
         self.carry_out(sends);
         self.keep_arrivals(socket);

@@ -9,6 +9,7 @@ use super::replica::{Proposal, ReadState};
 use super::secured;
 use crate::rate_limit::watched::Way;
 use crate::telemetry::counter::Counter;
+use crate::telemetry::histogram::Series;
 use nacre_proto::code::Code;
 use nacre_proto::payload::encode_head;
 use nacre_proto::request::Kind;
@@ -87,8 +88,9 @@ impl CoreState {
                 with_message(head, &body.json, |message| grpc.reply(stream, message, codec, out));
         });
         if let Some(arrival) = take_arrival(&mut self.arrivals, &mut link.calls, stream) {
-            let waited_us = self.read_us.saturating_sub(arrival.at_us);
-            self.metrics.request(arrival.kind, body.error_code, waited_us);
+            let waited_ns = self.read_ns.saturating_sub(arrival.at_ns);
+            self.metrics.request(arrival.kind, body.error_code, (waited_ns + 500) / 1_000);
+            self.metrics.latency(Series::Grpc(arrival.kind), waited_ns);
             if let Some(refusal) = refusal(arrival.kind, body.error_code) {
                 self.metrics.inc(refusal);
             }

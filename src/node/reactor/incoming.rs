@@ -8,6 +8,9 @@ use crate::grpc_api::unary::Gate;
 use crate::grpc_api::{audit, route, standard, stream, unary};
 use crate::rate_limit::watched::Way;
 use crate::rate_limit::{Limits, Point};
+use crate::telemetry::counter::Counter;
+use crate::telemetry::histogram::Series;
+use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
 use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
@@ -31,8 +34,8 @@ pub const UNKNOWN_PEER: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 pub struct Arrival {
     pub stream: u32,
     pub kind: Kind,
-    /// When its bytes were received, in microseconds of the core's clock.
-    pub at_us: u64,
+    /// When its bytes were received, in nanoseconds of the core's clock.
+    pub at_ns: u64,
 }
 
 /// Work that is postponed until the protocol code has returned.
@@ -50,7 +53,8 @@ pub struct Postponed {
 pub struct Incoming<'a> {
     pub conn: ConnKey,
     pub now: Now,
-    pub now_us: u64,
+    pub now_ns: u64,
+    pub metrics: &'a metrics::Core,
     pub shard: &'a mut Shard,
     pub effects: &'a mut Effects,
     /// Calls of this receive.
@@ -150,7 +154,7 @@ impl Incoming<'_> {
             (self.shard.started(), Gate::Authenticator(self.authenticator, self.now));
         let mode = self.shard.function_mode();
         let (kind, unary) = unary::translate(self.conn, stream, started, mode, gate, bytes);
-        self.arrivals.push(Arrival { stream, kind, at_us: self.now_us });
+        self.arrivals.push(Arrival { stream, kind, at_ns: self.now_ns });
         if let unary::Unary::Message(message) = &unary {
             let peer = || self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
             if let Some(request) = audit::request(self.authenticator, bytes, message, peer) {
@@ -221,8 +225,18 @@ impl Incoming<'_> {
                     *self.pushes_on = stream;
                 }
                 self.tell(message);
+                self.record_delivery();
             }
             Err(_) => self.postponed.dropped += 1,
+        }
+    }
+
+    /// Records the latency of the change that the last message acknowledged, if it did.
+    fn record_delivery(&mut self) {
+        let Some(delivery) = self.shard.take_delivery() else { return };
+        match delivery.latency_us(self.now_ns / 1_000) {
+            Some(us) => self.metrics.latency(Series::Push(delivery.module), us * 1_000),
+            None => self.metrics.inc(Counter::LimitChangeTimes),
         }
     }
 

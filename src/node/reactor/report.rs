@@ -19,7 +19,7 @@ use nacre_transport::http2::Reason;
 pub struct Report {
     pub next_ms: u64,
     /// Working time since the last update.
-    pub busy_us: u64,
+    pub busy_ns: u64,
     /// True if other cores or HTTP tasks sent anything since the last update.
     pub is_stale: bool,
     /// [`moved`] at the last update.
@@ -51,7 +51,7 @@ impl Report {
         (self.is_stale, self.moved) = (false, moved(sends));
         self.trimmer.follow(now_ms, sends);
         let metrics = &core_state.metrics;
-        metrics.busy_us(std::mem::take(&mut self.busy_us));
+        metrics.busy_us(std::mem::take(&mut self.busy_ns) / 1_000);
         metrics.age(now_ms);
         engine_counters(metrics, sends);
         protocol_counters(metrics, core_state);

@@ -58,10 +58,11 @@ impl Turn {
     /// Runs until the node has stopped.
     pub async fn run(mut self) {
         while !self.has_stopped() {
-            let began_us = self.core_state.clock.precise_us();
-            self.core_state.read_us = began_us;
+            let began_ns = self.core_state.clock.precise_ns();
+            self.core_state.read_ns = began_ns;
+            self.core_state.shard.set_turn_us(began_ns / 1_000);
             let progress = self.turn();
-            self.report.busy_us += self.core_state.clock.precise_us() - began_us;
+            self.report.busy_ns += self.core_state.clock.precise_ns() - began_ns;
             let now_ms = self.core_state.now.tick_ms;
             let wake_at_ms = self.core_state.next_due().unwrap_or(u64::MAX);
             let wake_at_ms = wake_at_ms.min(self.report.wake_at_ms(self.engine.sends()));

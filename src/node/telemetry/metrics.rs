@@ -7,6 +7,9 @@
 
 use crate::telemetry::counter::{CONNECTIONS, Counter, Gauge};
 use crate::telemetry::health::Readiness;
+use crate::telemetry::histogram::{self, Counts, Series};
+use crate::telemetry::histogram_log::Baseline;
+use crate::telemetry::history::History;
 use crate::telemetry::members::Members;
 use crate::telemetry::request::{self, BUCKETS, KINDS, METHODS, OUTCOMES, STATUSES};
 use crate::telemetry::tally::Tallied;
@@ -68,6 +71,8 @@ pub struct CoreMetrics {
     counters: [Cell; Counter::COUNT],
     gauges: [Cell; Gauge::COUNT],
     kinds: [PerKind; KINDS],
+    /// By [`Series::index`]; 25 KiB each, allocated by the first value.
+    histograms: [OnceLock<Box<[Cell]>>; Series::COUNT],
     /// By the path numbers of [`Shape::paths`]; the last entry is for unknown paths.
     paths: Box<[OnceLock<Box<PerPath>>]>,
     /// Connections closed, by HTTP/2 reason; the reasons are given to [`Metrics::new`].
@@ -85,6 +90,7 @@ impl CoreMetrics {
             counters: std::array::from_fn(|_| Cell::default()),
             gauges: std::array::from_fn(|_| Cell::default()),
             kinds: std::array::from_fn(|_| PerKind::default()),
+            histograms: std::array::from_fn(|_| OnceLock::new()),
             paths: (0..=shape.paths.len()).map(|_| OnceLock::new()).collect(),
             http2_closed: shape.http2_reasons.iter().map(|_| Cell::default()).collect(),
             busy_us: Cell::default(),
@@ -123,6 +129,13 @@ impl CoreMetrics {
         row.sum_us[column].add(latency_us);
         row.buckets[request::bucket(latency_us)].add(1);
         row.max_us.at_least(latency_us);
+    }
+
+    /// Records a value in a latency histogram.
+    #[inline]
+    pub fn latency(&self, series: Series, latency_ns: u64) {
+        let allocate = || (0..histogram::BUCKETS).map(|_| Cell::default()).collect();
+        self.histograms[series.index()].get_or_init(allocate)[histogram::bucket(latency_ns)].add(1);
     }
 
     /// Counts an answered request of the HTTP port. A `path` beyond the last number means an
@@ -211,6 +224,8 @@ pub struct Bounds {
 pub struct Metrics {
     cores: Box<[CoreMetrics]>,
     shape: Shape,
+    pub(super) baseline: Baseline,
+    pub history: History,
 }
 
 /// Access of one core to its own metrics.
@@ -245,7 +260,12 @@ impl Metrics {
     /// Like [`Metrics::new`], with all lists and limits.
     pub fn of(cores: usize, shape: Shape) -> Arc<Metrics> {
         let cores = (0..cores).map(|_| CoreMetrics::new(&shape)).collect();
-        Arc::new(Metrics { cores, shape })
+        Arc::new(Metrics {
+            cores,
+            shape,
+            baseline: Baseline::default(),
+            history: History::default(),
+        })
     }
 
     /// The metrics of one core, to be kept by that core.
@@ -332,6 +352,23 @@ impl Metrics {
     pub fn buckets(&self, kind: Kind) -> [u64; BUCKETS] {
         let row = request::tag(kind).index;
         std::array::from_fn(|at| self.sum(|core| core.kinds[row].buckets[at].get()))
+    }
+
+    /// The sum of some latency histograms over all cores, since the start.
+    pub(super) fn histogram(&self, series: &[Series]) -> Counts {
+        let mut sum = Counts::default();
+        for series in series {
+            for cells in self.cores.iter().filter_map(|core| core.histograms[series.index()].get())
+            {
+                sum.add(cells.iter().map(Cell::get));
+            }
+        }
+        sum
+    }
+
+    /// The gRPC requests that were answered, of all types.
+    pub(super) fn requests(&self) -> u64 {
+        self.sum(|core| core.kinds.iter().flat_map(|kind| &kind.count).map(Cell::get).sum())
     }
 
     /// The maximum latency of a type in the last one to two minutes.

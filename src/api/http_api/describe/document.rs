@@ -275,7 +275,7 @@ fn family(row: &Route) -> Family {
             Family::RestResult
         }
         Endpoint::Ops(OpsOp::PushState) => Family::Json,
-        Endpoint::Ops(OpsOp::Label) => Family::Text,
+        Endpoint::Ops(OpsOp::Label | OpsOp::Histograms) => Family::Text,
         Endpoint::Ops(_) | Endpoint::Cluster(_) | Endpoint::SelectorTypes if v1 => {
             Family::RestResult
         }

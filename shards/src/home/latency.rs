@@ -1,0 +1,92 @@
+//! The time from a change to each client's acknowledgement of its push.
+//!
+//! A subscription has no space for a timestamp, so the times of recent changes are in one
+//! direct-mapped table, by topic and revision. Nothing here affects what is pushed.
+
+use crate::config::function_mode::Module;
+use crate::key::mix;
+use crate::limits::CHANGE_TIMES;
+
+/// An acknowledged push of a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Delivery {
+    pub module: Module,
+    changed_us: Option<u32>,
+}
+
+impl Delivery {
+    /// The time since this core learned of the change; `None` if that is no longer in the table.
+    /// `now_us` is of the clock of [`Shard::set_turn_us`](crate::shard::Shard::set_turn_us).
+    pub fn latency_us(self, now_us: u64) -> Option<u64> {
+        self.changed_us.map(|changed_us| (now_us as u32).wrapping_sub(changed_us).into())
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct ChangeTime {
+    tag: u32,
+    at_us: u32,
+}
+
+/// The times of recent changes on one home core.
+#[derive(Debug, Default)]
+pub(crate) struct PushLatency {
+    /// When the current turn began; wraps.
+    pub turn_us: u32,
+    /// The last acknowledgement, until the driver takes it.
+    pub delivery: Option<Delivery>,
+    /// Empty until the first change.
+    times: Vec<ChangeTime>,
+}
+
+impl PushLatency {
+    /// A client has acknowledged the push of a change.
+    pub fn acknowledged(&mut self, module: Module, topic: u64, revision: u64) {
+        self.delivery = Some(Delivery { module, changed_us: self.get(topic, revision) });
+    }
+
+    /// The topic with this hash has received a new revision.
+    pub fn changed(&mut self, topic: u64, revision: u64) {
+        if self.times.is_empty() {
+            self.times = vec![ChangeTime::default(); CHANGE_TIMES];
+        }
+        let (index, tag) = position(topic, revision);
+        self.times[index] = ChangeTime { tag, at_us: self.turn_us };
+    }
+
+    fn get(&self, topic: u64, revision: u64) -> Option<u32> {
+        let (index, tag) = position(topic, revision);
+        self.times.get(index).filter(|time| time.tag == tag).map(|time| time.at_us)
+    }
+}
+
+/// The index and the tag of a change.
+fn position(topic: u64, revision: u64) -> (usize, u32) {
+    let hash = mix(topic ^ revision);
+    (hash as usize % CHANGE_TIMES, (hash >> 32) as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_displaced_change_has_no_time_instead_of_a_wrong_one() {
+        let mut latency = PushLatency::default();
+        let revisions = 0..4 * CHANGE_TIMES as u32;
+        for revision in revisions.clone() {
+            latency.turn_us = revision;
+            latency.changed(7, revision.into());
+        }
+        let kept: Vec<_> =
+            revisions.filter_map(|at| Some((at, latency.get(7, at.into())?))).collect();
+        assert!((CHANGE_TIMES / 2..=CHANGE_TIMES).contains(&kept.len()));
+        assert!(kept.iter().all(|(revision, at_us)| revision == at_us));
+    }
+
+    #[test]
+    fn a_latency_survives_the_wrap_of_the_clock() {
+        let delivery = Delivery { module: Module::Naming, changed_us: Some(u32::MAX - 9) };
+        assert_eq!(delivery.latency_us((1 << 32) + 5), Some(15));
+    }
+}

@@ -1,0 +1,154 @@
+//! The last hour of a few figures of this node, in memory, for the console's charts.
+
+use crate::telemetry::counter::{Counter, Gauge};
+use crate::telemetry::histogram::{Counts, Series};
+use crate::telemetry::metrics::Metrics;
+use arc_swap::ArcSwap;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::executor::sleep;
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+
+const INTERVAL_MS: u64 = 10_000;
+
+/// Samples kept; the oldest is dropped for a new one.
+const SAMPLES_MAX: usize = 360;
+
+/// The figures of one interval.
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    /// The end of the interval.
+    unix_ms: u64,
+    connections: u64,
+    requests_per_second: f64,
+    /// `None` if no push was acknowledged.
+    push_p50_ms: Option<f64>,
+    push_p99_ms: Option<f64>,
+    /// In log entries; `None` on a standalone node.
+    replication_lag: Option<u64>,
+}
+
+/// The samples, oldest first. One task writes them, and any core reads them.
+#[derive(Debug, Default)]
+pub struct History(ArcSwap<Vec<Sample>>);
+
+impl History {
+    fn push(&self, sample: Sample) {
+        let mut samples = Vec::clone(&self.0.load());
+        // Charts require increasing times, also after the clock was set back.
+        samples.retain(|earlier| earlier.unix_ms < sample.unix_ms);
+        samples.push(sample);
+        samples.drain(..samples.len().saturating_sub(SAMPLES_MAX));
+        self.0.store(Arc::new(samples));
+    }
+
+    /// One array for each figure.
+    pub fn to_json(&self) -> Value {
+        let samples = self.0.load();
+        let column = |figure: fn(&Sample) -> Value| Value::from_iter(samples.iter().map(figure));
+        json!({
+            "intervalMs": INTERVAL_MS,
+            "time": column(|sample| sample.unix_ms.into()),
+            "connections": column(|sample| sample.connections.into()),
+            "requestsPerSecond": column(|sample| sample.requests_per_second.into()),
+            "pushP50Ms": column(|sample| sample.push_p50_ms.into()),
+            "pushP99Ms": column(|sample| sample.push_p99_ms.into()),
+            "replicationLag": column(|sample| sample.replication_lag.into()),
+        })
+    }
+}
+
+/// The totals at the last sample.
+#[derive(Debug, Default)]
+struct Sampler {
+    at_ms: u64,
+    requests: u64,
+    pushes: Counts,
+}
+
+impl Sampler {
+    fn sample(&mut self, metrics: &Metrics, at_ms: u64, unix_ms: u64) -> Sample {
+        let requests = metrics.requests() + metrics.counter(Counter::HttpRequests);
+        let pushes = metrics.histogram(&Series::PUSHES);
+        let earlier = std::mem::replace(self, Self { at_ms, requests, pushes });
+        let seconds = (at_ms - earlier.at_ms).max(1) as f64 / 1e3;
+        let rate = requests.saturating_sub(earlier.requests) as f64 / seconds;
+        let pushes = self.pushes.since(&earlier.pushes);
+        let push_ms =
+            |quantile| Some((pushes.as_ref()?.value_at_quantile(quantile) / 1_000) as f64 / 1e3);
+        Sample {
+            unix_ms,
+            connections: metrics.connections(),
+            requests_per_second: (rate * 100.0).round() / 100.0,
+            push_p50_ms: push_ms(0.5),
+            push_p99_ms: push_ms(0.99),
+            replication_lag: replication_lag(metrics),
+        }
+    }
+}
+
+/// The entries that this node has not applied, or that a follower lacks if that is more. Only the
+/// leader knows the lag of followers.
+fn replication_lag(metrics: &Metrics) -> Option<u64> {
+    let members = metrics.shape().members.now();
+    let followers = members.iter().map(|member| member.lag.unwrap_or(0)).max()?;
+    Some(followers.max(metrics.gauge(Gauge::RaftLag)))
+}
+
+/// Takes a sample every ten seconds. Runs once per node, from its start.
+pub async fn sample(metrics: Arc<Metrics>, epoch: Epoch) {
+    let mut sampler = Sampler { at_ms: epoch.elapsed_ms(), ..Sampler::default() };
+    loop {
+        sleep(Duration::from_millis(INTERVAL_MS)).await;
+        metrics.history.push(sampler.sample(&metrics, epoch.elapsed_ms(), epoch.unix_ms()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::telemetry::members::{Member, Standing};
+    use nacre_proto::request::Kind;
+
+    #[test]
+    fn a_sample_covers_its_own_interval() {
+        let (metrics, mut sampler) = (Metrics::new(2, &[]), Sampler::default());
+        for at in 0..100 {
+            let core = metrics.core(at % 2);
+            core.request(Kind::Instance, 0, 1);
+            core.latency(Series::PUSHES[at % 2], if at < 90 { 1_000_000 } else { 50_000_000 });
+        }
+        metrics.core(0).set(Counter::HttpRequests, 5);
+        metrics.core(1).gauge(Gauge::ConnectionsNaming, 3);
+        metrics.history.push(sampler.sample(&metrics, 10_000, 1));
+        metrics.shape().members.set(vec![Member {
+            address: "127.0.0.1:8848".into(),
+            node: 2,
+            standing: Standing::Up,
+            leads: false,
+            is_voter: true,
+            lag: Some(7),
+            differ: None,
+            clients: None,
+        }]);
+        metrics.history.push(sampler.sample(&metrics, 20_000, 2));
+        let expected = json!({
+            "intervalMs": 10_000, "time": [1, 2], "connections": [3, 3],
+            "requestsPerSecond": [10.5, 0.0], "replicationLag": [null, 7],
+            "pushP50Ms": [1.003, null], "pushP99Ms": [50.069, null],
+        });
+        assert_eq!(metrics.history.to_json(), expected);
+    }
+
+    #[test]
+    fn the_history_is_bounded_and_ordered() {
+        let (metrics, mut sampler) = (Metrics::new(1, &[]), Sampler::default());
+        for at in 0..1_000 {
+            metrics.history.push(sampler.sample(&metrics, at, at));
+        }
+        assert_eq!(metrics.history.to_json()["time"], json!(Vec::from_iter(640..1_000)));
+        metrics.history.push(sampler.sample(&metrics, 1_000, 642));
+        assert_eq!(metrics.history.to_json()["time"], json!([640, 641, 642]));
+    }
+}

@@ -1,0 +1,124 @@
+//! The latency histograms and their export, and the history for the console's charts.
+
+use crate::http_client::must;
+use crate::server::{Directory, Server};
+use crate::support::*;
+use nacre_client::{AckMode, Client, Profile, instance};
+use nacre_loadgen::report::compare::compare;
+use nacre_loadgen::report::file::Run;
+use serde_json::{Value, json};
+use std::fs;
+use std::time::{Duration, Instant};
+
+const HISTOGRAMS: &str = "/nacos/v3/admin/core/ops/histograms";
+
+/// How long a slow client waits before it acknowledges a push.
+const DELAY: Duration = Duration::from_millis(40);
+
+/// An export, read from a file as `nacre-loadgen compare` does.
+fn export(server: &Server) -> Run {
+    let folder = Directory::new("histograms");
+    let path = folder.path().join("export.hlog");
+    fs::write(&path, must(server, "GET", HISTOGRAMS).body).expect("write the export");
+    Run::read(&path).expect("a result file")
+}
+
+/// The number of values of a series, and their maximum.
+fn values(run: &Run, name: &str) -> (u64, Duration) {
+    let Some((_, slices)) = run.series.iter().find(|(tag, _)| tag == name) else {
+        return (0, Duration::ZERO);
+    };
+    assert_eq!(slices.len(), 1);
+    let histogram = slices[0].histogram();
+    (histogram.len(), Duration::from_nanos(histogram.max()))
+}
+
+/// Sends this many queries over gRPC and a tenth as many over HTTP, on connections of their own.
+fn query(server: &Server, count: usize) {
+    for _ in 0..count / 10 {
+        let client = client(server);
+        for _ in 0..10 {
+            client.query(&service("queried"), "", false).expect("query");
+        }
+        must(server, "GET", "/nacos/v1/ns/instance/list?serviceName=queried");
+    }
+}
+
+/// Acknowledges the next push of a type after [`DELAY`], and waits until the server has seen that.
+fn acknowledge_late(client: &Client, kind: &str) {
+    let push = client.wait_push(WAIT, "a push", |push| push.kind == kind).expect("a push");
+    std::thread::sleep(DELAY);
+    client.ack(&push).expect("acknowledge");
+    client.health_check().expect("a request behind the acknowledgement");
+}
+
+#[test]
+fn exports_count_every_request_of_their_interval_and_can_be_compared() {
+    let server = Server::start_with(&["-D", "nacre.shards=4"]);
+    let counts = |run: &Run| {
+        ["grpc.ServiceQueryRequest", "http.instance_list"].map(|name| values(run, name).0)
+    };
+    query(&server, 100);
+    let first = export(&server);
+    assert_eq!(counts(&first), [100, 10]);
+    assert_eq!(counts(&export(&server)), [100, 10], "an export resets nothing");
+    must(&server, "DELETE", HISTOGRAMS);
+    assert!(export(&server).series.is_empty());
+    query(&server, 60);
+    let second = export(&server);
+    assert_eq!(counts(&second), [60, 6]);
+    let verdict = compare(&[first], &[second], f64::MAX).expect("comparable runs");
+    assert!(verdict.text.contains("grpc.ServiceQueryRequest p50"), "{}", verdict.text);
+}
+
+#[test]
+fn only_the_pushes_of_changes_are_measured_until_their_acknowledgement() {
+    let server = Server::start();
+    let (subscriber, name) = (client(&server), service("measured"));
+    subscriber.set_ack_mode(AckMode::Manual);
+    subscriber.subscribe(&name, "").expect("subscribe");
+    acknowledge_late(&subscriber, "NotifySubscriberRequest");
+    assert_eq!(values(&export(&server), "push.naming").0, 0, "the first push is not a change");
+    let (publisher, began) = (client(&server), Instant::now());
+    publisher.register(&name, &instance("127.0.0.1", 1, &[])).expect("register");
+    acknowledge_late(&subscriber, "NotifySubscriberRequest");
+
+    let listener = client_as(&server, Profile::module("config"));
+    listener.set_ack_mode(AckMode::Manual);
+    let context = json!({"dataId": "d", "group": "G", "tenant": "", "md5": ""});
+    let listen = json!({"listen": true, "configListenContexts": [context]});
+    call(&listener, "ConfigBatchListenRequest", &listen);
+    must(&server, "POST", "/nacos/v1/cs/configs?dataId=d&group=G&content=x");
+    acknowledge_late(&listener, "ConfigChangeNotifyRequest");
+    // The listener has not queried, so the notification is repeated.
+    acknowledge_late(&listener, "ConfigChangeNotifyRequest");
+
+    let run = export(&server);
+    for series in ["push.naming", "push.config"] {
+        let (count, latency) = values(&run, series);
+        assert_eq!(count, 1, "{series}");
+        assert_lasted(latency, DELAY);
+        assert!(latency < began.elapsed(), "{series}: {latency:?}");
+    }
+}
+
+#[test]
+fn the_history_shows_connections_requests_and_pushes() {
+    let server = Server::start();
+    let (client, name) = (client(&server), service("charted"));
+    client.subscribe(&name, "").expect("subscribe");
+    let (mut history, mut port) = (Value::Null, 0);
+    let last = |history: &Value, name: &str| history[name].as_array()?.last()?.as_f64();
+    until("a sample with pushes", || {
+        port += 1;
+        client.register(&name, &instance("127.0.0.1", port, &[])).expect("register");
+        history = must(&server, "GET", "/nacos/v3/console/nacre/history").json()["data"].take();
+        last(&history, "pushP50Ms").is_some()
+    });
+    let figure = |name| last(&history, name).unwrap_or_else(|| panic!("{name}: {history}"));
+    assert_eq!(history["intervalMs"], 10_000);
+    assert_eq!(figure("connections"), 1.0);
+    assert!(figure("requestsPerSecond") > 0.0 && figure("time") > 1e12, "{history}");
+    assert!(figure("pushP99Ms") >= figure("pushP50Ms"), "{history}");
+    assert_eq!(history["replicationLag"].as_array().and_then(|lag| lag.last()), Some(&Value::Null));
+}
