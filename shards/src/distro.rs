@@ -30,9 +30,11 @@ pub enum Request {
     /// Everything that clients of this node publish in these slots, all of this core, from the
     /// `after`th service on.
     Slots { slots: Vec<u16>, after: u32 },
-    /// A number that differs whenever instances have changed.
+    /// A page of the publications that changed since the last such request, for the `instances`
+    /// file. The reply is [`Reply::Done`] if they were not recorded, and a snapshot is required.
     Edits,
-    /// What clients publish, those of other nodes too, in services from this position on.
+    /// A page of a snapshot: what clients publish, those of other nodes too, in services from this
+    /// position on. The first page restarts the recording for [`Request::Edits`].
     Published { from: u32 },
     /// What clients of another node publish, in services from this position on.
     Held { peer: Peer, from: u32 },
@@ -85,7 +87,6 @@ pub enum Reply {
         items: Items,
         next: Option<u32>,
     },
-    Edits(u64),
     /// The slots that differ.
     Taken {
         differ: Vec<u16>,

@@ -23,6 +23,7 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::turn::{Started, Turn};
 use nacre_node::telemetry::counter::{Counter, Gauge};
 use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::history;
 use nacre_node::telemetry::metrics::Core;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
@@ -195,11 +196,12 @@ fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
     turn.core_state.task_calls.add_handler(nacre_xds::FIRST, nacre_xds::Xds::new(parts));
 }
 
-/// Starts the tasks that run once for the node: the memory budget, and reloading rate limits and
-/// certificates.
+/// Starts the tasks that run once for the node: the memory budget, the history for the console's
+/// charts, and reloading rate limits and certificates.
 fn start_node_tasks(shared: &Shared) {
     let (budget, members) = (shared.tables.budget().clone(), shared.facts.members.clone());
     executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
+    executor::spawn(history::sample(Arc::clone(&shared.metrics), shared.epoch)).detach();
     hooks::follow_rules(&shared.settings, &shared.facts.limits);
     let tls = &shared.settings.tls;
     for (certificates, port) in [(&tls.grpc, &shared.node.tls), (&tls.http, &shared.http_tls)] {
@@ -268,7 +270,8 @@ async fn open_store(
 ) -> Result<(), Failure> {
     let cores = shared.settings.cores.len() as u16;
     let (data, texts) = (&shared.settings.data, disk.texts.clone());
-    let remembered = Remembered::new(data, texts, shard_client.clone(), cores);
+    let core = shared.settings.cores.len() - 1;
+    let remembered = Remembered::new(data, texts, &shard_client, shared.metrics.core(core), cores);
     let of = shared.settings.cluster.as_ref();
     let node = cluster::Shared {
         halt: shared.halt.clone(),
@@ -293,7 +296,6 @@ async fn open_store(
     }
     let others = (cluster, remembered, &shared.stop);
     let (stop, of) = (shared.stop.clone(), durable.clone());
-    let core = shared.settings.cores.len() - 1;
     executor::spawn(async move {
         if stop.asked(core).await.is_ok()
             && let Some(database) = of.database()

@@ -9,6 +9,7 @@
 //! acknowledged notification is repeated after 1 s, 2 s, 4 s and 8 s.
 
 use crate::auth::resource::{Resource, of_config};
+use crate::config::function_mode::Module;
 use crate::config::md5::Md5;
 use crate::counts::{Counters, Deliveries};
 use crate::durable::state::Change;
@@ -140,6 +141,9 @@ impl PushModule for Configs {
     }
 
     fn acknowledged(home: &mut HomeState, index: u32, now_ms: u64) {
+        if let Some((topic, revision)) = home.listeners.take_change(index) {
+            home.latency.acknowledged(Module::Config, topic, revision);
+        }
         let is_behind = home.is_behind::<Self>(index);
         let listener = &mut home.listeners.records[index];
         listener.client.tries = 0;
@@ -177,7 +181,9 @@ impl HomeState {
             if change.told
                 && let Some(config) = self.listeners.topic(&change.key)
             {
-                self.listeners.topics[config].revision += 1;
+                let topic = &mut self.listeners.topics[config];
+                topic.revision += 1;
+                self.latency.changed(topic.hash, topic.revision);
                 self.start_fan::<Configs>(config);
             }
             if let Some(presence) = change.presence {

@@ -264,7 +264,7 @@ impl HomeState {
         subscription.held = false;
         subscription.flags &= !WRITTEN;
         let topic = &subscriptions.topics[subscription.topic];
-        subscription.revision = topic.revision;
+        subscription.advance_to(topic.revision);
         let paced_bytes = topic.paced_bytes as usize;
         if paced_bytes > 0 && is_charged {
             self.charge::<M>(index, paced_bytes, turn.lived_ms);

@@ -9,6 +9,7 @@
 //! regardless of acks.
 
 use crate::auth::resource::{Resource, of_service};
+use crate::config::function_mode::Module;
 use crate::counts::{Counters, Deliveries};
 use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
@@ -112,6 +113,9 @@ impl PushModule for Services {
     }
 
     fn acknowledged(home: &mut HomeState, index: u32, now_ms: u64) {
+        if let Some((topic, revision)) = home.subscriptions.take_change(index) {
+            home.latency.acknowledged(Module::Naming, topic, revision);
+        }
         let subscription = &home.subscriptions.records[index];
         // While a newer state is held back, the deadline is not that of the push.
         if !subscription.held {
@@ -153,6 +157,7 @@ impl HomeState {
         }
         service.state.view = Some(view.clone());
         service.revision = view.revision;
+        self.latency.changed(service.hash, service.revision);
         self.measure::<Services>(index);
         match self.subscriptions.topics[index].fan {
             FanOut::Delayed => {}

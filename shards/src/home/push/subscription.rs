@@ -49,7 +49,7 @@ pub struct Subscription<M: PushModule> {
     pub owed: bool,
     /// A newer state is held back until the ack.
     pub held: bool,
-    /// [`QUEUED`] and [`WRITTEN`].
+    /// [`QUEUED`], [`WRITTEN`] and [`CARRIES_CHANGE`].
     pub flags: u8,
 }
 
@@ -59,7 +59,19 @@ pub const QUEUED: u8 = 1;
 /// Its connection has recovered from congestion since the last push, so that push was written.
 pub const WRITTEN: u8 = 2;
 
+/// It was pushed a change and has not acknowledged it. The push that follows a subscribe request
+/// and the repetition of an acknowledged push carry no change.
+pub const CARRIES_CHANGE: u8 = 0x80;
+
 impl<M: PushModule> Subscription<M> {
+    /// The client is being pushed this revision.
+    pub fn advance_to(&mut self, revision: u64) {
+        if self.revision < revision {
+            self.flags |= CARRIES_CHANGE;
+        }
+        self.revision = revision;
+    }
+
     /// Connection slot and topic number: the key in `pairs`.
     fn pair(&self) -> (u32, u32) {
         (self.conn, self.topic)
@@ -159,6 +171,14 @@ impl<M: PushModule> Subscriptions<M> {
     /// The topic of a subscription.
     pub fn topic_of(&self, index: u32) -> &SubscribedTopic<M> {
         &self.topics[self.records[index].topic]
+    }
+
+    /// The topic's hash and the revision of an acknowledged push, if it carried a change.
+    pub fn take_change(&mut self, index: u32) -> Option<(u64, u64)> {
+        let subscription = &mut self.records[index];
+        let carries_change = subscription.flags & CARRIES_CHANGE != 0;
+        subscription.flags &= !CARRIES_CHANGE;
+        carries_change.then(|| (self.topics[subscription.topic].hash, subscription.revision))
     }
 
     /// The subscription of a connection to a topic.
