@@ -4,17 +4,23 @@
 //! An owner core collects the changes of its services (`exchange`), another one takes them in
 //! ([`OwnerState`](crate::owner::OwnerState)). Both keep a digest for each slot of services
 //! ([`digests`]). Where the digests of two nodes differ, the responsible node sends that slot as a
-//! whole. So a lost message costs seconds, not correctness. Between the cores and the links to
-//! other nodes stand the [`peers`].
+//! whole. So a lost message costs seconds, not correctness. [`peers`] makes the decisions about
+//! other nodes. Changes and repairs travel on each core's own [`link`]s or, before cluster version
+//! 3, through [`peers`].
 
 pub mod control;
+pub mod core_links;
 pub mod digests;
 pub mod item;
+pub mod limits;
+pub mod link;
 pub mod message;
 pub mod peers;
+mod queue;
 pub mod registration;
 
 use crate::distro::item::Items;
+use crate::distro::link::{LinkReply, LinkReport, LinkRequest};
 pub use crate::key::Peer;
 use crate::key::mix;
 use bytes::Bytes;
@@ -55,6 +61,8 @@ pub enum Request {
     Departed { peer: Peer, is_gone: bool },
     /// Drop what is known from another node, in services from this position on.
     Forget { peer: Peer, from: u32, part: Part },
+    /// About a link of this core.
+    Link(LinkRequest),
 }
 
 /// Which of the instances to drop that another node has sent.
@@ -79,6 +87,12 @@ pub enum Reply {
         digests: Option<Digests>,
         calls: Vec<Handover>,
     },
+    /// For [`Request::Changes`]: the state of links, and calls to hand over.
+    Reports {
+        reports: Vec<LinkReport>,
+        calls: Vec<Handover>,
+    },
+    Link(LinkReply),
     /// Items, and where to continue; for [`Request::Slots`], [`Request::Published`] and
     /// [`Request::Held`].
     Slots {

@@ -76,6 +76,8 @@ pub enum PlantedBug {
     RedirectClosesEarly,
     /// The instances of an unreachable member expire like those of one that is down.
     UnreachableIsDown,
+    /// A member counts as in contact although one of its core links is broken.
+    BrokenLinkIsIgnored,
 }
 
 impl Default for Settings {
@@ -103,7 +105,7 @@ impl Default for Settings {
 }
 
 impl PlantedBug {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::AckForgetsHeld,
         Self::LeavingMovesCursor,
         Self::WithdrawIsRefusable,
@@ -116,6 +118,7 @@ impl PlantedBug {
         Self::RedirectWithdraws,
         Self::RedirectClosesEarly,
         Self::UnreachableIsDown,
+        Self::BrokenLinkIsIgnored,
     ];
 }
 

@@ -34,6 +34,9 @@ fn half(which: u64) {
             total.jumps == 0,
             total.lost == 0,
             total.late == 0,
+            total.link_messages < 1_000,
+            total.broken_links == 0,
+            total.switches == 0,
             total.lists < 1_000,
             total.registrations < 500,
             total.beats < 500,
@@ -111,6 +114,11 @@ fn a_redirect_that_withdraws_instances_is_found() {
 #[test]
 fn a_close_before_the_client_has_reconnected_is_found() {
     is_found(PlantedBug::RedirectClosesEarly);
+}
+
+#[test]
+fn instances_that_expire_while_a_core_link_is_broken_are_found() {
+    is_found(PlantedBug::BrokenLinkIsIgnored);
 }
 
 #[test]

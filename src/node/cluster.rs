@@ -3,6 +3,7 @@
 pub mod assessment;
 pub mod balance;
 pub mod bootstrap;
+pub mod core_links;
 mod distro;
 pub mod hello;
 pub mod lag;
@@ -16,6 +17,7 @@ mod stream;
 pub mod transfer;
 mod wire;
 
+pub use core_links::CoreLinks;
 pub use distro::Distro;
 pub use hello::LocalNode;
 pub use links::Links;

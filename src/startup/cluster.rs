@@ -7,12 +7,13 @@ use crate::startup::secret_file::SecretFile;
 use bytes::{Buf, Bytes};
 use nacre_node::cluster::assessment::Assessment;
 use nacre_node::cluster::bootstrap::list_checksum;
+use nacre_node::cluster::core_links::setup::Upgrade;
 use nacre_node::cluster::hello::LocalNode;
 use nacre_node::cluster::links::Service;
 use nacre_node::cluster::port::{Handler, Handling, Port, Visit};
 use nacre_node::cluster::probe::{Observations, Prober};
 use nacre_node::cluster::transfer::TransferSlot;
-use nacre_node::cluster::{CurrentSecret, Distro, Links};
+use nacre_node::cluster::{CoreLinks, CurrentSecret, Distro, Links};
 use nacre_node::reactor::replica::Replica;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::health::Readiness;
@@ -49,6 +50,7 @@ pub struct Shared {
     pub tables: Arc<Tables>,
     pub shard_client: ShardClient,
     pub cores: u16,
+    pub core_links: CoreLinks,
 }
 
 /// This node's connections to the others, and the state of its membership.
@@ -100,6 +102,10 @@ impl Handler for Dispatcher {
         })
     }
 
+    fn upgrade(&self, from: &Visit, upgrade: Upgrade) {
+        self.distro.upgrade(&from.hello, from.connection, upgrade);
+    }
+
     fn left(&self, from: &Visit) {
         self.distro.left(&from.hello, from.connection);
     }
@@ -129,7 +135,8 @@ impl Node {
         let links = Links::new(me.clone(), secret.clone());
         let map = Map { cores: shared.cores };
         let retention_ms = settings.unreachable_retention_ms;
-        let distro = Distro::new(shared.shard_client.clone(), map, links.clone(), retention_ms);
+        let (shard_client, core_links) = (shared.shard_client.clone(), shared.core_links.clone());
+        let distro = Distro::new(shard_client, map, links.clone(), core_links, retention_ms);
         let dispatcher =
             Rc::new(Dispatcher { group: OnceCell::new(), distro: distro.clone(), console });
         let mut secret_file = SecretFile::new(settings.secret_file.clone(), secret.clone());

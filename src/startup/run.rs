@@ -19,6 +19,7 @@ use nacre_api::http_api::{self, Facts, Ports, Switches, ops};
 use nacre_api::local_admin::socket;
 use nacre_auth::first::FirstToken;
 use nacre_auth::{Policy, worker};
+use nacre_node::cluster::CoreLinks;
 use nacre_node::cluster::transfer::TransferSlot;
 use nacre_node::rate_limit::Limits;
 use nacre_node::reactor::node::Node;
@@ -60,8 +61,7 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     durable::check_restore(&settings)?;
     let (settings, has_console) = (Arc::new(settings), !console.is_empty());
     let count = settings.cores.len();
-    let made = Stop::new(count).and_then(|stop| Ok((stop, core::channels(count)?)));
-    let (stop, ports) = made.map_err(|error| failed("cannot create an eventfd", &error))?;
+    let (stop, ports) = signalling(count)?;
     let tls = tls_ports(&settings)?;
     let tables = Arc::new(new_tables(&settings));
     let time = clock_file::start(&settings.data);
@@ -70,13 +70,13 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     let (webhook, mut kubernetes) = outside(&settings, &tables, (&redo, time.epoch), &key)?;
     let shape = kubernetes.counted(webhook.counted(counted(&settings, &tls, (&limits, &key))));
     let readiness = shape.readiness.clone();
-    let metrics = start_metrics(&settings, &tables, shape)?;
+    let (metrics, core_links) = start_metrics(&settings, &tables, shape)?;
     let policy = Arc::new(settings.auth.policy(token_key::kept(&settings.data, &key.texts())));
     let shared = Shared {
         facts: Arc::new(facts(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
         settings: Arc::clone(&settings),
         stop: stop.clone(),
-        readiness: readiness.clone(),
+        readiness,
         metrics,
         node: Arc::new(node(&settings).with_tls(tls[0].clone()).with_limits(limits)),
         http_tls: tls[1].clone(),
@@ -90,6 +90,7 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
         tables,
         webhook: webhook.queue(),
         halt: Halt::default(),
+        core_links,
     };
     let disk = durable::start(&settings, &key).map_err(store_failed)?;
     let (mut disk, mut peers) = (Some(disk), peer_port(&settings)?);
@@ -126,6 +127,12 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
     shared.halt.failure().or(why).map_or_else(|| outcome(ended, ending), Err)
 }
 
+/// The stop signal, and the channels between this many cores.
+fn signalling(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), Failure> {
+    let made = Stop::new(cores).and_then(|stop| Ok((stop, core::channels(cores)?)));
+    made.map_err(|error| failed("cannot create an eventfd", &error))
+}
+
 fn new_tables(settings: &Settings) -> Tables {
     Tables::new(budget::create(settings)).with_function_mode(settings.function_mode)
 }
@@ -134,11 +141,13 @@ fn start_metrics(
     settings: &Settings,
     tables: &Tables,
     shape: metrics::Shape,
-) -> Result<Arc<Metrics>, Failure> {
+) -> Result<(Arc<Metrics>, CoreLinks), Failure> {
     let readiness = shape.readiness.clone();
     let shape =
         backups::start(settings, &readiness, shape.with(BudgetMetrics::new(tables.budget())))?;
-    Ok(Metrics::of(settings.cores.len(), shape))
+    let core_links = CoreLinks::new(settings.cores.len());
+    let shape = if settings.cluster.is_some() { shape.with(core_links.tallied()) } else { shape };
+    Ok((Metrics::of(settings.cores.len(), shape), core_links))
 }
 
 fn store_failed(error: io::Error) -> Failure {

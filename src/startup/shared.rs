@@ -4,6 +4,7 @@ use crate::settings::Settings;
 use crate::startup::consistency::Halt;
 use nacre_api::http_api::Facts;
 use nacre_auth::{Policy, worker};
+use nacre_node::cluster::CoreLinks;
 use nacre_node::hooks::webhook::Queue;
 use nacre_node::reactor::node::Node;
 use nacre_node::telemetry::health::{Readiness, State};
@@ -38,6 +39,7 @@ pub(super) struct Shared {
     pub core_wakers: Arc<[Arc<CoreWaker>]>,
     pub webhook: Option<Arc<Queue>>,
     pub halt: Halt,
+    pub core_links: CoreLinks,
 }
 
 impl Shared {

@@ -77,9 +77,9 @@ fn the_version_rises_only_when_every_member_is_up_and_agrees() {
     });
     until("the version stays", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
     nodes.nodes[2].start_again();
-    until("the version rises", || nodes.nodes.iter().all(|node| has_version(node, 2)));
+    until("the version rises", || nodes.nodes.iter().all(|node| has_version(node, 3)));
     let (text, _) = status(&nodes.nodes[0]);
-    assert!(text.contains("2 (this node supports 2)"), "{text}");
+    assert!(text.contains("3 (this node supports 3)"), "{text}");
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn the_previous_release_can_return_only_until_the_version_has_risen() {
         node.wait();
     }
     let node = &mut nodes.nodes[0];
-    until("the version rises", || has_version(node, 2));
+    until("the version rises", || has_version(node, 3));
     // First with the entry most likely in the log only, then with a checkpoint that contains it.
     for _ in 0..2 {
         restart(node, old.clone().into());

@@ -10,6 +10,7 @@ mod clients;
 mod configs;
 mod consistency;
 mod console;
+mod core_links;
 mod faults;
 mod function_mode;
 mod health;

@@ -11,6 +11,7 @@ const HELD_ALL: u8 = 6;
 const HELD_EXPIRY: u8 = 10;
 const RELAY_REQUEST: u8 = 11;
 const SHUTDOWN: u8 = 12;
+const CORE_LINKS: u8 = 14;
 
 /// Which of a departed node's publications are still listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,6 +54,8 @@ pub enum Control {
     RelayRequest { synced: Vec<u64> },
     /// The sender is shutting down and redirects its clients.
     Shutdown,
+    /// The sender's changes follow on core links. Repeated as its heartbeat.
+    CoreLinks,
 }
 
 impl Control {
@@ -79,6 +82,7 @@ impl Control {
                 synced.iter().for_each(|node| bytes.put_u64_le(*node));
             }
             Self::Shutdown => bytes.put_u8(SHUTDOWN),
+            Self::CoreLinks => bytes.put_u8(CORE_LINKS),
         }
         (slot, bytes.into())
     }
@@ -108,6 +112,7 @@ impl Control {
                 Some(Self::RelayRequest { synced })
             }
             SHUTDOWN => Some(Self::Shutdown),
+            CORE_LINKS => Some(Self::CoreLinks),
             _ => None,
         }
     }
@@ -144,6 +149,7 @@ mod tests {
             (Control::HeldAll(Some(HeldEnd { is_complete: false, is_relay: true })), vec![6, 2]),
             (Control::RelayRequest { synced: vec![3] }, vec![11, 3, 0, 0, 0, 0, 0, 0, 0]),
             (Control::Shutdown, vec![12]),
+            (Control::CoreLinks, vec![14]),
         ] {
             assert_eq!(control.to_item(0).1, bytes);
             assert!(item::read(&bytes).is_err(), "{control:?}");

@@ -8,11 +8,12 @@
 //!   comparing digests shows afterwards what it lacks, and only those slots are sent again.
 //! * A node that starts is first told what the others hold of nodes that are gone, its own last run
 //!   among them: those clients may not have connected anywhere yet.
+//! * From cluster version 3 on, the cores send changes and repairs themselves: see `links`.
 //! * What a departed node has sent stays listed for a time: see `retention`.
 
 mod feed;
 mod job;
-mod queue;
+mod links;
 mod retention;
 mod sender;
 mod take_over;
@@ -21,7 +22,9 @@ pub use feed::PeerIdentity;
 
 use super::control::Control;
 use super::item::{self, Items, Run};
+use super::link::{self, LinkRequest, SlotRange};
 use super::message::{self, Differences, Encoded};
+use super::queue::Waiting;
 use super::{Handover, Members, Part, Reachability, Reply, Request};
 use crate::key::{Core, Map, Peer, SLOTS};
 use crate::limits::PEERS_MAX;
@@ -29,7 +32,7 @@ use crate::settings::PlantedBug;
 use bytes::{Buf, Bytes};
 use feed::Feed;
 use job::{Job, JobKind};
-use queue::Waiting;
+use links::Link;
 use sender::Sender;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use take_over::Introduction;
@@ -50,6 +53,12 @@ pub enum Act {
     Call { to: String, core: Core, call: Handover },
     /// Answer a message or a call of another node.
     Answer { number: u64, answer: Bytes },
+    /// Connect a core link to this run, and pass it to the core; then call [`Peers::connected`].
+    Connect { link: u32, to: String, run: Run, core: Core, slots: SlotRange },
+    /// Pass the connection of a requested link to this core; `None` rejects it.
+    Admit { connection: u64, core: Option<Core> },
+    /// For the log: a link was closed because its queue was full.
+    Overflowed { to: String },
     /// For the log: services would lose too much with a node, so their removal waits.
     Spared { node: u64, services: u32 },
     /// For the log: what clients of a node published is dropped, and so many services lost much.
@@ -84,6 +93,9 @@ pub struct Peers {
     /// By address.
     feeds: BTreeMap<String, Feed>,
     senders: BTreeMap<Peer, Sender>,
+    /// Changes are sent on core links; these are the outgoing ones.
+    uses_links: bool,
+    links: BTreeMap<u32, Link>,
     jobs: BTreeMap<u32, Job>,
     last_number: u32,
     /// The job that tells the cores what all of them must know, in order.
@@ -112,6 +124,8 @@ impl Peers {
             map,
             feeds: BTreeMap::new(),
             senders: BTreeMap::new(),
+            uses_links: false,
+            links: BTreeMap::new(),
             jobs: BTreeMap::new(),
             last_number: 0,
             telling: None,
@@ -167,6 +181,7 @@ impl Peers {
     pub fn tick(&mut self, now_ms: u64) {
         self.notice_stall(now_ms);
         self.ticked_ms = now_ms;
+        self.update_links(now_ms);
         self.greet(now_ms);
         self.update_reachability(now_ms);
         self.tell_members(now_ms);
@@ -205,6 +220,7 @@ impl Peers {
                 of.answered();
                 self.meet(feed, met);
                 self.send_next(feed);
+                self.update_links(now_ms);
             }
             None => of.fail(now_ms),
         }
@@ -218,12 +234,17 @@ impl Peers {
         let met = of.met.map(|met| met.run.incarnation);
         match answer.filter(|(_, incarnation)| met == Some(*incarnation)) {
             Some((answer, _)) => {
+                let cores = link::decode_cores(&answer);
                 let answer = Differences::decode(answer);
                 of.answered();
                 if of.compared(&answer) {
                     self.repair(feed, answer.slots);
                 }
                 self.send_next(feed);
+                match cores.filter(|_| self.uses_links) {
+                    Some(cores) => self.links_accepted(now_ms, feed, cores),
+                    None => self.send_heartbeat(now_ms, feed),
+                }
             }
             None => {
                 of.fail(now_ms);
@@ -246,8 +267,13 @@ impl Peers {
         let Some((peer, (items, digests))) = self.peer_of(now_ms, from).zip(message) else {
             return self.acts.push_back(Act::Answer { number, answer: Bytes::new() });
         };
+        let is_heartbeat = items == [Control::CoreLinks.to_item(0)];
         let mut steps = VecDeque::new();
         let items = self.take_control(now_ms, peer, items, &mut steps);
+        if is_heartbeat {
+            let answer = link::encode_cores(self.map);
+            return self.acts.push_back(Act::Answer { number, answer });
+        }
         for (core, items, digests) in message::split(self.map, items, digests.as_ref()) {
             steps.push_back((core, Request::Take { peer, items, digests }));
         }
@@ -264,6 +290,7 @@ impl Peers {
     /// A connection on which another node sent messages has ended. It may be back soon.
     pub fn left(&mut self, run: Run, connection: u64) {
         let is_it = |sender: &Sender| sender.run == run && sender.is_heard_on(connection);
+        self.revoke_links(is_it);
         self.depart(is_it);
     }
 
@@ -272,6 +299,7 @@ impl Peers {
     /// may have removed it since.
     pub fn stop(&mut self) {
         if !std::mem::replace(&mut self.is_stopping, true) {
+            self.tell(|| Request::Link(LinkRequest::Stop));
             for number in self.feeds.values().map(|feed| feed.number).collect::<Vec<_>>() {
                 self.send_control(number, &Control::Shutdown);
             }
@@ -393,7 +421,7 @@ impl Peers {
     /// Sends slots again that differ, behind what is queued already.
     fn repair(&mut self, number: u32, slots: Vec<u16>) {
         let (is_skipped, is_stopping) =
-            (self.has_bug(PlantedBug::RepairIsSkipped), self.is_stopping);
+            (self.has_bug(PlantedBug::RepairIsSkipped) || self.uses_links, self.is_stopping);
         let Some(feed) = self.feed(number) else { return };
         let serves = feed.met.is_some_and(|met| met.serves);
         let is_skipped = is_skipped || is_stopping && (feed.knew_all || serves);
@@ -417,6 +445,8 @@ impl Peers {
 
     /// Marks nodes as gone: what a client registers now replaces what it had published there.
     fn depart(&mut self, is_it: impl Fn(&Sender) -> bool) {
+        // A stopping node still reports what happens to its clients.
+        self.revoke_links(|sender| is_it(sender) && !sender.is_stopping);
         let gone = self.senders.iter_mut().filter(|(_, sender)| is_it(sender) && !sender.is_gone);
         let mut departed = Vec::new();
         for (peer, sender) in gone {
@@ -441,6 +471,8 @@ impl Peers {
         if self.senders.values().any(is_outdated) && !hears_old {
             return None;
         }
+        // Links end with the control connection under which they were admitted.
+        self.revoke_links(|of| of.run.node == from.run.node && of.has_reconnected(from.connection));
         let mut senders = self.senders.iter_mut();
         let same = senders.find(|(_, sender)| sender.run == from.run && !sender.is_dropped);
         if let Some((peer, sender)) = same {
@@ -489,9 +521,12 @@ impl Peers {
         let mut waits = false;
         match (&mut job.what, reply) {
             (JobKind::Gather, reply) => {
-                self.gathered(core, reply);
+                self.gathered(now_ms, core, reply);
                 job.steps.push_back((core, Request::Changes));
             }
+            (JobKind::Tell, Reply::Link(reply)) => self.link_replied(core, reply),
+            // No page may follow the announcement of core links.
+            (JobKind::Repair { .. }, _) if self.uses_links => job.steps.clear(),
             (JobKind::Take { differ, .. }, Reply::Taken { differ: of_core }) => {
                 differ.extend(of_core)
             }
@@ -559,9 +594,16 @@ impl Peers {
         })
     }
 
-    /// A core has changes, calls to hand over, or digests to compare.
-    fn gathered(&mut self, core: Core, reply: Reply) {
-        let Reply::Changes { items, digests, calls } = reply else { return };
+    /// A core has changes, calls to hand over, digests to compare, or reports about its links.
+    fn gathered(&mut self, now_ms: u64, core: Core, reply: Reply) {
+        let (items, digests, calls) = match reply {
+            Reply::Changes { items, digests, calls } => (items, digests, calls),
+            Reply::Reports { reports, calls } => {
+                reports.into_iter().for_each(|report| self.link_reported(now_ms, report));
+                (Vec::new(), None, calls)
+            }
+            _ => return,
+        };
         for call in calls {
             let to = self.senders.values().find(|sender| {
                 sender.run.node == call.to && !sender.is_gone && !sender.address.is_empty()
@@ -571,7 +613,7 @@ impl Peers {
                 None => self.called(core, call.call, None),
             }
         }
-        if items.is_empty() && digests.is_none() {
+        if self.uses_links || items.is_empty() && digests.is_none() {
             return;
         }
         let is_dropped = digests.is_none() && self.has_bug(PlantedBug::DeltaIsDropped);

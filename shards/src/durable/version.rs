@@ -17,7 +17,7 @@ use bytes::Bytes;
 pub const INITIAL: u16 = 1;
 
 /// The highest cluster version that this binary supports.
-pub const SUPPORTED: u16 = 2;
+pub const SUPPORTED: u16 = 3;
 
 /// The key of the record in [`Table::Cluster`].
 const KEY: &[u8] = b"version";

@@ -1,7 +1,11 @@
 //! What an owner core has to tell other nodes about the publications of this node's clients.
 
+mod links;
+
+use crate::distro::core_links::CoreLinks;
 use crate::distro::digests::SlotDigests;
 use crate::distro::item::{Items, Origin};
+use crate::distro::limits::LINK_COALESCED_MAX;
 use crate::distro::registration::Registration;
 use crate::distro::{Digests, Handover, Item, Members, Peer, QUESTION, REPLY_BYTES, Reply, item};
 use crate::key::{ClientKey, Core, Map, ServiceKey};
@@ -43,6 +47,9 @@ pub struct Exchange {
     calls: Vec<Handover>,
     answered_later: HashMap<u32, Waiting>,
     last_call: u32,
+    links: CoreLinks<(Core, Waiter)>,
+    /// Changes go to the links, and not to the Raft core.
+    uses_links: bool,
 }
 
 /// Who waits for the answer of another node.
@@ -73,6 +80,8 @@ impl Exchange {
             calls: Vec::new(),
             answered_later: HashMap::new(),
             last_call: 0,
+            links: CoreLinks::new(core),
+            uses_links: false,
         }
     }
 
@@ -202,24 +211,52 @@ impl Exchange {
         self.is_due |= now_ms >= self.compare_at_ms;
     }
 
-    /// Whether [`Exchange::answer`] has something to say.
+    /// Whether there is something to send to the links or to the Raft core.
     pub fn pending(&self) -> bool {
-        let waits = !self.waiting.is_empty() || !self.encoded.is_empty() || !self.calls.is_empty();
-        self.asked.is_some() && (self.is_due || waits)
+        self.has_answer() || self.has_changes_for_links() || self.links.is_ready()
     }
 
-    /// Answers the request that waits: with changes, and with the digests once there are none left.
-    /// `shown`: the highest revision that clients have seen.
+    fn has_changes(&self) -> bool {
+        self.is_due || !self.waiting.is_empty() || !self.encoded.is_empty()
+    }
+
+    fn has_changes_for_links(&self) -> bool {
+        let is_backlogged = self.waiting.len() + self.encoded.len() > LINK_COALESCED_MAX;
+        self.uses_links && self.has_changes() && (is_backlogged || self.links.wants_changes())
+    }
+
+    fn has_answer(&self) -> bool {
+        let has_changes = !self.uses_links && self.has_changes();
+        self.asked.is_some() && (has_changes || !self.calls.is_empty() || self.links.has_reports())
+    }
+
+    /// Answers the request that waits. `shown`: the highest revision that clients have seen.
     pub fn answer(
         &mut self,
         now: Now,
         services: &Services,
         shown: u64,
     ) -> Option<(Core, Waiter, Reply)> {
-        if !self.pending() {
+        if !self.has_answer() {
             return None;
         }
         let (from, waiter) = self.asked.take()?;
+        let calls = std::mem::take(&mut self.calls);
+        if self.uses_links || self.links.has_reports() {
+            let reports = self.links.take_reports();
+            return Some((from, waiter, Reply::Reports { reports, calls }));
+        }
+        let (items, digests) = self.take_changes(now, services, shown);
+        Some((from, waiter, Reply::Changes { items, digests, calls }))
+    }
+
+    /// Encodes changes, and adds the digests if they are due and no changes are left.
+    fn take_changes(
+        &mut self,
+        now: Now,
+        services: &Services,
+        shown: u64,
+    ) -> (Items, Option<Digests>) {
         let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);
         while bytes < REPLY_BYTES
             && let Some(item) = self.encoded.pop_front()
@@ -251,7 +288,6 @@ impl Exchange {
             let clock = item::clock(self.clock_ms(now));
             items.splice(0..0, [(slot, item::shown(shown).into()), (slot, clock.into())]);
         }
-        let calls = std::mem::take(&mut self.calls);
-        Some((from, waiter, Reply::Changes { items, digests, calls }))
+        (items, digests)
     }
 }

@@ -8,6 +8,7 @@
 
 pub mod beats;
 pub mod clients;
+pub mod core_links;
 pub mod events;
 pub mod faults;
 pub mod host;
@@ -43,6 +44,10 @@ pub struct Summary {
     pub messages: u64,
     pub lost: u64,
     pub late: u64,
+    /// Messages on core links, links that broke, and nodes that switched to them while serving.
+    pub link_messages: u64,
+    pub broken_links: u64,
+    pub switches: u64,
     /// Services whose removal waited, because they would have lost too much with a node.
     pub spared: u64,
     pub lists: u64,
@@ -62,6 +67,9 @@ impl std::ops::AddAssign for Summary {
         self.messages += other.messages;
         self.lost += other.lost;
         self.late += other.late;
+        self.link_messages += other.link_messages;
+        self.broken_links += other.broken_links;
+        self.switches += other.switches;
         self.spared += other.spared;
         self.lists += other.lists;
         self.registrations += other.registrations;
@@ -74,7 +82,14 @@ pub fn run(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Result<Summary,
     let mut random = Random::new(seed);
     let is_maintenance = seed % MAINTENANCE_EVERY == MAINTENANCE_EVERY - 1;
     let draw = if is_maintenance { Faults::draw_maintenance } else { Faults::draw };
-    let faults = draw(&mut random);
+    let mut faults = draw(&mut random);
+    // These bugs affect the changes on the control connection.
+    if let Some(
+        PlantedBug::DeltaIsDropped | PlantedBug::RepairIsSkipped | PlantedBug::OldLinkCounts,
+    ) = bug
+    {
+        faults.links_from_ms = u64::MAX;
+    }
     let mut world = World::new(random, faults, bug, verbose);
     let outcome = if is_maintenance { world.run_maintenance() } else { world.run() };
     let trace = std::mem::take(&mut world.trace);

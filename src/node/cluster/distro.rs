@@ -2,19 +2,22 @@
 //! sent when, and what becomes of nodes that are gone, is decided by [`Peers`]; here it is carried
 //! out.
 
+use super::core_links::metrics::Direction;
+use super::core_links::setup::{self, Upgrade};
+use super::core_links::{self, CoreLinks, LinkError, Role};
 use super::hello::Hello;
-use super::limits::{CALL_PATIENCE, COMPARE_PATIENCE, MEMBERS_EVERY, RETRY_BUSY};
+use super::limits::{CALL_PATIENCE, COMPARE_PATIENCE, LINK_SETUP, MEMBERS_EVERY};
 use super::links::{Links, Service};
+use super::stream::Detached;
 use crate::reactor::shard_client::ShardClient;
 use bytes::Bytes;
-use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::executor::{now, sleep, within};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Run;
+use nacre_shards::distro::link::{self, LinkRequest, SlotRange};
 use nacre_shards::distro::peers::{Act, Caller, Instances, PeerIdentity, Peers};
 use nacre_shards::distro::{Handover, Request};
 use nacre_shards::key::{Core, Map};
-use nacre_shards::message::answer::Answer;
-use nacre_shards::message::call::Call;
 use nacre_storage::raft::network::Lane;
 use nacre_storage::raft::runtime::{OnceReceiver, OnceSender, once, spawn};
 use std::cell::{Cell, RefCell};
@@ -26,7 +29,10 @@ use std::time::{Duration, Instant};
 pub struct Distro {
     shard_client: ShardClient,
     links: Rc<Links>,
+    core_links: CoreLinks,
     peers: RefCell<Peers>,
+    /// Requested core links that wait for their admission, by connection.
+    upgrades: RefCell<HashMap<u64, Upgrade>>,
     /// Messages and calls of other nodes that are being handled, by their numbers.
     asked: RefCell<HashMap<u64, OnceSender<Bytes>>>,
     last: Cell<u64>,
@@ -44,11 +50,14 @@ impl Distro {
         shard_client: ShardClient,
         map: Map,
         links: Rc<Links>,
+        core_links: CoreLinks,
         retention_ms: u64,
     ) -> Rc<Self> {
         Rc::new(Self {
             shard_client,
             links,
+            core_links,
+            upgrades: RefCell::default(),
             peers: RefCell::new(Peers::new(map, 0, retention_ms)),
             asked: RefCell::default(),
             last: Cell::new(0),
@@ -62,6 +71,7 @@ impl Distro {
     /// Begins to collect changes.
     pub fn start(self: &Rc<Self>, own: u64, stop: Stop) {
         self.peers.borrow_mut().start(own);
+        self.check_version();
         self.carry_on();
         let distro = self.clone();
         spawn(async move {
@@ -73,11 +83,18 @@ impl Distro {
         let distro = self.clone();
         spawn(async move {
             loop {
+                distro.check_version();
                 distro.peers.borrow_mut().tick(distro.now_ms());
                 distro.carry_on();
                 sleep(MEMBERS_EVERY).await;
             }
         });
+    }
+
+    fn check_version(&self) {
+        if self.links.cluster_version() >= link::MIN_VERSION {
+            self.peers.borrow_mut().enable_links();
+        }
     }
 
     /// Sets the nodes to which changes are sent.
@@ -116,13 +133,24 @@ impl Distro {
     /// Takes in what another node sends. Returns the slots that differ. `connection` rises with
     /// each one that is accepted.
     pub async fn take(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
-        let Some(identity) = from.identity else { return Bytes::new() };
-        let run = Run { node: identity.node, incarnation: from.incarnation };
+        let Some(run) = from.run() else { return Bytes::new() };
+        self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
         let caller = Caller { run, address: from.address.clone(), connection };
         let (number, answer) = self.wait();
         self.peers.borrow_mut().delivered(self.now_ms(), &caller, number, message);
         self.carry_on();
         answer.await.unwrap_or_default()
+    }
+
+    /// Another node requests a core link. It may have applied the cluster version before this one.
+    pub fn upgrade(self: &Rc<Self>, from: &Hello, connection: u64, upgrade: Upgrade) {
+        let Some((run, slots)) = from.run().zip(upgrade.slots()) else {
+            let error = LinkError::Protocol("invalid request for a core link");
+            return self.core_links.metrics.link_failed(&error);
+        };
+        self.upgrades.borrow_mut().insert(connection, upgrade);
+        self.peers.borrow_mut().link_requested(self.now_ms(), run, connection, slots);
+        self.carry_on();
     }
 
     /// Carries out a call that another node hands over.
@@ -136,8 +164,7 @@ impl Distro {
 
     /// A node's connection has ended. It may be back soon.
     pub fn left(self: &Rc<Self>, from: &Hello, connection: u64) {
-        let Some(identity) = from.identity else { return };
-        let run = Run { node: identity.node, incarnation: from.incarnation };
+        let Some(run) = from.run() else { return };
         self.peers.borrow_mut().left(run, connection);
         self.carry_on();
     }
@@ -174,6 +201,13 @@ impl Distro {
                 Act::Call { to, core, call } => {
                     spawn(async move { distro.hand_over(&to, core, &call).await });
                 }
+                Act::Connect { link, to, run, core, slots } => {
+                    spawn(async move { distro.connect(link, (&to, run), core, slots).await });
+                }
+                Act::Admit { connection, core } => {
+                    spawn(async move { distro.admit(connection, core).await });
+                }
+                Act::Overflowed { to } => self.tell_overflowed(&to),
                 Act::Answer { number, answer } => {
                     let asked = self.asked.borrow_mut().remove(&number);
                     // The connection may have ended.
@@ -208,6 +242,15 @@ impl Distro {
         }
     }
 
+    fn tell_overflowed(&self, member: &str) {
+        self.core_links.metrics.link_overflowed();
+        tracing::warn!(
+            target: "nacre::cluster::distro",
+            member,
+            "the queue of a core link is full; reconnecting and repairing its slots"
+        );
+    }
+
     fn tell_dropped(&self, node: u64, services: u32) {
         self.halved.set(self.halved.get() + u64::from(services));
         let member = format!("{node:016x}");
@@ -229,15 +272,38 @@ impl Distro {
     }
 
     async fn ask(self: &Rc<Self>, job: u32, core: Core, request: Request) {
-        loop {
-            let call = Call::Distro { core, request: Box::new(request.clone()) };
-            if let Answer::Distro(reply) = self.shard_client.ask(call).await {
-                self.peers.borrow_mut().replied(self.now_ms(), job, core, *reply);
-                return self.carry_on();
-            }
-            // The queue to that core is full.
-            sleep(RETRY_BUSY).await;
+        let reply = core_links::ask(&self.shard_client, core, request).await;
+        self.peers.borrow_mut().replied(self.now_ms(), job, core, reply);
+        self.carry_on();
+    }
+
+    async fn connect(
+        self: &Rc<Self>,
+        link: u32,
+        (to, run): (&str, Run),
+        core: Core,
+        slots: SlotRange,
+    ) {
+        let stream = within(LINK_SETUP, setup::connect(&self.links, to, run, slots)).await;
+        let stream = stream.unwrap_or(Err(LinkError::Timeout));
+        let is_open = self.pass(core, stream, Role::Sender { link });
+        self.peers.borrow_mut().connected(self.now_ms(), link, is_open);
+        self.carry_on();
+    }
+
+    async fn admit(&self, connection: u64, core: Option<Core>) {
+        let upgrade = self.upgrades.borrow_mut().remove(&connection);
+        let Some((upgrade, core)) = upgrade.zip(core) else { return };
+        if !self.pass(core, upgrade.accept().await, Role::Receiver { connection }) {
+            let end = Request::Link(LinkRequest::End { connection });
+            core_links::ask(&self.shard_client, core, end).await;
         }
+    }
+
+    /// Passes the connection of a link to its core. Returns whether the link is open.
+    fn pass(&self, core: Core, stream: Result<Detached, LinkError>, role: Role) -> bool {
+        let passed = stream.and_then(|stream| self.core_links.pass(core, stream, role));
+        passed.inspect_err(|error| self.core_links.metrics.link_failed(error)).is_ok()
     }
 
     async fn greet(self: &Rc<Self>, feed: u32, to: &str) {
@@ -245,8 +311,11 @@ impl Distro {
         let answer = self.links.ask(to, lane, service, &[], COMPARE_PATIENCE).await;
         let hello = answer.ok().and_then(|bytes| Hello::decode(bytes).ok());
         let met = hello.and_then(|(hello, _)| {
-            let run = Run { node: hello.identity?.node, incarnation: hello.incarnation };
-            Some(PeerIdentity { run, is_settled: hello.is_settled, serves: hello.serves })
+            Some(PeerIdentity {
+                run: hello.run()?,
+                is_settled: hello.is_settled,
+                serves: hello.serves,
+            })
         });
         if met.is_none() && self.links.refuses(to) {
             self.peers.borrow_mut().refused(feed);
@@ -257,6 +326,7 @@ impl Distro {
 
     async fn send(self: &Rc<Self>, feed: u32, to: &str, message: &Bytes) {
         let (lane, service) = (Lane::Changes, Service::Distro);
+        self.core_links.metrics.count_control_bytes(Direction::Sent, message.len());
         let answer = self.links.ask(to, lane, service, message, COMPARE_PATIENCE).await;
         let hello = self.links.hello(to, lane);
         let answer = answer.ok().zip(hello.map(|hello| hello.incarnation));

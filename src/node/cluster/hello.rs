@@ -3,6 +3,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use nacre_runtime::executor::now;
 use nacre_shards::config::function_mode::FunctionMode;
+use nacre_shards::distro::item::Run;
 use nacre_storage::raft::network::Lane;
 use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
@@ -153,6 +154,11 @@ pub enum HelloError {
 }
 
 impl Hello {
+    /// `None` while the node belongs to no cluster.
+    pub fn run(&self) -> Option<Run> {
+        Some(Run { node: self.identity?.node, incarnation: self.incarnation })
+    }
+
     /// Whether the node's cluster has a leader. Version 1 only reports that the node serves.
     pub fn has_quorum(&self) -> bool {
         if self.version == 1 { self.serves } else { self.view.leader.is_some() }

@@ -75,3 +75,21 @@ pub const CALL_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Interval of looking which nodes answer, and which were silent for too long.
 pub const MEMBERS_EVERY: Duration = Duration::from_millis(100);
+
+/// Time to connect a core link and have it admitted. Then the attempt is repeated.
+pub const LINK_SETUP: Duration = Duration::from_secs(5);
+
+/// Time without data after which the receiver closes a core link. Digests arrive every 3 s. Well
+/// below the expiry of retained instances, which a closed link suspends.
+pub const LINK_IDLE: Duration = Duration::from_secs(5);
+
+/// Time for one message of a core link; then the link is closed. All links to a peer may share a
+/// slow network, and a dead peer is detected earlier, on the control connection.
+pub const LINK_RESPONSE: Duration = Duration::from_secs(30);
+
+/// The flow-control window of a core link, in bytes: one message of changes. The sender waits when
+/// it is used up.
+pub const LINK_WINDOW_BYTES: u32 = 1 << 20;
+
+/// Connections that wait for one core to take them over. Further ones are closed, and retried.
+pub const LINK_INBOX_MAX: usize = 128;

@@ -29,6 +29,8 @@ pub enum Service {
     Distro = 2,
     /// A call of an HTTP client for which the other node is responsible.
     Call = 3,
+    /// Turns the connection into a core link.
+    Link = 4,
 }
 
 /// All connections from this node to others.
@@ -87,6 +89,22 @@ impl Links {
         let links = self.links.borrow();
         let lanes = links.iter().filter(|((to, _), _)| to == address);
         lanes.filter_map(|(_, link)| link.attempt.get()).max_by_key(|(at, _)| *at)?.1
+    }
+
+    /// The cluster version, as far as this node has applied the log.
+    pub fn cluster_version(&self) -> u16 {
+        self.me.cluster_version.get()
+    }
+
+    /// Opens a connection that belongs to the caller.
+    pub(super) async fn open(
+        &self,
+        address: &str,
+        lane: Lane,
+    ) -> io::Result<(Stream, Reader, Hello)> {
+        let (stream, reader, hello) = greet(address, lane, &self.me, &self.secret).await?;
+        self.me.judge(&hello).map_err(io::Error::other)?;
+        Ok((stream, reader, hello))
     }
 
     /// Ends all connections. The next ones tell the others what has changed about this node.

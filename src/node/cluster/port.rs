@@ -1,5 +1,6 @@
 //! The port for other nodes: accepts their connections and has their requests handled.
 
+use super::core_links::setup::Upgrade;
 use super::hello::{Hello, LocalNode};
 use super::limits::{HANDSHAKE, HANDSHAKES_MAX, REQUESTS_MAX, WARN_EVERY};
 use super::links::Service;
@@ -32,6 +33,9 @@ pub struct Visit {
 /// Handles a request of another node.
 pub trait Handler {
     fn handle(&self, from: &Rc<Visit>, service: Service, request: Bytes) -> Handling;
+
+    /// A node requests that its connection becomes a core link.
+    fn upgrade(&self, from: &Visit, upgrade: Upgrade);
 
     /// A node's connection for changes of instances has ended.
     fn left(&self, from: &Visit);
@@ -156,6 +160,7 @@ impl Port {
                     Ok(1) => Service::Raft,
                     Ok(2) => Service::Distro,
                     Ok(3) => Service::Call,
+                    Ok(4) if lane == Lane::Bulk => return Ok((call, request)),
                     _ => return Err(io::Error::other("received a request for an unknown service")),
                 };
                 let handling = self.handler.handle(&from, service, request);
@@ -173,14 +178,17 @@ impl Port {
                 });
             }
         };
-        let sending = async { Err::<(), _>(answers.outbox.send_all(&stream).await) };
-        if let Err(error) = future::or(receiving, sending).await {
-            tracing::debug!(
+        let sending = async { Err(answers.outbox.send_all(&stream).await) };
+        match future::or(receiving, sending).await {
+            Ok((call, request)) => {
+                self.handler.upgrade(&from, Upgrade { stream, reader, call, request });
+            }
+            Err(error) => tracing::debug!(
                 target: "nacre::cluster::port",
                 peer = from.hello.address,
                 %error,
                 "peer connection closed"
-            );
+            ),
         }
         self.clients.borrow_mut().remove(&from.connection);
         if lane == Lane::Changes {

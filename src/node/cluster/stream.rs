@@ -1,5 +1,9 @@
 //! A TLS connection to another node, for tasks of one core. One task may read while another writes.
 
+mod detached;
+
+pub use detached::{Detached, Io};
+
 use super::limits::{HANDSHAKE, READ_BYTES, SILENCE};
 use super::secret::Secret;
 use bytes::BytesMut;

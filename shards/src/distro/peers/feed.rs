@@ -1,10 +1,11 @@
 //! What waits to be sent to one node.
 
 use crate::distro::item::Run;
+use crate::distro::link::SlotRange;
 use crate::distro::message::Differences;
-use crate::distro::peers::queue::{DigestSlots, Queue, Waiting};
+use crate::distro::queue::{DigestSlots, Queue, RepairRate, Waiting};
 use crate::key::SLOTS;
-use crate::limits::{DISTRO_COMPARE_MS, FEED_BYTES_MAX, GREET_AGAIN_MS, REPAIRS_AT_ONCE_MAX};
+use crate::limits::{FEED_BYTES_MAX, GREET_AGAIN_MS};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -45,8 +46,7 @@ pub struct Feed {
     pub told: Option<Run>,
     /// Slots are being sent again.
     pub repairs: bool,
-    /// How often that was done, since this time.
-    repaired: (u32, u64),
+    repair_rate: RepairRate,
     /// The jobs that wait until most of what is queued was sent.
     pub parked: Vec<u32>,
     /// Slots that differed at the last comparison, by the first slot of the digests and the one
@@ -62,6 +62,10 @@ pub struct Feed {
     pub retained_until_ms: u64,
     /// The earliest time of the next relay request.
     pub relay_request_ms: u64,
+    /// The node has accepted core links since it was last met.
+    pub has_links: bool,
+    /// The earliest time of the next heartbeat.
+    pub heartbeat_ms: u64,
 }
 
 impl Feed {
@@ -74,7 +78,7 @@ impl Feed {
             met: None,
             told: None,
             repairs: false,
-            repaired: (0, 0),
+            repair_rate: RepairRate::default(),
             parked: Vec::new(),
             differ: BTreeMap::new(),
             knew_all: false,
@@ -82,6 +86,8 @@ impl Feed {
             is_down: false,
             retained_until_ms,
             relay_request_ms: 0,
+            has_links: false,
+            heartbeat_ms: 0,
         }
     }
 
@@ -102,7 +108,7 @@ impl Feed {
     /// It does not answer: nothing is kept for it.
     pub fn fail(&mut self, now_ms: u64) {
         self.link = Link::Broken { until_ms: now_ms + GREET_AGAIN_MS };
-        self.met = None;
+        (self.met, self.has_links, self.heartbeat_ms) = (None, false, 0);
         self.queue.clear();
     }
 
@@ -110,10 +116,20 @@ impl Feed {
         matches!(self.link, Link::Broken { .. } | Link::Greeting)
     }
 
+    /// Whether no message is queued or in flight.
+    pub fn is_idle(&self) -> bool {
+        self.link == Link::Idle && self.queue.bytes() == 0
+    }
+
+    /// Whether the run that answers was told what this node holds of others.
+    pub fn is_introduced(&self) -> bool {
+        self.told.is_some() && self.told == self.met.map(|met| met.run)
+    }
+
     /// Queues a change. If too much waits, nothing is kept. What comes before the node knows what
     /// this one holds of others is left out: comparing digests follows.
     pub fn put(&mut self, changes: Waiting) {
-        if self.told.is_some() && self.told == self.met.map(|met| met.run) {
+        if self.is_introduced() {
             self.queue(changes);
         }
     }
@@ -140,16 +156,10 @@ impl Feed {
         Some(message.bytes)
     }
 
-    /// Slots were sent again. Returns whether they are to be compared at once: not if that was just
-    /// done several times. Both nodes may disagree until each has heard a third one.
+    /// Slots were sent again. Returns whether they are to be compared immediately.
     pub fn end_repair(&mut self, now_ms: u64) -> bool {
         self.repairs = false;
-        let (times, since_ms) = &mut self.repaired;
-        if now_ms >= *since_ms + DISTRO_COMPARE_MS {
-            (*times, *since_ms) = (0, now_ms);
-        }
-        *times += 1;
-        *times < REPAIRS_AT_ONCE_MAX
+        self.repair_rate.allows_comparison(now_ms)
     }
 
     /// Whether a long job should wait before it queues more.
@@ -164,11 +174,15 @@ impl Feed {
         let Some(compares) = self.compares.take().filter(|_| answer.has_compared) else {
             return false;
         };
-        let is_compared = |first: u16| (compares.first..compares.end).contains(&first);
-        self.differ.retain(|(first, _), _| !is_compared(*first));
-        self.differ.insert((compares.first, compares.end), answer.slots.len());
-        self.knew_all |= self.knows_all();
+        self.set_differ(SlotRange { first: compares.first, end: compares.end }, answer.slots.len());
         !self.queue.is_outdated(compares)
+    }
+
+    /// Notes how many of these slots differ.
+    pub fn set_differ(&mut self, slots: SlotRange, count: usize) {
+        self.differ.retain(|(first, _), _| !slots.contains(*first));
+        self.differ.insert((slots.first, slots.end), count);
+        self.knew_all |= self.knows_all();
     }
 
     fn knows_all(&self) -> bool {

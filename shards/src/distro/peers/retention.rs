@@ -9,9 +9,10 @@ use super::job::JobKind;
 use super::sender::Sender;
 use super::{Act, Peers};
 use crate::distro::control::Stage;
+use crate::distro::link::LinkRequest;
 use crate::distro::{NodeSet, Part, Reachability, Request};
 use crate::key::{Core, Peer};
-use crate::limits::{DISTRO_FORGET_MS, SENDERS_RETAINED_MAX};
+use crate::limits::{DISTRO_FORGET_MS, SENDERS_RETAINED_MAX, SYNC_MS_MAX};
 use crate::settings::PlantedBug;
 
 impl Peers {
@@ -41,15 +42,21 @@ impl Peers {
     pub(super) fn update_reachability(&mut self, now_ms: u64) {
         // The kernel of a frozen process keeps its connections open.
         self.depart(|sender| !sender.answers(now_ms));
+        let needs_links = !self.has_bug(PlantedBug::BrokenLinkIsIgnored);
         let mut missing = Vec::new();
         let (members, mut in_contact) = (self.feeds.len() + 1, 1);
         for (address, feed) in &mut self.feeds {
             let is_it = |of: &&Sender| of.address == *address && !of.is_gone;
             let connected = self.senders.values().find(is_it);
-            if connected.is_some() {
+            if let Some(sender) = connected {
                 feed.retained_until_ms = now_ms + self.retention_ms;
+                // A restarted member may serve clients although its links do not connect.
+                let is_late = |since_ms| now_ms >= since_ms + SYNC_MS_MAX;
+                feed.is_down &= !sender.links_since_ms.is_some_and(is_late);
             }
-            if let Some(sender) = connected.filter(|sender| sender.is_in_contact(now_ms)) {
+            let is_complete =
+                |of: &&Sender| of.is_in_contact(now_ms) && !(needs_links && of.lacks_links());
+            if let Some(sender) = connected.filter(is_complete) {
                 (feed.node, feed.is_down) = (Some(sender.run.node), false);
                 in_contact += 1;
             } else if !feed.is_down {
@@ -99,14 +106,22 @@ impl Peers {
             };
             forgotten.push((*peer, part));
         }
+        self.revoke_links(|sender| sender.is_dropped);
         for (peer, part) in forgotten {
             self.forget(peer, part);
         }
     }
 
     pub(super) fn forget(&mut self, peer: Peer, part: Part) {
+        let has_links = self.senders.get(&peer).is_some_and(|of| of.links_since_ms.is_some());
         let step = |core| (Core(core), Request::Forget { peer, from: 0, part });
-        let steps: Vec<_> = (0..self.map.cores).map(step).collect();
+        let mut steps = Vec::new();
+        for core in 0..self.map.cores {
+            // No link may add to what is being dropped.
+            let revoke = (Core(core), Request::Link(LinkRequest::Revoke { peer }));
+            steps.extend((has_links && part != Part::Moved).then_some(revoke));
+            steps.push(step(core));
+        }
         self.begin(JobKind::Forget { peer, part, halved: 0, kept: 0 }, steps);
     }
 

@@ -154,3 +154,28 @@ fn a_start_with_a_quorum_waits_for_the_relay_unless_the_peer_is_older() {
         assert_eq!(node.peers.taken_over(60_000), expected, "{end:?}");
     }
 }
+
+impl Node {
+    /// Node 2 announces core links, and opens those for these halves of the slots.
+    fn link(&mut self, halves: &[u16]) {
+        self.deliver(run(2), &vec![Control::CoreLinks.to_item(0)], &[]);
+        for half in halves {
+            let slots = SlotRange { first: half * 2_048, end: (half + 1) * 2_048 };
+            self.peers.link_requested(self.now_ms, run(2), 10 + u64::from(*half), slots);
+        }
+        self.execute();
+    }
+}
+
+#[test]
+fn nothing_expires_while_one_core_link_of_a_member_is_down() {
+    let mut node = Node::serving();
+    node.link(&[0, 1]);
+    node.peers.link_reported(node.now_ms, link::LinkReport::Ended { connection: 11 });
+    node.lose(3);
+    node.refusing.push(3);
+    node.run_for(2 * UNREACHABLE_RETENTION_MS);
+    assert_eq!(node.dropped_ms, BTreeMap::new());
+    node.link(&[1]);
+    assert!(node.expiry_ms().is_some());
+}

@@ -3,6 +3,7 @@
 use crate::distro::Digests;
 use crate::distro::control::{Expiry, HeldEnd, Stage};
 use crate::distro::item::Run;
+use crate::distro::link::SlotRange;
 use crate::key::SLOTS;
 use crate::limits::{DISTRO_FORGET_MS, MEMBER_SILENCE_MS, SLOW_REDO_MS, SYNC_MS_MAX};
 
@@ -34,6 +35,10 @@ pub struct Sender {
     pub is_stopping: bool,
     /// What it has sent is being dropped. Whatever it sends now counts as of another node.
     pub is_dropped: bool,
+    /// When it announced core links.
+    pub links_since_ms: Option<u64>,
+    /// Its admitted links, with their connections. They do not overlap.
+    links: Vec<(u64, SlotRange)>,
 }
 
 impl Sender {
@@ -55,6 +60,8 @@ impl Sender {
             is_gone: false,
             is_stopping: false,
             is_dropped: false,
+            links_since_ms: None,
+            links: Vec::new(),
         }
     }
 
@@ -84,6 +91,45 @@ impl Sender {
     /// Whether this was its latest connection.
     pub fn is_heard_on(&self, connection: u64) -> bool {
         connection >= self.connection
+    }
+
+    /// Whether its messages have arrived on another connection so far.
+    pub fn has_reconnected(&self, connection: u64) -> bool {
+        connection != self.connection
+    }
+
+    pub fn accepts_links(&self) -> bool {
+        self.links_since_ms.is_some() && !self.is_dropped && (!self.is_gone || self.is_stopping)
+    }
+
+    /// Notes an admitted link. Changes of its slots may have been lost.
+    pub fn add_link(&mut self, now_ms: u64, connection: u64, slots: SlotRange) {
+        self.links.retain(|(_, other)| !other.overlaps(slots));
+        self.links.push((connection, slots));
+        self.equal[usize::from(slots.first)..usize::from(slots.end)].fill(false);
+        (self.was_equal, self.since_ms) = (false, now_ms);
+    }
+
+    pub fn remove_link(&mut self, connection: u64) {
+        self.links.retain(|(other, _)| *other != connection);
+    }
+
+    /// Returns whether it had links.
+    pub fn clear_links(&mut self) -> bool {
+        !std::mem::take(&mut self.links).is_empty()
+    }
+
+    /// Whether the changes of some slots cannot arrive.
+    pub fn lacks_links(&self) -> bool {
+        let covered = || self.links.iter().map(|(_, slots)| slots.count()).sum::<usize>();
+        self.links_since_ms.is_some() && covered() < SLOTS as usize
+    }
+
+    /// Notes which slots of a link differ, if the connection is one of its links.
+    pub fn verified(&mut self, connection: u64, differ: &[u16]) {
+        if let Some(&(_, slots)) = self.links.iter().find(|(other, _)| *other == connection) {
+            self.set_equal(slots.first, slots.count(), differ);
+        }
     }
 
     /// This process did not run for that time.
@@ -128,8 +174,11 @@ impl Sender {
 
     /// Notes which of the slots differ.
     pub fn compared(&mut self, digests: &Digests, differ: &[u16]) {
-        let first = usize::from(digests.first);
-        self.equal[first..first + digests.digests.len()].fill(true);
+        self.set_equal(digests.first, digests.digests.len(), differ);
+    }
+
+    fn set_equal(&mut self, first: u16, count: usize, differ: &[u16]) {
+        self.equal[usize::from(first)..][..count].fill(true);
         for slot in differ {
             self.equal[usize::from(*slot)] = false;
         }

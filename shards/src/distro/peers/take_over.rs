@@ -5,12 +5,12 @@
 
 use super::feed::Feed;
 use super::job::JobKind;
-use super::queue::Waiting;
 use super::sender::Sender;
 use super::{Instances, Peers};
 use crate::distro::Request;
 use crate::distro::control::{Control, Expiry, HeldEnd, Stage};
 use crate::distro::item::{Items, Run};
+use crate::distro::queue::Waiting;
 use crate::key::{Core, Peer};
 use crate::limits::{MISSING_MS, TAKE_OVER_MS};
 use std::collections::{BTreeMap, VecDeque};
@@ -31,10 +31,15 @@ impl Peers {
     /// to send.
     pub fn taken_over(&self, waited_ms: u64) -> Option<Instances> {
         let (mut synced, mut is_partitioned, mut is_known) = (Vec::new(), false, true);
+        let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
         for (address, feed) in &self.feeds {
             match self.connected_sender(address, feed) {
                 Some(sender) => {
                     if !sender.is_known() && self.ticked_ms < sender.since_ms + TAKE_OVER_MS {
+                        return None;
+                    }
+                    // It is as unreachable as a partitioned member, but nobody relays its slots.
+                    if sender.lacks_links() && !sender.is_known() && waited_ms < longest_ms {
                         return None;
                     }
                     let is_complete = sender.held_end.is_some_and(|end| end.is_complete)
@@ -57,7 +62,7 @@ impl Peers {
             sender.held_end.is_some() && !has_relayed(sender) && !feed.is_broken()
         };
         let must_wait = is_partitioned && (!has_quorum || synced.iter().any(can_relay));
-        let timeout_ms = if must_wait { self.retention_ms.max(TAKE_OVER_MS) } else { TAKE_OVER_MS };
+        let timeout_ms = if must_wait { longest_ms } else { TAKE_OVER_MS };
         (waited_ms >= timeout_ms).then_some(Instances::Unknown)
     }
 
@@ -159,6 +164,11 @@ impl Peers {
             match Control::decode(&bytes) {
                 None => own.push((slot, bytes)),
                 Some(Control::Shutdown) => self.announced_shutdown(from),
+                Some(Control::CoreLinks) => {
+                    if let Some(sender) = self.senders.get_mut(&from) {
+                        sender.links_since_ms.get_or_insert(now_ms);
+                    }
+                }
                 Some(Control::RelayRequest { synced }) => self.relay(from, &synced),
                 Some(Control::HeldAll(end)) => {
                     if let Some(sender) = self.senders.get_mut(&from) {

@@ -5,6 +5,7 @@ use crate::distro::peers::{Caller, PeerIdentity};
 use crate::key::Core;
 use crate::message::call::Call;
 use crate::sim::client::Wire;
+use crate::sim::cluster::core_links::{Connection, Packet};
 use crate::sim::cluster::node::Asked;
 use crate::sim::server::Input;
 use bytes::Bytes;
@@ -28,6 +29,8 @@ pub enum Event {
     Call { at: Life, beater: usize, number: u64, call: Call },
     /// A message of another node arrives.
     Arrive { at: Life, from: Caller, call: u64, letter: Letter },
+    /// Something arrives on a core link.
+    Packet { at: Life, connection: Connection, packet: Packet },
     /// A connection of another node has ended.
     Left { at: Life, run: Run, connection: u64 },
     /// A call to another node is answered.
@@ -96,6 +99,7 @@ impl Event {
             | Event::End { at }
             | Event::Call { at, .. }
             | Event::Arrive { at, .. }
+            | Event::Packet { at, .. }
             | Event::Left { at, .. }
             | Event::Answered { at, .. }
             | Event::GivenUp { at, .. } => Some(*at),

@@ -1,5 +1,6 @@
 //! The parameters of a run, drawn from the seed, and the faults that happen in it.
 
+use crate::key::SLOTS;
 use crate::sim::random::Random;
 
 /// The parameters of a run. Times in milliseconds.
@@ -26,6 +27,8 @@ pub struct Faults {
     pub clocks_agree: bool,
     /// Faults leave time for clients to come back. Then no list may be emptied.
     pub is_calm: bool,
+    /// When the cluster version rises to that of core links: before the run, during it, or never.
+    pub links_from_ms: u64,
 }
 
 /// What happens to a node or its links.
@@ -41,6 +44,8 @@ pub enum Fault {
     Stall { ms: u64 },
     /// For this time nothing it sends arrives at other nodes, or nothing they send at it, or both.
     Cut { sends: bool, hears: bool, ms: u64 },
+    /// For this time its core links that carry this slot are cut; everything else works.
+    CutLinks { slot: u16, ms: u64 },
     /// Its clock is corrected by this time.
     Jump { ms: u64 },
     /// All nodes are killed.
@@ -65,6 +70,8 @@ impl Faults {
             loss_per_myriad: random.pick(&[0, 0, 20, 200]),
             clocks_agree: random.percent(50),
             is_calm,
+            links_from_ms: [0, 0, random.between(4_000, 25_000), u64::MAX]
+                [random.below(4) as usize],
         }
     }
 
@@ -100,7 +107,8 @@ impl Faults {
             7..35 => Fault::Kill { down_ms: random.pick(&[0, 50, ms]) },
             35..50 => Fault::Stop,
             50..62 => Fault::Stall { ms },
-            62..85 => {
+            62..68 => Fault::CutLinks { slot: random.below(SLOTS.into()) as u16, ms },
+            68..85 => {
                 let (sends, hears) = random.pick(&[(true, true), (true, false), (false, true)]);
                 Fault::Cut { sends, hears, ms }
             }

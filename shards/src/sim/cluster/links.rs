@@ -1,6 +1,7 @@
 //! The links between nodes. As over TCP, what is sent on one connection keeps its order. A message
 //! that is lost ends its connection, and may still arrive when the next one is in use.
 
+use crate::distro::link::SlotRange;
 use crate::sim::random::Random;
 
 /// A peer that acknowledges nothing for this time is gone, ms.
@@ -15,6 +16,8 @@ pub struct Link {
     incarnation: u64,
     /// Nothing arrives until this time.
     pub cut_until_ms: u64,
+    /// The same, but only on the core links that carry any of these slots.
+    pub cut_slots: Option<(SlotRange, u64)>,
     /// When the last message arrives that is on its way.
     last_ms: u64,
 }
@@ -47,6 +50,10 @@ impl Link {
 
     pub fn is_cut(&self, now_ms: u64) -> bool {
         now_ms < self.cut_until_ms
+    }
+
+    pub fn is_cut_for(&self, slots: SlotRange, now_ms: u64) -> bool {
+        self.cut_slots.is_some_and(|(cut, until_ms)| now_ms < until_ms && cut.overlaps(slots))
     }
 
     /// Sends a message.

@@ -88,6 +88,7 @@ impl World {
                 self.inject(host, Fault::Kill { down_ms });
                 self.pause(down_ms)?;
             }
+            65..80 => self.cut_links()?,
             _ => self.partition(host)?,
         }
         // A provider ends its service, possibly before it has registered again.
@@ -113,6 +114,20 @@ impl World {
             _ => {}
         }
         self.pause(ms / 2)
+    }
+
+    /// A provider loses its node, and the other nodes cannot send the slot of its service.
+    fn cut_links(&mut self) -> Result<(), String> {
+        let client = self.random.below(self.faults.clients) as usize;
+        let Some(lost) = self.clients[client].at.map(|at| at.host) else { return Ok(()) };
+        let (slot, ms) = (self.services[client].slot() as u16, self.random.between(50_000, 70_000));
+        for host in (0..self.hosts.len()).filter(|host| *host != lost) {
+            self.inject(host, Fault::CutLinks { slot, ms });
+        }
+        self.pause(RESTART_MS)?;
+        let fault = self.random.pick(&[Fault::Redirect, Fault::Stop, Fault::Kill { down_ms: 50 }]);
+        self.inject(lost, fault);
+        self.pause(ms)
     }
 
     fn pause(&mut self, ms: u64) -> Result<(), String> {

@@ -10,6 +10,7 @@ use crate::message::effect::{Effect, Effects};
 use crate::message::reset::{Reset, Which};
 use crate::settings::{PlantedBug, Settings};
 use crate::shard::{Room, Shard};
+use crate::sim::cluster::core_links::Connection;
 use crate::sim::net::{Net, Parcel, Place};
 use crate::sim::random::Random;
 use crate::sim::server::{Input, Server};
@@ -46,6 +47,8 @@ pub enum Phase {
 pub enum Asked {
     /// What the node does about others.
     Job { job: u32, core: Core, request: Request },
+    /// The task of a core link.
+    Link { connection: Connection, core: Core, request: Request },
     /// The node's own file.
     Chore { core: Core, request: Request },
     /// A client over HTTP, and the number of its call.
@@ -73,6 +76,7 @@ pub struct Node {
     pub servers: Vec<Server>,
     net: Net,
     pub peers: Peers,
+    pub uses_links: bool,
     pub phase: Phase,
     /// It shows instances of its last run, until this time.
     pub earlier_until_ms: Option<u64>,
@@ -111,6 +115,7 @@ impl Node {
             servers: (0..cores).map(server).collect(),
             net: Net::new(map, None),
             peers,
+            uses_links: false,
             phase: Phase::Loads,
             earlier_until_ms: None,
             cleared: Part::All,
@@ -140,12 +145,12 @@ impl Node {
         self.wakes.push((core, now_ms));
     }
 
-    /// Asks the cores as the server's tasks do: through the last one.
+    /// Asks the cores as the server's tasks do: through the last one, or a link's own.
     pub fn ask(&mut self, asked: Asked, call: Call, now_ms: u64) {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
+        let core = if let Asked::Link { core, .. } = asked { core } else { self.map.durable().0 };
         self.asked.insert(ticket, asked);
-        let core = self.map.durable().0;
         self.put(core, Input::Open { ticket, call }, now_ms);
     }
 

@@ -1,5 +1,6 @@
 //! The phases of a run: faults, recovery, rest, a last change. And what must hold at the end.
 
+use crate::distro::link::SlotRange;
 use crate::key::{Core, ServiceKey};
 use crate::sim::client::Wire;
 use crate::sim::cluster::clients::Client;
@@ -145,6 +146,11 @@ impl World {
                     }
                 }
             }
+            Fault::CutLinks { slot, ms } => {
+                lasts_ms = ms;
+                let cut = (SlotRange { first: slot, end: slot + 1 }, now_ms + ms);
+                self.links[host].iter_mut().for_each(|link| link.cut_slots = Some(cut));
+            }
             Fault::Jump { ms } => {
                 self.summary.jumps += 1;
                 self.hosts[host].ahead_ms += ms;
@@ -226,6 +232,7 @@ impl World {
         self.faults.heal();
         for link in self.links.iter_mut().flatten() {
             link.cut_until_ms = link.cut_until_ms.min(now_ms);
+            link.cut_slots = None;
         }
         for host in 0..self.hosts.len() {
             self.clock.at(now_ms + SILENCE_MS, Event::Start { host });

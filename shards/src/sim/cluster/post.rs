@@ -140,7 +140,7 @@ impl World {
 }
 
 /// The changes of a message, for the trace of a replay.
-fn shown(message: &Bytes) -> String {
+pub(super) fn shown(message: &Bytes) -> String {
     let Some((items, digests)) = message::decode(message.clone()) else {
         return "what it cannot read".to_owned();
     };

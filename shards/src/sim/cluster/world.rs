@@ -1,7 +1,7 @@
 //! The run itself: the event loop, the nodes' turns, and what comes of them.
 
-use crate::distro::Part;
 use crate::distro::peers::{Act, Instances};
+use crate::distro::{Part, Reply};
 use crate::key::{ConnKey, Core, ServiceKey};
 use crate::message::answer::Answer;
 use crate::message::call::Call;
@@ -12,6 +12,7 @@ use crate::sim::clock::Clock;
 use crate::sim::cluster::Summary;
 use crate::sim::cluster::beats::Beater;
 use crate::sim::cluster::clients::Client;
+use crate::sim::cluster::core_links::Connection;
 use crate::sim::cluster::events::{Event, Letter, Life, Wanted};
 use crate::sim::cluster::faults::Faults;
 use crate::sim::cluster::host::Host;
@@ -30,6 +31,9 @@ const SAVE_MS: u64 = 1_000;
 
 /// How long a node shows the instances of its last run, ms.
 const REDO_MS: u64 = 15_000;
+
+/// How much later than the previous node a node applies a new cluster version, ms.
+const VERSION_LAG_MS: u64 = 300;
 
 /// Pause before a busy core is asked again, ms.
 const BUSY_MS: u64 = 2;
@@ -53,6 +57,8 @@ pub struct World {
     pub connections: u64,
     pub calls: BTreeMap<u64, Pending>,
     pub last_call: u64,
+    /// Core links that wait for their admission, by connection.
+    pub requested_links: BTreeMap<u64, Connection>,
     pub clients: Vec<Client>,
     pub beaters: Vec<Beater>,
     pub services: Vec<ServiceKey>,
@@ -88,6 +94,7 @@ impl World {
             connections: 0,
             calls: BTreeMap::new(),
             last_call: 0,
+            requested_links: BTreeMap::new(),
             services,
             truth: Truth::default(),
             trace: Vec::new(),
@@ -126,9 +133,7 @@ impl World {
         if let Some(at) = event.at() {
             let host = &self.hosts[at.host];
             if host.node.as_ref().is_none_or(|node| node.run.incarnation != at.incarnation) {
-                if let Event::Arrive { call, .. } = event {
-                    self.give_up(call, now_ms + 1);
-                }
+                self.reject(event);
                 return Ok(());
             }
             if now_ms < host.stalled_until_ms {
@@ -167,6 +172,7 @@ impl World {
                 self.plan(at.host);
             }
             Event::Arrive { at, from, call, letter } => self.arrive(at, &from, call, letter),
+            Event::Packet { at, connection, packet } => self.receive_packet(at, connection, packet),
             Event::Left { at, run, connection } => {
                 if let Some(node) = self.node(at.host) {
                     node.peers.left(run, connection);
@@ -187,6 +193,15 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// The run for which an event was meant has ended.
+    fn reject(&mut self, event: Event) {
+        match event {
+            Event::Arrive { call, .. } => self.give_up(call, self.clock.now_ms + 1),
+            Event::Packet { connection, packet, .. } => self.reset_link(connection, &packet),
+            _ => {}
+        }
     }
 
     /// Schedules the turns that are due on a host.
@@ -272,7 +287,10 @@ impl World {
     /// Asks a core of a node, or asks it again.
     pub(super) fn ask(&mut self, host: usize, asked: Asked) {
         let now_ms = self.clock.now_ms;
-        let (Asked::Job { core, request, .. } | Asked::Chore { core, request }) = &asked else {
+        let (Asked::Job { core, request, .. }
+        | Asked::Chore { core, request }
+        | Asked::Link { core, request, .. }) = &asked
+        else {
             return;
         };
         let call = Call::Distro { core: *core, request: Box::new(request.clone()) };
@@ -295,6 +313,11 @@ impl World {
             (Some(Asked::Chore { core, .. }), Answer::Distro(reply)) => {
                 if let Some(chore) = node.chore_replied(core, *reply, now_ms) {
                     self.chore_done(at.host, chore);
+                }
+            }
+            (Some(Asked::Link { connection, .. }), Answer::Distro(reply)) => {
+                if let Reply::Link(reply) = *reply {
+                    self.link_replied(at, connection, reply);
                 }
             }
             (Some(Asked::Redirect), _) => {}
@@ -320,6 +343,11 @@ impl World {
                     let wanted = Wanted::Call { core, call: call.call };
                     self.post(host, &to, Letter::Call(call.encode()), wanted);
                 }
+                Act::Connect { link, to, run, slots, .. } => {
+                    self.connect_link(host, link, (&to, run), slots);
+                }
+                Act::Admit { connection, core } => self.admit_link(connection, core.is_some()),
+                Act::Overflowed { to } => self.note(|_| format!("node {host} overflows to {to}")),
                 Act::Answer { number, answer } => self.answer(host, number, answer),
                 Act::Spared { node, services } => {
                     self.summary.spared += u64::from(services);
@@ -368,10 +396,22 @@ impl World {
         node.peers.send_to(since_ms, &others);
         let at = Life { host, incarnation: node.run.incarnation };
         self.clock.at(now_ms + TICK_MS, Event::Tick { at });
+        self.check_version(host);
         self.carry_on(host);
     }
 
+    /// Nodes apply a new cluster version one after the other.
+    fn check_version(&mut self, host: usize) {
+        let applied_ms = self.faults.links_from_ms.saturating_add(host as u64 * VERSION_LAG_MS);
+        let Some(node) = self.hosts[host].node.as_mut() else { return };
+        if self.clock.now_ms >= applied_ms && !std::mem::replace(&mut node.uses_links, true) {
+            node.peers.enable_links();
+            self.summary.switches += u64::from(node.serves());
+        }
+    }
+
     fn tick(&mut self, at: Life) {
+        self.check_version(at.host);
         let now_ms = self.clock.now_ms;
         self.clock.at(now_ms + TICK_MS, Event::Tick { at });
         let Some(node) = self.node(at.host) else { return };

@@ -4,7 +4,7 @@
 use crate::distro::item::{self, Items};
 use crate::distro::message::{self, Encoded};
 use crate::key::Core;
-use crate::limits::JOINED_BYTES_MAX;
+use crate::limits::{DISTRO_COMPARE_MS, JOINED_BYTES_MAX, REPAIRS_AT_ONCE_MAX};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
@@ -48,6 +48,25 @@ pub struct DigestSlots {
     number: u64,
 }
 
+/// Limits how often a repair is directly followed by another comparison. Two nodes may disagree
+/// until each has received the changes of a third one.
+#[derive(Debug, Default)]
+pub struct RepairRate {
+    repairs: u32,
+    since_ms: u64,
+}
+
+impl RepairRate {
+    /// Counts a finished repair. Returns whether its slots are to be compared immediately.
+    pub fn allows_comparison(&mut self, now_ms: u64) -> bool {
+        if now_ms >= self.since_ms + DISTRO_COMPARE_MS {
+            *self = Self { repairs: 0, since_ms: now_ms };
+        }
+        self.repairs += 1;
+        self.repairs < REPAIRS_AT_ONCE_MAX
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Queue {
     /// With their numbers.
@@ -75,6 +94,12 @@ impl Queue {
     /// Bytes of all that waits.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Bytes of the pages that wait.
+    pub fn page_bytes(&self) -> usize {
+        let pages = self.waiting.iter().filter(|(_, waiting)| matches!(waiting, Waiting::Page(_)));
+        pages.map(|(_, page)| page.bytes()).sum()
     }
 
     /// Whether slots were queued as a whole after these digests. They may be what was missing.

@@ -1,0 +1,253 @@
+//! The state of one core's [links](super::link): the queue and repair of each outgoing link, and
+//! the incoming links whose messages may be applied.
+
+use super::item::{self, Items};
+use super::limits::LINK_QUEUE_BYTES_MIN;
+use super::link::{LinkReply, LinkReport, SlotRange};
+use super::message::{Differences, Encoded};
+use super::queue::{DigestSlots, Queue, RepairRate, Waiting};
+use super::{Digests, Item};
+use crate::key::{Core, Peer, SLOTS};
+use crate::limits::FEED_BYTES_MAX;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// `W` identifies a task that waits for the next message of its link.
+#[derive(Debug)]
+pub struct CoreLinks<W> {
+    core: Core,
+    outgoing: BTreeMap<u32, Outgoing<W>>,
+    /// By connection.
+    incoming: BTreeMap<u64, (Peer, SlotRange)>,
+    /// A later report replaces an earlier one, so there is at most one for each link.
+    reports: BTreeMap<ReportKey, LinkReport>,
+    /// Tasks whose link was closed while they waited.
+    orphans: Vec<W>,
+    /// A task may be due a reply.
+    is_ready: bool,
+    /// Digests are to be sent with the next changes.
+    wants_digests: bool,
+    is_stopping: bool,
+    /// The total time of stalls, when last checked.
+    stalled_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ReportKey {
+    Outgoing(u32),
+    Incoming(Peer, SlotRange),
+}
+
+#[derive(Debug)]
+struct Outgoing<W> {
+    slots: SlotRange,
+    queue: Queue,
+    waiter: Option<W>,
+    /// The digests of the message in flight.
+    compares: Option<DigestSlots>,
+    /// The slots that are being sent again, and the position of the next page.
+    repair: Option<(Vec<u16>, u32)>,
+    repair_rate: RepairRate,
+    is_synced: bool,
+}
+
+impl<W> Outgoing<W> {
+    /// The links to one peer share its budget. A repair adds only one page at a time.
+    fn is_full(&self) -> bool {
+        let share = FEED_BYTES_MAX / SLOTS as usize * self.slots.count();
+        let limit = share.max(LINK_QUEUE_BYTES_MIN);
+        self.queue.bytes() > limit && self.queue.bytes() - self.queue.page_bytes() > limit
+    }
+}
+
+impl<W> CoreLinks<W> {
+    pub fn new(core: Core) -> Self {
+        Self {
+            core,
+            outgoing: BTreeMap::new(),
+            incoming: BTreeMap::new(),
+            reports: BTreeMap::new(),
+            orphans: Vec::new(),
+            is_ready: false,
+            wants_digests: false,
+            is_stopping: false,
+            stalled_ms: 0,
+        }
+    }
+
+    /// Adds an outgoing link. Comparing digests shows what its peer has missed.
+    pub fn open(&mut self, link: u32, slots: SlotRange, is_synced: bool) {
+        let outgoing = Outgoing {
+            slots,
+            queue: Queue::default(),
+            waiter: None,
+            compares: None,
+            repair: None,
+            repair_rate: RepairRate::default(),
+            is_synced,
+        };
+        self.outgoing.insert(link, outgoing);
+        self.wants_digests = true;
+    }
+
+    /// Removes an outgoing link and its queue.
+    pub fn close(&mut self, link: u32, is_overflow: bool) {
+        let Some(outgoing) = self.outgoing.remove(&link) else { return };
+        self.orphans.extend(outgoing.waiter);
+        self.is_ready = true;
+        self.reports.insert(ReportKey::Outgoing(link), LinkReport::Closed { link, is_overflow });
+    }
+
+    /// Closes all outgoing links if the core has stalled since the last call. Clients may have
+    /// moved and removed instances meanwhile, which the queued changes would list again.
+    pub fn check_stall(&mut self, stalled_ms: u64) {
+        if std::mem::replace(&mut self.stalled_ms, stalled_ms) != stalled_ms {
+            while let Some(&link) = self.outgoing.keys().next() {
+                self.close(link, false);
+            }
+        }
+    }
+
+    pub fn stop(&mut self) {
+        self.is_stopping = true;
+    }
+
+    /// Notes the response to a link's last message, and the task that waits for the next one.
+    pub fn wait(&mut self, link: u32, response: Option<Bytes>, waiter: W) {
+        self.is_ready = true;
+        let Some(outgoing) = self.outgoing.get_mut(&link) else { return self.orphans.push(waiter) };
+        self.orphans.extend(outgoing.waiter.replace(waiter));
+        let response = response.map(Differences::decode).filter(|response| response.has_compared);
+        let Some((compares, response)) = outgoing.compares.take().zip(response) else { return };
+        let mut slots = response.slots;
+        slots.retain(|slot| outgoing.slots.contains(*slot));
+        let report = LinkReport::Compared { link, differ: slots.len() };
+        self.reports.insert(ReportKey::Outgoing(link), report);
+        outgoing.is_synced |= slots.is_empty();
+        // A client that has left a stopping node may have removed what that node still publishes.
+        let is_skipped = slots.is_empty() || self.is_stopping && outgoing.is_synced;
+        if !is_skipped && outgoing.repair.is_none() && !outgoing.queue.is_outdated(compares) {
+            outgoing.repair = Some((slots, 0));
+        }
+    }
+
+    /// Whether changes should be taken now. While every link is busy they are left to coalesce.
+    pub fn wants_changes(&self) -> bool {
+        self.outgoing.is_empty() || self.outgoing.values().any(|link| link.waiter.is_some())
+    }
+
+    /// Whether digests were requested since the last call.
+    pub fn take_digest_request(&mut self) -> bool {
+        std::mem::take(&mut self.wants_digests)
+    }
+
+    /// Queues changes and the digests of this core. They are packed once for each range of slots.
+    pub fn put(&mut self, items: &Items, digests: Option<&Digests>) {
+        let mut parts: BTreeMap<SlotRange, Option<Waiting>> = BTreeMap::new();
+        let mut full = Vec::new();
+        for (link, outgoing) in &mut self.outgoing {
+            let slots = outgoing.slots;
+            let part = parts.entry(slots).or_insert_with(|| part(self.core, slots, items, digests));
+            match part {
+                Some(_) if outgoing.is_full() => full.push(*link),
+                Some(changes) => outgoing.queue.push(changes.clone()),
+                None => {}
+            }
+        }
+        full.into_iter().for_each(|link| self.close(link, true));
+        self.is_ready = true;
+    }
+
+    /// Whether [`Self::put_page`] or [`Self::take_replies`] may have work.
+    pub fn is_ready(&self) -> bool {
+        self.is_ready || self.wants_digests
+    }
+
+    /// A link that needs the next page of its repair, with the slots and the page's position.
+    pub fn next_repair(&self) -> Option<(u32, &[u16], u32)> {
+        self.outgoing.iter().find_map(|(link, outgoing)| {
+            let (slots, after) = outgoing.repair.as_ref()?;
+            let is_due = outgoing.waiter.is_some() && outgoing.queue.page_bytes() == 0;
+            is_due.then_some((*link, &slots[..], *after))
+        })
+    }
+
+    /// Queues a page behind the changes that it includes. `next`: the position of the next page.
+    pub fn put_page(&mut self, now_ms: u64, link: u32, items: &Items, next: Option<u32>) {
+        let Some(outgoing) = self.outgoing.get_mut(&link) else { return };
+        outgoing.queue.push(Waiting::page(items));
+        outgoing.repair = outgoing.repair.take().map(|(slots, _)| slots).zip(next);
+        self.wants_digests |= next.is_none() && outgoing.repair_rate.allows_comparison(now_ms);
+    }
+
+    /// Replies to the tasks whose link has a message or is closed.
+    pub fn take_replies(&mut self, mut reply: impl FnMut(W, LinkReply)) {
+        self.is_ready = false;
+        self.orphans.drain(..).for_each(|waiter| reply(waiter, LinkReply::Closed));
+        for outgoing in self.outgoing.values_mut().filter(|link| link.waiter.is_some()) {
+            if let Some(message) = outgoing.queue.next()
+                && let Some(waiter) = outgoing.waiter.take()
+            {
+                outgoing.compares = message.compares;
+                reply(waiter, LinkReply::Send(message.bytes));
+            }
+        }
+    }
+
+    /// Admits a connection in place of the peer's earlier ones for these slots.
+    pub fn admit(&mut self, peer: Peer, connection: u64, slots: SlotRange) {
+        self.incoming.retain(|_, (other, range)| *other != peer || !range.overlaps(slots));
+        self.incoming.insert(connection, (peer, slots));
+    }
+
+    pub fn revoke(&mut self, peer: Peer) {
+        self.incoming.retain(|_, (other, _)| *other != peer);
+    }
+
+    /// The sender and the slots of a connection whose messages may be applied.
+    pub fn admitted(&self, connection: u64) -> Option<(Peer, SlotRange)> {
+        self.incoming.get(&connection).copied()
+    }
+
+    /// Reports which slots differ from the digests that arrived on a connection.
+    pub fn verified(&mut self, connection: u64, differ: Vec<u16>) {
+        if let Some((peer, slots)) = self.admitted(connection) {
+            let report = LinkReport::Verified { connection, differ };
+            self.reports.insert(ReportKey::Incoming(peer, slots), report);
+        }
+    }
+
+    /// Removes an incoming link.
+    pub fn end(&mut self, connection: u64) {
+        if let Some((peer, slots)) = self.incoming.remove(&connection) {
+            self.reports.insert(ReportKey::Incoming(peer, slots), LinkReport::Ended { connection });
+        }
+    }
+
+    pub fn has_reports(&self) -> bool {
+        !self.reports.is_empty()
+    }
+
+    pub fn take_reports(&mut self) -> Vec<LinkReport> {
+        std::mem::take(&mut self.reports).into_values().collect()
+    }
+}
+
+/// What concerns a range of slots; `None` if nothing does.
+fn part(core: Core, slots: SlotRange, items: &Items, digests: Option<&Digests>) -> Option<Waiting> {
+    let select = |(slot, bytes): &Item| match item::is_for_all(bytes) {
+        true => Some((slots.first, bytes.clone())),
+        false => slots.contains(*slot).then(|| (*slot, bytes.clone())),
+    };
+    let items: Items = items.iter().filter_map(select).collect();
+    let digests = digests.and_then(|all| {
+        let rest = all.digests.get(usize::from(slots.first.checked_sub(all.first)?)..)?;
+        let digests = rest.get(..slots.count())?.to_vec();
+        Some(Encoded::new(&Digests { first: slots.first, digests }))
+    });
+    let is_relevant = digests.is_some() || items.iter().any(|(_, bytes)| !item::is_for_all(bytes));
+    is_relevant.then(|| Waiting::Changes { core, items: item::pack(&items).into(), digests })
+}
+
+#[cfg(test)]
+mod tests;

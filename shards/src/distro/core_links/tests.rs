@@ -1,0 +1,95 @@
+use super::*;
+use crate::distro::message;
+
+const LOW: SlotRange = SlotRange { first: 0, end: 2 };
+const HIGH: SlotRange = SlotRange { first: 2, end: 4 };
+
+/// Links 1 and 2, for [`LOW`] and [`HIGH`]. A task is identified by the number of its link.
+fn links() -> CoreLinks<u32> {
+    let mut links = CoreLinks::new(Core(0));
+    for (link, slots) in [(1, LOW), (2, HIGH)] {
+        links.open(link, slots, true);
+        links.wait(link, None, link);
+    }
+    links
+}
+
+fn replies(links: &mut CoreLinks<u32>) -> Vec<(u32, LinkReply)> {
+    let mut replies = Vec::new();
+    links.take_replies(|task, reply| replies.push((task, reply)));
+    replies
+}
+
+fn change(slot: u16, bytes: usize) -> Item {
+    (slot, vec![1; bytes].into())
+}
+
+fn digests() -> Digests {
+    Digests { first: 0, digests: vec![10, 11, 12, 13] }
+}
+
+#[test]
+fn a_link_carries_only_its_slots_and_is_quiet_otherwise() {
+    let mut links = links();
+    let shown = Bytes::from(item::shown(7));
+    links.put(&vec![(0, shown.clone()), change(3, 1)], None);
+    let [(2, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("one message") };
+    assert_eq!(message::decode(sent.clone()), Some((vec![(2, shown), change(3, 1)], None)));
+    links.put(&Vec::new(), Some(&digests()));
+    let [(1, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("link 2 is busy") };
+    // The fixture of `docs/replication.md`: no items, the first slot, two digests.
+    let fixture = b"\0\0\0\0\0\0\x0a\0\0\0\0\0\0\0\x0b\0\0\0\0\0\0\0";
+    assert_eq!(sent[..], fixture[..]);
+    assert!(links.take_digest_request() && !links.is_ready());
+}
+
+#[test]
+fn a_full_queue_closes_its_link_only() {
+    let mut links = links();
+    links.put_page(0, 2, &vec![change(2, 2 * LINK_QUEUE_BYTES_MIN)], None);
+    for _ in 0..2 {
+        links.put(&vec![change(0, LINK_QUEUE_BYTES_MIN), change(2, 1)], None);
+    }
+    assert_eq!(links.take_reports(), [LinkReport::Closed { link: 1, is_overflow: true }]);
+    let replies = replies(&mut links);
+    assert!(matches!(replies[..], [(1, LinkReply::Closed), (2, LinkReply::Send(_))]));
+}
+
+#[test]
+fn a_stall_discards_what_was_queued() {
+    let mut links = links();
+    links.put(&vec![change(0, 1)], None);
+    links.check_stall(2_000);
+    assert_eq!(replies(&mut links), [(1, LinkReply::Closed), (2, LinkReply::Closed)]);
+}
+
+#[test]
+fn a_repair_is_sent_page_by_page_and_not_by_a_stopping_node() {
+    let mut links = links();
+    let differ = |slots| Some(Differences { has_compared: true, slots }.encode());
+    links.put(&Vec::new(), Some(&digests()));
+    replies(&mut links);
+    links.wait(1, differ(vec![0, 1, 3]), 1);
+    assert_eq!(links.next_repair(), Some((1, &[0, 1][..], 0)));
+    links.put_page(0, 1, &vec![change(0, 1)], Some(1));
+    assert_eq!(links.next_repair(), None);
+    replies(&mut links);
+    links.wait(1, None, 1);
+    assert_eq!(links.next_repair(), Some((1, &[0, 1][..], 1)));
+    links.put_page(0, 1, &vec![change(1, 1)], None);
+    links.stop();
+    links.wait(2, differ(vec![2]), 2);
+    assert_eq!(links.next_repair(), None);
+}
+
+#[test]
+fn only_the_latest_connection_of_a_peer_is_admitted() {
+    let mut links = links();
+    for (peer, connection, slots) in [(1, 5, LOW), (1, 6, HIGH), (2, 7, LOW), (1, 8, LOW)] {
+        links.admit(Peer(peer), connection, slots);
+    }
+    let admitted = |links: &CoreLinks<u32>| [5, 6, 7, 8].map(|of| links.admitted(of).is_some());
+    assert_eq!(admitted(&links), [false, true, true, true]);
+    links.revoke(Peer(1));
+    assert_eq!(admitted(&links), [false, false, true, false]);
+}

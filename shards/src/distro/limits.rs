@@ -1,0 +1,16 @@
+//! The limits of core links. The other limits of replication are in [`crate::limits`].
+
+/// Bytes of changes that may wait for one link, if its share of
+/// [`FEED_BYTES_MAX`](crate::limits::FEED_BYTES_MAX) is less: two messages. Beyond it the link is
+/// closed, and its successor repairs the slots that differ.
+pub const LINK_QUEUE_BYTES_MIN: usize = 2 << 20;
+
+/// Changes of one core that may coalesce while all its links are busy. More are encoded and queued.
+pub const LINK_COALESCED_MAX: usize = 1_024;
+
+/// Links of one node that are being connected: half of the handshakes that a peer port accepts.
+/// Further links wait.
+pub const LINK_HANDSHAKES_MAX: usize = 16;
+
+/// Milliseconds between heartbeats on the control connection, which carries no digests.
+pub const LINK_HEARTBEAT_MS: u64 = 1_000;

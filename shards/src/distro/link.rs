@@ -1,0 +1,172 @@
+//! Core links: from cluster version 3 on, changes and repairs go directly from the core that owns a
+//! slot on one node to the core that owns it on the other.
+//!
+//! [`Peers`](super::peers::Peers) decides which links exist, and [`CoreLinks`] holds the state of
+//! those of one core. This file has the messages between the two and the tasks that do the I/O.
+//!
+//! [`CoreLinks`]: super::core_links::CoreLinks
+
+use crate::key::{Core, Map, Peer, SLOTS};
+use bytes::Bytes;
+
+/// The first cluster version with core links.
+pub const MIN_VERSION: u16 = 3;
+
+/// The slots `first..end`; never empty.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SlotRange {
+    pub first: u16,
+    pub end: u16,
+}
+
+impl SlotRange {
+    /// The ranges of the links between two nodes. Each has one owner on either node, so there are
+    /// fewer of them than both nodes have cores together.
+    pub fn between(local: Map, remote: Map) -> Vec<Self> {
+        let owners = |slot: u16| [local, remote].map(|map| map.core_of_slot(slot.into()));
+        let mut ranges: Vec<Self> = Vec::new();
+        for slot in 0..SLOTS as u16 {
+            match ranges.last_mut() {
+                Some(last) if owners(last.first) == owners(slot) => last.end += 1,
+                _ => ranges.push(Self { first: slot, end: slot + 1 }),
+            }
+        }
+        ranges
+    }
+
+    /// The core that owns all of these slots, if there is one.
+    pub fn owner(self, map: Map) -> Option<Core> {
+        let core = map.core_of_slot(self.first.into());
+        (core == map.core_of_slot(u32::from(self.end) - 1)).then_some(core)
+    }
+
+    pub fn count(self) -> usize {
+        usize::from(self.end - self.first)
+    }
+
+    pub fn contains(self, slot: u16) -> bool {
+        (self.first..self.end).contains(&slot)
+    }
+
+    pub fn overlaps(self, other: Self) -> bool {
+        self.first < other.end && other.first < self.end
+    }
+
+    pub fn encode(self) -> Vec<u8> {
+        [self.first.to_le_bytes(), self.end.to_le_bytes()].concat()
+    }
+
+    /// `None` if the bytes are truncated or no range of slots.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let &[a, b, c, d] = bytes.first_chunk()?;
+        let (first, end) = (u16::from_le_bytes([a, b]), u16::from_le_bytes([c, d]));
+        (first < end && u32::from(end) <= SLOTS).then_some(Self { first, end })
+    }
+}
+
+/// A request about the links of one core. Outgoing links have a number, incoming ones that of their
+/// connection; neither is reused.
+#[derive(Debug, Clone, PartialEq)]
+pub enum LinkRequest {
+    /// From now on changes go to links, and not into the reply to `Request::Changes`.
+    Enable,
+    /// Starts to queue changes for a link. `is_synced`: the peer serves, or has had all slots.
+    Open { link: u32, slots: SlotRange, is_synced: bool },
+    /// The next message of a link, given the response to the previous one. Answered when there is
+    /// one, or when the link is closed.
+    Next { link: u32, response: Option<Bytes> },
+    /// Closes an outgoing link.
+    Close { link: u32 },
+    /// The node is stopping: only peers that are not synced receive repairs.
+    Stop,
+    /// Accepts a peer's messages about these slots on this connection, and on no earlier one.
+    Admit { peer: Peer, connection: u64, slots: SlotRange },
+    /// Applies a message, if its connection is still admitted.
+    Receive { connection: u64, message: Bytes },
+    /// The connection of an incoming link has ended.
+    End { connection: u64 },
+    /// Accepts no more messages on the peer's links.
+    Revoke { peer: Peer },
+}
+
+/// The reply to a [`LinkRequest`].
+#[derive(Debug, Clone, PartialEq)]
+pub enum LinkReply {
+    Opened {
+        link: u32,
+    },
+    Admitted {
+        connection: u64,
+    },
+    /// A message or a response, to be sent to the peer.
+    Send(Bytes),
+    /// The connection must be closed.
+    Closed,
+    Done,
+}
+
+/// The latest state of a link, from its core to `Peers`.
+#[derive(Debug, Clone, PartialEq)]
+pub enum LinkReport {
+    /// Outgoing: this many slots differed on the peer.
+    Compared { link: u32, differ: usize },
+    /// Outgoing. `is_overflow`: its queue was full.
+    Closed { link: u32, is_overflow: bool },
+    /// Incoming: these slots differ from the sender's digests.
+    Verified { connection: u64, differ: Vec<u16> },
+    /// Incoming.
+    Ended { connection: u64 },
+}
+
+/// The first byte of the response to `Control::CoreLinks`. `Differences` start with 0 or 1.
+const CORES: u8 = 2;
+
+/// Encodes the response to `Control::CoreLinks`: the receiver's number of cores.
+pub fn encode_cores(map: Map) -> Bytes {
+    [&[CORES][..], &map.cores.to_le_bytes()].concat().into()
+}
+
+/// `None` for any other response.
+pub fn decode_cores(response: &[u8]) -> Option<Map> {
+    let &[CORES, low, high] = response.first_chunk()? else { return None };
+    let cores = u16::from_le_bytes([low, high]);
+    (1..=SLOTS).contains(&cores.into()).then_some(Map { cores })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_cover_all_slots_and_their_number_is_linear() {
+        for (local, remote, count) in
+            [(1, 1, 1), (64, 64, 64), (64, 2, 64), (2, 3, 4), (63, 64, 126)]
+        {
+            let (local, remote) = (Map { cores: local }, Map { cores: remote });
+            let ranges = SlotRange::between(local, remote);
+            assert_eq!(ranges.len(), count, "{local:?} and {remote:?}");
+            assert!(ranges.windows(2).all(|pair| pair[0].end == pair[1].first));
+            assert_eq!(ranges.iter().map(|range| range.count()).sum::<usize>(), SLOTS as usize);
+            assert!(
+                ranges.iter().all(|range| range.owner(local).and(range.owner(remote)).is_some())
+            );
+        }
+        assert_eq!(SlotRange { first: 0, end: 2_049 }.owner(Map { cores: 2 }), None);
+    }
+
+    /// Fixtures of the formats in `docs/replication.md`.
+    #[test]
+    fn the_encoding_is_stable_and_invalid_values_are_rejected() {
+        let range = SlotRange { first: 2_048, end: 4_096 };
+        assert_eq!(range.encode(), [0, 8, 0, 16]);
+        assert_eq!(SlotRange::decode(&[0, 8, 0, 16]), Some(range));
+        for invalid in [&[0, 8, 0][..], &[0, 8, 0, 8], &[0, 8, 0, 7], &[0, 8, 1, 16]] {
+            assert_eq!(SlotRange::decode(invalid), None, "{invalid:?}");
+        }
+        assert_eq!(encode_cores(Map { cores: 64 }), [2, 64, 0][..]);
+        assert_eq!(decode_cores(&[2, 64, 0]).map(|map| map.cores), Some(64));
+        for invalid in [&[][..], &[2, 64], &[1, 64, 0], &[2, 0, 0], &[2, 1, 16]] {
+            assert!(decode_cores(invalid).is_none(), "{invalid:?}");
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! Which [core links](crate::distro::link) exist. The rules that order them against the decisions
+//! about peers:
+//!
+//! 1. Links are opened only after the peer has acknowledged [`Control::CoreLinks`]. That item
+//!    follows the held publications and every change that was sent on the control connection, so
+//!    none of those can overwrite what a link has delivered.
+//! 2. A core applies messages only of a connection that was admitted. Admission and revocation
+//!    reach it in order with the peer's departure and return.
+//! 3. A peer is in contact only while its links cover all slots. Its other slots may hold the new
+//!    registration of a retained instance, so nothing expires until then.
+
+use super::job::JobKind;
+use super::sender::Sender;
+use super::{Act, Peers};
+use crate::distro::Request;
+use crate::distro::control::Control;
+use crate::distro::item::Run;
+use crate::distro::limits::{LINK_HANDSHAKES_MAX, LINK_HEARTBEAT_MS};
+use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
+use crate::key::{Core, Map, Peer};
+use crate::limits::GREET_AGAIN_MS;
+
+/// A link from a core of this node.
+#[derive(Debug)]
+pub struct Link {
+    feed: u32,
+    core: Core,
+    slots: SlotRange,
+    state: State,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    Closed { until_ms: u64 },
+    Connecting,
+    Open,
+}
+
+impl Peers {
+    /// From now on changes and repairs are sent on core links. Changes that are made until a link
+    /// is open reach its peer with the first repair, as after any reconnect.
+    pub fn enable_links(&mut self) {
+        if !std::mem::replace(&mut self.uses_links, true) {
+            self.tell(|| Request::Link(LinkRequest::Enable));
+        }
+    }
+
+    /// The outcome of an [`Act::Connect`].
+    pub fn connected(&mut self, now_ms: u64, number: u32, is_open: bool) {
+        self.notice_stall(now_ms);
+        let Some(link) = self.links.get_mut(&number) else { return };
+        if is_open {
+            link.state = State::Open;
+            self.update_links(now_ms);
+        } else {
+            self.close_link(number);
+            self.retry_link(now_ms, number);
+        }
+    }
+
+    /// A peer requests a link on a new connection. Answered by an [`Act::Admit`].
+    pub fn link_requested(&mut self, now_ms: u64, run: Run, connection: u64, slots: SlotRange) {
+        self.notice_stall(now_ms);
+        // A message of the control connection that is still being applied must come first.
+        let is_applying = |peer: Peer| {
+            let mut jobs = self.jobs.values();
+            jobs.any(|job| matches!(job.what, JobKind::Take { peer: from, .. } if from == peer))
+        };
+        let sender = self.senders.iter_mut().find(|(peer, sender)| {
+            sender.run == run && sender.accepts_links() && !is_applying(**peer)
+        });
+        let Some(((&peer, sender), core)) = sender.zip(slots.owner(self.map)) else {
+            return self.acts.push_back(Act::Admit { connection, core: None });
+        };
+        sender.add_link(now_ms, connection, slots);
+        self.tell_link(core, LinkRequest::Admit { peer, connection, slots });
+    }
+
+    /// Stops accepting messages on the links of these senders.
+    pub(super) fn revoke_links(&mut self, is_it: impl Fn(&Sender) -> bool) {
+        let mut revoked = Vec::new();
+        for (peer, sender) in self.senders.iter_mut().filter(|(_, sender)| is_it(sender)) {
+            revoked.extend(sender.clear_links().then_some(*peer));
+        }
+        for peer in revoked {
+            self.tell(|| Request::Link(LinkRequest::Revoke { peer }));
+        }
+    }
+
+    /// Closes the links of failed feeds, sends heartbeats, and connects the links that are due.
+    pub(super) fn update_links(&mut self, now_ms: u64) {
+        if !self.uses_links {
+            return;
+        }
+        let linked = self.feeds.values().filter(|feed| feed.has_links).map(|feed| feed.number);
+        let linked: Vec<u32> = linked.collect();
+        let stale = self.links.iter().filter(|(_, link)| !linked.contains(&link.feed));
+        for number in stale.map(|(number, _)| *number).collect::<Vec<_>>() {
+            self.close_link(number);
+            self.links.remove(&number);
+        }
+        for number in self.feeds.values().map(|feed| feed.number).collect::<Vec<_>>() {
+            self.send_heartbeat(now_ms, number);
+            self.open_links(now_ms, number);
+        }
+    }
+
+    pub(super) fn send_heartbeat(&mut self, now_ms: u64, number: u32) {
+        let uses_links = self.uses_links;
+        let Some(feed) = self.feed(number).filter(|_| uses_links) else { return };
+        if feed.is_introduced() && feed.is_idle() && now_ms >= feed.heartbeat_ms {
+            feed.heartbeat_ms = now_ms + LINK_HEARTBEAT_MS;
+            self.send_control(number, &Control::CoreLinks);
+        }
+    }
+
+    /// A peer with these cores has acknowledged [`Control::CoreLinks`].
+    pub(super) fn links_accepted(&mut self, now_ms: u64, number: u32, remote: Map) {
+        if self.feed(number).is_none_or(|feed| feed.has_links) {
+            return;
+        }
+        // Removes the links from before the feed failed.
+        self.update_links(now_ms);
+        if let Some(feed) = self.feed(number) {
+            feed.has_links = true;
+        }
+        for slots in SlotRange::between(self.map, remote) {
+            self.add_link(number, slots, now_ms);
+        }
+        self.open_links(now_ms, number);
+    }
+
+    fn add_link(&mut self, feed: u32, slots: SlotRange, until_ms: u64) {
+        if let Some(feed) = self.feed(feed) {
+            feed.set_differ(slots, slots.count());
+        }
+        let (number, core) = (self.next_number(), self.map.core_of_slot(slots.first.into()));
+        self.links.insert(number, Link { feed, core, slots, state: State::Closed { until_ms } });
+    }
+
+    /// Every peer may connect to one node at the same time, so each takes a share of the limit.
+    fn open_links(&mut self, now_ms: u64, number: u32) {
+        let share = (LINK_HANDSHAKES_MAX / self.feeds.len().max(1)).max(1);
+        let Some(feed) = self.feed(number).filter(|feed| feed.has_links) else { return };
+        let is_synced = feed.knew_all || feed.met.is_some_and(|met| met.serves);
+        let is_connecting = |link: &&Link| link.feed == number && link.state == State::Connecting;
+        let free = share.saturating_sub(self.links.values().filter(is_connecting).count());
+        let due = self.links.iter_mut().filter(|(_, link)| {
+            link.feed == number
+                && matches!(link.state, State::Closed { until_ms } if until_ms <= now_ms)
+        });
+        let mut requests = Vec::new();
+        for (&link, Link { core, slots, state, .. }) in due.take(free) {
+            *state = State::Connecting;
+            requests.push((*core, LinkRequest::Open { link, slots: *slots, is_synced }));
+        }
+        requests.into_iter().for_each(|(core, request)| self.tell_link(core, request));
+    }
+
+    fn close_link(&mut self, link: u32) {
+        if let Some(core) = self.links.get(&link).map(|link| link.core) {
+            self.tell_link(core, LinkRequest::Close { link });
+        }
+    }
+
+    /// Replaces a closed link by one with a new number.
+    fn retry_link(&mut self, now_ms: u64, number: u32) {
+        let Some(link) = self.links.remove(&number) else { return };
+        // The next heartbeat shows whether the whole peer is gone.
+        if let Some(feed) = self.feed(link.feed) {
+            feed.heartbeat_ms = 0;
+        }
+        self.add_link(link.feed, link.slots, now_ms + GREET_AGAIN_MS);
+    }
+
+    fn tell_link(&mut self, core: Core, request: LinkRequest) {
+        self.tell_some(std::iter::once((core, Request::Link(request))));
+    }
+
+    /// The address and run of the peer of a link, while its feed has links.
+    fn peer_of_link(&self, link: &Link) -> Option<(String, Run)> {
+        let mut feeds = self.feeds.iter();
+        let (address, feed) = feeds.find(|(_, feed)| feed.number == link.feed && feed.has_links)?;
+        Some((address.clone(), feed.met?.run))
+    }
+
+    /// A core is prepared for the connection of a link.
+    pub(super) fn link_replied(&mut self, core: Core, reply: LinkReply) {
+        match reply {
+            LinkReply::Admitted { connection } => {
+                self.acts.push_back(Act::Admit { connection, core: Some(core) });
+            }
+            LinkReply::Opened { link } => {
+                if let Some(opened) = self.links.get(&link)
+                    && let Some((to, run)) = self.peer_of_link(opened)
+                {
+                    self.acts.push_back(Act::Connect { link, to, run, core, slots: opened.slots });
+                }
+            }
+            LinkReply::Send(_) | LinkReply::Closed | LinkReply::Done => {}
+        }
+    }
+
+    pub(super) fn link_reported(&mut self, now_ms: u64, report: LinkReport) {
+        match report {
+            LinkReport::Compared { link, differ } => {
+                if let Some(&Link { feed, slots, .. }) = self.links.get(&link)
+                    && let Some(feed) = self.feed(feed)
+                {
+                    feed.set_differ(slots, differ);
+                }
+            }
+            LinkReport::Closed { link, is_overflow } => {
+                let peer = self.links.get(&link).and_then(|link| self.peer_of_link(link));
+                if let Some((to, _)) = peer.filter(|_| is_overflow) {
+                    self.acts.push_back(Act::Overflowed { to });
+                }
+                self.retry_link(now_ms, link);
+            }
+            LinkReport::Verified { connection, differ } => {
+                self.senders.values_mut().for_each(|sender| sender.verified(connection, &differ));
+            }
+            LinkReport::Ended { connection } => {
+                self.senders.values_mut().for_each(|sender| sender.remove_link(connection));
+            }
+        }
+    }
+}

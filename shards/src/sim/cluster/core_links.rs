@@ -1,0 +1,167 @@
+//! The connections of core links. Each has its own delays and losses, and no order with the other
+//! links or with the control connection.
+
+use crate::distro::Request;
+use crate::distro::item::Run;
+use crate::distro::link::{LinkReply, LinkRequest, SlotRange};
+use crate::key::Core;
+use crate::sim::cluster::events::{Event, Life};
+use crate::sim::cluster::host::Host;
+use crate::sim::cluster::links::SILENCE_MS;
+use crate::sim::cluster::node::Asked;
+use crate::sim::cluster::world::World;
+use bytes::Bytes;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Connection {
+    number: u64,
+    link: u32,
+    slots: SlotRange,
+    run: Run,
+    from: Life,
+    to: Life,
+}
+
+/// What arrives at one end of a connection.
+#[derive(Debug, Clone)]
+pub enum Packet {
+    /// At the receiver.
+    Request,
+    Message(Bytes),
+    Ended,
+    /// At the sender.
+    Accepted,
+    Rejected,
+    Response(Bytes),
+    Broken,
+}
+
+impl Packet {
+    fn is_for_receiver(&self) -> bool {
+        matches!(self, Self::Request | Self::Message(_) | Self::Ended)
+    }
+}
+
+impl World {
+    pub(super) fn connect_link(
+        &mut self,
+        host: usize,
+        link: u32,
+        to: (&str, Run),
+        slots: SlotRange,
+    ) {
+        let other = (0..self.hosts.len()).find(|other| Host::address(*other) == to.0);
+        let Some((other, run)) = other.zip(self.node(host).map(|node| node.run)) else { return };
+        self.connections += 1;
+        let from = Life { host, incarnation: run.incarnation };
+        let to = Life { host: other, incarnation: to.1.incarnation };
+        let connection = Connection { number: self.connections, link, slots, run, from, to };
+        self.transmit(connection, Packet::Request);
+    }
+
+    pub(super) fn admit_link(&mut self, number: u64, is_admitted: bool) {
+        if let Some(connection) = self.requested_links.remove(&number) {
+            self.transmit(
+                connection,
+                if is_admitted { Packet::Accepted } else { Packet::Rejected },
+            );
+        }
+    }
+
+    /// A lost packet breaks its connection. A message may still arrive, when the next connection is
+    /// in use.
+    fn transmit(&mut self, connection: Connection, packet: Packet) {
+        let (now_ms, Connection { from, to, slots, .. }) = (self.clock.now_ms, connection);
+        let (source, target) = if packet.is_for_receiver() { (from, to) } else { (to, from) };
+        let is_cut = self.links[source.host][target.host].is_cut(now_ms)
+            || self.links[from.host][to.host].is_cut_for(slots, now_ms);
+        let delay_ms = self.random.between(0, self.faults.link_ms_max);
+        if !is_cut && self.random.below(10_000) >= self.faults.loss_per_myriad {
+            return self.schedule(now_ms + delay_ms, connection, packet);
+        }
+        self.summary.broken_links += 1;
+        let mut noticed_ms = now_ms + if is_cut { SILENCE_MS } else { delay_ms };
+        let is_setup = matches!(packet, Packet::Request | Packet::Accepted | Packet::Rejected);
+        let failure = if is_setup { Packet::Rejected } else { Packet::Broken };
+        self.schedule(noticed_ms, connection, failure);
+        if matches!(packet, Packet::Message(_)) && !is_cut && self.random.percent(50) {
+            noticed_ms += self.random.between(1, SILENCE_MS);
+            self.schedule(noticed_ms, connection, packet);
+        }
+        self.schedule(noticed_ms + 1, connection, Packet::Ended);
+    }
+
+    fn schedule(&mut self, at_ms: u64, connection: Connection, packet: Packet) {
+        let at = if packet.is_for_receiver() { connection.to } else { connection.from };
+        self.clock.at(at_ms, Event::Packet { at, connection, packet });
+    }
+
+    /// The process for which a packet was meant has ended.
+    pub(super) fn reset_link(&mut self, connection: Connection, packet: &Packet) {
+        match packet {
+            Packet::Request => self.transmit(connection, Packet::Rejected),
+            Packet::Message(_) => self.transmit(connection, Packet::Broken),
+            Packet::Accepted | Packet::Response(_) => self.transmit(connection, Packet::Ended),
+            Packet::Ended | Packet::Rejected | Packet::Broken => {}
+        }
+    }
+
+    pub(super) fn receive_packet(&mut self, at: Life, connection: Connection, packet: Packet) {
+        let (now_ms, Connection { number, link, slots, run, .. }) = (self.clock.now_ms, connection);
+        self.note(|_| format!("node {}, link {number} for {slots:?}: {}", at.host, shown(&packet)));
+        let Some(node) = self.hosts[at.host].node.as_mut() else { return };
+        let (tick_ms, core) = (node.tick_ms(now_ms), node.map.core_of_slot(slots.first.into()));
+        let request = match packet {
+            Packet::Request => {
+                self.requested_links.insert(number, connection);
+                node.peers.link_requested(tick_ms, run, number, slots);
+                None
+            }
+            Packet::Message(message) => {
+                self.summary.link_messages += 1;
+                Some(LinkRequest::Receive { connection: number, message })
+            }
+            Packet::Ended => Some(LinkRequest::End { connection: number }),
+            Packet::Accepted => {
+                node.peers.connected(tick_ms, link, true);
+                Some(LinkRequest::Next { link, response: None })
+            }
+            Packet::Rejected => {
+                node.peers.connected(tick_ms, link, false);
+                None
+            }
+            Packet::Response(response) => {
+                Some(LinkRequest::Next { link, response: Some(response) })
+            }
+            Packet::Broken => Some(LinkRequest::Close { link }),
+        };
+        if let Some(request) = request {
+            self.ask_link(at.host, core, connection, request);
+        }
+        self.carry_on(at.host);
+    }
+
+    fn ask_link(&mut self, host: usize, core: Core, connection: Connection, request: LinkRequest) {
+        self.ask(host, Asked::Link { connection, core, request: Request::Link(request) });
+    }
+
+    /// A core has replied to the task of a link.
+    pub(super) fn link_replied(&mut self, at: Life, connection: Connection, reply: LinkReply) {
+        let packet = match (reply, at == connection.from) {
+            (LinkReply::Send(message), true) => Packet::Message(message),
+            (LinkReply::Send(response), false) => Packet::Response(response),
+            (LinkReply::Closed, true) => Packet::Ended,
+            (LinkReply::Closed, false) => Packet::Broken,
+            _ => return,
+        };
+        self.transmit(connection, packet);
+    }
+}
+
+/// For the trace of a replay.
+fn shown(packet: &Packet) -> String {
+    match packet {
+        Packet::Message(message) => super::post::shown(message),
+        other => format!("{other:?}"),
+    }
+}

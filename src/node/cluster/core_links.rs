@@ -1,0 +1,168 @@
+//! Runs the links of each core ([`nacre_shards::distro::link`]). The Raft core connects, accepts
+//! and authenticates them ([`setup`]), then passes each connection to the core that owns its slots.
+
+mod http2;
+pub mod metrics;
+pub mod setup;
+
+use super::limits::{LINK_INBOX_MAX, RETRY_BUSY};
+use super::stream::{Detached, Io};
+use crate::reactor::shard_client::ShardClient;
+use crate::telemetry::tally::Tallied;
+use arc_swap::ArcSwapOption;
+use bytes::Bytes;
+use crossbeam::queue::ArrayQueue;
+use metrics::{Direction, Metrics};
+use nacre_runtime::executor::{sleep, spawn};
+use nacre_shards::distro::link::{LinkReply, LinkRequest};
+use nacre_shards::distro::{Reply, Request};
+use nacre_shards::key::Core;
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::Call;
+use std::future::poll_fn;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{Ordering, fence};
+use std::task::{Poll, Waker};
+
+/// Why a core link could not be opened, or has ended.
+#[derive(Debug, thiserror::Error)]
+pub enum LinkError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("HTTP/2 error: {0}")]
+    Http2(#[from] h2::Error),
+    #[error("timed out")]
+    Timeout,
+    #[error("the peer has closed the connection")]
+    Disconnected,
+    #[error("the peer has restarted or has rejected the link")]
+    Rejected,
+    #[error("the link was replaced or revoked, or its message is invalid")]
+    NotAdmitted,
+    #[error("protocol error: {0}")]
+    Protocol(&'static str),
+    #[error("too many connections wait for the core")]
+    InboxFull,
+}
+
+/// Which end of which link a connection is.
+#[derive(Debug, Clone, Copy)]
+pub enum Role {
+    Sender { link: u32 },
+    Receiver { connection: u64 },
+}
+
+/// The connections on their way to one core.
+#[derive(Debug)]
+struct Inbox {
+    connections: ArrayQueue<(Detached, Role)>,
+    waker: ArcSwapOption<Waker>,
+}
+
+/// What all cores share about their links; cheap to clone.
+#[derive(Debug, Clone)]
+pub struct CoreLinks {
+    inboxes: Arc<[Inbox]>,
+    pub(super) metrics: Arc<Metrics>,
+}
+
+impl CoreLinks {
+    pub fn new(cores: usize) -> Self {
+        let inbox = |_| Inbox { connections: ArrayQueue::new(LINK_INBOX_MAX), waker: None.into() };
+        Self { inboxes: (0..cores).map(inbox).collect(), metrics: Arc::new(Metrics::new(cores)) }
+    }
+
+    pub fn tallied(&self) -> Arc<dyn Tallied> {
+        self.metrics.clone()
+    }
+
+    /// Passes a connection to a core.
+    pub(super) fn pass(&self, core: Core, stream: Detached, role: Role) -> Result<(), LinkError> {
+        let inbox = &self.inboxes[usize::from(core.0)];
+        inbox.connections.push((stream, role)).map_err(|_| LinkError::InboxFull)?;
+        // Pairs with the fence in `serve`: either that sees the connection, or this sees its waker.
+        fence(Ordering::SeqCst);
+        inbox.waker.load().iter().for_each(|waker| waker.wake_by_ref());
+        Ok(())
+    }
+
+    /// Runs the links of a core, on its own thread.
+    pub async fn serve(self, core: usize, shard_client: ShardClient) {
+        let (inbox, core) = (&self.inboxes[core], Core(core as u16));
+        let shard = Shard { core, shard_client, metrics: self.metrics.clone() };
+        loop {
+            let next = poll_fn(|cx| {
+                inbox.waker.store(Some(Arc::new(cx.waker().clone())));
+                fence(Ordering::SeqCst);
+                inbox.connections.pop().map_or(Poll::Pending, Poll::Ready)
+            });
+            let (stream, role) = next.await;
+            spawn(shard.clone().run(stream, role)).detach();
+        }
+    }
+}
+
+/// The shard of the core on which a link runs.
+#[derive(Clone)]
+struct Shard {
+    core: Core,
+    shard_client: ShardClient,
+    metrics: Arc<Metrics>,
+}
+
+impl Shard {
+    async fn run(self, stream: Detached, role: Role) {
+        let (direction, end) = match role {
+            Role::Sender { link } => (Direction::Sent, LinkRequest::Close { link }),
+            Role::Receiver { connection } => (Direction::Received, LinkRequest::End { connection }),
+        };
+        self.metrics.link_opened(self.core, direction);
+        let outcome = match (stream.attach(), role) {
+            (Ok(io), Role::Sender { link }) => self.send(io, link).await,
+            (Ok(io), Role::Receiver { connection }) => self.receive(io, connection).await,
+            (Err(error), _) => Err(error.into()),
+        };
+        self.metrics.link_closed(self.core, direction);
+        if let Err(error) = outcome {
+            self.metrics.link_failed(&error);
+        }
+        self.ask(end).await;
+    }
+
+    async fn send(&self, io: Io, link: u32) -> Result<(), LinkError> {
+        let next = async |response| {
+            let message = self.ask(LinkRequest::Next { link, response }).await?;
+            self.metrics.count_link_bytes(self.core, Direction::Sent, message.len());
+            Some(message)
+        };
+        http2::send_all(io, next).await
+    }
+
+    async fn receive(&self, io: Io, connection: u64) -> Result<(), LinkError> {
+        let apply = async |message: Bytes| {
+            self.metrics.count_link_bytes(self.core, Direction::Received, message.len());
+            self.ask(LinkRequest::Receive { connection, message }).await
+        };
+        http2::receive_all(io, apply).await
+    }
+
+    /// Returns what is to be sent to the peer; `None` if the link is closed.
+    async fn ask(&self, request: LinkRequest) -> Option<Bytes> {
+        match ask(&self.shard_client, self.core, Request::Link(request)).await {
+            Reply::Link(LinkReply::Send(bytes)) => Some(bytes),
+            _ => None,
+        }
+    }
+}
+
+/// Sends a request to a core, and retries while the queue to that core is full.
+pub(super) async fn ask(shard_client: &ShardClient, core: Core, request: Request) -> Reply {
+    loop {
+        let call = Call::Distro { core, request: Box::new(request.clone()) };
+        if let Answer::Distro(reply) = shard_client.ask(call).await {
+            return *reply;
+        }
+        sleep(RETRY_BUSY).await;
+    }
+}

@@ -1,0 +1,107 @@
+//! Which path carries the replication of ephemeral instances, and how its links fare.
+
+use super::LinkError;
+use crate::telemetry::tally::{GaugeFamily, Tallied, Tally};
+use crossbeam::utils::CachePadded;
+use nacre_shards::key::Core;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+#[derive(Debug, Clone, Copy)]
+pub enum Direction {
+    Sent,
+    Received,
+}
+
+const DIRECTIONS: [&str; 2] = ["sent", "received"];
+
+/// By direction. Only their core writes them; a scrape adds them up.
+#[derive(Debug, Default)]
+struct CoreCounts {
+    bytes: [AtomicU64; 2],
+    links: [AtomicU64; 2],
+}
+
+#[derive(Debug)]
+pub struct Metrics {
+    cores: Vec<CachePadded<CoreCounts>>,
+    link_bytes: [Tally; 2],
+    control_bytes: [Tally; 2],
+    errors: Tally,
+    timeouts: Tally,
+    overflows: Tally,
+}
+
+impl Metrics {
+    pub fn new(cores: usize) -> Self {
+        let bytes = |path| {
+            let help = "Bytes of the messages that replicate ephemeral instances, by path";
+            DIRECTIONS.map(|direction| {
+                Tally::new("nacre_distro_bytes", help, [("path", path), ("direction", direction)])
+            })
+        };
+        let failures = |reason| {
+            let help = "Core links that could not be opened or have broken, by reason";
+            Tally::new("nacre_distro_link_failures", help, [("reason", reason)])
+        };
+        Self {
+            cores: (0..cores).map(|_| CachePadded::default()).collect(),
+            link_bytes: bytes("core_link"),
+            control_bytes: bytes("control"),
+            errors: failures("error"),
+            timeouts: failures("timeout"),
+            overflows: failures("queue_full"),
+        }
+    }
+
+    pub fn count_control_bytes(&self, direction: Direction, bytes: usize) {
+        // Only the Raft core adds to it.
+        let tally = &self.control_bytes[direction as usize];
+        tally.raise_to(tally.count() + bytes as u64);
+    }
+
+    pub fn count_link_bytes(&self, core: Core, direction: Direction, bytes: usize) {
+        self.cores[usize::from(core.0)].bytes[direction as usize].fetch_add(bytes as u64, Relaxed);
+    }
+
+    pub fn link_opened(&self, core: Core, direction: Direction) {
+        self.cores[usize::from(core.0)].links[direction as usize].fetch_add(1, Relaxed);
+    }
+
+    pub fn link_closed(&self, core: Core, direction: Direction) {
+        self.cores[usize::from(core.0)].links[direction as usize].fetch_sub(1, Relaxed);
+    }
+
+    pub fn link_failed(&self, error: &LinkError) {
+        tracing::debug!(target: "nacre::cluster::distro", %error, "a core link has failed");
+        match error {
+            LinkError::Timeout => self.timeouts.inc(),
+            LinkError::InboxFull => self.overflows.inc(),
+            _ => self.errors.inc(),
+        }
+    }
+
+    pub fn link_overflowed(&self) {
+        self.overflows.inc();
+    }
+}
+
+impl Tallied for Metrics {
+    fn tallies(&self) -> Vec<&Tally> {
+        for (direction, tally) in self.link_bytes.iter().enumerate() {
+            tally.raise_to(self.cores.iter().map(|core| core.bytes[direction].load(Relaxed)).sum());
+        }
+        let failures = [&self.errors, &self.timeouts, &self.overflows];
+        self.link_bytes.iter().chain(&self.control_bytes).chain(failures).collect()
+    }
+
+    fn gauges(&self) -> Vec<GaugeFamily> {
+        let mut series = Vec::new();
+        for (core, counts) in self.cores.iter().enumerate() {
+            for (role, links) in ["sender", "receiver"].into_iter().zip(&counts.links) {
+                let labels = vec![("core", core.to_string()), ("role", role.to_owned())];
+                series.push((labels, links.load(Relaxed)));
+            }
+        }
+        vec![GaugeFamily { name: "nacre_distro_links", help: "Open core links", series }]
+    }
+}

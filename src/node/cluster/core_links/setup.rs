@@ -1,0 +1,56 @@
+//! The handshake of a core link, on the Raft core. It starts like any connection between nodes; its
+//! only request names the slots, and HTTP/2 follows the response.
+
+use super::LinkError;
+use crate::cluster::links::{Links, Service};
+use crate::cluster::stream::{Detached, Stream};
+use crate::cluster::wire::{Reader, send};
+use bytes::Bytes;
+use nacre_shards::distro::item::Run;
+use nacre_shards::distro::link::SlotRange;
+use nacre_storage::raft::network::Lane;
+
+/// The response to an accepted request. A rejected one closes the connection.
+const ACCEPTED: &[u8] = &[1];
+
+/// The number of the request on its connection.
+const CALL: u32 = 1;
+
+/// Opens a link to this run of the node at `address`.
+pub(in crate::cluster) async fn connect(
+    links: &Links,
+    address: &str,
+    run: Run,
+    slots: SlotRange,
+) -> Result<Detached, LinkError> {
+    // The end of a connection of `Lane::Changes` would count as the departure of this node.
+    let (stream, mut reader, hello) = links.open(address, Lane::Bulk).await?;
+    if hello.run() != Some(run) {
+        return Err(LinkError::Rejected);
+    }
+    send(&stream, CALL, &[&[Service::Link as u8], &slots.encode()[..]].concat()).await?;
+    if reader.next(&stream).await?.1 != ACCEPTED {
+        return Err(LinkError::Rejected);
+    }
+    Ok(stream.detach(reader.into_unread())?)
+}
+
+/// An authenticated connection on which a peer has requested a link.
+pub struct Upgrade {
+    pub(in crate::cluster) stream: Stream,
+    pub(in crate::cluster) reader: Reader,
+    pub(in crate::cluster) call: u32,
+    pub(in crate::cluster) request: Bytes,
+}
+
+impl Upgrade {
+    /// `None` if the request is invalid.
+    pub(in crate::cluster) fn slots(&self) -> Option<SlotRange> {
+        SlotRange::decode(&self.request)
+    }
+
+    pub(in crate::cluster) async fn accept(self) -> Result<Detached, LinkError> {
+        send(&self.stream, self.call, ACCEPTED).await?;
+        Ok(self.stream.detach(self.reader.into_unread())?)
+    }
+}

@@ -1,0 +1,112 @@
+//! Moves an established connection to another core, where `h2` reads and writes it.
+
+use super::Stream;
+use bytes::{Buf, BytesMut};
+use nacre_runtime::executor::Pollable;
+use rustls::Connection;
+use std::cell::RefCell;
+use std::io::{self, ErrorKind, IoSlice, Read, Write};
+use std::net::TcpStream;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// A connection that belongs to no executor.
+#[derive(Debug)]
+pub struct Detached {
+    socket: TcpStream,
+    tls: Box<Connection>,
+    unread: BytesMut,
+}
+
+impl Stream {
+    /// `unread`: decrypted bytes that the next reader receives first.
+    ///
+    /// # Errors
+    /// There is no free descriptor.
+    pub fn detach(self, unread: BytesMut) -> io::Result<Detached> {
+        let socket = self.socket.get_ref().try_clone()?;
+        Ok(Detached { socket, tls: Box::new(self.tls.into_inner()), unread })
+    }
+}
+
+impl Detached {
+    /// Call it on the thread that will use the connection.
+    ///
+    /// # Errors
+    /// The user's limit of watched descriptors.
+    pub fn attach(self) -> io::Result<Io> {
+        let stream = Stream { socket: Pollable::new(self.socket)?, tls: RefCell::new(*self.tls) };
+        Ok(Io { stream, unread: self.unread })
+    }
+}
+
+/// A [`Stream`] with tokio's I/O traits. Its futures keep no state, and a waker stays registered
+/// after one is dropped, so each poll can make a new one.
+pub struct Io {
+    stream: Stream,
+    unread: BytesMut,
+}
+
+impl AsyncRead for Io {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let Self { stream, unread } = self.get_mut();
+        if !unread.is_empty() {
+            let count = unread.len().min(buffer.remaining());
+            buffer.put_slice(&unread[..count]);
+            unread.advance(count);
+            return Poll::Ready(Ok(()));
+        }
+        loop {
+            let read = stream.tls.get_mut().reader().read(buffer.initialize_unfilled());
+            match read {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    ready!(pin!(stream.receive()).poll(cx))?;
+                }
+                read => return Poll::Ready(read.map(|count| buffer.advance(count))),
+            }
+        }
+    }
+}
+
+impl AsyncWrite for Io {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+    }
+
+    /// Only encrypts while the TLS buffer has room, so that a flush sends several frames together.
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        chunks: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let stream = &mut self.get_mut().stream;
+        let taken = stream.tls.get_mut().writer().write_vectored(chunks)?;
+        if taken > 0 {
+            return Poll::Ready(Ok(taken));
+        }
+        ready!(pin!(stream.flush()).poll(cx))?;
+        Poll::Ready(stream.tls.get_mut().writer().write_vectored(chunks))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        pin!(self.stream.flush()).poll(cx)
+    }
+
+    /// The socket closes when it is dropped.
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_flush(cx)
+    }
+}

@@ -1,0 +1,149 @@
+//! From cluster version 3 on, each core replicates its slots on links of its own.
+
+use crate::nodes::{Nodes, WAIT};
+use crate::server::{Server, http_get};
+use crate::wait::until;
+use nacre_client::{Client, ServiceName, addresses, instance};
+
+/// Enough for every link to carry some.
+const SERVICES: usize = 32;
+
+/// The size of an instance's metadata, which dwarfs heartbeats and digests.
+const PAYLOAD_BYTES: usize = 900;
+
+fn service(number: usize) -> ServiceName {
+    ServiceName::public(&format!("service-{number}"))
+}
+
+/// The sum of the series of a metric that have all these labels.
+fn metric(node: &Server, name: &str, labels: &[&str]) -> usize {
+    let page = http_get(node.http_port(), "/metrics").expect("the metrics");
+    let series = page.lines().filter_map(|line| line.strip_prefix(name)?.rsplit_once(' '));
+    let is_selected = |rest: &str| {
+        (rest.is_empty() || rest.starts_with('{')) && labels.iter().all(|it| rest.contains(it))
+    };
+    let selected = series.filter(|(rest, _)| is_selected(rest));
+    selected.map(|(_, value)| value.parse::<usize>().expect("a number")).sum()
+}
+
+fn received_bytes(node: &Server, path: &str) -> usize {
+    metric(node, "nacre_distro_bytes_total", &[path, "\"received\""])
+}
+
+/// The links on which each core of a node sends, and receives.
+fn links(node: &Server, cores: usize) -> [Vec<usize>; 2] {
+    ["sender", "receiver"].map(|role| {
+        let count = |core| metric(node, "nacre_distro_links", &[role, &format!("core=\"{core}\"")]);
+        (0..cores).map(count).collect()
+    })
+}
+
+/// Registers an instance with this address for every service.
+fn provide(client: &Client, ip: &str) {
+    let payload = "x".repeat(PAYLOAD_BYTES);
+    for number in 0..SERVICES {
+        client.register(&service(number), &instance(ip, 80, &[("p", &payload)])).expect("register");
+    }
+}
+
+fn lists(client: &Client, ips: &[&str]) -> bool {
+    let expected: Vec<String> = ips.iter().map(|ip| format!("{ip}:80")).collect();
+    (0..SERVICES).all(|number| {
+        addresses(&client.query(&service(number), "", false).expect("query")) == expected
+    })
+}
+
+fn await_lists(nodes: &Nodes, ips: &[&str]) {
+    for node in 0..nodes.nodes.len() {
+        let client = nodes.client(node);
+        until("a node lists the instances of all nodes", || lists(&client, ips));
+    }
+}
+
+fn restart_with(node: &mut Server, setting: &str) {
+    node.kill();
+    node.add_arguments(&["-D", setting]);
+    node.begin_again();
+}
+
+#[test]
+fn nodes_with_different_core_counts_converge_on_core_links() {
+    let mut nodes = Nodes::begin(3);
+    for (shards, node) in (1..).zip(&mut nodes.nodes) {
+        restart_with(node, &format!("nacre.shards={shards}"));
+    }
+    nodes.nodes.iter_mut().for_each(Server::wait);
+    // The middle core of three shares slots with both cores of two.
+    for (node, expected) in nodes.nodes.iter().zip([vec![5], vec![3, 3], vec![2, 3, 2]]) {
+        until("every core has its links", || {
+            links(node, expected.len()).iter().all(|links| *links == expected)
+        });
+    }
+    let ips = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
+    let providers = [0, 1, 2].map(|node| nodes.client(node));
+    providers.iter().zip(ips).for_each(|(provider, ip)| provide(provider, ip));
+    await_lists(&nodes, &ips);
+    for node in &nodes.nodes {
+        assert!(received_bytes(node, "core_link") > 2 * SERVICES * PAYLOAD_BYTES);
+    }
+
+    nodes.nodes[1].kill();
+    let moved = nodes.client(2);
+    provide(&moved, ips[1]);
+    nodes.nodes[1].leave_out("nacre.shards");
+    nodes.nodes[1].add_arguments(&["-D", "nacre.shards=5"]);
+    nodes.nodes[1].start_again();
+    assert!(lists(&nodes.client(1), &ips), "a node serves only when it has all instances");
+    let [first, ..] = providers;
+    first.kill();
+    let returned = nodes.client(1);
+    provide(&returned, "10.0.0.4");
+    await_lists(&nodes, &[ips[1], ips[2], "10.0.0.4"]);
+    let control_bytes = received_bytes(&nodes.nodes[0], "control");
+    let before = received_bytes(&nodes.nodes[0], "core_link");
+    provide(&returned, "10.0.0.5");
+    await_lists(&nodes, &[ips[1], ips[2], "10.0.0.5"]);
+    let payload_bytes = SERVICES * PAYLOAD_BYTES;
+    assert!(received_bytes(&nodes.nodes[0], "core_link") - before > payload_bytes);
+    assert!(received_bytes(&nodes.nodes[0], "control") - control_bytes < payload_bytes / 4);
+}
+
+#[test]
+fn the_switch_to_core_links_empties_no_list() {
+    const LIMIT: &str = "nacre.cluster.max-version";
+    let mut nodes = Nodes::begin_with(3, vec!["nacre.shards=2".to_owned()]);
+    restart_with(&mut nodes.nodes[2], &format!("{LIMIT}=2"));
+    nodes.nodes.iter_mut().for_each(Server::wait);
+    let (provider, watcher) = (nodes.client(0), nodes.client(1));
+    provide(&provider, "10.0.0.1");
+    await_lists(&nodes, &["10.0.0.1"]);
+    assert!(received_bytes(&nodes.nodes[1], "control") > SERVICES * PAYLOAD_BYTES);
+    assert_eq!(received_bytes(&nodes.nodes[1], "core_link"), 0);
+    for number in 0..SERVICES {
+        watcher.subscribe(&service(number), "").expect("subscribe");
+    }
+
+    nodes.nodes[2].kill();
+    nodes.nodes[2].leave_out(LIMIT);
+    nodes.nodes[2].begin_again();
+    // Changes are in flight while the version rises.
+    let mut round = 0;
+    until("the links are open", || {
+        round += 1;
+        for number in 0..SERVICES {
+            let changed = instance("10.0.0.1", 80, &[("round", &round.to_string())]);
+            provider.register(&service(number), &changed).expect("register");
+        }
+        links(&nodes.nodes[1], 2) == [[2, 2], [2, 2]]
+    });
+    nodes.nodes[2].wait();
+    provide(&provider, "10.0.0.2");
+    await_lists(&nodes, &["10.0.0.2"]);
+    assert!(received_bytes(&nodes.nodes[1], "core_link") > SERVICES * PAYLOAD_BYTES);
+    let mut current = std::collections::BTreeSet::new();
+    while current.len() < SERVICES {
+        let (_, info) = watcher.wait_service(WAIT, |_| true).expect("a push");
+        assert_eq!(info.hosts.len(), 1, "{info:?}");
+        current.extend((addresses(&info) == ["10.0.0.2:80"]).then(|| info.name.clone()));
+    }
+}
