@@ -87,6 +87,7 @@ pub(super) async fn serve(
     offer_xds(&turn, &shared, core);
     passwords::maintain_baselines(&turn.core_state.authenticator, turn.durable.as_ref());
     of_dns.serve(&turn, &shared);
+    executor::spawn(shared.core_links.clone().serve(core, shard_client.clone())).detach();
     if let Some(datagrams) = &turn.core_state.datagrams {
         executor::spawn(datagrams.receive(shard_client.clone())?).detach();
     }
@@ -283,13 +284,13 @@ async fn open_store(
         tables: shared.tables.clone(),
         shard_client,
         cores,
+        core_links: shared.core_links.clone(),
     };
     let console: Answering = Rc::new(move |question| {
         let api = api.clone();
         Box::pin(async move { api.answer_node(&question).await })
     });
-    let cluster = of.map(|of| cluster::Node::new(of, node, peers, console));
-    let cluster = cluster.transpose();
+    let cluster = of.map(|of| cluster::Node::new(of, node, peers, console)).transpose();
     let cluster = cluster.map_err(|error| Failure::new(exit::MACHINE, error.to_string()))?;
     if let Some(me) = cluster.as_ref().map(|node| node.me.clone()) {
         durable.on_cluster_version(move |version| me.cluster_version.set(version));

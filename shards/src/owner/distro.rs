@@ -90,12 +90,16 @@ impl OwnerState {
                 Reply::Done
             }
             Request::Forget { peer, from, part } => self.forget_some(now, peer, from, part),
+            Request::Link(request) => {
+                Reply::Link(self.link_request(now, (from, waiter), request)?)
+            }
         };
         Some(CoreReply::Opened { waiter, answer: Answer::Distro(Box::new(reply)) })
     }
 
     /// Answers the request for changes, if there are some.
     pub(super) fn drain_distro(&mut self, now: Now, out: &mut Vec<Effect>) {
+        self.drain_links(now, out);
         let shown = self.highest_revision();
         let Some(distro) = &mut self.distro else { return };
         if let Some((from, waiter, reply)) = distro.answer(now, &self.services, shown) {
@@ -137,7 +141,7 @@ impl OwnerState {
     }
 
     /// What this node's clients publish in these slots.
-    fn whole_slots(&self, slots: &[u16], after: u32) -> Reply {
+    pub(super) fn whole_slots(&self, slots: &[u16], after: u32) -> Reply {
         let mut items: BTreeMap<u16, Items> = BTreeMap::new();
         let wanted: HashSet<u16> = slots.iter().copied().collect();
         // A slot is sent as a whole, so a large answer ends with a slot, not with a service.
@@ -200,7 +204,7 @@ impl OwnerState {
         }
     }
 
-    fn take_items(&mut self, now: Now, peer: Peer, items: &Items) {
+    pub(super) fn take_items(&mut self, now: Now, peer: Peer, items: &Items) {
         // Publications in slots that are sent as a whole: what is not among them is gone.
         let mut whole: BTreeMap<u16, HashSet<(ServiceKey, ClientKey)>> = BTreeMap::new();
         let mut left: BTreeMap<u16, u32> = BTreeMap::new();
