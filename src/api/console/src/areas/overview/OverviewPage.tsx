@@ -1,0 +1,2 @@
+import { Page } from "@/ui";
+export const OverviewPage = () => <Page title="Overview" />;

@@ -1,0 +1,103 @@
+import { useEffect, useState } from "preact/hooks";
+import Boxes from "~icons/boxes";
+import FileCog from "~icons/file-cog";
+import List from "~icons/list";
+import Search from "~icons/search";
+import TextSearch from "~icons/text-search";
+import { useQuery } from "@/lib/query";
+import { navigate } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import { ErrorAlert, type Icon, Modal, Name, openDialog } from "@/ui";
+import { type Hit, find, findUrl, rankedHits } from "./find";
+import { t } from "./texts";
+import "./search.css";
+
+const SHOWN = 10;
+const CANDIDATES = 100;
+const DEBOUNCE_MS = 150;
+
+interface Option {
+  url: string;
+  icon: Icon;
+  name: string;
+  detail?: string;
+}
+
+/** Hits in the selected namespace come first, so that Enter does not lead to another one. */
+async function search(text: string, namespace: string, signal: AbortSignal): Promise<Hit[]> {
+  if (!text) return [];
+  await new Promise((done) => setTimeout(done, DEBOUNCE_MS));
+  const [own, all] = await Promise.all([
+    find({ text, namespaceId: namespace, pageSize: CANDIDATES }, signal),
+    find({ text, pageSize: CANDIDATES }, signal),
+  ]);
+  const others = rankedHits(all, text).filter((hit) => hit.namespace !== namespace);
+  return [...rankedHits(own, text), ...others];
+}
+
+function Palette({ namespace, close }: { namespace: string; close: () => void }) {
+  const me = useMe();
+  const [input, setInput] = useState("");
+  const [active, setActive] = useState(0);
+  const [entered, setEntered] = useState(false);
+  const text = input.trim();
+  const { data, error } = useQuery(async (signal) => ({ text, hits: await search(text, namespace, signal) }), [text]);
+  const hits = data?.hits ?? [];
+  const options: Option[] = hits.slice(0, SHOWN).map((hit) => ({
+    url: hit.url,
+    icon: hit.kind === "config" ? FileCog : Boxes,
+    name: hit.name,
+    detail: `${t[hit.kind]} · ${me.namespaceName(hit.namespace)} · ${hit.group}`,
+  }));
+  if (hits.length > SHOWN) options.push({ url: findUrl(text, false), icon: List, name: t.allResults });
+  if (text && me.isEnabled("configs")) options.push({ url: findUrl(text, true), icon: TextSearch, name: t.inContents(text) });
+  const go = (url: string) => {
+    close();
+    navigate(url);
+  };
+  // Enter waits for the results of what was typed last.
+  const target = entered && data?.text === text ? options[active]?.url : undefined;
+  useEffect(() => {
+    if (target) go(target);
+  });
+  useEffect(() => document.getElementById(`palette-${active}`)?.scrollIntoView({ block: "nearest" }), [active]);
+  const onKeyDown = (event: KeyboardEvent) => {
+    if (event.isComposing) return;
+    if (event.key === "Enter") setEntered(true);
+    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+    if (!step || options.length === 0) return;
+    event.preventDefault();
+    setActive((active + step + options.length) % options.length);
+  };
+  const onInput = (value: string) => {
+    setInput(value);
+    setActive(0);
+    setEntered(false);
+  };
+  return (
+    <Modal class="dialog palette" label={common.search} onClose={close} closesOnBackdrop>
+      <div class="palette-input">
+        <Search size={18} />
+        <input role="combobox" aria-label={common.search} aria-expanded={options.length > 0} aria-controls="palette-options" aria-activedescendant={options[active] && `palette-${active}`} placeholder={t.placeholder} autocomplete="off" spellcheck={false} autofocus value={input} onInput={(event) => onInput(event.currentTarget.value)} onKeyDown={onKeyDown} />
+        <kbd>Esc</kbd>
+      </div>
+      {error && <ErrorAlert error={error} />}
+      <div id="palette-options" class="palette-options" role="listbox" aria-label={common.search} hidden={options.length === 0}>
+        {options.map((option, index) => (
+          <a key={option.url} id={`palette-${index}`} role="option" aria-selected={index === active} href={option.url} onClick={close}>
+            <option.icon size={16} />
+            <span class="grow">
+              <Name>{option.name}</Name> <span class="muted small">{option.detail}</span>
+            </span>
+          </a>
+        ))}
+      </div>
+    </Modal>
+  );
+}
+
+export function openPalette(namespace: string): void {
+  if (document.querySelector("dialog[open]")) return;
+  void openDialog((close) => <Palette namespace={namespace} close={close} />);
+}

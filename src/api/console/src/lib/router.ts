@@ -1,0 +1,114 @@
+// Routes live in the URL's fragment, together with filters and page numbers.
+
+import type { ComponentType } from "preact";
+import { Store } from "./store";
+
+export type Section =
+  | "overview"
+  | "services"
+  | "dependencies"
+  | "clients"
+  | "configs"
+  | "deleted"
+  | "compare"
+  | "namespaces"
+  | "cluster"
+  | "limits"
+  | "users"
+  | "roles";
+
+export interface PageProps {
+  /** From the path, or else the namespace selected last. */
+  namespace: string;
+  params: Record<string, string | undefined>;
+  query: URLSearchParams;
+}
+
+export interface Route {
+  /** Segments: `literal`, `:name`, `:optional?` or `:rest*`. */
+  path: string;
+  page: ComponentType<PageProps>;
+  /** The entry of the side navigation to highlight. */
+  section?: Section;
+}
+
+export interface ResourceKey {
+  namespace: string;
+  group: string;
+  name: string;
+}
+
+export const currentHash = new Store(location.hash);
+addEventListener("hashchange", () => currentHash.set(location.hash));
+
+const encode = encodeURIComponent;
+
+export const listUrl = (namespace: string, kind: string) => `#/ns/${encode(namespace)}/${kind}`;
+export const configUrl = ({ namespace, group, name }: ResourceKey) =>
+  `${listUrl(namespace, "configs")}/${encode(group)}/${encode(name)}`;
+export const serviceUrl = ({ namespace, group, name }: ResourceKey) =>
+  `${listUrl(namespace, "services")}/${encode(group)}/${encode(name)}`;
+export const clientUrl = (id: string) => `#/clients/${encode(id)}`;
+
+export function parseHash(hash: string): { path: string; query: URLSearchParams } {
+  const [path = "", ...rest] = hash.replace(/^#!?\/?/, "").split("?");
+  return { path, query: new URLSearchParams(rest.join("?")) };
+}
+
+export function navigate(url: string, { replace = false } = {}): void {
+  if (replace) location.replace(url);
+  else location.hash = url;
+  currentHash.set(location.hash);
+}
+
+/** Changes parameters of the current URL. Empty values remove them. */
+export function setQuery(
+  changes: Record<string, string | number | boolean | null | undefined>,
+  options?: { replace?: boolean },
+): void {
+  const { path, query } = parseHash(location.hash);
+  for (const [name, value] of Object.entries(changes)) {
+    if (value) query.set(name, String(value));
+    else query.delete(name);
+  }
+  const search = query.toString();
+  navigate(`#/${path}${search && `?${search}`}`, options);
+}
+
+export const PAGE_SIZES = [20, 50, 100, 500];
+
+export function usePaging(query: URLSearchParams, defaultSize = 50) {
+  const [page, size] = [Number(query.get("page")), Number(query.get("pageSize"))];
+  return {
+    page: Number.isSafeInteger(page) && page > 0 ? page : 1,
+    pageSize: PAGE_SIZES.includes(size) ? size : defaultSize,
+  };
+}
+
+/** A percent sign that was typed without encoding stays one. */
+function decode(segment: string): string {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return segment;
+  }
+}
+
+/** The parameters of `path` if it matches `pattern`. */
+export function matchPath(pattern: string, path: string): PageProps["params"] | null {
+  const [parts, segments] = [pattern.split("/"), path.split("/")];
+  const params: PageProps["params"] = {};
+  for (const [index, part] of parts.entries()) {
+    const segment = segments[index];
+    if (!part.startsWith(":")) {
+      if (part !== segment) return null;
+    } else if (!segment) {
+      if (!part.endsWith("?")) return null;
+    } else if (part.endsWith("*")) {
+      return { ...params, [part.slice(1, -1)]: decode(segments.slice(index).join("/")) };
+    } else {
+      params[part.replace(/^:|\?$/g, "")] = decode(segment);
+    }
+  }
+  return segments.length > parts.length ? null : params;
+}

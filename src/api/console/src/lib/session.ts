@@ -1,0 +1,80 @@
+// The current user and their permissions. They only decide what is displayed: the server
+// authorizes every request.
+
+import { ME_URL, api, send } from "./api";
+import { Store, useStore } from "./store";
+
+export type Module = "services" | "configs";
+
+export interface NamespaceAccess {
+  namespace: string;
+  name: string;
+  /** "r", "w", "rw" or "". */
+  services: string;
+  configs: string;
+  /** Permissions for a part of the namespace. */
+  some: { resource: string; action: string }[];
+}
+
+interface MeResponse {
+  username: string | null;
+  administrator: boolean;
+  loginsOn: boolean;
+  functionMode: string | null;
+  /** Users with a well-known password; reported to administrators only. */
+  knownPasswords: string[];
+  namespaces: NamespaceAccess[];
+}
+
+function withHelpers(me: MeResponse) {
+  const find = (id: string) => me.namespaces.find(({ namespace }) => namespace === id);
+  const isEnabled = (kind: Module) => me.functionMode !== (kind === "services" ? "config" : "naming");
+  return {
+    ...me,
+    isEnabled,
+    namespaceName: (id: string) => find(id)?.name || id,
+    /** Also true with write permission for only a part of the namespace. */
+    canWrite(namespace: string, kind: Module): boolean {
+      if (!isEnabled(kind)) return false;
+      if (me.administrator) return true;
+      const access = find(namespace);
+      if (!access) return false;
+      return access[kind].includes("w") || access.some.some(({ action }) => action.includes("w"));
+    },
+  };
+}
+
+export type Me = ReturnType<typeof withHelpers>;
+
+/** `null` until the first response; no page is rendered before it. */
+export const currentUser = new Store<Me | null>(null);
+
+/** The user whose view an administrator is previewing. */
+export const viewingAs = new Store<string | null>(null);
+
+let lastResponse = "";
+
+function setUser(me: MeResponse): void {
+  const response = JSON.stringify(me);
+  if (response !== lastResponse) currentUser.set(withHelpers(me));
+  lastResponse = response;
+}
+
+/** Loads the user without asking for a login. */
+export async function probeMe(): Promise<void> {
+  setUser(await send<MeResponse>("GET", ME_URL));
+}
+
+export async function reloadMe(username = viewingAs.get()): Promise<void> {
+  const before = viewingAs.get();
+  const me = await api.get<MeResponse>("console/nacre/me", { username });
+  if (viewingAs.get() !== before) return;
+  viewingAs.set(username);
+  setUser(me);
+}
+
+export function useMe(): Me {
+  const me = useStore(currentUser);
+  if (!me) throw new Error("a page was rendered before the user was loaded");
+  return me;
+}

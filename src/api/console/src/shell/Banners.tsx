@@ -1,0 +1,27 @@
+import { unreachableSince } from "@/lib/api";
+import { formatClock } from "@/lib/format";
+import { serverState } from "@/lib/server";
+import { reloadMe, useMe, viewingAs } from "@/lib/session";
+import { useStore } from "@/lib/store";
+import { Alert, Button } from "@/ui";
+import { t } from "./texts";
+
+const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(location.hostname);
+
+/** Conditions that concern every page. */
+export function Banners() {
+  const me = useMe();
+  const since = useStore(unreachableSince);
+  const viewed = useStore(viewingAs);
+  const isOpen = useStore(serverState).auth_enabled === "false" && !isLoopback;
+  return (
+    <div class="banners">
+      {since !== null && <Alert tone="danger" title={t.unreachable(formatClock(since))}>{t.unreachableHint}</Alert>}
+      {isOpen && <Alert tone="warning">{t.authOff}</Alert>}
+      {me.knownPasswords.length > 0 && (
+        <Alert tone="warning" action={<Button small href="#/people">{t.sections.users}</Button>}>{t.knownPasswords(me.knownPasswords.join(", "))}</Alert>
+      )}
+      {viewed && <Alert action={<Button small onClick={() => reloadMe(null)}>{t.stopViewing}</Button>}>{t.viewingAs(viewed)}</Alert>}
+    </div>
+  );
+}

@@ -1,0 +1,87 @@
+import CircleUser from "~icons/circle-user";
+import KeyRound from "~icons/key-round";
+import Layers from "~icons/layers";
+import LogOut from "~icons/log-out";
+import MenuIcon from "~icons/menu";
+import Pause from "~icons/pause";
+import Play from "~icons/play";
+import Search from "~icons/search";
+import { openPalette } from "@/areas/search/Palette";
+import { unreachableSince } from "@/lib/api";
+import { formatClock } from "@/lib/format";
+import { liveQueries, pausedSince } from "@/lib/query";
+import { useMe } from "@/lib/session";
+import { useShortcut } from "@/lib/shortcuts";
+import { useStore } from "@/lib/store";
+import { common } from "@/lib/texts";
+import { Badge, Button, Menu, SelectField, openDialog } from "@/ui";
+import { lastUsername, logOut } from "./auth";
+import { ChangePassword } from "./ChangePassword";
+import { MOD, openShortcuts } from "./Shortcuts";
+import { t } from "./texts";
+
+function LiveStatus() {
+  const isOffline = useStore(unreachableSince) !== null;
+  const paused = useStore(pausedSince);
+  const isLive = useStore(liveQueries) > 0;
+  if (isOffline) return <Badge tone="danger" dot>{t.offline}</Badge>;
+  if (!isLive) return null;
+  return (
+    <span class="live">
+      <Badge tone={paused ? "warning" : "success"} dot>{paused ? t.pausedSince(formatClock(paused)) : t.live}</Badge>
+      <Button small variant="ghost" icon={paused ? Play : Pause} label={paused ? t.resume : t.pause} onClick={() => pausedSince.set(paused ? null : Date.now())} />
+    </span>
+  );
+}
+
+function Account() {
+  const username = lastUsername();
+  if (!username) return null;
+  const changePassword = () => openDialog((close) => <ChangePassword username={username} close={close} />);
+  const items = [
+    !/^(OIDC|LDAP)_/.test(username) && { label: t.changePassword, icon: KeyRound, onSelect: changePassword },
+    { label: t.logOut, icon: LogOut, onSelect: logOut },
+  ];
+  return (
+    <Menu label={t.account(username)} items={items}>
+      <CircleUser size={18} />
+      <span class="account-name">{username}</span>
+    </Menu>
+  );
+}
+
+interface TopbarProps {
+  namespace: string;
+  onNamespace: (namespace: string) => void;
+  onMenu: () => void;
+}
+
+export function Topbar({ namespace, onNamespace, onMenu }: TopbarProps) {
+  const me = useMe();
+  const search = () => openPalette(namespace);
+  useShortcut("mod+k", search);
+  useShortcut("/", search);
+  useShortcut("?", openShortcuts);
+  // A namespace in the URL is listed even if it does not exist or is not readable.
+  const ids = new Set([...me.namespaces.map((each) => each.namespace), namespace]);
+  const options = [...ids].map((id) => ({ value: id, label: me.namespaceName(id) }));
+  const isReadOnly = !me.canWrite(namespace, "configs") && !me.canWrite(namespace, "services");
+  return (
+    <header class="topbar">
+      <span class="topbar-menu"><Button variant="ghost" icon={MenuIcon} label={t.menu} onClick={onMenu} /></span>
+      <div class="namespace-picker">
+        <Layers size={15} />
+        <SelectField inline label={common.namespace} value={namespace} options={options} onChange={onNamespace} />
+      </div>
+      {isReadOnly && <Badge>{t.readOnly}</Badge>}
+      <button type="button" class="topbar-search" aria-keyshortcuts="Control+K" onClick={search}>
+        <Search size={15} />
+        <span>{common.search}</span>
+        <kbd aria-hidden="true">{MOD} K</kbd>
+      </button>
+      <span class="grow" />
+      <LiveStatus />
+      <Account />
+    </header>
+  );
+}

@@ -1,0 +1,55 @@
+import ArchiveRestore from "~icons/archive-restore";
+import Boxes from "~icons/boxes";
+import FileCog from "~icons/file-cog";
+import Gauge from "~icons/gauge";
+import GitCompare from "~icons/git-compare";
+import Layers from "~icons/layers";
+import LayoutDashboard from "~icons/layout-dashboard";
+import Plug from "~icons/plug";
+import Server from "~icons/server";
+import ShieldCheck from "~icons/shield-check";
+import Users from "~icons/users";
+import Waypoints from "~icons/waypoints";
+import { type Section, listUrl } from "@/lib/router";
+import type { Me, Module } from "@/lib/session";
+import type { Icon } from "@/ui";
+import { t } from "./texts";
+
+interface SectionInfo {
+  icon: Icon;
+  /** Without it the section is a list in the selected namespace. */
+  url?: string;
+  module?: Module;
+  adminOnly?: boolean;
+}
+
+export const SECTIONS: Record<Section, SectionInfo> = {
+  overview: { icon: LayoutDashboard, url: "#/" },
+  services: { icon: Boxes, module: "services" },
+  dependencies: { icon: Waypoints, module: "services" },
+  clients: { icon: Plug, url: "#/clients" },
+  configs: { icon: FileCog, module: "configs" },
+  deleted: { icon: ArchiveRestore, module: "configs" },
+  compare: { icon: GitCompare, module: "configs" },
+  namespaces: { icon: Layers, url: "#/namespaces" },
+  cluster: { icon: Server, url: "#/node", adminOnly: true },
+  limits: { icon: Gauge, url: "#/limits", adminOnly: true },
+  users: { icon: Users, url: "#/people", adminOnly: true },
+  roles: { icon: ShieldCheck, url: "#/roles", adminOnly: true },
+};
+
+export const GROUPS: { title: string; sections: Section[] }[] = [
+  { title: "", sections: ["overview", "clients"] },
+  { title: t.configuration, sections: ["configs", "compare", "deleted"] },
+  { title: t.discovery, sections: ["services", "dependencies"] },
+  { title: t.administration, sections: ["namespaces", "cluster", "limits", "users", "roles"] },
+];
+
+export const sectionUrl = (section: Section, namespace: string) => SECTIONS[section].url ?? listUrl(namespace, section);
+
+export function isEnabled(section: Section | undefined, me: Me): boolean {
+  const module = section && SECTIONS[section].module;
+  return !module || me.isEnabled(module);
+}
+
+export const isListed = (section: Section, me: Me) => isEnabled(section, me) && (me.administrator || !SECTIONS[section].adminOnly);

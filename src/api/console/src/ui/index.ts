@@ -1,0 +1,12 @@
+export * from "./Button";
+export * from "./Dialog";
+export * from "./fields";
+export * from "./layout";
+export * from "./lazy";
+export * from "./Menu";
+export * from "./Pagination";
+export * from "./states";
+export * from "./Table";
+export * from "./text";
+export * from "./toast";
+export type * from "./types";

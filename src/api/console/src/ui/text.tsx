@@ -1,0 +1,26 @@
+import type { ComponentChildren } from "preact";
+import { formatDuration, formatTime } from "@/lib/format";
+import { common } from "@/lib/texts";
+import { classes } from "./classes";
+import type { Tone } from "./types";
+
+const DAY_MS = 86_400_000;
+
+export function Badge({ tone = "neutral", dot, title, children }: { tone?: Tone; dot?: boolean; title?: string; children: ComponentChildren }) {
+  return <span class={classes("badge", `tone-${tone}`, dot && "badge-dot")} title={title}>{children}</span>;
+}
+
+/** A name that wraps after its separators if it is long, as Dubbo's are. */
+export function Name({ children }: { children: string }) {
+  const parts = children.length > 32 ? children.split(/(?<=[.:/@_])/) : [children];
+  return <span class="name">{parts.flatMap((part, index) => (index ? [<wbr key={index} />, part] : part))}</span>;
+}
+
+/** Relative within the last day, with the exact time as a tooltip. */
+export function Time({ value }: { value: number | string }) {
+  const at = new Date(Number(value) || value);
+  if (!value || Number.isNaN(at.getTime())) return <>—</>;
+  const [age, exact] = [Date.now() - at.getTime(), formatTime(at.getTime())];
+  const relative = age < 5000 ? common.justNow : common.ago(formatDuration(age));
+  return <time class="nowrap" dateTime={at.toISOString()} title={exact}>{age < DAY_MS ? relative : exact}</time>;
+}
