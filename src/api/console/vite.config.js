@@ -4,14 +4,16 @@ import { defineConfig } from "vite";
 /** The server that `npm run dev` forwards API requests to. */
 const server = process.env.NACRE_SERVER ?? "http://127.0.0.1:8848/nacos";
 
+const path = (relative) => fileURLToPath(new URL(relative, import.meta.url));
+
 export default defineConfig({
   // Relative URLs: the console works under any context path and behind any proxy prefix.
   base: "./",
   resolve: {
     alias: {
-      "@": fileURLToPath(new URL("src", import.meta.url)),
+      "@": path("src"),
       // Importing the package's index would make every build parse all icons.
-      "~icons": "lucide-preact/dist/esm/icons",
+      "~icons": path("node_modules/lucide-preact/dist/esm/icons"),
     },
   },
   build: {

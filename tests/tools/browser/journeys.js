@@ -18,13 +18,18 @@ const { readdirSync } = require("node:fs");
 const { join, parse, resolve } = require("node:path");
 const { helpers, launch, newContext } = require("./harness/browser.js");
 const { ADMIN, Server } = require("./harness/server.js");
+const { TIMEOUT_MS } = require("./harness/wait.js");
 
 function select(filters) {
   const directory = join(__dirname, "areas");
-  const areas = readdirSync(directory).filter((file) => file.endsWith(".js")).map((file) => parse(file).name);
+  const areas = readdirSync(directory)
+    .filter((file) => file.endsWith(".js"))
+    .map((file) => parse(file).name);
   return (filters.length > 0 ? filters : areas).flatMap((filter) => {
     const [area, part] = filter.split("/");
-    const matching = Object.entries(require(join(directory, `${area}.js`))).filter(([name, { manual }]) => (part ? name.includes(part) : !manual));
+    const matching = Object.entries(require(join(directory, `${area}.js`))).filter(
+      ([name, { manual }]) => (part ? name.includes(part) : !manual),
+    );
     assert.ok(matching.length > 0, `no journey matches ${filter}`);
     return matching.map(([name, journey]) => [`${area}/${name}`, journey]);
   });
@@ -46,7 +51,9 @@ async function runJourney(browser, { run, auth = true, locale = "en-US", ...opti
     assert.deepEqual(faults, []);
   } catch (error) {
     const text = await tab?.page.locator("body").innerText().catch(String);
-    console.log([tab?.page.url(), text?.slice(0, 2000), ...faults, server.nodes[0].logTail()].join("\n"));
+    console.log(
+      [tab?.page.url(), text?.slice(0, 2000), ...faults, server.nodes[0].logTail()].join("\n"),
+    );
     await tab?.shot("failure", { all: false });
     throw error;
   } finally {
@@ -62,6 +69,11 @@ async function main(filters) {
   const browser = await launch();
   for (const [name, journey] of journeys) {
     const start = Date.now();
+    // Playwright's timeouts do not cover every call.
+    const deadline = setTimeout(() => {
+      console.log(`FAILED ${name}: it did not finish`);
+      process.exit(1);
+    }, 3 * TIMEOUT_MS);
     try {
       await runJourney(browser, journey);
       console.log(`ok ${name} (${Date.now() - start} ms)`);
@@ -69,6 +81,7 @@ async function main(filters) {
       console.log(`FAILED ${name}\n${error.stack}`);
       process.exitCode = 1;
     }
+    clearTimeout(deadline);
   }
   await browser.close();
 }

@@ -3,7 +3,9 @@ module.exports = {
     async run({ server, open, see, shot, until, checkAccessibility }) {
       await server.publish({ dataId: "a.yaml", content: "a: 1" });
       const client = await server.client();
-      await client.register("x"); await client.subscribe("x"); await client.listen("a.yaml");
+      await client.register("x");
+      await client.subscribe("x");
+      await client.listen("a.yaml");
       await server.publish({ dataId: "a.yaml", content: "a: 2" });
       await until(() => client.contents["a.yaml"] === "a: 2");
       await open("#/find?text=a");

@@ -14,7 +14,10 @@ const PHONE = { width: 360, height: 740 };
 const MARKUP = `<img src="x" onerror="console.error('markup ran')">`;
 
 /** Browser messages that are no faults: error responses, and a page served over plain HTTP. */
-const EXPECTED = ["Failed to load resource", "The Cross-Origin-Opener-Policy header has been ignored"];
+const EXPECTED = [
+  "Failed to load resource",
+  "The Cross-Origin-Opener-Policy header has been ignored",
+];
 
 const isExternal = ({ hostname }) => !/^(|localhost|127(\.\d+){3}|.*\.test)$/.test(hostname);
 
@@ -35,14 +38,22 @@ async function serveBuild(context, directory, server) {
   const policy = (await fetch(`${server.nodes[0].url}/`)).headers.get("content-security-policy");
   await context.route(/\/nacos\/(index\.html|ui\/[^/]+)?$/, (route) => {
     const file = /ui\/[^/]+$/.exec(route.request().url())?.[0] ?? "index.html";
-    return route.fulfill({ path: join(directory, file), headers: { "content-security-policy": policy } });
+    return route.fulfill({
+      path: join(directory, file),
+      headers: { "content-security-policy": policy },
+    });
   });
   await context.grantPermissions(["local-network-access"]);
 }
 
 /** A browser profile. Script errors, policy violations and external requests go to `faults`. */
 async function newContext(browser, server, faults, options) {
-  const context = await browser.newContext({ locale: "en-US", reducedMotion: "reduce", viewport: DESKTOP, ...options });
+  const context = await browser.newContext({
+    locale: "en-US",
+    reducedMotion: "reduce",
+    viewport: DESKTOP,
+    ...options,
+  });
   context.setDefaultTimeout(TIMEOUT_MS);
   if (process.env.CONSOLE_DIST) await serveBuild(context, process.env.CONSOLE_DIST, server);
   context.on("weberror", (error) => faults.push(error.error().stack));
@@ -53,7 +64,8 @@ async function newContext(browser, server, faults, options) {
   context.on("request", (request) => {
     // The console sends no referrer; the pages of an identity provider do.
     const isOwn = !request.headers().referer;
-    if (isOwn && isExternal(new URL(request.url()))) faults.push(`external request: ${request.url()}`);
+    if (isOwn && isExternal(new URL(request.url())))
+      faults.push(`external request: ${request.url()}`);
   });
   return context;
 }
@@ -68,10 +80,15 @@ function checks(page) {
       for (const [index, colorScheme] of schemes.entries()) {
         await page.emulateMedia({ colorScheme });
         // Only the contrast depends on the colour scheme.
-        const runOnly = index === 0 ? ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"] : ["color-contrast"];
+        const runOnly =
+          index === 0
+            ? ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"]
+            : ["color-contrast"];
         const found = await page.evaluate(async (runOnly) => {
           const { violations } = await axe.run({ runOnly, resultTypes: ["violations"] });
-          return violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join("\n")}`);
+          return violations.map(
+            ({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join("\n")}`,
+          );
         }, runOnly);
         assert.deepEqual(found, [], `${page.url()}, ${colorScheme}`);
       }
@@ -82,7 +99,9 @@ function checks(page) {
     async checkPhone() {
       await page.setViewportSize(PHONE);
       const width = () => page.evaluate(() => document.documentElement.scrollWidth);
-      await until(async () => (await width()) <= PHONE.width).catch(async () => assert.fail(`${page.url()} is ${await width()} pixels wide`));
+      await until(async () => (await width()) <= PHONE.width).catch(async () =>
+        assert.fail(`${page.url()} is ${await width()} pixels wide`),
+      );
       await page.setViewportSize(DESKTOP);
     },
 
@@ -91,12 +110,22 @@ function checks(page) {
       const directory = process.env.SHOTS;
       if (!directory) return;
       mkdirSync(directory, { recursive: true });
-      const variants = [["-phone-dark", PHONE, "dark"], ["-phone", PHONE, "light"], ["-dark", DESKTOP, "dark"], ["", DESKTOP, "light"]];
+      const variants = [
+        ["-phone-dark", PHONE, "dark"],
+        ["-phone", PHONE, "light"],
+        ["-dark", DESKTOP, "dark"],
+        ["", DESKTOP, "light"],
+      ];
       for (const [suffix, viewport, colorScheme] of variants.slice(all ? 0 : -1)) {
         await page.setViewportSize(viewport);
         await page.emulateMedia({ colorScheme });
-        await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
-        await page.screenshot({ path: join(directory, `${name}${suffix}.png`), fullPage: viewport === PHONE });
+        await page.evaluate(
+          () => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))),
+        );
+        await page.screenshot({
+          path: join(directory, `${name}${suffix}.png`),
+          fullPage: viewport === PHONE,
+        });
       }
     },
   };
@@ -111,7 +140,8 @@ function helpers(page, server) {
   const settled = () =>
     page.waitForFunction(() => {
       const main = document.querySelector("main");
-      const isLoaded = main?.dataset.url === location.hash && !main.querySelector("[aria-busy=true]");
+      const isLoaded =
+        main?.dataset.url === location.hash && !main.querySelector("[aria-busy=true]");
       return isLoaded || document.querySelector("dialog[open]");
     });
 
@@ -145,7 +175,10 @@ function helpers(page, server) {
     async logIn(username, password = passwordOf(username)) {
       const token = await server.tokenOf(username, password);
       await page.goto(`${server.url}/v3/console/server/state`);
-      await page.evaluate((values) => Object.assign(sessionStorage, values), { "nacre.token": token, "nacre.user": username });
+      await page.evaluate((values) => Object.assign(sessionStorage, values), {
+        "nacre.token": token,
+        "nacre.user": username,
+      });
     },
 
     /** The helpers for another tab. It takes over the login of this one. */

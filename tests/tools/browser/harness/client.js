@@ -19,7 +19,7 @@ function field(number, ...parts) {
 /** The fields of a message that has only length-delimited ones, by number. */
 function fields(bytes) {
   const found = {};
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const number = bytes[at++] >> 3;
     let length = 0;
     for (let shift = 0, more = true; more; shift += 7) {
@@ -32,8 +32,13 @@ function fields(bytes) {
 }
 
 function encode(type, body, headers) {
-  const entries = Object.entries(headers).map(([key, value]) => field(7, field(1, key), field(2, value)));
-  const payload = Buffer.concat([field(2, field(3, type), ...entries), field(3, field(2, JSON.stringify(body)))]);
+  const entries = Object.entries(headers).map(([key, value]) =>
+    field(7, field(1, key), field(2, value)),
+  );
+  const payload = Buffer.concat([
+    field(2, field(3, type), ...entries),
+    field(3, field(2, JSON.stringify(body))),
+  ]);
   const prefix = Buffer.alloc(5);
   prefix.writeUInt32BE(payload.length, 1);
   return Buffer.concat([prefix, payload]);
@@ -66,10 +71,15 @@ class Client {
 
   async connect(host, port) {
     // A relay in between lets `stall` stop reading from the socket.
-    this.upstream = net.connect({ host, port, localAddress: this.ip }).on("error", () => this.close());
+    this.upstream = net
+      .connect({ host, port, localAddress: this.ip })
+      .on("error", () => this.close());
     const relay = net.createServer((socket) => {
       relay.close();
-      socket.on("error", () => this.close()).pipe(this.upstream).pipe(socket);
+      socket
+        .on("error", () => this.close())
+        .pipe(this.upstream)
+        .pipe(socket);
     });
     await once(relay.listen(0, "127.0.0.1"), "listening");
     const settings = { initialWindowSize: 2 ** 30 };
@@ -80,17 +90,34 @@ class Client {
     this.id = (await this.call("ServerCheckRequest", {})).connectionId;
     const stream = this.open("/BiRequestStream/requestBiStream");
     onMessage(stream, (type, body) => {
-      stream.write(encode(type.replace("Request", "Response"), { resultCode: 200, requestId: body.requestId }, {}));
-      if (type === "NotifySubscriberRequest") this.instances[body.serviceInfo.name] = body.serviceInfo.hosts;
-      if (type === "ConfigChangeNotifyRequest") this.listen(body.dataId, body.group).catch(() => this.close());
+      stream.write(
+        encode(
+          type.replace("Request", "Response"),
+          { resultCode: 200, requestId: body.requestId },
+          {},
+        ),
+      );
+      if (type === "NotifySubscriberRequest")
+        this.instances[body.serviceInfo.name] = body.serviceInfo.hosts;
+      if (type === "ConfigChangeNotifyRequest")
+        this.listen(body.dataId, body.group).catch(() => this.close());
     });
-    const setup = { clientVersion: "Nacos-Java-Client:v2.5.1", tenant: this.namespace, labels: this.labels };
+    const setup = {
+      clientVersion: "Nacos-Java-Client:v2.5.1",
+      tenant: this.namespace,
+      labels: this.labels,
+    };
     stream.write(encode("ConnectionSetupRequest", setup, {}));
     await until(async () => (await this.call("HealthCheckRequest", {})).resultCode === 200);
   }
 
   open(path) {
-    const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc", te: "trailers" };
+    const headers = {
+      ":method": "POST",
+      ":path": path,
+      "content-type": "application/grpc",
+      te: "trailers",
+    };
     return this.session.request(headers).on("error", () => this.close());
   }
 
@@ -111,13 +138,30 @@ class Client {
   }
 
   register(serviceName, instance = {}, groupName = GROUP) {
-    const defaults = { ip: "127.0.0.1", port: 8080, weight: 1, healthy: true, enabled: true, ephemeral: true };
+    const defaults = {
+      ip: "127.0.0.1",
+      port: 8080,
+      weight: 1,
+      healthy: true,
+      enabled: true,
+      ephemeral: true,
+    };
     const service = { namespace: this.namespace, groupName, serviceName };
-    return this.succeed("InstanceRequest", { ...service, type: "registerInstance", instance: { ...defaults, ...instance } });
+    return this.succeed("InstanceRequest", {
+      ...service,
+      type: "registerInstance",
+      instance: { ...defaults, ...instance },
+    });
   }
 
   async subscribe(serviceName, groupName = GROUP) {
-    const request = { namespace: this.namespace, groupName, serviceName, subscribe: true, clusters: "" };
+    const request = {
+      namespace: this.namespace,
+      groupName,
+      serviceName,
+      subscribe: true,
+      clusters: "",
+    };
     const { serviceInfo } = await this.succeed("SubscribeServiceRequest", request);
     this.instances[serviceName] ??= serviceInfo.hosts;
   }
@@ -128,7 +172,10 @@ class Client {
     const { content, md5 } = await this.call("ConfigQueryRequest", config);
     this.contents[dataId] = content ?? null;
     const configListenContexts = [{ ...config, md5: md5 ?? "" }];
-    const { changedConfigs } = await this.succeed("ConfigBatchListenRequest", { listen: true, configListenContexts });
+    const { changedConfigs } = await this.succeed("ConfigBatchListenRequest", {
+      listen: true,
+      configListenContexts,
+    });
     if (changedConfigs?.length) await this.listen(dataId, group);
   }
 
@@ -136,8 +183,17 @@ class Client {
   async stall() {
     const service = { namespace: this.namespace, groupName: GROUP, serviceName: "stall-filler" };
     const metadata = { padding: "x".repeat(900) };
-    const instances = Array.from({ length: 500 }, (_, index) => ({ ip: "127.0.0.1", port: index + 1, ephemeral: true, metadata }));
-    await this.succeed("BatchInstanceRequest", { ...service, type: "batchRegisterInstance", instances });
+    const instances = Array.from({ length: 500 }, (_, index) => ({
+      ip: "127.0.0.1",
+      port: index + 1,
+      ephemeral: true,
+      metadata,
+    }));
+    await this.succeed("BatchInstanceRequest", {
+      ...service,
+      type: "batchRegisterInstance",
+      instances,
+    });
     this.upstream.unpipe().pause();
     for (let count = 0; count < 30; count++) {
       this.open("/Request/request").end(encode("ServiceQueryRequest", service, this.headers));

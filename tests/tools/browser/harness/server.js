@@ -43,7 +43,10 @@ class Process {
     child.on("exit", () => children.delete(child));
     await until(() => {
       assert.ok(children.has(child), `${this.command} exited:\n${this.logTail()}`);
-      return fetch(this.probe).then((response) => response.ok, () => false);
+      return fetch(this.probe).then(
+        (response) => response.ok,
+        () => false,
+      );
     });
   }
 
@@ -71,7 +74,12 @@ function createProxy(home, nodes) {
   const address = `${randomHost()}:${PORT + 2}`;
   const url = `http://${address}/gateway/nacos`;
   const args = ["-p", home, "-c", "nginx.conf", "-e", "stderr"];
-  const proxy = new Process(process.env.NGINX ?? "/usr/sbin/nginx", args, home, `http://${address}/up`);
+  const proxy = new Process(
+    process.env.NGINX ?? "/usr/sbin/nginx",
+    args,
+    home,
+    `http://${address}/up`,
+  );
   const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
   const config = `daemon off; master_process off; pid nginx.pid; events {}
     http {
@@ -150,7 +158,12 @@ class Server {
   }
 
   async tokenOf(username, password = passwordOf(username)) {
-    const login = await this.json("POST", "v3/auth/user/login", { username, password }, { authorization: "" });
+    const login = await this.json(
+      "POST",
+      "v3/auth/user/login",
+      { username, password },
+      { authorization: "" },
+    );
     return login.accessToken;
   }
 
@@ -164,12 +177,20 @@ class Server {
     await this.api("POST", "v3/auth/user", { username, password: passwordOf(username) });
     await this.api("POST", "v3/auth/role", { role: username, username });
     for (const [namespace, action] of Object.entries(access)) {
-      await this.api("POST", "v3/auth/permission", { role: username, resource: `${namespace}:*:*`, action });
+      await this.api("POST", "v3/auth/permission", {
+        role: username,
+        resource: `${namespace}:*:*`,
+        action,
+      });
     }
   }
 
   addNamespace(customNamespaceId, namespaceName = customNamespaceId, namespaceDesc = "") {
-    return this.api("POST", "v3/console/core/namespace", { customNamespaceId, namespaceName, namespaceDesc });
+    return this.api("POST", "v3/console/core/namespace", {
+      customNamespaceId,
+      namespaceName,
+      namespaceDesc,
+    });
   }
 
   publish(config, headers) {
@@ -179,7 +200,12 @@ class Server {
   /** Registers an instance over HTTP that stays healthy without heartbeats. */
   register({ metadata, ...instance }) {
     const all = JSON.stringify({ ...NO_HEARTBEATS, ...metadata });
-    return this.api("POST", "v1/ns/instance", { ip: "127.0.0.1", port: 8080, metadata: all, ...instance });
+    return this.api("POST", "v1/ns/instance", {
+      ip: "127.0.0.1",
+      port: 8080,
+      metadata: all,
+      ...instance,
+    });
   }
 
   /** Connects a gRPC client to the first node. */

@@ -28,7 +28,8 @@ interface MeResponse {
 
 function withHelpers(me: MeResponse) {
   const find = (id: string) => me.namespaces.find(({ namespace }) => namespace === id);
-  const isEnabled = (kind: Module) => me.functionMode !== (kind === "services" ? "config" : "naming");
+  const isEnabled = (kind: Module) =>
+    me.functionMode !== (kind === "services" ? "config" : "naming");
   return {
     ...me,
     isEnabled,

@@ -6,7 +6,10 @@ export const SINGLE_KEYS_OFF = "nacre.letters-off";
 const isTyping = (event: KeyboardEvent) =>
   event
     .composedPath()
-    .some((node) => node instanceof Element && node.matches("input, textarea, select, [contenteditable]"));
+    .some(
+      (node) =>
+        node instanceof Element && node.matches("input, textarea, select, [contenteditable]"),
+    );
 
 /**
  * Binds a key ("e", "F8") or a key with Ctrl or Cmd ("mod+s"). Single characters are ignored in

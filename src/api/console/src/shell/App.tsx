@@ -21,7 +21,9 @@ import "./shell.css";
 const NAMESPACE_KEY = "nacre.namespace";
 const HEARTBEAT_MS = 3000;
 
-const ROUTES = Object.values(import.meta.glob<Route[]>("../areas/*/routes.{ts,tsx}", { eager: true, import: "routes" })).flat();
+const ROUTES = Object.values(
+  import.meta.glob<Route[]>("../areas/*/routes.{ts,tsx}", { eager: true, import: "routes" }),
+).flat();
 
 function findRoute(path: string, me: Me) {
   for (const route of ROUTES) {
@@ -81,8 +83,11 @@ function Console({ me }: { me: Me }) {
   }, [redirect]);
   useLayoutEffect(() => {
     scrollTo(0, 0);
-    if (main.current?.contains(document.activeElement) || document.querySelector("dialog[open]")) return;
-    (main.current?.querySelector<HTMLElement>("[autofocus]") ?? main.current)?.focus({ preventScroll: true });
+    if (main.current?.contains(document.activeElement) || document.querySelector("dialog[open]"))
+      return;
+    (main.current?.querySelector<HTMLElement>("[autofocus]") ?? main.current)?.focus({
+      preventScroll: true,
+    });
   }, [path]);
   const selectNamespace = (next: string) => {
     if (section && !SECTIONS[section].url) return navigate(sectionUrl(section, next));
@@ -94,7 +99,11 @@ function Console({ me }: { me: Me }) {
       <Sidebar current={section} namespace={namespace} onNavigate={() => setMenuOpen(false)} />
       <div class="shell-scrim" onClick={() => setMenuOpen(false)} />
       <div class="shell-content">
-        <Topbar namespace={namespace} onNamespace={selectNamespace} onMenu={() => setMenuOpen(!menuOpen)} />
+        <Topbar
+          namespace={namespace}
+          onNamespace={selectNamespace}
+          onMenu={() => setMenuOpen(!menuOpen)}
+        />
         <Banners />
         <main ref={main} tabIndex={-1} data-url={match ? hash : undefined}>
           {match && (

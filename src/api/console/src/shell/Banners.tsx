@@ -16,12 +16,35 @@ export function Banners() {
   const isOpen = useStore(serverState).auth_enabled === "false" && !isLoopback;
   return (
     <div class="banners">
-      {since !== null && <Alert tone="danger" title={t.unreachable(formatClock(since))}>{t.unreachableHint}</Alert>}
+      {since !== null && (
+        <Alert tone="danger" title={t.unreachable(formatClock(since))}>
+          {t.unreachableHint}
+        </Alert>
+      )}
       {isOpen && <Alert tone="warning">{t.authOff}</Alert>}
       {me.knownPasswords.length > 0 && (
-        <Alert tone="warning" action={<Button small href="#/people">{t.sections.users}</Button>}>{t.knownPasswords(me.knownPasswords.join(", "))}</Alert>
+        <Alert
+          tone="warning"
+          action={
+            <Button small href="#/people">
+              {t.sections.users}
+            </Button>
+          }
+        >
+          {t.knownPasswords(me.knownPasswords.join(", "))}
+        </Alert>
       )}
-      {viewed && <Alert action={<Button small onClick={() => reloadMe(null)}>{t.stopViewing}</Button>}>{t.viewingAs(viewed)}</Alert>}
+      {viewed && (
+        <Alert
+          action={
+            <Button small onClick={() => reloadMe(null)}>
+              {t.stopViewing}
+            </Button>
+          }
+        >
+          {t.viewingAs(viewed)}
+        </Alert>
+      )}
     </div>
   );
 }

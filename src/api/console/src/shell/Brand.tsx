@@ -13,5 +13,9 @@ export function Brand() {
 }
 
 export function LanguageButton() {
-  return <Button small variant="ghost" onClick={() => setLanguage(language === "en" ? "zh" : "en")}>{t.otherLanguage}</Button>;
+  return (
+    <Button small variant="ghost" onClick={() => setLanguage(language === "en" ? "zh" : "en")}>
+      {t.otherLanguage}
+    </Button>
+  );
 }

@@ -18,11 +18,37 @@ export function ChangePassword({ username, close }: { username: string; close: (
     toast.success(t.passwordChanged);
   }
   return (
-    <FormDialog title={t.changePassword} submitLabel={t.changePassword} onSubmit={submit} onClose={close}>
+    <FormDialog
+      title={t.changePassword}
+      submitLabel={t.changePassword}
+      onSubmit={submit}
+      onClose={close}
+    >
       <p class="muted">{t.passwordReach}</p>
-      <TextField label={t.currentPassword} type="password" value={current} onChange={setCurrent} autocomplete="current-password" required />
-      <TextField label={t.newPassword} type="password" value={next} onChange={setNext} autocomplete="new-password" required />
-      <TextField label={t.confirmPassword} type="password" value={repeated} onChange={setRepeated} autocomplete="new-password" required />
+      <TextField
+        label={t.currentPassword}
+        type="password"
+        value={current}
+        onChange={setCurrent}
+        autocomplete="current-password"
+        required
+      />
+      <TextField
+        label={t.newPassword}
+        type="password"
+        value={next}
+        onChange={setNext}
+        autocomplete="new-password"
+        required
+      />
+      <TextField
+        label={t.confirmPassword}
+        type="password"
+        value={repeated}
+        onChange={setRepeated}
+        autocomplete="new-password"
+        required
+      />
     </FormDialog>
   );
 }

@@ -21,7 +21,9 @@ function useSubmit(action: () => Promise<void>) {
     event.preventDefault();
     setBusy(true);
     setError(undefined);
-    action().catch((thrown: unknown) => setError(toError(thrown))).finally(() => setBusy(false));
+    action()
+      .catch((thrown: unknown) => setError(toError(thrown)))
+      .finally(() => setBusy(false));
   };
   return { busy, error, submit };
 }
@@ -34,7 +36,9 @@ export const ifForbidden = (message: string) => (error: unknown) => {
 function PasswordLogin({ server }: { server: ServerState }) {
   const [username, setUsername] = useState(lastUsername() ?? "");
   const [password, setPassword] = useState("");
-  const { busy, error, submit } = useSubmit(() => logIn(username, password).catch(ifForbidden(t.wrongPassword)));
+  const { busy, error, submit } = useSubmit(() =>
+    logIn(username, password).catch(ifForbidden(t.wrongPassword)),
+  );
   const shown = useStore(startError);
   const hasPasswords = server.local_login !== "false";
   return (
@@ -45,13 +49,37 @@ function PasswordLogin({ server }: { server: ServerState }) {
       </div>
       {hasPasswords && (
         <>
-          <TextField label={t.username} value={username} onChange={setUsername} autocomplete="username" autocapitalize="off" required autofocus={!username} />
-          <TextField label={t.password} type="password" value={password} onChange={setPassword} autocomplete="current-password" required autofocus={Boolean(username)} />
+          <TextField
+            label={t.username}
+            value={username}
+            onChange={setUsername}
+            autocomplete="username"
+            autocapitalize="off"
+            required
+            autofocus={!username}
+          />
+          <TextField
+            label={t.password}
+            type="password"
+            value={password}
+            onChange={setPassword}
+            autocomplete="current-password"
+            required
+            autofocus={Boolean(username)}
+          />
         </>
       )}
       {error ? <ErrorAlert error={error} /> : shown && <ErrorAlert error={shown} />}
-      {hasPasswords && <Button type="submit" variant="primary" busy={busy}>{t.logIn}</Button>}
-      {server.oidc_login === "true" && <Button variant={hasPasswords ? "default" : "primary"} onClick={startSingleSignOn}>{t.singleSignOn}</Button>}
+      {hasPasswords && (
+        <Button type="submit" variant="primary" busy={busy}>
+          {t.logIn}
+        </Button>
+      )}
+      {server.oidc_login === "true" && (
+        <Button variant={hasPasswords ? "default" : "primary"} onClick={startSingleSignOn}>
+          {t.singleSignOn}
+        </Button>
+      )}
     </form>
   );
 }
@@ -76,11 +104,34 @@ function FirstAdmin({ onExists }: { onExists: () => void }) {
         <h1>{t.firstAdmin}</h1>
         <p class="muted">{t.firstAdminHint}</p>
       </div>
-      <TextField label={t.password} type="password" value={password} onChange={setPassword} autocomplete="new-password" required autofocus />
-      <TextField label={t.confirmPassword} type="password" value={repeated} onChange={setRepeated} autocomplete="new-password" required />
-      <TextField label={t.setupToken} hint={t.setupTokenHint} value={token} onChange={setToken} mono />
+      <TextField
+        label={t.password}
+        type="password"
+        value={password}
+        onChange={setPassword}
+        autocomplete="new-password"
+        required
+        autofocus
+      />
+      <TextField
+        label={t.confirmPassword}
+        type="password"
+        value={repeated}
+        onChange={setRepeated}
+        autocomplete="new-password"
+        required
+      />
+      <TextField
+        label={t.setupToken}
+        hint={t.setupTokenHint}
+        value={token}
+        onChange={setToken}
+        mono
+      />
       {error && <ErrorAlert error={error} />}
-      <Button type="submit" variant="primary" busy={busy}>{common.create}</Button>
+      <Button type="submit" variant="primary" busy={busy}>
+        {common.create}
+      </Button>
     </form>
   );
 }
@@ -94,7 +145,11 @@ function LoginDialog({ server }: { server: ServerState }) {
         <LanguageButton />
       </div>
       {adminExists && <Alert tone="warning">{t.firstAdminExists}</Alert>}
-      {server.auth_admin_request === "true" && !adminExists ? <FirstAdmin onExists={() => setAdminExists(true)} /> : <PasswordLogin server={server} />}
+      {server.auth_admin_request === "true" && !adminExists ? (
+        <FirstAdmin onExists={() => setAdminExists(true)} />
+      ) : (
+        <PasswordLogin server={server} />
+      )}
     </Modal>
   );
 }

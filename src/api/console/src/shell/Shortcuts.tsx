@@ -29,7 +29,11 @@ function Shortcuts({ close }: { close: () => void }) {
         {SHORTCUTS.map(([action, keys]) => (
           <div key={action}>
             <dt>{action}</dt>
-            <dd class="row">{keys.map((key) => <kbd key={key}>{key}</kbd>)}</dd>
+            <dd class="row">
+              {keys.map((key) => (
+                <kbd key={key}>{key}</kbd>
+              ))}
+            </dd>
           </div>
         ))}
       </dl>

@@ -27,12 +27,25 @@ function switchTheme() {
   }
 }
 
-export function Sidebar({ current, namespace, onNavigate }: { current?: Section; namespace: string; onNavigate: () => void }) {
+export function Sidebar({
+  current,
+  namespace,
+  onNavigate,
+}: {
+  current?: Section;
+  namespace: string;
+  onNavigate: () => void;
+}) {
   const me = useMe();
   const link = (section: Section) => {
     const Icon = SECTIONS[section].icon;
     return (
-      <a key={section} href={sectionUrl(section, namespace)} aria-current={section === current ? "page" : undefined} onClick={onNavigate}>
+      <a
+        key={section}
+        href={sectionUrl(section, namespace)}
+        aria-current={section === current ? "page" : undefined}
+        onClick={onNavigate}
+      >
         <Icon size={17} />
         {t.sections[section]}
       </a>
@@ -40,15 +53,19 @@ export function Sidebar({ current, namespace, onNavigate }: { current?: Section;
   };
   return (
     <aside class="sidebar">
-      <a class="sidebar-home" href="#/" onClick={onNavigate}><Brand /></a>
+      <a class="sidebar-home" href="#/" onClick={onNavigate}>
+        <Brand />
+      </a>
       <nav aria-label={t.navigation}>
         {GROUPS.map(({ title, sections }) => {
           const listed = sections.filter((section) => isListed(section, me));
-          return listed.length > 0 && (
-            <div key={title}>
-              {title && <p class="sidebar-group">{title}</p>}
-              {listed.map(link)}
-            </div>
+          return (
+            listed.length > 0 && (
+              <div key={title}>
+                {title && <p class="sidebar-group">{title}</p>}
+                {listed.map(link)}
+              </div>
+            )
           );
         })}
       </nav>

@@ -24,12 +24,25 @@ function LiveStatus() {
   const isOffline = useStore(unreachableSince) !== null;
   const paused = useStore(pausedSince);
   const isLive = useStore(liveQueries) > 0;
-  if (isOffline) return <Badge tone="danger" dot>{t.offline}</Badge>;
+  if (isOffline)
+    return (
+      <Badge tone="danger" dot>
+        {t.offline}
+      </Badge>
+    );
   if (!isLive) return null;
   return (
     <span class="live">
-      <Badge tone={paused ? "warning" : "success"} dot>{paused ? t.pausedSince(formatClock(paused)) : t.live}</Badge>
-      <Button small variant="ghost" icon={paused ? Play : Pause} label={paused ? t.resume : t.pause} onClick={() => pausedSince.set(paused ? null : Date.now())} />
+      <Badge tone={paused ? "warning" : "success"} dot>
+        {paused ? t.pausedSince(formatClock(paused)) : t.live}
+      </Badge>
+      <Button
+        small
+        variant="ghost"
+        icon={paused ? Play : Pause}
+        label={paused ? t.resume : t.pause}
+        onClick={() => pausedSince.set(paused ? null : Date.now())}
+      />
     </span>
   );
 }
@@ -37,9 +50,14 @@ function LiveStatus() {
 function Account() {
   const username = lastUsername();
   if (!username) return null;
-  const changePassword = () => openDialog((close) => <ChangePassword username={username} close={close} />);
+  const changePassword = () =>
+    openDialog((close) => <ChangePassword username={username} close={close} />);
   const items = [
-    !/^(OIDC|LDAP)_/.test(username) && { label: t.changePassword, icon: KeyRound, onSelect: changePassword },
+    !/^(OIDC|LDAP)_/.test(username) && {
+      label: t.changePassword,
+      icon: KeyRound,
+      onSelect: changePassword,
+    },
     { label: t.logOut, icon: LogOut, onSelect: logOut },
   ];
   return (
@@ -68,10 +86,18 @@ export function Topbar({ namespace, onNamespace, onMenu }: TopbarProps) {
   const isReadOnly = !me.canWrite(namespace, "configs") && !me.canWrite(namespace, "services");
   return (
     <header class="topbar">
-      <span class="topbar-menu"><Button variant="ghost" icon={MenuIcon} label={t.menu} onClick={onMenu} /></span>
+      <span class="topbar-menu">
+        <Button variant="ghost" icon={MenuIcon} label={t.menu} onClick={onMenu} />
+      </span>
       <div class="namespace-picker">
         <Layers size={15} />
-        <SelectField inline label={common.namespace} value={namespace} options={options} onChange={onNamespace} />
+        <SelectField
+          inline
+          label={common.namespace}
+          value={namespace}
+          options={options}
+          onChange={onNamespace}
+        />
       </div>
       {isReadOnly && <Badge>{t.readOnly}</Badge>}
       <button type="button" class="topbar-search" aria-keyshortcuts="Control+K" onClick={search}>

@@ -73,7 +73,11 @@ function adopt({ token, user, renewAt }: Login): void {
 }
 
 async function requestToken(url: string, body: Values): Promise<void> {
-  const response = await send<{ accessToken: string; tokenTtl: number; username?: string }>("POST", url, { body, anonymous: "password" in body || "code" in body });
+  const response = await send<{ accessToken: string; tokenTtl: number; username?: string }>(
+    "POST",
+    url,
+    { body, anonymous: "password" in body || "code" in body },
+  );
   adopt({
     token: response.accessToken,
     user: response.username ?? String(body.username),
@@ -81,7 +85,8 @@ async function requestToken(url: string, body: Values): Promise<void> {
   });
 }
 
-export const logIn = (username: string, password: string) => requestToken("v3/auth/user/login", { username, password });
+export const logIn = (username: string, password: string) =>
+  requestToken("v3/auth/user/login", { username, password });
 
 function endSession(): void {
   sessionStorage.clear();
@@ -119,7 +124,10 @@ function onTabMessage({ data }: MessageEvent<TabMessage>): void {
   if (data.wantsLogin && token && user) {
     const login = { token, user, renewAt: sessionStorage.getItem(RENEW_KEY) ?? "" };
     // An expired token would dismiss the other tab's login form.
-    probeMe().then(() => broadcast({ login }), () => undefined);
+    probeMe().then(
+      () => broadcast({ login }),
+      () => undefined,
+    );
   }
   if (data.login && finishLogin && (user === null || user === data.login.user)) adopt(data.login);
 }

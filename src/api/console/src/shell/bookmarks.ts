@@ -1,14 +1,21 @@
 import { configUrl, listUrl, serviceUrl } from "@/lib/router";
 
 /** Where a bookmark of one of Nacos' consoles leads; `null` for any other path. */
-export function bookmarkTarget(path: string, query: URLSearchParams, selected: string): string | null {
+export function bookmarkTarget(
+  path: string,
+  query: URLSearchParams,
+  selected: string,
+): string | null {
   const given = (...names: string[]) => names.map((name) => query.get(name)).find(Boolean);
   // In Nacos the public namespace has an empty id.
-  const namespace = given("namespace", "namespaceId", "tenant") ?? (query.has("namespace") ? "public" : selected);
+  const namespace =
+    given("namespace", "namespaceId", "tenant") ?? (query.has("namespace") ? "public" : selected);
   const group = given("group", "groupName") ?? "DEFAULT_GROUP";
   const [dataId, serviceName] = [given("dataId"), given("name", "serviceName")];
-  const list = (kind: string, name?: string | null) => listUrl(namespace, kind) + (name ? `?${new URLSearchParams({ name })}` : "");
-  const config = (suffix: string) => dataId ? configUrl({ namespace, group, name: dataId }) + suffix : list("configs");
+  const list = (kind: string, name?: string | null) =>
+    listUrl(namespace, kind) + (name ? `?${new URLSearchParams({ name })}` : "");
+  const config = (suffix: string) =>
+    dataId ? configUrl({ namespace, group, name: dataId }) + suffix : list("configs");
   switch (path.replace(/\/$/, "").toLowerCase()) {
     case "configurationmanagement":
     case "listeningtoquery":

@@ -1,4 +1,4 @@
-import ArchiveRestore from "~icons/archive-restore";
+import Trash from "~icons/trash";
 import Boxes from "~icons/boxes";
 import FileCog from "~icons/file-cog";
 import Gauge from "~icons/gauge";
@@ -29,7 +29,7 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   dependencies: { icon: Waypoints, module: "services" },
   clients: { icon: Plug, url: "#/clients" },
   configs: { icon: FileCog, module: "configs" },
-  deleted: { icon: ArchiveRestore, module: "configs" },
+  deleted: { icon: Trash, module: "configs" },
   compare: { icon: GitCompare, module: "configs" },
   namespaces: { icon: Layers, url: "#/namespaces" },
   cluster: { icon: Server, url: "#/node", adminOnly: true },
@@ -45,11 +45,13 @@ export const GROUPS: { title: string; sections: Section[] }[] = [
   { title: t.administration, sections: ["namespaces", "cluster", "limits", "users", "roles"] },
 ];
 
-export const sectionUrl = (section: Section, namespace: string) => SECTIONS[section].url ?? listUrl(namespace, section);
+export const sectionUrl = (section: Section, namespace: string) =>
+  SECTIONS[section].url ?? listUrl(namespace, section);
 
 export function isEnabled(section: Section | undefined, me: Me): boolean {
   const module = section && SECTIONS[section].module;
   return !module || me.isEnabled(module);
 }
 
-export const isListed = (section: Section, me: Me) => isEnabled(section, me) && (me.administrator || !SECTIONS[section].adminOnly);
+export const isListed = (section: Section, me: Me) =>
+  isEnabled(section, me) && (me.administrator || !SECTIONS[section].adminOnly);

@@ -44,7 +44,8 @@ export const t = defineTexts(
     passwordsDiffer: "The passwords do not match.",
     wrongCurrentPassword: "The current password is incorrect.",
     passwordChanged: "Password changed.",
-    passwordReach: "Your other sessions end. Clients that log in as this user need the new password.",
+    passwordReach:
+      "Your other sessions end. Clients that log in as this user need the new password.",
     logIn: "Log in",
     logInHint: "Service discovery and configuration",
     sessionEnded: "Your session has ended. Log in to continue; unsaved changes are kept.",
@@ -57,7 +58,8 @@ export const t = defineTexts(
     firstAdminHint: "Choose a password for the user nacos.",
     firstAdminExists: "An administrator already exists. Log in instead.",
     setupToken: "Setup token",
-    setupTokenHint: "Required unless you connect from the server itself. It is in the file first-administrator.token in the data directory.",
+    setupTokenHint:
+      "Required unless you connect from the server itself. It is in the file first-administrator.token in the data directory.",
     setupTokenRejected: "The setup token is missing or incorrect.",
     shortcuts: "Keyboard shortcuts",
     singleKeys: "Enable single-key shortcuts",

@@ -29,7 +29,12 @@ export function Button(props: ButtonProps) {
   const [pending, setPending] = useState(false);
   const busy = pending || props.busy;
   const shared = {
-    class: classes("button", `button-${variant}`, props.small && "button-small", !children && "button-icon"),
+    class: classes(
+      "button",
+      `button-${variant}`,
+      props.small && "button-small",
+      !children && "button-icon",
+    ),
     "aria-label": label,
     title: props.title ?? (children ? undefined : label),
   };
@@ -55,7 +60,14 @@ export function Button(props: ButtonProps) {
     result.catch(toast.error).finally(() => setPending(false));
   };
   return (
-    <button {...shared} type={props.type ?? "button"} disabled={props.disabled} aria-disabled={busy || undefined} aria-pressed={props.pressed} onClick={click}>
+    <button
+      {...shared}
+      type={props.type ?? "button"}
+      disabled={props.disabled}
+      aria-disabled={busy || undefined}
+      aria-pressed={props.pressed}
+      onClick={click}
+    >
       {content}
     </button>
   );
@@ -80,5 +92,13 @@ export function CopyButton({ text, label = common.copy }: { text: string; label?
     setCopied(true);
     setTimeout(() => setCopied(false), 1500);
   };
-  return <Button small variant="ghost" icon={copied ? Check : Copy} label={copied ? common.copied : label} onClick={copy} />;
+  return (
+    <Button
+      small
+      variant="ghost"
+      icon={copied ? Check : Copy}
+      label={copied ? common.copied : label}
+      onClick={copy}
+    />
+  );
 }

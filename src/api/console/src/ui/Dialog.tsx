@@ -27,8 +27,14 @@ export function Modal({ onClose, children, ...props }: ModalProps) {
   useLayoutEffect(() => {
     const dialog = element.current;
     dialog?.showModal();
-    const first = ["[autofocus]", ".dialog-body :is(input, select, textarea):not(:disabled, [readonly])"];
-    first.map((selector) => dialog?.querySelector<HTMLElement>(selector)).find(Boolean)?.focus();
+    const first = [
+      "[autofocus]",
+      ".dialog-body :is(input, select, textarea):not(:disabled, [readonly])",
+    ];
+    first
+      .map((selector) => dialog?.querySelector<HTMLElement>(selector))
+      .find(Boolean)
+      ?.focus();
     return () => {
       isMounted.current = false;
       dialog?.close();
@@ -43,7 +49,15 @@ export function Modal({ onClose, children, ...props }: ModalProps) {
   // Browsers close a dialog on a second Escape even if that is prevented.
   const reopen = () => isMounted.current && element.current?.showModal();
   return (
-    <dialog ref={element} class={props.class} aria-label={props.label} aria-labelledby={props.labelledBy} onCancel={cancel} onClose={reopen} onClick={(event) => props.closesOnBackdrop && event.target === element.current && onClose?.()}>
+    <dialog
+      ref={element}
+      class={props.class}
+      aria-label={props.label}
+      aria-labelledby={props.labelledBy}
+      onCancel={cancel}
+      onClose={reopen}
+      onClick={(event) => props.closesOnBackdrop && event.target === element.current && onClose?.()}
+    >
       {children}
     </dialog>
   );
@@ -57,7 +71,14 @@ export interface DialogProps {
   children?: ComponentChildren;
 }
 
-export function Dialog({ title, onClose, wide, footer, children, onSubmit }: DialogProps & { onSubmit?: () => void }) {
+export function Dialog({
+  title,
+  onClose,
+  wide,
+  footer,
+  children,
+  onSubmit,
+}: DialogProps & { onSubmit?: () => void }) {
   const id = useId();
   const submit = (event: Event) => {
     event.preventDefault();
@@ -68,7 +89,9 @@ export function Dialog({ title, onClose, wide, footer, children, onSubmit }: Dia
       <form onSubmit={submit}>
         <div class="dialog-header">
           <h2 id={id}>{title}</h2>
-          {onClose && <Button small variant="ghost" icon={X} label={common.close} onClick={onClose} />}
+          {onClose && (
+            <Button small variant="ghost" icon={X} label={common.close} onClick={onClose} />
+          )}
         </div>
         <div class="dialog-body stack">{children}</div>
         {footer && <div class="dialog-footer">{footer}</div>}
@@ -105,14 +128,27 @@ export function FormDialog({ onSubmit, onClose, children, footer, ...props }: Fo
   const buttons = (
     <>
       {footer}
-      <Button onClick={onClose} disabled={busy}>{common.cancel}</Button>
-      <Button type="submit" variant={props.danger ? "danger" : "primary"} busy={busy} disabled={props.submitDisabled}>
+      <Button onClick={onClose} disabled={busy}>
+        {common.cancel}
+      </Button>
+      <Button
+        type="submit"
+        variant={props.danger ? "danger" : "primary"}
+        busy={busy}
+        disabled={props.submitDisabled}
+      >
         {props.submitLabel ?? common.save}
       </Button>
     </>
   );
   return (
-    <Dialog title={props.title} wide={props.wide} onClose={() => busy || onClose()} onSubmit={submit} footer={buttons}>
+    <Dialog
+      title={props.title}
+      wide={props.wide}
+      onClose={() => busy || onClose()}
+      onSubmit={submit}
+      footer={buttons}
+    >
       {children}
       {error && <ErrorAlert error={error} />}
     </Dialog>
@@ -149,7 +185,13 @@ export function openDialog(render: (close: () => void) => ComponentChildren): Pr
 }
 
 export function Dialogs() {
-  return <>{useStore(dialogs).map(({ id, content }) => <Fragment key={id}>{content}</Fragment>)}</>;
+  return (
+    <>
+      {useStore(dialogs).map(({ id, content }) => (
+        <Fragment key={id}>{content}</Fragment>
+      ))}
+    </>
+  );
 }
 
 export interface Confirmation {
@@ -164,11 +206,20 @@ export interface Confirmation {
   run?: () => Promise<unknown>;
 }
 
-function ConfirmDialog(props: Confirmation & { onConfirm: () => Promise<void>; close: () => void }) {
+function ConfirmDialog(
+  props: Confirmation & { onConfirm: () => Promise<void>; close: () => void },
+) {
   const [typed, setTyped] = useState("");
   const { typeToConfirm } = props;
   return (
-    <FormDialog title={props.title} submitLabel={props.action} danger={props.danger} submitDisabled={typeToConfirm !== undefined && typed !== typeToConfirm} onSubmit={props.onConfirm} onClose={props.close}>
+    <FormDialog
+      title={props.title}
+      submitLabel={props.action}
+      danger={props.danger}
+      submitDisabled={typeToConfirm !== undefined && typed !== typeToConfirm}
+      onSubmit={props.onConfirm}
+      onClose={props.close}
+    >
       <div class="stack">{props.reach}</div>
       {typeToConfirm !== undefined && (
         <TextField label={common.typeToConfirm(typeToConfirm)} value={typed} onChange={setTyped} />
@@ -184,6 +235,8 @@ export async function confirm(confirmation: Confirmation): Promise<boolean> {
     await confirmation.run?.();
     confirmed = true;
   };
-  await openDialog((close) => <ConfirmDialog {...confirmation} onConfirm={onConfirm} close={close} />);
+  await openDialog((close) => (
+    <ConfirmDialog {...confirmation} onConfirm={onConfirm} close={close} />
+  ));
   return confirmed;
 }

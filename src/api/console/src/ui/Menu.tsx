@@ -46,12 +46,25 @@ export function Menu({ label, items, children }: MenuProps) {
   };
   return (
     <>
-      <button ref={button} type="button" class={classes("button button-ghost", !children && "button-small button-icon")} aria-label={label} popovertarget={id} onClick={place}>
+      <button
+        ref={button}
+        type="button"
+        class={classes("button button-ghost", !children && "button-small button-icon")}
+        aria-label={label}
+        popovertarget={id}
+        onClick={place}
+      >
         {children ?? <Ellipsis size={16} />}
       </button>
       <div ref={list} id={id} class="menu" popover="auto">
         {present.map((item) => (
-          <button key={item.label} type="button" class={classes(item.danger && "menu-danger")} disabled={item.disabled} onClick={() => select(item).catch(toast.error)}>
+          <button
+            key={item.label}
+            type="button"
+            class={classes(item.danger && "menu-danger")}
+            disabled={item.disabled}
+            onClick={() => select(item).catch(toast.error)}
+          >
             {item.icon && <item.icon size={15} />}
             {item.label}
           </button>

@@ -8,7 +8,15 @@ import { Button } from "./Button";
 import { SelectField } from "./fields";
 
 /** Keeps `page` and `pageSize` in the URL. */
-export function Pagination({ total, query, defaultSize }: { total: number; query: URLSearchParams; defaultSize?: number }) {
+export function Pagination({
+  total,
+  query,
+  defaultSize,
+}: {
+  total: number;
+  query: URLSearchParams;
+  defaultSize?: number;
+}) {
   const { page, pageSize } = usePaging(query, defaultSize);
   const pages = Math.max(1, Math.ceil(total / pageSize));
   const go = (to: number) => setQuery({ page: to > 1 && Math.min(Math.floor(to), pages) });
@@ -21,14 +29,41 @@ export function Pagination({ total, query, defaultSize }: { total: number; query
     <nav class="pagination" aria-label={common.pagination}>
       <span class="muted grow">{common.total(formatNumber(total))}</span>
       {total > Math.min(...PAGE_SIZES) && (
-        <SelectField inline label={common.pageSize} value={String(pageSize)} options={PAGE_SIZES.map((size) => ({ value: String(size), label: common.perPage(size) }))} onChange={(size) => setQuery({ pageSize: size, page: null })} />
+        <SelectField
+          inline
+          label={common.pageSize}
+          value={String(pageSize)}
+          options={PAGE_SIZES.map((size) => ({ value: String(size), label: common.perPage(size) }))}
+          onChange={(size) => setQuery({ pageSize: size, page: null })}
+        />
       )}
       {pages > 1 && (
         <span class="row">
-          <Button small icon={ChevronLeft} label={common.previousPage} disabled={page <= 1} onClick={() => go(page - 1)} />
-          <input key={page} class="input" type="number" aria-label={common.page} min={1} max={pages} defaultValue={page} onChange={(event) => go(Number(event.currentTarget.value))} />
+          <Button
+            small
+            icon={ChevronLeft}
+            label={common.previousPage}
+            disabled={page <= 1}
+            onClick={() => go(page - 1)}
+          />
+          <input
+            key={page}
+            class="input"
+            type="number"
+            aria-label={common.page}
+            min={1}
+            max={pages}
+            defaultValue={page}
+            onChange={(event) => go(Number(event.currentTarget.value))}
+          />
           <span class="muted">{common.ofPages(formatNumber(pages))}</span>
-          <Button small icon={ChevronRight} label={common.nextPage} disabled={page >= pages} onClick={() => go(page + 1)} />
+          <Button
+            small
+            icon={ChevronRight}
+            label={common.nextPage}
+            disabled={page >= pages}
+            onClick={() => go(page + 1)}
+          />
         </span>
       )}
     </nav>

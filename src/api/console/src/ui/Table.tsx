@@ -59,11 +59,23 @@ function useStableRows<T>(rows: readonly T[], rowKey: (row: T) => string) {
   return { element, displayed, current, added, removed, recheck, release };
 }
 
-export function Table<T>({ label, rows, rowKey, empty, selection, rowClass, ...props }: TableProps<T>) {
-  const { element, displayed, current, added, removed, recheck, release } = useStableRows(rows, rowKey);
+export function Table<T>({
+  label,
+  rows,
+  rowKey,
+  empty,
+  selection,
+  rowClass,
+  ...props
+}: TableProps<T>) {
+  const { element, displayed, current, added, removed, recheck, release } = useStableRows(
+    rows,
+    rowKey,
+  );
   if (displayed.size === 0 && empty) return <>{empty}</>;
   const columns = props.columns.filter((column): column is Column<T> => Boolean(column));
-  const cellClass = ({ kind, secondary }: Column<T>) => classes(kind && `cell-${kind}`, secondary && "cell-secondary");
+  const cellClass = ({ kind, secondary }: Column<T>) =>
+    classes(kind && `cell-${kind}`, secondary && "cell-secondary");
   const selectable = [...displayed.keys()].filter((key) => current.has(key));
   const selectedCount = selectable.filter((key) => selection?.selected.has(key)).length;
   const select = (keys: string[], checked: boolean) => {
@@ -71,12 +83,17 @@ export function Table<T>({ label, rows, rowKey, empty, selection, rowClass, ...p
     for (const key of keys) next[checked ? "add" : "delete"](key);
     selection?.onChange(next);
   };
-  const pending = [added > 0 && common.newRows(added), removed > 0 && common.removedRows(removed)].filter(Boolean);
+  const pending = [
+    added > 0 && common.newRows(added),
+    removed > 0 && common.removedRows(removed),
+  ].filter(Boolean);
   return (
     <div ref={element} class="table" onPointerLeave={recheck} onFocusOut={recheck}>
       {pending.length > 0 && (
         <div class="table-pending">
-          <Button small variant="primary" onClick={release}>{pending.join(", ")}</Button>
+          <Button small variant="primary" onClick={release}>
+            {pending.join(", ")}
+          </Button>
         </div>
       )}
       <div class="table-scroll">
@@ -85,27 +102,59 @@ export function Table<T>({ label, rows, rowKey, empty, selection, rowClass, ...p
             <tr>
               {selection && (
                 <th class="cell-select">
-                  <Checkbox inline label={common.selectAll} checked={selectedCount > 0 && selectedCount === selectable.length} indeterminate={selectedCount > 0 && selectedCount < selectable.length} onChange={(checked) => select(selectable, checked)} />
+                  <Checkbox
+                    inline
+                    label={common.selectAll}
+                    checked={selectedCount > 0 && selectedCount === selectable.length}
+                    indeterminate={selectedCount > 0 && selectedCount < selectable.length}
+                    onChange={(checked) => select(selectable, checked)}
+                  />
                 </th>
               )}
               {columns.map((column, index) => (
-                <th key={index} scope="col" class={cellClass(column)} style={{ width: column.width }}>
-                  {column.kind === "actions" || !column.header ? <span class="sr-only">{column.header || common.actions}</span> : column.header}
+                <th
+                  key={index}
+                  scope="col"
+                  class={cellClass(column)}
+                  style={{ width: column.width }}
+                >
+                  {column.kind === "actions" || !column.header ? (
+                    <span class="sr-only">{column.header || common.actions}</span>
+                  ) : (
+                    column.header
+                  )}
                 </th>
               ))}
             </tr>
           </thead>
           <tbody>
             {[...displayed].map(([key, row]) => (
-              <tr key={key} inert={!current.has(key)} class={classes(!current.has(key) && "row-removed", selection?.selected.has(key) && "row-selected", rowClass?.(row))}>
+              <tr
+                key={key}
+                inert={!current.has(key)}
+                class={classes(
+                  !current.has(key) && "row-removed",
+                  selection?.selected.has(key) && "row-selected",
+                  rowClass?.(row),
+                )}
+              >
                 {selection && (
                   <td class="cell-select">
-                    <Checkbox inline label={common.select(selection.label?.(row) ?? key)} checked={selection.selected.has(key)} onChange={(checked) => select([key], checked)} />
+                    <Checkbox
+                      inline
+                      label={common.select(selection.label?.(row) ?? key)}
+                      checked={selection.selected.has(key)}
+                      onChange={(checked) => select([key], checked)}
+                    />
                   </td>
                 )}
                 {columns.map((column, index) => (
                   <td key={index} class={cellClass(column)} data-label={column.header}>
-                    {column.kind === "actions" ? <div class="row">{column.cell(row)}</div> : column.cell(row)}
+                    {column.kind === "actions" ? (
+                      <div class="row">{column.cell(row)}</div>
+                    ) : (
+                      column.cell(row)
+                    )}
                   </td>
                 ))}
               </tr>

@@ -26,35 +26,81 @@ interface ControlAttributes {
 }
 
 /** A label, hint and error around any control. */
-export function Field({ label, hint, error, inline, children }: FieldProps & { children: (attributes: ControlAttributes) => ComponentChildren }) {
+export function Field({
+  label,
+  hint,
+  error,
+  inline,
+  children,
+}: FieldProps & { children: (attributes: ControlAttributes) => ComponentChildren }) {
   const id = useId();
   const note = error || hint;
   return (
     <div class={classes("field", inline && "field-inline")}>
-      <label for={id} class={inline ? "sr-only" : undefined}>{label}</label>
-      {children({ id, "aria-describedby": note ? `${id}-note` : undefined, "aria-invalid": error ? true : undefined })}
-      {note && <p id={`${id}-note`} class={error ? "field-error" : "field-hint"}>{note}</p>}
+      <label for={id} class={inline ? "sr-only" : undefined}>
+        {label}
+      </label>
+      {children({
+        id,
+        "aria-describedby": note ? `${id}-note` : undefined,
+        "aria-invalid": error ? true : undefined,
+      })}
+      {note && (
+        <p id={`${id}-note`} class={error ? "field-error" : "field-hint"}>
+          {note}
+        </p>
+      )}
     </div>
   );
 }
 
 type Native<T> = Omit<T, keyof ValueProps | "role">;
 
-export function TextField({ label, hint, error, inline, mono, onChange, ...native }: ValueProps & Native<InputHTMLAttributes<HTMLInputElement>>) {
+export function TextField({
+  label,
+  hint,
+  error,
+  inline,
+  mono,
+  onChange,
+  ...native
+}: ValueProps & Native<InputHTMLAttributes<HTMLInputElement>>) {
   return (
     <Field {...{ label, hint, error, inline }}>
       {(attributes) => (
-        <input autocomplete="off" spellcheck={false} {...(native as object)} {...attributes} class={classes("input", mono && "mono")} onInput={(event) => onChange(event.currentTarget.value)} />
+        <input
+          autocomplete="off"
+          spellcheck={false}
+          {...(native as object)}
+          {...attributes}
+          class={classes("input", mono && "mono")}
+          onInput={(event) => onChange(event.currentTarget.value)}
+        />
       )}
     </Field>
   );
 }
 
-export function TextAreaField({ label, hint, error, inline, mono, onChange, ...native }: ValueProps & Native<TextareaHTMLAttributes<HTMLTextAreaElement>>) {
+export function TextAreaField({
+  label,
+  hint,
+  error,
+  inline,
+  mono,
+  onChange,
+  ...native
+}: ValueProps & Native<TextareaHTMLAttributes<HTMLTextAreaElement>>) {
   return (
     <Field {...{ label, hint, error, inline }}>
       {(attributes) => (
-        <textarea rows={3} spellcheck={false} {...native} {...attributes} class={classes("input", mono && "mono")} onInput={(event) => onChange(event.currentTarget.value)} />
+        <textarea
+          rows={3}
+          spellcheck={false}
+          {...native}
+          {...attributes}
+          class={classes("input", mono && "mono")}
+          onInput={(event) => onChange(event.currentTarget.value)}
+        />
       )}
     </Field>
   );
@@ -66,13 +112,29 @@ interface SelectProps<T extends string> extends ValueProps<T> {
   required?: boolean;
 }
 
-export function SelectField<T extends string>({ options, value, onChange, disabled, required, ...field }: SelectProps<T>) {
+export function SelectField<T extends string>({
+  options,
+  value,
+  onChange,
+  disabled,
+  required,
+  ...field
+}: SelectProps<T>) {
   return (
     <Field {...field}>
       {(attributes) => (
-        <select {...attributes} class="input" value={value} disabled={disabled} required={required} onChange={(event) => onChange(event.currentTarget.value as T)}>
+        <select
+          {...attributes}
+          class="input"
+          value={value}
+          disabled={disabled}
+          required={required}
+          onChange={(event) => onChange(event.currentTarget.value as T)}
+        >
           {options.map((option) => (
-            <option key={option.value} value={option.value} disabled={option.disabled}>{option.label}</option>
+            <option key={option.value} value={option.value} disabled={option.disabled}>
+              {option.label}
+            </option>
           ))}
         </select>
       )}
@@ -90,10 +152,22 @@ interface CheckboxProps {
   disabled?: boolean;
 }
 
-export function Checkbox({ label, hint, inline, onChange, indeterminate = false, ...native }: CheckboxProps) {
+export function Checkbox({
+  label,
+  hint,
+  inline,
+  onChange,
+  indeterminate = false,
+  ...native
+}: CheckboxProps) {
   return (
     <label class="checkbox">
-      <input type="checkbox" {...native} indeterminate={indeterminate} onChange={(event) => onChange(event.currentTarget.checked)} />
+      <input
+        type="checkbox"
+        {...native}
+        indeterminate={indeterminate}
+        onChange={(event) => onChange(event.currentTarget.checked)}
+      />
       <span class={inline ? "sr-only" : undefined}>
         {label}
         {hint && <span class="field-hint"> {hint}</span>}
@@ -103,7 +177,12 @@ export function Checkbox({ label, hint, inline, onChange, indeterminate = false,
 }
 
 /** A filter that reports its text once typing pauses. */
-export function SearchField({ label, value, onChange, placeholder = label }: ValueProps & { placeholder?: string }) {
+export function SearchField({
+  label,
+  value,
+  onChange,
+  placeholder = label,
+}: ValueProps & { placeholder?: string }) {
   const [text, setText] = useState(value);
   const reported = useRef(value);
   const timer = useRef<number>();
@@ -122,7 +201,16 @@ export function SearchField({ label, value, onChange, placeholder = label }: Val
   return (
     <div class="search-field">
       <Search size={15} />
-      <input class="input" type="search" aria-label={label} placeholder={placeholder} autocomplete="off" spellcheck={false} value={text} onInput={(event) => input(event.currentTarget.value)} />
+      <input
+        class="input"
+        type="search"
+        aria-label={label}
+        placeholder={placeholder}
+        autocomplete="off"
+        spellcheck={false}
+        value={text}
+        onInput={(event) => input(event.currentTarget.value)}
+      />
     </div>
   );
 }

@@ -38,7 +38,9 @@ export function Page({ title, subtitle, badges, crumbs, actions, children }: Pag
             </nav>
           )}
           <div class="row">
-            <h1><Name>{title}</Name></h1>
+            <h1>
+              <Name>{title}</Name>
+            </h1>
             {badges}
           </div>
           {subtitle && <div class="muted">{subtitle}</div>}
@@ -87,13 +89,22 @@ interface StatProps {
 export function Stat({ label, value, hint, tone, href, icon: Icon }: StatProps) {
   const content = (
     <>
-      <span class="stat-label">{label}{Icon && <Icon size={16} />}</span>
+      <span class="stat-label">
+        {label}
+        {Icon && <Icon size={16} />}
+      </span>
       <span class="stat-value">{typeof value === "number" ? formatNumber(value) : value}</span>
       {hint && <span class="stat-hint">{hint}</span>}
     </>
   );
   const name = classes("card stat", tone && `stat-toned tone-${tone}`);
-  return href ? <a class={name} href={href}>{content}</a> : <div class={name}>{content}</div>;
+  return href ? (
+    <a class={name} href={href}>
+      {content}
+    </a>
+  ) : (
+    <div class={name}>{content}</div>
+  );
 }
 
 export interface Tab {
@@ -112,14 +123,23 @@ export function Tabs({ label, items }: { label: string; items: (Tab | false)[] }
         const content = (
           <>
             {tab.label}
-            {tab.count !== undefined && <> <span class="tab-count">{formatNumber(tab.count)}</span></>}
+            {tab.count !== undefined && (
+              <>
+                {" "}
+                <span class="tab-count">{formatNumber(tab.count)}</span>
+              </>
+            )}
           </>
         );
         const current = tab.active ? "page" : undefined;
         return tab.href ? (
-          <a key={tab.label} href={tab.href} aria-current={current}>{content}</a>
+          <a key={tab.label} href={tab.href} aria-current={current}>
+            {content}
+          </a>
         ) : (
-          <button key={tab.label} type="button" aria-current={current} onClick={tab.onClick}>{content}</button>
+          <button key={tab.label} type="button" aria-current={current} onClick={tab.onClick}>
+            {content}
+          </button>
         );
       })}
     </nav>
@@ -127,15 +147,22 @@ export function Tabs({ label, items }: { label: string; items: (Tab | false)[] }
 }
 
 /** Labelled values in a grid. */
-export function Facts({ items }: { items: (readonly [string, ComponentChildren] | false | null | undefined)[] }) {
+export function Facts({
+  items,
+}: {
+  items: (readonly [string, ComponentChildren] | false | null | undefined)[];
+}) {
   return (
     <dl class="facts">
-      {items.map((item) => item && (
-        <div key={item[0]}>
-          <dt>{item[0]}</dt>
-          <dd>{item[1] === "" || item[1] == null ? "—" : item[1]}</dd>
-        </div>
-      ))}
+      {items.map(
+        (item) =>
+          item && (
+            <div key={item[0]}>
+              <dt>{item[0]}</dt>
+              <dd>{item[1] === "" || item[1] == null ? "—" : item[1]}</dd>
+            </div>
+          ),
+      )}
     </dl>
   );
 }

@@ -41,13 +41,25 @@ export function Alert({ tone = "info", title, action, children }: MessageProps &
 }
 
 export function ErrorAlert({ error }: { error: Error }) {
-  return <Alert tone="danger" title={error.message}>{detailOf(error)}</Alert>;
+  return (
+    <Alert tone="danger" title={error.message}>
+      {detailOf(error)}
+    </Alert>
+  );
 }
 
-export function Empty({ title, icon: Icon = Inbox, tone = "neutral", action, children }: MessageProps & { icon?: Icon; tone?: Tone }) {
+export function Empty({
+  title,
+  icon: Icon = Inbox,
+  tone = "neutral",
+  action,
+  children,
+}: MessageProps & { icon?: Icon; tone?: Tone }) {
   return (
     <div class="empty">
-      <span class={`empty-icon tone-${tone}`}><Icon size={20} /></span>
+      <span class={`empty-icon tone-${tone}`}>
+        <Icon size={20} />
+      </span>
       <strong>{title}</strong>
       {children && <div class="muted">{children}</div>}
       {action && <div class="row">{action}</div>}
@@ -57,7 +69,11 @@ export function Empty({ title, icon: Icon = Inbox, tone = "neutral", action, chi
 
 export function NoResults({ onClear }: { onClear?: () => void }) {
   const action = onClear && <Button onClick={onClear}>{common.clearFilters}</Button>;
-  return <Empty icon={SearchX} title={common.noResults} action={action}>{common.noResultsHint}</Empty>;
+  return (
+    <Empty icon={SearchX} title={common.noResults} action={action}>
+      {common.noResultsHint}
+    </Empty>
+  );
 }
 
 export function ErrorState({ error, onRetry }: { error: Error; onRetry?: () => void }) {
@@ -65,7 +81,12 @@ export function ErrorState({ error, onRetry }: { error: Error; onRetry?: () => v
   const action = onRetry && !isForbidden && <Button onClick={onRetry}>{common.retry}</Button>;
   return (
     <div role="alert">
-      <Empty icon={isForbidden ? Lock : CircleAlert} tone={isForbidden ? "neutral" : "danger"} title={error.message} action={action}>
+      <Empty
+        icon={isForbidden ? Lock : CircleAlert}
+        tone={isForbidden ? "neutral" : "danger"}
+        title={error.message}
+        action={action}
+      >
         {detailOf(error)}
       </Empty>
     </div>
@@ -76,20 +97,33 @@ export function Loading({ rows = 4 }: { rows?: number }) {
   return (
     <div class="loading" aria-busy="true">
       <span class="sr-only">{common.loading}</span>
-      {Array.from({ length: rows }, (_, index) => <span key={index} class="skeleton" />)}
+      {Array.from({ length: rows }, (_, index) => (
+        <span key={index} class="skeleton" />
+      ))}
     </div>
   );
 }
 
 /** Renders a query's data, or its loading or error state. */
-export function Async<T>({ query, children }: { query: Query<T>; children: (data: T) => ComponentChildren }) {
+export function Async<T>({
+  query,
+  children,
+}: {
+  query: Query<T>;
+  children: (data: T) => ComponentChildren;
+}) {
   const { data, error, loading, reload } = query;
-  if (data === undefined) return error ? <ErrorState error={error} onRetry={reload} /> : <Loading />;
+  if (data === undefined)
+    return error ? <ErrorState error={error} onRetry={reload} /> : <Loading />;
   // An unreachable server is reported once, above the page.
   const isReported = error instanceof ApiError && error.isUnreachable;
   return (
     <div class="async" aria-busy={loading}>
-      {error && !isReported && <Alert tone="warning" title={error.message}>{common.staleData} {detailOf(error)}</Alert>}
+      {error && !isReported && (
+        <Alert tone="warning" title={error.message}>
+          {common.staleData} {detailOf(error)}
+        </Alert>
+      )}
       {children(data)}
     </div>
   );

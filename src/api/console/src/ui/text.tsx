@@ -6,14 +6,32 @@ import type { Tone } from "./types";
 
 const DAY_MS = 86_400_000;
 
-export function Badge({ tone = "neutral", dot, title, children }: { tone?: Tone; dot?: boolean; title?: string; children: ComponentChildren }) {
-  return <span class={classes("badge", `tone-${tone}`, dot && "badge-dot")} title={title}>{children}</span>;
+export function Badge({
+  tone = "neutral",
+  dot,
+  title,
+  children,
+}: {
+  tone?: Tone;
+  dot?: boolean;
+  title?: string;
+  children: ComponentChildren;
+}) {
+  return (
+    <span class={classes("badge", `tone-${tone}`, dot && "badge-dot")} title={title}>
+      {children}
+    </span>
+  );
 }
 
 /** A name that wraps after its separators if it is long, as Dubbo's are. */
 export function Name({ children }: { children: string }) {
   const parts = children.length > 32 ? children.split(/(?<=[.:/@_])/) : [children];
-  return <span class="name">{parts.flatMap((part, index) => (index ? [<wbr key={index} />, part] : part))}</span>;
+  return (
+    <span class="name">
+      {parts.flatMap((part, index) => (index ? [<wbr key={index} />, part] : part))}
+    </span>
+  );
 }
 
 /** Relative within the last day, with the exact time as a tooltip. */
@@ -22,5 +40,9 @@ export function Time({ value }: { value: number | string }) {
   if (!value || Number.isNaN(at.getTime())) return <>—</>;
   const [age, exact] = [Date.now() - at.getTime(), formatTime(at.getTime())];
   const relative = age < 5000 ? common.justNow : common.ago(formatDuration(age));
-  return <time class="nowrap" dateTime={at.toISOString()} title={exact}>{age < DAY_MS ? relative : exact}</time>;
+  return (
+    <time class="nowrap" dateTime={at.toISOString()} title={exact}>
+      {age < DAY_MS ? relative : exact}
+    </time>
+  );
 }

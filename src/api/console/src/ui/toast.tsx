@@ -54,7 +54,11 @@ export function Toasts() {
             <p>{text}</p>
             {detail && <p class="muted small">{detail}</p>}
           </div>
-          <button class="button button-ghost button-small button-icon" aria-label={common.close} onClick={() => dismiss(id)}>
+          <button
+            class="button button-ghost button-small button-icon"
+            aria-label={common.close}
+            onClick={() => dismiss(id)}
+          >
             <X size={14} />
           </button>
         </div>

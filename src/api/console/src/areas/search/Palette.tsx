@@ -42,7 +42,10 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
   const [active, setActive] = useState(0);
   const [entered, setEntered] = useState(false);
   const text = input.trim();
-  const { data, error } = useQuery(async (signal) => ({ text, hits: await search(text, namespace, signal) }), [text]);
+  const { data, error } = useQuery(
+    async (signal) => ({ text, hits: await search(text, namespace, signal) }),
+    [text],
+  );
   const hits = data?.hits ?? [];
   const options: Option[] = hits.slice(0, SHOWN).map((hit) => ({
     url: hit.url,
@@ -50,8 +53,10 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
     name: hit.name,
     detail: `${t[hit.kind]} · ${me.namespaceName(hit.namespace)} · ${hit.group}`,
   }));
-  if (hits.length > SHOWN) options.push({ url: findUrl(text, false), icon: List, name: t.allResults });
-  if (text && me.isEnabled("configs")) options.push({ url: findUrl(text, true), icon: TextSearch, name: t.inContents(text) });
+  if (hits.length > SHOWN)
+    options.push({ url: findUrl(text, false), icon: List, name: t.allResults });
+  if (text && me.isEnabled("configs"))
+    options.push({ url: findUrl(text, true), icon: TextSearch, name: t.inContents(text) });
   const go = (url: string) => {
     close();
     navigate(url);
@@ -61,7 +66,10 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
   useEffect(() => {
     if (target) go(target);
   });
-  useEffect(() => document.getElementById(`palette-${active}`)?.scrollIntoView({ block: "nearest" }), [active]);
+  useEffect(
+    () => document.getElementById(`palette-${active}`)?.scrollIntoView({ block: "nearest" }),
+    [active],
+  );
   const onKeyDown = (event: KeyboardEvent) => {
     if (event.isComposing) return;
     if (event.key === "Enter") setEntered(true);
@@ -79,13 +87,39 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
     <Modal class="dialog palette" label={common.search} onClose={close} closesOnBackdrop>
       <div class="palette-input">
         <Search size={18} />
-        <input role="combobox" aria-label={common.search} aria-expanded={options.length > 0} aria-controls="palette-options" aria-activedescendant={options[active] && `palette-${active}`} placeholder={t.placeholder} autocomplete="off" spellcheck={false} autofocus value={input} onInput={(event) => onInput(event.currentTarget.value)} onKeyDown={onKeyDown} />
+        <input
+          role="combobox"
+          aria-label={common.search}
+          aria-expanded={options.length > 0}
+          aria-controls="palette-options"
+          aria-activedescendant={options[active] && `palette-${active}`}
+          placeholder={t.placeholder}
+          autocomplete="off"
+          spellcheck={false}
+          autofocus
+          value={input}
+          onInput={(event) => onInput(event.currentTarget.value)}
+          onKeyDown={onKeyDown}
+        />
         <kbd>Esc</kbd>
       </div>
       {error && <ErrorAlert error={error} />}
-      <div id="palette-options" class="palette-options" role="listbox" aria-label={common.search} hidden={options.length === 0}>
+      <div
+        id="palette-options"
+        class="palette-options"
+        role="listbox"
+        aria-label={common.search}
+        hidden={options.length === 0}
+      >
         {options.map((option, index) => (
-          <a key={option.url} id={`palette-${index}`} role="option" aria-selected={index === active} href={option.url} onClick={close}>
+          <a
+            key={option.url}
+            id={`palette-${index}`}
+            role="option"
+            aria-selected={index === active}
+            href={option.url}
+            onClick={close}
+          >
             <option.icon size={16} />
             <span class="grow">
               <Name>{option.name}</Name> <span class="muted small">{option.detail}</span>

@@ -5,7 +5,22 @@ import { useQuery } from "@/lib/query";
 import { type PageProps, setQuery } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Async, Badge, Button, Card, Empty, ErrorAlert, Loading, Name, NoResults, Page, SearchField, Table, Tabs, Toolbar } from "@/ui";
+import {
+  Async,
+  Badge,
+  Button,
+  Card,
+  Empty,
+  ErrorAlert,
+  Loading,
+  Name,
+  NoResults,
+  Page,
+  SearchField,
+  Table,
+  Tabs,
+  Toolbar,
+} from "@/ui";
 import { type Found, configHit, find, findUrl, rankedHits } from "./find";
 import { t } from "./texts";
 
@@ -18,12 +33,26 @@ function NameResults({ text }: { text: string }) {
     <Async query={query}>
       {(found) => (
         <>
-          <Table label={common.search} rows={rankedHits(found, text)} rowKey={(hit) => hit.url} empty={<NoResults />} columns={[
-            { header: common.name, kind: "name", cell: (hit) => <a href={hit.url}><Name>{hit.name}</Name></a> },
-            { header: t.type, cell: (hit) => <Badge>{t[hit.kind]}</Badge> },
-            { header: common.namespace, cell: (hit) => me.namespaceName(hit.namespace) },
-            { header: common.group, cell: (hit) => hit.group },
-          ]} />
+          <Table
+            label={common.search}
+            rows={rankedHits(found, text)}
+            rowKey={(hit) => hit.url}
+            empty={<NoResults />}
+            columns={[
+              {
+                header: common.name,
+                kind: "name",
+                cell: (hit) => (
+                  <a href={hit.url}>
+                    <Name>{hit.name}</Name>
+                  </a>
+                ),
+              },
+              { header: t.type, cell: (hit) => <Badge>{t[hit.kind]}</Badge> },
+              { header: common.namespace, cell: (hit) => me.namespaceName(hit.namespace) },
+              { header: common.group, cell: (hit) => hit.group },
+            ]}
+          />
           {found.next && <p class="search-progress">{t.truncated}</p>}
         </>
       )}
@@ -56,19 +85,54 @@ function ContentResults({ text }: { text: string }) {
   return (
     <>
       {error && <ErrorAlert error={error} />}
-      {matches.length === 0 ? (isComplete ? <NoResults /> : isSearching && <Loading />) : (
-        <Table label={common.search} rows={matches} rowKey={(match) => configHit(match).url} columns={[
-          { header: common.name, kind: "name", cell: (match) => <a href={configHit(match).url}><Name>{match.dataId}</Name></a> },
-          { header: common.namespace, cell: (match) => me.namespaceName(match.namespaceId) },
-          { header: common.group, cell: (match) => match.groupName },
-          { header: t.position, kind: "nowrap", cell: ({ line, column, places }) => <>{t.line(line, column)} {places > 1 && <Badge>{t.moreMatches(places - 1)}</Badge>}</> },
-          { header: t.match, cell: (match) => <code class="name">{match.text}</code> },
-        ]} />
+      {matches.length === 0 ? (
+        isComplete ? (
+          <NoResults />
+        ) : (
+          isSearching && <Loading />
+        )
+      ) : (
+        <Table
+          label={common.search}
+          rows={matches}
+          rowKey={(match) => configHit(match).url}
+          columns={[
+            {
+              header: common.name,
+              kind: "name",
+              cell: (match) => (
+                <a href={configHit(match).url}>
+                  <Name>{match.dataId}</Name>
+                </a>
+              ),
+            },
+            { header: common.namespace, cell: (match) => me.namespaceName(match.namespaceId) },
+            { header: common.group, cell: (match) => match.groupName },
+            {
+              header: t.position,
+              kind: "nowrap",
+              cell: ({ line, column, places }) => (
+                <>
+                  {t.line(line, column)} {places > 1 && <Badge>{t.moreMatches(places - 1)}</Badge>}
+                </>
+              ),
+            },
+            { header: t.match, cell: (match) => <code class="name">{match.text}</code> },
+          ]}
+        />
       )}
       <div class="search-progress">
         <span class="grow">{found && t.searched(found.searched, found.total)}</span>
-        {isSearching && <Button small onClick={() => setWanted(0)}>{common.cancel}</Button>}
-        {!isSearching && !isComplete && <Button small onClick={resume}>{t.more}</Button>}
+        {isSearching && (
+          <Button small onClick={() => setWanted(0)}>
+            {common.cancel}
+          </Button>
+        )}
+        {!isSearching && !isComplete && (
+          <Button small onClick={resume}>
+            {t.more}
+          </Button>
+        )}
       </div>
     </>
   );
@@ -78,16 +142,31 @@ export function SearchPage({ query }: PageProps) {
   const me = useMe();
   const text = query.get("text") ?? "";
   const inContents = query.has("contents");
-  const results = inContents ? <ContentResults key={text} text={text} /> : <NameResults text={text} />;
+  const results = inContents ? (
+    <ContentResults key={text} text={text} />
+  ) : (
+    <NameResults text={text} />
+  );
   return (
     <Page title={common.search} subtitle={t.subtitle}>
       <Card flush>
-        <Tabs label={t.scope} items={[
-          { label: t.names, href: findUrl(text, false), active: !inContents },
-          me.isEnabled("configs") && { label: t.contents, href: findUrl(text, true), active: inContents },
-        ]} />
+        <Tabs
+          label={t.scope}
+          items={[
+            { label: t.names, href: findUrl(text, false), active: !inContents },
+            me.isEnabled("configs") && {
+              label: t.contents,
+              href: findUrl(text, true),
+              active: inContents,
+            },
+          ]}
+        />
         <Toolbar>
-          <SearchField label={t.placeholder} value={text} onChange={(next) => setQuery({ text: next }, { replace: true })} />
+          <SearchField
+            label={t.placeholder}
+            value={text}
+            onChange={(next) => setQuery({ text: next }, { replace: true })}
+          />
         </Toolbar>
         {text ? results : <Empty icon={Search} title={t.start} />}
       </Card>

@@ -28,9 +28,11 @@ export interface Hit {
   url: string;
 }
 
-export const find = (query: Values, signal: AbortSignal) => api.get<Found>("console/nacre/find", query, { signal });
+export const find = (query: Values, signal: AbortSignal) =>
+  api.get<Found>("console/nacre/find", query, { signal });
 
-export const findUrl = (text: string, inContents: boolean) => `#/find?${new URLSearchParams({ text, ...(inContents && { contents: "true" }) })}`;
+export const findUrl = (text: string, inContents: boolean) =>
+  `#/find?${new URLSearchParams({ text, ...(inContents && { contents: "true" }) })}`;
 
 export function configHit({ namespaceId, groupName, dataId }: ConfigMatch): Hit {
   const key = { namespace: namespaceId, group: groupName, name: dataId };
@@ -45,6 +47,7 @@ export function rankedHits({ configs, services = [] }: Found, text: string): Hit
   });
   const isPrefix = ({ name }: Hit) => Number(name.toLowerCase().startsWith(text.toLowerCase()));
   return [...configs.map(configHit), ...serviceHits].sort(
-    (a, b) => isPrefix(b) - isPrefix(a) || a.name.length - b.name.length || a.name.localeCompare(b.name),
+    (a, b) =>
+      isPrefix(b) - isPrefix(a) || a.name.length - b.name.length || a.name.localeCompare(b.name),
   );
 }

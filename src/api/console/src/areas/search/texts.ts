@@ -17,7 +17,8 @@ export const t = defineTexts(
     match: "Match",
     line: (line: number, column: number) => `Line ${line}, column ${column}`,
     moreMatches: (n: number) => `+${n} more`,
-    searched: (done: number, total: number) => `Searched ${done.toLocaleString("en")} of ${plural(total, "configuration")}`,
+    searched: (done: number, total: number) =>
+      `Searched ${done.toLocaleString("en")} of ${plural(total, "configuration")}`,
     more: "Continue",
     truncated: "There are more results. Enter a longer search term.",
   },
