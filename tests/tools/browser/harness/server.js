@@ -63,7 +63,7 @@ class Process {
 
 function createNode(home, host, settings) {
   const defines = Object.entries(settings).flatMap(([key, value]) => ["-D", `${key}=${value}`]);
-  const args = ["--host", host, "--port", PORT, "--cores", 1, "--data", "data", ...defines];
+  const args = ["--host", host, "--port", PORT, "--data", "data", ...defines];
   const url = `http://${host}:${PORT}/nacos`;
   const probe = `${url}/v1/console/health/readiness`;
   const node = new Process(process.env.NACRE, args.map(String), home, probe);
@@ -106,6 +106,7 @@ class Server {
     fs.writeFileSync(secret, randomBytes(32).toString("base64"), { mode: 0o600 });
     const all = {
       "nacos.core.auth.enabled": auth,
+      "nacre.shards": 1,
       "nacos.console.port": PORT + 1,
       // The test client sends no health checks.
       "nacre.connection.idle-ms": 3_600_000,

@@ -1,6 +1,6 @@
 import type { ComponentType, FunctionComponent } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import CircleAlert from "~icons/circle-alert";
+import CircleAlert from "~icons/circle-exclamation-point";
 import { common } from "@/lib/texts";
 import { Button } from "./Button";
 import { Empty, Loading } from "./states";

@@ -1,11 +1,11 @@
 import type { ComponentChildren } from "preact";
-import CircleAlert from "~icons/circle-alert";
+import CircleAlert from "~icons/circle-exclamation-point";
 import CircleCheck from "~icons/circle-check";
 import Inbox from "~icons/inbox";
 import Info from "~icons/info";
 import Lock from "~icons/lock";
 import SearchX from "~icons/search-x";
-import TriangleAlert from "~icons/triangle-alert";
+import TriangleAlert from "~icons/triangle-exclamation-point";
 import { ApiError, detailOf } from "@/lib/errors";
 import type { Query } from "@/lib/query";
 import { common } from "@/lib/texts";

@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
-import CircleAlert from "~icons/circle-alert";
+import CircleAlert from "~icons/circle-exclamation-point";
 import CircleCheck from "~icons/circle-check";
 import X from "~icons/x";
 import { detailOf, toError } from "@/lib/errors";
