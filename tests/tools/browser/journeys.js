@@ -54,7 +54,7 @@ async function runJourney(browser, { run, auth = true, locale = "en-US", ...opti
     console.log(
       [tab?.page.url(), text?.slice(0, 2000), ...faults, server.nodes[0].logTail()].join("\n"),
     );
-    await tab?.shot("failure", { all: false });
+    if (process.env.SHOTS) await tab?.page.screenshot({ path: join(process.env.SHOTS, "failure.png") }).catch(String);
     throw error;
   } finally {
     await tab?.page.context().close();

@@ -174,7 +174,9 @@ function helpers(page, server) {
     /** Replaces the tab's session. The next `open` loads the console as that user. */
     async logIn(username, password = passwordOf(username)) {
       const token = await server.tokenOf(username, password);
-      await page.goto(`${server.url}/v3/console/server/state`);
+      const blank = `${server.url}/blank`;
+      await page.route(blank, (route) => route.fulfill({ contentType: "text/html", body: "" }), { times: 1 });
+      await page.goto(blank);
       await page.evaluate((values) => Object.assign(sessionStorage, values), {
         "nacre.token": token,
         "nacre.user": username,
