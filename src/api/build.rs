@@ -1,91 +1,99 @@
-//! Cargo's build script: packs the console's pages into one table of the binary, so that a server
-//! is one file. Runs when a page has changed.
+//! Builds the web console and embeds its files, compressed, so that a server is one binary.
+//!
+//! `NACRE_CONSOLE` selects what happens if Node.js or the npm registry is unavailable: `auto` embeds
+//! a status page and warns, `required` fails. `off` always embeds the status page. The default is
+//! `required` if `CI` is `true`, and otherwise `auto`.
 
-#[path = "console/join.rs"]
-mod join;
+#[path = "console/bundle.rs"]
+mod bundle;
 
+use bundle::{BuildError, Files};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::fmt::Write as _;
-use std::fs;
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::{env, fs};
 
-const PAGES: &str = "console/pages";
+const STATUS_PAGE: &str = "console/status.html";
 
-/// The script that needs all others, and the one in which browsers get them together.
-const FIRST: &str = "main.js";
-const JOINED: &str = "console.js";
+/// The packaging scripts search a binary for this tag.
+const STATUS_PAGE_TAG: &str = "nacre-console-not-built";
 
-fn main() {
-    println!("cargo::rerun-if-changed={PAGES}");
-    println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rerun-if-changed=console/join.rs");
-    let mut files = Vec::new();
-    collect(Path::new(PAGES), &mut files);
-    files.sort();
-    let mut contents: Vec<(String, String)> =
-        files.iter().map(|path| (name(path), read(path))).collect();
-    let joined = join::join(FIRST, &contents);
-    let map = format!("{JOINED}.map");
-    let script = format!("{}//# sourceMappingURL={map}\n", joined.script);
-    contents.extend([(JOINED.to_owned(), script), (map, joined.map)]);
-    // Browsers keep files of a version for ever, so a change of any file is another version.
-    let version = format!("{:016x}", hash(&contents));
-    let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("Cargo sets it"));
-    let mut table = format!(
-        "/// In the addresses of all files but the first page.\nconst VERSION: &str = {version:?};\n\
-         const TAG: &str = {:?};\n/// Name, type, and packed content.\n\
-         const PAGES: &[(&str, &str, &[u8])] = &[\n",
-        format!("\"{version}\"")
-    );
-    for (number, (name, content)) in contents.iter().enumerate() {
-        let text = content.replace("{{ui}}", &format!("ui/{version}"));
-        let mut packed = GzEncoder::new(Vec::new(), Compression::best());
-        packed.write_all(text.as_bytes()).expect("to memory");
-        let path = out.join(format!("{number}.gz"));
-        fs::write(&path, packed.finish().expect("to memory")).expect("write a packed page");
-        let kind = kind(name);
-        writeln!(table, "({name:?}, {kind:?}, include_bytes!({path:?})),").expect("to memory");
-    }
-    table.push_str("];\n");
-    fs::write(out.join("pages.rs"), table).expect("write the table");
-}
-
-fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("the folder of the pages") {
-        let path = entry.expect("its entries").path();
-        match path.is_dir() {
-            true => collect(&path, files),
-            false => files.push(path),
+fn main() -> ExitCode {
+    println!("cargo::rustc-check-cfg=cfg(console_built)");
+    println!("cargo::rerun-if-env-changed=NACRE_CONSOLE");
+    println!("cargo::rerun-if-env-changed=CI");
+    println!("cargo::rerun-if-changed={STATUS_PAGE}");
+    match run() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("failed to build the web console: {error}");
+            ExitCode::FAILURE
         }
     }
 }
 
-fn name(path: &Path) -> String {
-    let path = path.strip_prefix(PAGES).expect("below the pages");
-    path.to_str().expect("names are UTF-8").to_owned()
-}
-
-fn read(path: &Path) -> String {
-    fs::read_to_string(path).expect("read a page")
-}
-
-fn kind(name: &str) -> &'static str {
-    match name.rsplit('.').next() {
-        Some("html") => "text/html;charset=UTF-8",
-        Some("css") => "text/css;charset=UTF-8",
-        Some("js") => "text/javascript;charset=UTF-8",
-        Some("svg") => "image/svg+xml",
-        Some("map") => "application/json",
-        _ => panic!("{name}: a page of no known type"),
+fn run() -> Result<(), Box<dyn std::error::Error>> {
+    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
+    let default = if env::var("CI").is_ok_and(|ci| ci == "true") { "required" } else { "auto" };
+    let files = match env::var("NACRE_CONSOLE").as_deref().unwrap_or(default) {
+        "off" => None,
+        "required" => Some(bundle::build(&out)?),
+        "auto" => match bundle::build(&out) {
+            Err(BuildError::Unavailable(reason)) => {
+                let summary = reason.lines().next().unwrap_or_default();
+                println!(
+                    "cargo::warning=building without the web console: {summary}. Fix that, then \
+                     build with NACRE_CONSOLE=required."
+                );
+                None
+            }
+            result => Some(result?),
+        },
+        other => {
+            let expected = "expected auto, required or off";
+            return Err(format!("invalid NACRE_CONSOLE '{other}': {expected}").into());
+        }
+    };
+    if let Some(files) = files {
+        println!("cargo::rustc-cfg=console_built");
+        embed(&files, &bundle::hash(&files), &out)?;
+    } else {
+        let files = Files::from([("index.html".to_owned(), fs::read(STATUS_PAGE)?)]);
+        embed(&files, STATUS_PAGE_TAG, &out)?;
     }
+    Ok(())
 }
 
-/// FNV-1a: the same on each machine.
-fn hash(contents: &[(String, String)]) -> u64 {
-    let bytes = contents.iter().flat_map(|(name, content)| name.bytes().chain(content.bytes()));
-    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-    })
+/// Writes the compressed files, and the table that `console.rs` includes.
+fn embed(files: &Files, tag: &str, out: &Path) -> io::Result<()> {
+    let mut table = format!(
+        "/// The ETag of `index.html`.\nconst TAG: &str = {:?};\n\
+         /// Name, media type, and gzip-compressed content.\n\
+         const PAGES: &[(&str, &str, &[u8])] = &[\n",
+        format!("\"{tag}\"")
+    );
+    for (number, (name, content)) in files.iter().enumerate() {
+        let path = out.join(format!("{number}.gz"));
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+        encoder.write_all(content)?;
+        fs::write(&path, encoder.finish()?)?;
+        let media_type = media_type(name)?;
+        writeln!(table, "({name:?}, {media_type:?}, include_bytes!({path:?})),")
+            .map_err(io::Error::other)?;
+    }
+    table.push_str("];\n");
+    fs::write(out.join("pages.rs"), table)
+}
+
+fn media_type(name: &str) -> io::Result<&'static str> {
+    match name.rsplit('.').next() {
+        Some("html") => Ok("text/html;charset=UTF-8"),
+        Some("css") => Ok("text/css;charset=UTF-8"),
+        Some("js") => Ok("text/javascript;charset=UTF-8"),
+        Some("svg") => Ok("image/svg+xml"),
+        _ => Err(io::Error::other(format!("{name} has no known media type"))),
+    }
 }

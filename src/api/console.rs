@@ -1,5 +1,5 @@
-//! The web console's pages. They are packed into the binary when it is built (`build.rs`),
-//! and use the HTTP API like any other client.
+//! Serves the web console. `build.rs` embeds its files in the binary, or a status page if it could
+//! not be built. The console uses the HTTP API like any other client.
 
 use bytes::Bytes;
 use flate2::read::GzDecoder;
@@ -53,8 +53,8 @@ pub fn page(path: &str, context_path: &str, browser: Browser<'_>) -> Option<Repl
         let reply = and(file("index.html", browser)?, header::ETAG, TAG);
         return Some(kept(reply, "no-cache"));
     }
-    let name = rest.strip_prefix("ui/")?.strip_prefix(VERSION)?.strip_prefix('/')?;
-    Some(kept(file(name, browser)?, "public, max-age=31536000, immutable"))
+    // All other files have a hash of their content in their names.
+    Some(kept(file(rest, browser)?, "public, max-age=31536000, immutable"))
 }
 
 /// A relative address, since a proxy may have put this server below another folder.
@@ -88,9 +88,6 @@ fn kept(reply: Reply, how: &'static str) -> Reply {
 fn and(reply: Reply, name: HeaderName, value: &'static str) -> Reply {
     reply::and(reply, name, value)
 }
-
-#[cfg(test)]
-mod join;
 
 #[cfg(test)]
 mod tests {
@@ -129,7 +126,8 @@ mod tests {
             "/nacos/serverlist",
             "/nacos/nextdoor",
             "/nacos/next/x",
-            "/nacos/ui/0/main.js",
+            "/nacos/ui/index-0.js",
+            "/nacos/licenses.json",
             "/x",
             "",
         ] {
@@ -137,26 +135,53 @@ mod tests {
         }
     }
 
-    #[test]
-    fn what_a_browser_fetches_is_small() {
-        let fetched = ["index.html", "style.css", "console.js", "icon.svg"];
-        let is_fetched = |name: &str| fetched.contains(&name);
-        let sizes = PAGES.iter().filter(|(name, ..)| is_fetched(name)).map(|(.., it)| it.len());
-        assert_eq!(sizes.clone().count(), fetched.len());
-        let bytes: usize = sizes.sum();
-        assert!(bytes <= 80 * 1024, "{bytes} bytes, packed");
+    fn text_of(name: &str) -> String {
+        let reply = file(name, Browser { accepts_gzip: false, ..BROWSER }).expect(name);
+        String::from_utf8(reply.body().bytes().to_vec()).expect("UTF-8")
+    }
+
+    /// The files that `index.html` refers to. Vite lists every statically imported script there.
+    fn first_load() -> Vec<String> {
+        let html = text_of("index.html");
+        html.split('"').filter_map(|part| part.strip_prefix("./")).map(str::to_owned).collect()
     }
 
     #[test]
-    fn every_file_that_the_first_page_names_is_there() {
-        let plain = Browser { accepts_gzip: false, ..BROWSER };
-        let first = file("index.html", plain).expect("the first page");
-        let text = String::from_utf8(first.body().bytes().to_vec()).expect("a text");
-        let named: Vec<&str> = text.split('"').filter(|part| part.starts_with("ui/")).collect();
-        assert_eq!(named.len(), 3, "{named:?}");
-        for name in named {
-            let found = page(&format!("/{name}"), "", BROWSER).expect(name);
+    #[cfg_attr(not(console_built), ignore = "built without the console")]
+    fn the_first_load_is_at_most_150_kb_and_cached() {
+        let names = first_load();
+        for extension in [".js", ".css", ".svg"] {
+            assert!(names.iter().any(|name| name.ends_with(extension)), "{names:?}");
+        }
+        let mut bytes = page("/", "", BROWSER).expect("index.html").body().bytes().len();
+        for name in names {
+            let found = page(&format!("/{name}"), "", BROWSER).expect(&name);
             assert!(header(&found, "cache-control").contains("immutable"), "{name}");
+            bytes += found.body().bytes().len();
+        }
+        assert!(bytes <= 150_000, "{bytes} bytes, compressed");
+    }
+
+    #[test]
+    #[cfg_attr(not(console_built), ignore = "built without the console")]
+    fn the_editor_and_the_charts_load_on_demand() {
+        let first = first_load();
+        // CSS classes that only CodeMirror and uPlot use.
+        for marker in ["cm-announced", "u-cursor-pt"] {
+            let names = PAGES.iter().map(|(name, ..)| *name);
+            let holders: Vec<&str> = names.filter(|name| text_of(name).contains(marker)).collect();
+            assert!(!holders.is_empty(), "no file contains {marker}");
+            assert!(!first.iter().any(|name| holders.contains(&name.as_str())), "{holders:?}");
+        }
+    }
+
+    #[test]
+    fn the_policy_allows_neither_inline_code_nor_other_hosts() {
+        let first = page("/", "", BROWSER).expect("index.html");
+        let policy = header(&first, "content-security-policy");
+        assert!(policy.starts_with("default-src 'none';"), "{policy}");
+        for source in policy.split(';').flat_map(|directive| directive.split_whitespace().skip(1)) {
+            assert!(["'self'", "'none'", "'script'"].contains(&source), "{policy}");
         }
     }
 

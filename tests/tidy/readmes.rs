@@ -40,7 +40,7 @@ fn listed(text: &str) -> Vec<String> {
 fn is_there(folder: &Path, name: &str) -> bool {
     let own = folder.with_extension("rs");
     own.file_name().is_some_and(|own| own == name) && own.exists()
-        || ["", "src", "pages"].iter().any(|below| is_in(&folder.join(below), name))
+        || ["", "src"].iter().any(|below| is_in(&folder.join(below), name))
 }
 
 fn is_in(folder: &Path, name: &str) -> bool {

@@ -152,7 +152,7 @@ fn people_log_in_to_the_console_by_the_provider() {
     let Some(provider) = Provider::start() else { return };
     let server = provider.server(&[]);
     let address = format!("http://{}/nacos", server.address());
-    let (held, said) = run("browser", &["provider", &address]);
+    let (held, said) = run("browser", &["--url", &address, "login/single sign-on"]);
     assert!(held, "{said}\n{}", server.log_tail());
     let log = std::fs::read_to_string(server.home().join("log")).expect("the log");
     assert!(!log.contains("eyJ") && !log.contains("secret of"), "no token and no secret: {log}");

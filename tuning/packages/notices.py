@@ -2,7 +2,7 @@
 """Prints the licence notices of the third-party code in the binary: notices.py TARGET
 
 TARGET is a Rust target such as x86_64-unknown-linux-musl. The texts are the files that each
-crate ships. A crate whose licence is not in ACCEPTED is an error.
+crate, and each npm package in the web console, ships. One whose licence is not in ACCEPTED is an error.
 """
 
 import json
@@ -51,6 +51,16 @@ def linked_crates(target: str) -> list[dict[str, Any]]:
     return sorted(crates, key=lambda crate: (crate["name"], crate["version"]))
 
 
+def console_packages() -> list[dict[str, str]]:
+    """The npm packages in the console's bundle, as Vite listed them in the last Cargo build."""
+    metadata = json.loads(output("cargo", "metadata", "--format-version=1", "--no-deps"))
+    path = Path(metadata["target_directory"]) / "console/project/dist/licenses.json"
+    if not path.exists():
+        sys.exit(f"notices.py: {path} is missing: build the server with Node.js installed")
+    packages: list[dict[str, str]] = json.loads(path.read_text(encoding="utf-8"))
+    return packages
+
+
 def is_accepted(expression: str) -> bool:
     """Evaluates an SPDX expression. Older crates write OR as a slash.
 
@@ -81,9 +91,11 @@ def render(target: str) -> str:
     # Many crates ship identical files, so each distinct text is printed once.
     numbers: dict[str, int] = {}
 
+    def cite_text(text: str) -> str:
+        return f"[{numbers.setdefault(text.strip(), len(numbers) + 1)}]"
+
     def cite(path: Path) -> str:
-        text = path.read_text(encoding="utf-8", errors="replace").strip()
-        return f"[{numbers.setdefault(text, len(numbers) + 1)}]"
+        return cite_text(path.read_text(encoding="utf-8", errors="replace"))
 
     apache = cite(REPOSITORY / "LICENSE")
     lines = [
@@ -109,6 +121,14 @@ def render(target: str) -> str:
             if "Apache-2.0" not in re.split(" OR | ?/ ?", licence):
                 sys.exit(f"notices.py: {name} ships no text of its licence: {licence}")
             lines.append(f"    ships no licence file; used under Apache-2.0 {apache}")
+    for package in console_packages():
+        name = f"{package['name']} {package['version']} (npm)"
+        licence = package.get("identifier", "unknown")
+        if not is_accepted(licence):
+            sys.exit(f"notices.py: {name} has a licence that is not accepted: {licence}")
+        if not package.get("text"):
+            sys.exit(f"notices.py: {name} ships no text of its licence: {licence}")
+        lines += [f"{name}: {licence}", f"    LICENSE {cite_text(package['text'])}"]
     for text, number in numbers.items():
         lines += ["", f"{f' [{number}] ':=^80}", "", text]
     return "\n".join(lines) + "\n"

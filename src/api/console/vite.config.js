@@ -26,7 +26,7 @@ export default defineConfig({
     modulePreload: { polyfill: false },
     reportCompressedSize: false,
     chunkSizeWarningLimit: 800,
-    license: { fileName: "licenses.md" },
+    license: { fileName: "licenses.json" },
   },
   server: { proxy: { "/v1": server, "/v3": server, "/metrics": server } },
 });

@@ -1,4 +1,4 @@
-// Runs the console's browser tests: journeys.js [AREA[/PART OF A NAME]]...
+// Runs the console's browser tests: journeys.js [--nacre BINARY | --url URL] [AREA[/PART OF A NAME]]...
 //
 // Each file in `areas` exports journeys by name: `{ run(helpers), ...options }`. Options:
 //   auth      false: authentication is off; "setup": it is on, and no administrator exists yet
@@ -6,18 +6,19 @@
 //   proxy     the server is behind nginx
 //   cluster   three nodes behind nginx
 //   locale    of the browser
-//   manual    runs only if it is named
+//   manual    runs only if it is named, usually against the running server at --url
 //
 // Environment:
-//   NACRE         the server's binary (required)
+//   NACRE         the default of --nacre
 //   CONSOLE_DIST  a Vite build to use instead of the console in the binary
 //   SHOTS         a directory for screenshots
 
 const assert = require("node:assert/strict");
 const { readdirSync } = require("node:fs");
 const { join, parse, resolve } = require("node:path");
+const { parseArgs } = require("node:util");
 const { helpers, launch, newContext } = require("./harness/browser.js");
-const { ADMIN, Server } = require("./harness/server.js");
+const { ADMIN, Server, runningServer } = require("./harness/server.js");
 const { TIMEOUT_MS } = require("./harness/wait.js");
 
 function select(filters) {
@@ -35,8 +36,10 @@ function select(filters) {
   });
 }
 
-async function runJourney(browser, { run, auth = true, locale = "en-US", ...options }) {
-  const server = new Server({ ...options, auth: auth !== false });
+async function runJourney(browser, target, { run, auth = true, locale = "en-US", ...options }) {
+  const server = target.url
+    ? runningServer(target.url)
+    : new Server({ ...options, binary: target.binary, auth: auth !== false });
   const faults = [];
   let tab;
   try {
@@ -52,9 +55,10 @@ async function runJourney(browser, { run, auth = true, locale = "en-US", ...opti
   } catch (error) {
     const text = await tab?.page.locator("body").innerText().catch(String);
     console.log(
-      [tab?.page.url(), text?.slice(0, 2000), ...faults, server.nodes[0].logTail()].join("\n"),
+      [tab?.page.url(), text?.slice(0, 2000), ...faults, server.nodes[0]?.logTail()].join("\n"),
     );
-    if (process.env.SHOTS) await tab?.page.screenshot({ path: join(process.env.SHOTS, "failure.png") }).catch(String);
+    if (process.env.SHOTS)
+      await tab?.page.screenshot({ path: join(process.env.SHOTS, "failure.png") }).catch(String);
     throw error;
   } finally {
     await tab?.page.context().close();
@@ -62,10 +66,13 @@ async function runJourney(browser, { run, auth = true, locale = "en-US", ...opti
   }
 }
 
-async function main(filters) {
-  assert.ok(process.env.NACRE, "set NACRE to the server's binary");
-  process.env.NACRE = resolve(process.env.NACRE);
-  const journeys = select(filters);
+async function main() {
+  const options = { nacre: { type: "string" }, url: { type: "string" } };
+  const { values, positionals } = parseArgs({ options, allowPositionals: true });
+  const binary = values.nacre ?? process.env.NACRE;
+  assert.ok(binary || values.url, "give the server's binary with --nacre, or its URL with --url");
+  const target = { url: values.url, binary: binary && resolve(binary) };
+  const journeys = select(positionals);
   const browser = await launch();
   for (const [name, journey] of journeys) {
     const start = Date.now();
@@ -75,7 +82,7 @@ async function main(filters) {
       process.exit(1);
     }, 3 * TIMEOUT_MS);
     try {
-      await runJourney(browser, journey);
+      await runJourney(browser, target, journey);
       console.log(`ok ${name} (${Date.now() - start} ms)`);
     } catch (error) {
       console.log(`FAILED ${name}\n${error.stack}`);
@@ -88,7 +95,7 @@ async function main(filters) {
 
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
-main(process.argv.slice(2)).catch((error) => {
+main().catch((error) => {
   console.error(error);
   process.exit(1);
 });

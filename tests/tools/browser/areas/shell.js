@@ -1,17 +1,243 @@
+// The overview, the cluster page, search, and what all pages have in common.
+
+const assert = require("node:assert/strict");
+const { execSync } = require("node:child_process");
+const { once } = require("node:events");
+const { createServer, request } = require("node:http");
+const { passwordOf } = require("../harness/server.js");
+
+/** Metadata with which an instance becomes unhealthy immediately, and stays registered. */
+const UNHEALTHY = { "preserved.heart.beat.interval": "100", "preserved.heart.beat.timeout": "500" };
+
+const DUBBO = "providers:com.example.trade.order.facade.OrderQueryFacadeService:1.0.0:";
+
+/** Serves the server under `/x/`, as a proxy that rewrites `Host` does, and a frame elsewhere. */
+async function startRenamingProxy(url) {
+  const { host, hostname, port, pathname } = new URL(url);
+  const proxy = createServer((incoming, outgoing) => {
+    if (!incoming.url.startsWith("/x/")) {
+      return outgoing
+        .writeHead(200, { "content-type": "text/html" })
+        .end(`<iframe src="${url}/"></iframe>`);
+    }
+    const onward = {
+      hostname,
+      port,
+      method: incoming.method,
+      path: `${pathname}/${incoming.url.slice(3)}`,
+      headers: { ...incoming.headers, host },
+    };
+    const forward = (response) =>
+      response.pipe(outgoing.writeHead(response.statusCode, response.headers));
+    incoming.pipe(request(onward, forward).on("error", () => outgoing.destroy()));
+  });
+  await once(proxy.listen(0, "127.0.0.1").unref(), "listening");
+  return `http://console.test:${proxy.address().port}`;
+}
+
 module.exports = {
-  smoke: {
-    async run({ server, open, see, shot, until, checkAccessibility }) {
-      await server.publish({ dataId: "a.yaml", content: "a: 1" });
-      const client = await server.client();
-      await client.register("x");
-      await client.subscribe("x");
-      await client.listen("a.yaml");
-      await server.publish({ dataId: "a.yaml", content: "a: 2" });
-      await until(() => client.contents["a.yaml"] === "a: 2");
-      await open("#/find?text=a");
-      await see("a.yaml");
-      await shot("smoke", { all: false });
-      await checkAccessibility();
+  "the overview leads from the first steps to problems and changes": {
+    async run(tab) {
+      const { page, server, open, see, click } = tab;
+      await open();
+      await see("Getting started");
+      await tab.shot("overview-empty");
+      await tab.checkPhone();
+      const commands = await page.locator("pre").allInnerTexts();
+      const run = (command) =>
+        String(execSync(command.replace("PASSWORD", passwordOf("nacos")), { stdio: "pipe" }));
+      assert.deepEqual(commands.map(run), ["ok", "true"]);
+      assert.equal(
+        await server.api("GET", "v1/cs/configs", { dataId: "app.yaml", group: "DEFAULT_GROUP" }),
+        "color: blue",
+      );
+      await server.register({ serviceName: "payments", metadata: UNHEALTHY });
+      await server.publish({ dataId: "app.yaml", content: "color: red" });
+      await server.publish(
+        { dataId: "app.yaml", content: "color: green" },
+        { betaIps: "127.0.0.9" },
+      );
+      await page.getByRole("row", { name: /payments.*0 of 1 healthy/ }).waitFor();
+      await page.getByRole("row", { name: /app.yaml.*Gray release/ }).waitFor();
+      // The server takes its first sample 10 s after the start.
+      await page
+        .getByRole("img", { name: /^Requests per second: latest/ })
+        .locator("canvas")
+        .waitFor();
+      await tab.checkAccessibility();
+      await tab.checkPhone();
+      assert.equal(await page.getByRole("link", { name: "Roll back app.yaml" }).count(), 1);
+      await click("Roll back app.yaml", "link");
+      await tab.dialog.getByText("blue").first().waitFor();
+    },
+  },
+
+  "rows stay under the pointer, and updates can be paused": {
+    async run({ page, server, open, see, click, fill, until }) {
+      const names = async () => (await page.locator("td.cell-name a").allInnerTexts()).join();
+      const poll = () => page.clock.runFor(3000);
+      const after = (expected) => until(() => poll().then(expected));
+      for (const id of ["b", "d"]) await server.addNamespace(id);
+      await page.clock.install();
+      await open("#/namespaces");
+      await page.getByRole("link", { name: "d", exact: true }).hover();
+      await server.addNamespace("a");
+      await server.api("DELETE", "v3/console/core/namespace", { namespaceId: "b" });
+      await after(() => page.getByRole("button", { name: "1 new, 1 removed" }).count());
+      assert.equal(await names(), "public,b,d");
+      await page.mouse.move(0, 0);
+      await after(async () => (await names()) === "public,a,d");
+
+      await click("Pause live updates");
+      await see("Paused since");
+      await server.addNamespace("c");
+      await page.clock.runFor(10_000);
+      assert.equal(await names(), "public,a,d");
+      await click("Resume live updates");
+      await until(async () => (await names()) === "public,a,c,d");
+
+      // A filter applies also under the pointer.
+      await page.getByRole("link", { name: "d", exact: true }).hover();
+      await fill("Filter by name or ID", "x");
+      await see("No results");
+      await click("Clear filters");
+      await until(async () => (await names()) === "public,a,c,d");
+      assert.equal(await page.getByLabel("Filter by name or ID").inputValue(), "");
+    },
+  },
+
+  "search, shortcuts and bookmarks of Nacos": {
+    async run(tab) {
+      const { page, server, open, see, click } = tab;
+      await server.addNamespace("dev");
+      await server.publish({ dataId: "orderquery.yaml", content: "a: 1\nurl: jdbc:mysql://db1\n" });
+      await server.publish({ dataId: "orderq", content: "a", tenant: "dev" });
+      await server.register({ serviceName: DUBBO });
+      await open("#/namespaces");
+      await page.keyboard.press("Control+k");
+      await page.getByRole("combobox", { name: "Search" }).fill("orderq");
+      await page.getByRole("option", { name: "OrderQueryFacadeService" }).waitFor();
+      await tab.shot("palette");
+      await tab.checkAccessibility();
+      // The selected namespace comes first, although another has an exact match.
+      await page.keyboard.press("Enter");
+      await page.waitForURL(/ns\/public\/configs\/DEFAULT_GROUP\/orderquery.yaml$/);
+
+      await open("#/find?text=jdbc&contents=true");
+      await page.getByRole("row", { name: /orderquery.yaml.*Line 2, column 6/ }).waitFor();
+      await tab.shot("search");
+      await tab.checkAccessibility();
+      await tab.checkPhone();
+      await page.route(/nacre\/find.*text=slow/, () => {}, { times: 1 });
+      await page.goto(`${server.url}/#/find?text=slow&contents=true`);
+      await Promise.all([
+        page.waitForEvent("requestfailed", (failed) => failed.url().includes("slow")),
+        click("Cancel"),
+      ]);
+      await click("Continue");
+      await see("No results");
+
+      await page.keyboard.press("?");
+      await tab.dialog.getByLabel("Enable single-key shortcuts").uncheck();
+      await page.keyboard.press("Escape");
+      await tab.dialog.waitFor({ state: "detached" });
+      await page.keyboard.press("/");
+      assert.equal(await page.getByRole("dialog").count(), 0);
+
+      const config = "dataId=a%20b.yaml&group=G&namespace=";
+      for (const [from, to] of [
+        [
+          "#/configurationManagement?dataId=&group=&appName=&namespace=dev&pageSize=10",
+          "#/ns/dev/configs",
+        ],
+        [
+          `#/configdetail?serverId=center&${config}&edasAppName=`,
+          "#/ns/public/configs/G/a%20b.yaml",
+        ],
+        [`#/historyRollback?${config}dev`, "#/ns/dev/configs/G/a%20b.yaml/versions"],
+        ["#/serviceDetail?name=orders&groupName=G&namespace=", "#/ns/public/services/G/orders"],
+        ["next/#/serviceManagement?namespace=prod", "#/ns/prod/services"],
+        ["next#/clusterManagement", "#/node"],
+        ["#/userManagement?namespace=prod", "#/people"],
+        ["#/permissionsManagement", "#/roles"],
+        ["#/welcome", "#/"],
+        [
+          `index.html#/configeditor?serverId=center&${config}dev`,
+          "index.html#/ns/dev/configs/G/a%20b.yaml/edit",
+        ],
+      ]) {
+        await page.goto(`${server.url}/${from}`);
+        await page.waitForURL(`${server.url}/${to}`);
+        await page.locator("main h1").waitFor();
+      }
+    },
+  },
+
+  "a cluster behind nginx loses a node, then all, and recovers": {
+    cluster: true,
+    async run(tab) {
+      const { page, server, open, see, click, fill, dialog, until } = tab;
+      await open("#/node");
+      await until(async () => (await page.getByText("Up", { exact: true }).count()) === 3);
+      await see("Leader");
+      await see("Free disk space");
+      await server.nodes[2].kill();
+      await see("1 of 3 nodes is down. The cluster still has a quorum.");
+      await tab.shot("cluster");
+      await tab.checkAccessibility();
+      await tab.checkPhone();
+      await click("Overview", "link");
+      await see(`Node ${server.nodes[2].host}`);
+
+      await open("#/namespaces");
+      await see("Live");
+      await click("Create namespace");
+      await fill("Name", "kept");
+      await server.kill();
+      await see("The server has not responded since");
+      assert.equal(await page.getByText("Live", { exact: true }).count(), 0);
+      await click("Create");
+      await dialog.getByText("The change may not have been applied").waitFor();
+      await tab.shot("outage", { all: false });
+
+      await server.start();
+      await see("Live");
+      await click("Create");
+      await see("Namespace kept saved.");
+    },
+  },
+
+  "plain HTTP on a host name works, and other sites get nothing": {
+    auth: false,
+    async run({ page, server, see, click, fill }) {
+      const origin = await startRenamingProxy(server.url);
+      await page.goto(`${origin}/x/`);
+      assert.equal(await page.evaluate(() => isSecureContext), false);
+      await see("Authentication is disabled");
+      await see(`${origin}/x/v1/ns/instance?`);
+      await click("Copy");
+      await page.getByRole("button", { name: "Copied" }).waitFor();
+      await click("Namespaces", "link");
+      await click("Create namespace");
+      await fill("Name", "proxied");
+      await page.keyboard.press("Control+v");
+      assert.match(
+        await page.getByLabel("Name", { exact: true }).inputValue(),
+        /^proxiedcurl -X POST/,
+      );
+      await fill("Name", "proxied");
+      await click("Create");
+      await see("Namespace proxied saved.");
+
+      // A profile of its own: the browser reports the blocked frame as an error.
+      const other = await page.context().browser().newPage();
+      await other.goto(`${origin}/another-site`);
+      assert.equal(await other.frameLocator("iframe").locator("#app").count(), 0);
+      const write = `${server.url}/v1/ns/instance?serviceName=cross-site&ip=127.0.0.1&port=1`;
+      const response = other.waitForResponse(write);
+      await other.evaluate((url) => fetch(url, { method: "POST", mode: "no-cors" }), write);
+      assert.equal((await response).status(), 403);
+      await other.close();
     },
   },
 };

@@ -175,7 +175,9 @@ function helpers(page, server) {
     async logIn(username, password = passwordOf(username)) {
       const token = await server.tokenOf(username, password);
       const blank = `${server.url}/blank`;
-      await page.route(blank, (route) => route.fulfill({ contentType: "text/html", body: "" }), { times: 1 });
+      await page.route(blank, (route) => route.fulfill({ contentType: "text/html", body: "" }), {
+        times: 1,
+      });
       await page.goto(blank);
       await page.evaluate((values) => Object.assign(sessionStorage, values), {
         "nacre.token": token,

@@ -61,12 +61,12 @@ class Process {
   }
 }
 
-function createNode(home, host, settings) {
+function createNode(binary, home, host, settings) {
   const defines = Object.entries(settings).flatMap(([key, value]) => ["-D", `${key}=${value}`]);
   const args = ["--host", host, "--port", PORT, "--data", "data", ...defines];
   const url = `http://${host}:${PORT}/nacos`;
   const probe = `${url}/v1/console/health/readiness`;
-  const node = new Process(process.env.NACRE, args.map(String), home, probe);
+  const node = new Process(binary, args.map(String), home, probe);
   return Object.assign(node, { host, url });
 }
 
@@ -98,7 +98,7 @@ function createProxy(home, nodes) {
 
 class Server {
   /** `proxy` puts nginx in front, with a path prefix; `cluster` implies it. */
-  constructor({ auth, settings = {}, cluster = false, proxy = cluster }) {
+  constructor({ binary, auth, settings = {}, cluster = false, proxy = cluster }) {
     this.home = fs.mkdtempSync(join(tmpdir(), "nacre-console-"));
     this.clients = [];
     const hosts = Array.from({ length: cluster ? 3 : 1 }, randomHost);
@@ -117,7 +117,9 @@ class Server {
       }),
       ...settings,
     };
-    this.nodes = hosts.map((host, index) => createNode(join(this.home, `node${index}`), host, all));
+    this.nodes = hosts.map((host, index) =>
+      createNode(binary, join(this.home, `node${index}`), host, all),
+    );
     this.proxy = proxy ? createProxy(join(this.home, "nginx"), this.nodes) : null;
     /** Where the browser finds the console, without a trailing slash. */
     this.url = (this.proxy ?? this.nodes[0]).url;
@@ -218,4 +220,7 @@ class Server {
   }
 }
 
-module.exports = { ADMIN, Server, passwordOf };
+/** A server that the caller has started. */
+const runningServer = (url) => ({ url, nodes: [], start() {}, stop() {} });
+
+module.exports = { ADMIN, Server, passwordOf, runningServer };

@@ -79,3 +79,6 @@ export function useMe(): Me {
   if (!me) throw new Error("a page was rendered before the user was loaded");
   return me;
 }
+
+/** Users of a directory or an identity provider have their password there. */
+export const hasLocalPassword = (username: string) => !/^(LDAP|OIDC)_/.test(username);

@@ -10,7 +10,7 @@ import { openPalette } from "@/areas/search/Palette";
 import { unreachableSince } from "@/lib/api";
 import { formatClock } from "@/lib/format";
 import { liveQueries, pausedSince } from "@/lib/query";
-import { useMe } from "@/lib/session";
+import { hasLocalPassword, useMe } from "@/lib/session";
 import { useShortcut } from "@/lib/shortcuts";
 import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
@@ -53,7 +53,7 @@ function Account() {
   const changePassword = () =>
     openDialog((close) => <ChangePassword username={username} close={close} />);
   const items = [
-    !/^(OIDC|LDAP)_/.test(username) && {
+    hasLocalPassword(username) && {
       label: t.changePassword,
       icon: KeyRound,
       onSelect: changePassword,

@@ -1,2 +1,94 @@
-import { Page } from "@/ui";
-export const OverviewPage = () => <Page title="Overview" />;
+import Boxes from "~icons/boxes";
+import FileCog from "~icons/file-cog";
+import Layers from "~icons/layers";
+import Server from "~icons/server";
+import { useQuery } from "@/lib/query";
+import { type PageProps, listUrl } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { Async, Page, Stat, Stats, Time } from "@/ui";
+import { Attention } from "./Attention";
+import { Charts } from "./Charts";
+import { type Overview, loadOverview } from "./data";
+import { GettingStarted } from "./GettingStarted";
+import { RecentChanges } from "./RecentChanges";
+import { t } from "./texts";
+import "./overview.css";
+
+function Summary({ data, namespace }: { data: Overview; namespace: string }) {
+  const me = useMe();
+  const { services, configs, troubles, changes, nodes } = data;
+  const down = nodes?.filter((node) => !node.isUp).length ?? 0;
+  const troubled = troubles?.count ?? 0;
+  return (
+    <Stats>
+      {services !== null && (
+        <Stat
+          label={t.services}
+          icon={Boxes}
+          value={services}
+          href={listUrl(namespace, "services")}
+          tone={troubled > 0 ? "danger" : undefined}
+          hint={troubled > 0 ? t.troubledServices(troubled) : t.noneUnhealthy}
+        />
+      )}
+      {configs !== null && (
+        <Stat
+          label={t.configs}
+          icon={FileCog}
+          value={configs}
+          href={listUrl(namespace, "configs")}
+          hint={
+            changes?.[0] ? (
+              <>
+                {t.lastChange} <Time value={changes[0].modifyTime} />
+              </>
+            ) : (
+              t.noChanges
+            )
+          }
+        />
+      )}
+      <Stat
+        label={t.namespaces}
+        icon={Layers}
+        value={me.namespaces.length}
+        href="#/namespaces"
+        hint={t.readable}
+      />
+      {nodes && (
+        <Stat
+          label={t.nodes}
+          icon={Server}
+          value={`${nodes.length - down} / ${nodes.length}`}
+          href="#/node"
+          tone={down > 0 ? "danger" : undefined}
+          hint={down > 0 ? t.nodesDown(down) : nodes.length > 1 ? t.allUp : t.standalone}
+        />
+      )}
+    </Stats>
+  );
+}
+
+export function OverviewPage({ namespace }: PageProps) {
+  const me = useMe();
+  const query = useQuery((signal) => loadOverview(namespace, me, signal), [me.administrator], {
+    live: true,
+  });
+  return (
+    <Page title={t.title} subtitle={t.subtitle(me.namespaceName(namespace))}>
+      <Async query={query}>
+        {(data) => (
+          <>
+            <Summary data={data} namespace={namespace} />
+            {data.services === 0 && data.configs === 0 && <GettingStarted namespace={namespace} />}
+            <Charts />
+            <div class="overview-lists">
+              {(data.troubles || data.nodes) && <Attention data={data} namespace={namespace} />}
+              {data.changes && <RecentChanges changes={data.changes} namespace={namespace} />}
+            </div>
+          </>
+        )}
+      </Async>
+    </Page>
+  );
+}

@@ -1,0 +1,168 @@
+//! Part of the build script: runs npm and Vite on a copy of the console in the target directory.
+//! All profiles share the copy, and each step repeats only if its inputs have changed.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::Path;
+use std::process::Command;
+use std::{fmt, io};
+
+const PROJECT: &str = "console";
+const INSTALL_INPUTS: [&str; 3] = [".npmrc", "package.json", "package-lock.json"];
+const BUILD_INPUTS: [&str; 4] = ["index.html", "src", "tsconfig.json", "vite.config.js"];
+
+/// Vite's list of bundled packages. It is for the third-party notices, and is not served.
+const LICENSES: &str = "licenses.json";
+
+/// Contents by relative path.
+pub type Files = BTreeMap<String, Vec<u8>>;
+
+#[derive(Debug)]
+pub enum BuildError {
+    /// Node.js, npm or the registry is not available.
+    Unavailable(String),
+    /// The sources do not build.
+    Vite(String),
+    Io(io::Error),
+}
+
+impl fmt::Display for BuildError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unavailable(reason) | Self::Vite(reason) => formatter.write_str(reason),
+            Self::Io(error) => error.fmt(formatter),
+        }
+    }
+}
+
+impl std::error::Error for BuildError {}
+
+impl From<io::Error> for BuildError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}
+
+/// Returns the files to serve.
+pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
+    for input in INSTALL_INPUTS.iter().chain(&BUILD_INPUTS) {
+        println!("cargo::rerun-if-changed={PROJECT}/{input}");
+    }
+    let manifests = read(Path::new(PROJECT), &INSTALL_INPUTS)?;
+    let mut sources = read(Path::new(PROJECT), &BUILD_INPUTS)?;
+    sources.extend(manifests.clone());
+
+    let work = target_directory(out_dir).join("console/project");
+    fs::create_dir_all(&work)?;
+    // Cargo's own lock covers only one profile.
+    let lock = File::create(work.join("lock"))?;
+    lock.lock()?;
+
+    unless_current(&work.join("build.stamp"), &sources, || {
+        check_node()?;
+        if work.join("src").exists() {
+            fs::remove_dir_all(work.join("src"))?;
+        }
+        for (name, content) in &sources {
+            let path = work.join(name);
+            fs::create_dir_all(path.parent().unwrap_or(&work))?;
+            fs::write(path, content)?;
+        }
+        unless_current(&work.join("install.stamp"), &manifests, || {
+            let install = ["ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
+            let options = ["--cache=npm-cache", "--no-update-notifier"];
+            run(Command::new("npm").args(install).args(options).current_dir(&work))
+                .map(drop)
+                .map_err(BuildError::Unavailable)
+        })?;
+        let vite = ["node_modules/vite/bin/vite.js", "build", "--outDir=dist"];
+        run(Command::new("node").args(vite).env("NODE_ENV", "production").current_dir(&work))
+            .map(drop)
+            .map_err(BuildError::Vite)
+    })?;
+
+    let mut files = read(&work.join("dist"), &[""])?;
+    files.remove(LICENSES);
+    Ok(files)
+}
+
+pub fn hash(files: &Files) -> String {
+    let mut hasher = DefaultHasher::new();
+    files.hash(&mut hasher);
+    format!("{:016x}", hasher.finish())
+}
+
+/// `OUT_DIR` is `TARGET/[TRIPLE/]PROFILE/build/PACKAGE/out`. With another layout, nothing is shared.
+fn target_directory(out_dir: &Path) -> &Path {
+    let Some(build) = out_dir.ancestors().nth(2).filter(|path| path.ends_with("build")) else {
+        return out_dir;
+    };
+    let above_profile = build.ancestors().nth(2).unwrap_or(out_dir);
+    match std::env::var("TARGET") {
+        Ok(triple) if above_profile.ends_with(&triple) => above_profile.parent().unwrap_or(out_dir),
+        _ => above_profile,
+    }
+}
+
+/// Runs `step` unless it last succeeded with the same inputs.
+fn unless_current(
+    stamp: &Path,
+    inputs: &Files,
+    step: impl FnOnce() -> Result<(), BuildError>,
+) -> Result<(), BuildError> {
+    let wanted = hash(inputs);
+    if fs::read_to_string(stamp).is_ok_and(|found| found == wanted) {
+        return Ok(());
+    }
+    // An interrupted step must not pass for the previous one.
+    fs::write(stamp, "")?;
+    step()?;
+    Ok(fs::write(stamp, wanted)?)
+}
+
+/// Vite needs Node.js 20.19, or 22.12 or later.
+fn check_node() -> Result<(), BuildError> {
+    let version = run(Command::new("node").arg("--version")).map_err(BuildError::Unavailable)?;
+    let version = version.trim();
+    let mut numbers = version.trim_start_matches('v').split('.').map(str::parse::<u32>);
+    match (numbers.next(), numbers.next()) {
+        (Some(Ok(20)), Some(Ok(19..))) | (Some(Ok(22)), Some(Ok(12..))) | (Some(Ok(23..)), _) => {
+            Ok(())
+        }
+        _ => Err(BuildError::Unavailable(format!(
+            "Node.js {version} is not supported: expected 20.19, or 22.12 or later"
+        ))),
+    }
+}
+
+/// Returns the standard output, or a message whose first line is a summary.
+fn run(command: &mut Command) -> Result<String, String> {
+    let program = command.get_program().display().to_string();
+    let output = command.output().map_err(|error| format!("cannot run {program}: {error}"))?;
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    if output.status.success() {
+        return Ok(stdout.into_owned());
+    }
+    let subcommand = command.get_args().next().unwrap_or_default().display();
+    Err(format!("`{program} {subcommand}` failed ({})\n{stdout}{stderr}", output.status))
+}
+
+/// Reads files, and directories recursively.
+fn read(root: &Path, names: &[&str]) -> io::Result<Files> {
+    let mut files = Files::new();
+    let mut pending: Vec<_> = names.iter().map(|name| root.join(name)).collect();
+    while let Some(path) = pending.pop() {
+        if path.is_dir() {
+            for entry in fs::read_dir(&path)? {
+                pending.push(entry?.path());
+            }
+        } else {
+            let name = path.strip_prefix(root).map_err(io::Error::other)?;
+            let content = fs::read(&path)
+                .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
+            files.insert(name.to_string_lossy().into_owned(), content);
+        }
+    }
+    Ok(files)
+}

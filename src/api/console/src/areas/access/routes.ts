@@ -1,0 +1,9 @@
+import type { Route } from "@/lib/router";
+import { RolesPage } from "./RolesPage";
+import { UsersPage } from "./UsersPage";
+import "./access.css";
+
+export const routes: Route[] = [
+  { path: "people", page: UsersPage, section: "users" },
+  { path: "roles", page: RolesPage, section: "roles" },
+];

@@ -1,0 +1,91 @@
+import CircleCheck from "~icons/circle-check";
+import { formatNumber } from "@/lib/format";
+import { listUrl, serviceUrl } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import { Alert, Badge, Card, Empty, Name, Table } from "@/ui";
+import type { Overview, Trouble } from "./data";
+import { t } from "./texts";
+
+const SHOWN = 8;
+
+function TroubleBadge({ trouble, healthy, instances }: Trouble) {
+  const counted = instances === 0 ? t.noProviders : t.healthy(healthy, instances);
+  return (
+    <Badge dot tone={trouble === "weak" ? "warning" : "danger"}>
+      {trouble === "disabled" ? t.allDisabled : trouble === "protected" ? t.protected : counted}
+    </Badge>
+  );
+}
+
+export function Attention({
+  data: { troubles, nodes },
+  namespace,
+}: {
+  data: Overview;
+  namespace: string;
+}) {
+  const me = useMe();
+  const down = nodes?.filter((node) => !node.isUp) ?? [];
+  const { count = 0, rows = [], silent = [], elsewhere = {} } = troubles ?? {};
+  const unhealthyUrl = (id: string) => `${listUrl(id, "services")}?unhealthy=true`;
+  const url = (row: Trouble) =>
+    serviceUrl({ namespace, group: row.groupName, name: row.serviceName });
+  const total = count + down.length;
+  const title = (
+    <>
+      {t.needsAttention} {total > 0 && <Badge tone="danger">{formatNumber(total)}</Badge>}
+    </>
+  );
+  const allWell = total + silent.length === 0 && (
+    <Empty icon={CircleCheck} tone="success" title={t.allHealthy}>
+      {t.allHealthyHint}
+    </Empty>
+  );
+  return (
+    <Card
+      flush
+      title={title}
+      actions={count > SHOWN && <a href={unhealthyUrl(namespace)}>{t.viewAll}</a>}
+    >
+      {down.map(({ address }) => (
+        <Alert key={address} tone="danger">
+          <a href="#/node">{t.nodeDown(address)}</a>
+        </Alert>
+      ))}
+      {silent.length > 0 && <Alert tone="warning">{t.silentNodes(silent.join(", "))}</Alert>}
+      <Table
+        label={t.needsAttention}
+        rows={rows.slice(0, SHOWN)}
+        rowKey={url}
+        empty={<>{allWell}</>}
+        columns={[
+          {
+            header: t.service,
+            kind: "name",
+            cell: (row) => (
+              <>
+                <a href={url(row)}>
+                  <Name>{row.serviceName}</Name>
+                </a>
+                <div class="muted small">{row.groupName}</div>
+              </>
+            ),
+          },
+          { header: common.status, cell: (row) => <TroubleBadge {...row} /> },
+          { header: t.subscribers, kind: "number", cell: (row) => formatNumber(row.subscribers) },
+        ]}
+      />
+      {Object.keys(elsewhere).length > 0 && (
+        <div class="overview-elsewhere row">
+          <span class="muted">{t.elsewhere}</span>
+          {Object.entries(elsewhere).map(([id, number]) => (
+            <a key={id} href={unhealthyUrl(id)}>
+              {me.namespaceName(id)} ({formatNumber(number)})
+            </a>
+          ))}
+        </div>
+      )}
+    </Card>
+  );
+}

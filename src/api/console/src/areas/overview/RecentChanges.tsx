@@ -1,0 +1,67 @@
+import Undo from "~icons/undo-2";
+import { configUrl } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import { Badge, Button, Card, Empty, Name, Table, Time, type Tone } from "@/ui";
+import type { Change } from "./data";
+import { t } from "./texts";
+
+const TONES: Record<string, Tone> = { I: "success", U: "info", D: "danger" };
+
+const isGray = (change: Change) => change.publishType === "gray";
+
+function Operation({ change }: { change: Change }) {
+  const operation = change.opType.trim();
+  if (isGray(change))
+    return <Badge tone="warning">{operation === "D" ? t.grayStopped : t.gray}</Badge>;
+  return <Badge tone={TONES[operation]}>{t.operations[operation] ?? operation}</Badge>;
+}
+
+export function RecentChanges({ changes, namespace }: { changes: Change[]; namespace: string }) {
+  const me = useMe();
+  const url = (change: Change) =>
+    configUrl({ namespace, group: change.groupName, name: change.dataId });
+  // Only a configuration's latest change can be undone here; older versions are in its history.
+  const canUndo = (change: Change) =>
+    change.opType.trim() !== "I" &&
+    changes.find((other) => !isGray(other) && url(other) === url(change))?.id === change.id;
+  const name = (change: Change) => (
+    <>
+      <a href={`${url(change)}/versions?version=${change.id}`}>
+        <Name>{change.dataId}</Name>
+      </a>
+      <div class="muted small">
+        {[change.groupName, change.srcUser || change.srcIp].filter(Boolean).join(" · ")}
+      </div>
+    </>
+  );
+  return (
+    <Card flush title={t.recentChanges}>
+      <Table
+        label={t.recentChanges}
+        rows={changes}
+        rowKey={(change) => String(change.id)}
+        empty={<Empty title={t.noChanges} />}
+        columns={[
+          { header: t.config, kind: "name", cell: name },
+          { header: t.change, cell: (change) => <Operation change={change} /> },
+          { header: t.time, cell: (change) => <Time value={change.modifyTime} /> },
+          me.canWrite(namespace, "configs") && {
+            header: common.actions,
+            kind: "actions",
+            cell: (change) =>
+              canUndo(change) && (
+                <Button
+                  small
+                  variant="ghost"
+                  icon={Undo}
+                  label={`${t.undo} ${change.dataId}`}
+                  href={`${url(change)}?undo=${change.id}`}
+                />
+              ),
+          },
+        ]}
+      />
+    </Card>
+  );
+}

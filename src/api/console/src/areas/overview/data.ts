@@ -1,0 +1,66 @@
+import { type Paged, api, orIfForbidden } from "@/lib/api";
+import type { Me } from "@/lib/session";
+import { loadNodes } from "../cluster/data";
+
+const CHANGES = 8;
+
+export interface Trouble {
+  serviceName: string;
+  groupName: string;
+  trouble: string;
+  healthy: number;
+  instances: number;
+  subscribers: number;
+}
+
+export interface Troubles {
+  count: number;
+  rows: Trouble[];
+  /** Counts by namespace. */
+  elsewhere: Record<string, number>;
+  /** Nodes that did not respond. */
+  silent: string[];
+}
+
+export interface Change {
+  id: string;
+  dataId: string;
+  groupName: string;
+  /** "I", "U" or "D", padded with spaces. */
+  opType: string;
+  publishType?: string;
+  srcUser?: string;
+  srcIp?: string;
+  modifyTime: number;
+}
+
+/** Parts that the user may not read, or that are disabled, are `null`. */
+export async function loadOverview(namespaceId: string, me: Me, signal: AbortSignal) {
+  const get = <T>(isEnabled: boolean, path: string, query = {}) =>
+    isEnabled
+      ? api
+          .get<T>(`console/${path}`, { namespaceId, pageNo: 1, pageSize: 1, ...query }, { signal })
+          .catch(orIfForbidden(null))
+      : null;
+  const [hasServices, hasConfigs] = [me.isEnabled("services"), me.isEnabled("configs")];
+  const [services, troubles, configs, changes, nodes] = await Promise.all([
+    get<Paged<unknown>>(hasServices, "ns/service/list"),
+    get<Troubles>(hasServices, "nacre/troubles", { pageNo: null, pageSize: null }),
+    get<Paged<unknown>>(hasConfigs, "cs/config/list", {
+      search: "blur",
+      dataId: "",
+      groupName: "",
+    }),
+    get<Change[]>(hasConfigs, "cs/history/recent", { pageSize: CHANGES }),
+    me.administrator ? loadNodes(signal).catch(orIfForbidden(null)) : null,
+  ]);
+  return {
+    services: services?.totalCount ?? null,
+    configs: configs?.totalCount ?? null,
+    troubles,
+    changes,
+    nodes,
+  };
+}
+
+export type Overview = Awaited<ReturnType<typeof loadOverview>>;
