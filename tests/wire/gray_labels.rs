@@ -192,6 +192,21 @@ fn a_release_survives_a_restart_and_a_restore() {
 }
 
 #[test]
+fn the_console_api_lists_and_changes_releases() {
+    let (server, id) = (shared_server(), "gray-console");
+    publish_formal(&server, id);
+    let target = |path: &str| format!("/nacos/v3/console/cs/config{path}?groupName=g&dataId={id}");
+    let get = |target: &str| must(&server, "GET", target).json()["data"].clone();
+    let release = format!("{}&grayName=north", target("/gray"));
+    must(&server, "POST", &format!("{release}&content=gray&grayVersion=1.1.0&grayRuleExp=a%3Db"));
+    assert_eq!(get(&release)["content"], "gray");
+    assert_eq!(get(&target(""))["grayNames"], json!(["north"]));
+    assert_eq!(get(&target("/list"))["pageItems"][0]["grayCount"], 1);
+    must(&server, "DELETE", &release);
+    assert_eq!(get(&target(""))["grayNames"], json!([]));
+}
+
+#[test]
 fn label_rules_require_cluster_version_2() {
     let server = Server::start_with(&["-D", "nacre.cluster.max-version=1"]);
     let rejected = publish(&server, "d", "north", "zone=north", 0);

@@ -40,7 +40,10 @@ pub fn detail(api: &Api, input: &Input<'_>) -> Answered {
         Version::V3 => {
             // Not in Nacos, whose console asks for the beta of each config.
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
-            shown::joined(shown::detail(name, formal), json!({ "hasBeta": has_beta }))
+            let grays = entry.iter().flat_map(|entry| entry.grays.iter());
+            let names: Vec<&str> = grays.map(|gray| &*gray.name).collect();
+            let more = json!({ "hasBeta": has_beta, "grayNames": names });
+            shown::joined(shown::detail(name, formal), more)
         }
         _ => {
             let tenant = shown::tenant(input, name.namespace);

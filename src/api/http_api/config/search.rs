@@ -158,6 +158,10 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
         let (name, formal) = shown::formal(entry)?;
         Some(match in_full {
             true => shown::info(name, shown::tenant(input, name.namespace), formal, true),
+            // Not in Nacos: the console marks configs that have gray releases.
+            false if input.path.contains("/v3/console/") => {
+                shown::joined(shown::basic(name, formal), json!({ "grayCount": entry.grays.len() }))
+            }
             false => shown::basic(name, formal),
         })
     };
