@@ -101,6 +101,8 @@ pub fn check(content: &str, deadline: Deadline, replayed_max: usize) -> Result<(
         },
         with_snippet: false,
     };
+    // `.inf` and `.nan` are valid YAML.
+    options.non_finite_float_policy = serde_saphyr::NonFiniteFloatPolicy::AsString;
     options.alias_limits.max_total_replayed_events = replayed_max;
     let (offset, has_timed_out) = (&Cell::new(0), &Cell::new(false));
     let mut input = TimedInput { content: content.as_bytes(), offset, has_timed_out, deadline };
