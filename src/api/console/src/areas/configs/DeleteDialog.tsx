@@ -1,0 +1,116 @@
+import { useState } from "preact/hooks";
+import { api } from "@/lib/api";
+import { refreshAll, useQuery } from "@/lib/query";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import { Alert, Async, Badge, FormDialog, Name, TextField, openDialog, toast } from "@/ui";
+import { applicationsOf } from "./Listeners";
+import { type ConfigRow, getConfig, getDelivery, keyOfRow, listenerCount, paramsOf } from "./api";
+import { stopGray } from "./gray";
+import { t } from "./texts";
+
+/** Leaves some of the browser's six connections to the page. */
+const CONCURRENCY = 4;
+
+async function loadImpact(namespace: string, rows: ConfigRow[], signal: AbortSignal) {
+  const inspect = async (row: ConfigRow) => {
+    const key = keyOfRow(namespace, row);
+    const config = row.grayCount ? await getConfig(key, signal) : null;
+    return {
+      row,
+      key,
+      grayNames: config?.grayNames ?? [],
+      delivery: await getDelivery(key, signal),
+    };
+  };
+  const items = [];
+  for (let from = 0; from < rows.length; from += CONCURRENCY) {
+    items.push(...(await Promise.all(rows.slice(from, from + CONCURRENCY).map(inspect))));
+  }
+  return items.sort((a, b) => listenerCount(b.delivery) - listenerCount(a.delivery));
+}
+
+function DeleteDialog({
+  namespace,
+  rows,
+  close,
+}: {
+  namespace: string;
+  rows: ConfigRow[];
+  close: () => void;
+}) {
+  const namespaceName = useMe().namespaceName(namespace);
+  const [typed, setTyped] = useState("");
+  const query = useQuery((signal) => loadImpact(namespace, rows, signal), []);
+  const items = query.data ?? [];
+  const deliveries = items.map((item) => item.delivery);
+  const listeners = deliveries.reduce((sum, delivery) => sum + listenerCount(delivery), 0);
+  const silent = [...new Set(deliveries.flatMap((delivery) => delivery.silent))];
+  const grayCount = items.flatMap((item) => item.grayNames).length;
+  const single = rows.length === 1 ? rows[0] : undefined;
+  const isInUse = listeners > 0 || silent.length > 0;
+  const expected = single ? (isInUse ? single.dataId : "") : namespaceName;
+
+  async function remove() {
+    try {
+      // Releases outlive their configuration and would still be served, with no page to show them.
+      for (const { key, grayNames } of items)
+        for (const name of grayNames) await stopGray(key, name);
+      const ids = rows.map((row) => row.id).join(",");
+      // A batch needs the permission for the whole namespace.
+      if (single) await api.delete("console/cs/config", paramsOf(keyOfRow(namespace, single)));
+      else await api.delete("console/cs/config/batchDelete", { namespaceId: namespace, ids });
+      toast.success(t.deletedCount(rows.length));
+    } finally {
+      refreshAll();
+    }
+  }
+
+  return (
+    <FormDialog
+      danger
+      title={
+        single
+          ? t.deleteTitle(single.dataId, namespaceName)
+          : t.deleteManyTitle(rows.length, namespaceName)
+      }
+      submitLabel={common.delete}
+      submitDisabled={!query.data || typed !== expected}
+      onSubmit={remove}
+      onClose={close}
+    >
+      <Async query={query}>
+        {() => (
+          <>
+            <Alert tone={isInUse || grayCount > 0 ? "warning" : "neutral"}>
+              {t.deleteReach(listeners, applicationsOf(deliveries))}{" "}
+              {grayCount > 0 && t.deleteStopsGrays(grayCount)}{" "}
+              {silent.length > 0 && t.silentNodes(silent.join(", "))}
+            </Alert>
+            {!single && (
+              <ul class="config-list" tabIndex={0} aria-label={t.configs}>
+                {items.map(({ row, delivery }) => (
+                  <li key={row.id}>
+                    <span class="grow">
+                      <Name>{row.dataId}</Name> <span class="muted small">{row.groupName}</span>
+                    </span>
+                    {listenerCount(delivery) > 0 && (
+                      <Badge tone="warning">{t.listenerCount(listenerCount(delivery))}</Badge>
+                    )}
+                  </li>
+                ))}
+              </ul>
+            )}
+            <p class="muted">{t.deleteNote}</p>
+            {expected && (
+              <TextField label={common.typeToConfirm(expected)} value={typed} onChange={setTyped} />
+            )}
+          </>
+        )}
+      </Async>
+    </FormDialog>
+  );
+}
+
+export const confirmDelete = (namespace: string, rows: ConfigRow[]) =>
+  void openDialog((close) => <DeleteDialog namespace={namespace} rows={rows} close={close} />);

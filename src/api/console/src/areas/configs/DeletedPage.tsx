@@ -1,0 +1,102 @@
+import Trash from "~icons/trash-2";
+import { api } from "@/lib/api";
+import { useQuery } from "@/lib/query";
+import { type PageProps, configUrl, setQuery } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import {
+  Async,
+  Button,
+  Card,
+  type Column,
+  Empty,
+  Name,
+  NoResults,
+  Page,
+  SearchField,
+  Table,
+  Time,
+  Toolbar,
+} from "@/ui";
+import { type HistoryRow, authorOf, keyOfRow } from "./api";
+import { undoChange } from "./rollback";
+import { t } from "./texts";
+
+/** The route has one page, of at most this size. */
+const ROWS_MAX = 500;
+
+export function DeletedPage({ namespace, query }: PageProps) {
+  const me = useMe();
+  const deleted = useQuery(
+    (signal) =>
+      api.get<HistoryRow[]>(
+        "console/cs/history/recent",
+        { namespaceId: namespace, opType: "D", pageSize: ROWS_MAX },
+        { signal },
+      ),
+    [namespace],
+    { live: true },
+  );
+  const name = query.get("name") ?? "";
+  const matches = (row: HistoryRow) => row.dataId.toLowerCase().includes(name.trim().toLowerCase());
+  const filter = (name: string) => setQuery({ name }, { replace: true });
+  const columns: (Column<HistoryRow> | false)[] = [
+    {
+      header: t.dataId,
+      kind: "name",
+      cell: (row) => (
+        <a href={`${configUrl(keyOfRow(namespace, row))}/versions?version=${row.id}`}>
+          <Name>{row.dataId}</Name>
+        </a>
+      ),
+    },
+    { header: common.group, cell: (row) => <Name>{row.groupName}</Name> },
+    { header: t.deletedAt, cell: (row) => <Time value={row.modifyTime} /> },
+    { header: t.user, cell: authorOf },
+    me.canWrite(namespace, "configs") && {
+      header: common.actions,
+      kind: "actions",
+      cell: (row) => (
+        <Button
+          small
+          label={`${t.restore} ${row.dataId}`}
+          onClick={() => undoChange(keyOfRow(namespace, row), row.id)}
+        >
+          {t.restore}
+        </Button>
+      ),
+    },
+  ];
+  const empty = name ? (
+    <NoResults onClear={() => filter("")} />
+  ) : (
+    <Empty icon={Trash} title={t.noDeleted}>
+      {t.retentionHint}
+    </Empty>
+  );
+  return (
+    <Page title={t.recentlyDeleted} subtitle={me.namespaceName(namespace)}>
+      <Card flush>
+        <Toolbar>
+          <SearchField label={t.dataId} value={name} onChange={filter} />
+        </Toolbar>
+        <Async query={deleted}>
+          {(rows) => (
+            <>
+              <Table
+                label={t.recentlyDeleted}
+                columns={columns}
+                rows={rows.filter(matches)}
+                rowKey={(row) => row.id}
+                empty={empty}
+              />
+              {rows.length === ROWS_MAX && (
+                <p class="config-footnote">{t.deletedLimit(ROWS_MAX)}</p>
+              )}
+            </>
+          )}
+        </Async>
+      </Card>
+    </Page>
+  );
+}

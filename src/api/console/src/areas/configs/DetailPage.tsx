@@ -1,0 +1,239 @@
+import { useRef } from "preact/hooks";
+import Download from "~icons/download";
+import FileX from "~icons/file-x";
+import GitBranch from "~icons/git-branch";
+import History from "~icons/history";
+import Pencil from "~icons/pencil";
+import Search from "~icons/search";
+import { formatBytes } from "@/lib/format";
+import { useQuery } from "@/lib/query";
+import { type PageProps, type ResourceKey, configUrl, listUrl, navigate } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { useShortcut } from "@/lib/shortcuts";
+import { common } from "@/lib/texts";
+import { Async, Badge, Button, Card, CopyButton, Empty, Facts, Menu, Page, Time } from "@/ui";
+import { confirmDelete } from "./DeleteDialog";
+import { GrayReleases } from "./GrayReleases";
+import { DeliveryBadge, Listeners } from "./Listeners";
+import {
+  type Config,
+  type HistoryRow,
+  authorOf,
+  getConfig,
+  getDelivery,
+  getHistory,
+  keyOfPage,
+  operationOf,
+} from "./api";
+import { useCrumbs } from "./crumbs";
+import { CodeEditor, type EditorHandle } from "./editor/CodeEditor";
+import { getGrays } from "./gray";
+import { undoChange } from "./rollback";
+import { t } from "./texts";
+import { TransferReport } from "./transfer/Report";
+import { openClone } from "./transfer/dialogs";
+import { download } from "./transfer/download";
+
+/** History entries searched for the latest change that is not of a gray release. */
+const RECENT = 30;
+
+async function load(key: ResourceKey, signal: AbortSignal) {
+  const [config, delivery, history] = await Promise.all([
+    getConfig(key, signal),
+    getDelivery(key, signal),
+    getHistory(key, 1, RECENT, signal),
+  ]);
+  const change = history.pageItems.find((row) => row.publishType !== "gray");
+  return { config, delivery, change, grays: await getGrays(key, config, signal) };
+}
+
+interface PartProps {
+  configKey: ResourceKey;
+  change: HistoryRow | undefined;
+  canWrite: boolean;
+}
+
+function Missing({ configKey: key, change, canWrite }: PartProps) {
+  if (!change || operationOf(change) !== "D") {
+    const search = (
+      <Button href={`#/find?${new URLSearchParams({ text: key.name })}`}>
+        {t.searchEverywhere}
+      </Button>
+    );
+    return <Empty icon={FileX} title={t.notFound} action={search} />;
+  }
+  const restore = canWrite && (
+    <Button variant="primary" onClick={() => undoChange(key, change.id)}>
+      {t.restore}
+    </Button>
+  );
+  return (
+    <Empty icon={FileX} title={t.wasDeleted} action={restore}>
+      <Time value={change.modifyTime} /> · {authorOf(change)}
+    </Empty>
+  );
+}
+
+function Summary({ configKey: key, config, change, canWrite }: PartProps & { config: Config }) {
+  const filtered = (name: string, value: string) => (
+    <a
+      key={value}
+      href={`${listUrl(key.namespace, "configs")}?${new URLSearchParams({ [name]: value })}`}
+    >
+      {value}
+    </a>
+  );
+  const tags = config.configTags
+    .split(",")
+    .map((tag) => tag.trim())
+    .filter(Boolean);
+  return (
+    <Card>
+      <Facts
+        items={[
+          [t.format, config.type],
+          [t.application, config.appName && filtered("app", config.appName)],
+          [
+            t.tags,
+            tags.length > 0 ? (
+              <span class="row">{tags.map((tag) => filtered("tag", tag))}</span>
+            ) : (
+              ""
+            ),
+          ],
+          [
+            t.modified,
+            <>
+              <Time value={config.modifyTime} /> · {config.createUser || config.createIp}
+            </>,
+          ],
+          ["MD5", <span class="mono small">{config.md5}</span>],
+          change && [
+            t.latestChange,
+            <span class="row">
+              <Button small href={`${configUrl(key)}/versions?version=${change.id}`}>
+                {t.viewChanges}
+              </Button>
+              {canWrite && operationOf(change) === "U" && (
+                <Button small onClick={() => undoChange(key, change.id)}>
+                  {t.undo}
+                </Button>
+              )}
+            </span>,
+          ],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Content({ config: { dataId, content, type } }: { config: Config }) {
+  const viewer = useRef<EditorHandle>(null);
+  const file = new Blob([content]);
+  const actions = (
+    <>
+      <span class="muted small">{formatBytes(file.size)}</span>
+      <Button
+        small
+        variant="ghost"
+        icon={Search}
+        label={t.find}
+        onClick={() => viewer.current?.openSearch()}
+      />
+      <CopyButton text={content} />
+      <Button
+        small
+        variant="ghost"
+        icon={Download}
+        label={t.download}
+        onClick={() => download(dataId, file)}
+      />
+    </>
+  );
+  return (
+    <Card flush title={t.content} actions={actions}>
+      <CodeEditor content={content} format={type} handle={viewer} />
+    </Card>
+  );
+}
+
+export function DetailPage(props: PageProps) {
+  const key = keyOfPage(props);
+  const url = configUrl(key);
+  const me = useMe();
+  const canWrite = me.canWrite(key.namespace, "configs");
+  const canClone = me.namespaces.some((each) => me.canWrite(each.namespace, "configs"));
+  const query = useQuery((signal) => load(key, signal), [url], { live: true });
+  const config = query.data?.config;
+  useShortcut("e", config && canWrite ? () => navigate(`${url}/edit`) : undefined);
+  useShortcut("v", () => navigate(`${url}/versions`));
+
+  const row = config && { ...config, grayCount: config.grayNames?.length };
+  const actions = (
+    <>
+      <Button icon={History} href={`${url}/versions`}>
+        {t.history}
+      </Button>
+      {row && canWrite && (
+        <>
+          <Button icon={GitBranch} href={`${url}/edit?newGray=true`}>
+            {t.newGray}
+          </Button>
+          <Button variant="primary" icon={Pencil} href={`${url}/edit`}>
+            {common.edit}
+          </Button>
+        </>
+      )}
+      {row && (
+        <Menu
+          label={t.moreActions}
+          items={[
+            canClone && { label: t.clone, onSelect: () => openClone(key.namespace, [row]) },
+            canWrite && {
+              label: common.delete,
+              danger: true,
+              onSelect: () => confirmDelete(key.namespace, [row]),
+            },
+          ]}
+        />
+      )}
+    </>
+  );
+  const badges = (
+    <>
+      {query.data && config && <DeliveryBadge delivery={query.data.delivery} />}
+      {!canWrite && <Badge>{t.readOnly}</Badge>}
+    </>
+  );
+  return (
+    <Page
+      title={key.name}
+      subtitle={config?.desc}
+      crumbs={useCrumbs(key)}
+      badges={badges}
+      actions={actions}
+    >
+      <TransferReport />
+      <Async query={query}>
+        {({ config, delivery, change, grays }) => (
+          <>
+            {config ? (
+              <>
+                <Summary configKey={key} config={config} change={change} canWrite={canWrite} />
+                {grays.length > 0 && (
+                  <GrayReleases configKey={key} config={config} grays={grays} canWrite={canWrite} />
+                )}
+                <Content config={config} />
+              </>
+            ) : (
+              <Card>
+                <Missing configKey={key} change={change} canWrite={canWrite} />
+              </Card>
+            )}
+            <Listeners delivery={delivery} />
+          </>
+        )}
+      </Async>
+    </Page>
+  );
+}

@@ -1,0 +1,117 @@
+import { formatNumber } from "@/lib/format";
+import { refreshAll } from "@/lib/query";
+import { type ResourceKey, configUrl } from "@/lib/router";
+import { common } from "@/lib/texts";
+import {
+  Badge,
+  Button,
+  Card,
+  type Column,
+  Dialog,
+  Table,
+  Time,
+  confirm,
+  openDialog,
+  toast,
+} from "@/ui";
+import { ContentDiff } from "./Diff";
+import { confirmPublish } from "./PublishDialog";
+import { type Config, detailsOf } from "./api";
+import { FIXED_PRIORITY, type Gray, getGray, stopGray } from "./gray";
+import { t } from "./texts";
+
+export const grayEditUrl = (key: ResourceKey, gray: string) =>
+  `${configUrl(key)}/edit?${new URLSearchParams({ gray })}`;
+
+const showChanges = (key: ResourceKey, config: Config, gray: Gray) =>
+  openDialog((close) => (
+    <Dialog wide title={t.grayChanges(gray.grayName)} onClose={close}>
+      <ContentDiff config={key} before={config.content} after={gray.content} />
+    </Dialog>
+  ));
+
+const promote = (key: ResourceKey, gray: Gray) =>
+  confirmPublish({
+    title: t.promoteTitle(gray.grayName),
+    action: t.publishToAll,
+    success: t.published,
+    note: t.promoteNote,
+    target: key,
+    promotes: gray.grayName,
+    // A release that was published through the API has no details of its own.
+    version: (current) => ({ ...detailsOf(current ?? gray), content: gray.content }),
+    async after() {
+      // A release that was edited meanwhile has content that was not promoted.
+      if ((await getGray(key, gray.grayName))?.md5 === gray.md5) await stopGray(key, gray.grayName);
+    },
+  });
+
+async function stop(key: ResourceKey, { grayName, rule }: Gray) {
+  const isStopped = await confirm({
+    title: t.stopTitle(grayName),
+    reach: (
+      <>
+        <p>{t.stopReach}</p>
+        <p class="code-block mono">{rule.expr}</p>
+      </>
+    ),
+    action: t.stopRelease,
+    danger: true,
+    run: () => stopGray(key, grayName),
+  });
+  if (!isStopped) return;
+  toast.success(t.stopped);
+  refreshAll();
+}
+
+interface Props {
+  configKey: ResourceKey;
+  config: Config;
+  grays: Gray[];
+  canWrite: boolean;
+}
+
+export function GrayReleases({ configKey: key, config, grays, canWrite }: Props) {
+  const actions = (gray: Gray) => {
+    const named = (action: string) => ({
+      small: true,
+      label: `${action} ${gray.grayName}`,
+      children: action,
+    });
+    return (
+      <>
+        <Button {...named(t.viewChanges)} onClick={() => void showChanges(key, config, gray)} />
+        {canWrite && (
+          <>
+            <Button {...named(common.edit)} href={grayEditUrl(key, gray.grayName)} />
+            <Button {...named(t.promote)} onClick={() => void promote(key, gray)} />
+            <Button {...named(t.stop)} variant="danger" onClick={() => void stop(key, gray)} />
+          </>
+        )}
+      </>
+    );
+  };
+  const columns: Column<Gray>[] = [
+    { header: common.name, kind: "name", cell: (gray) => gray.grayName },
+    { header: t.ruleType, cell: ({ rule }) => <Badge tone="info">{t.ruleTypes[rule.type]}</Badge> },
+    { header: t.rule, cell: ({ rule }) => <code class="name">{rule.expr}</code> },
+    {
+      header: t.priority,
+      kind: "number",
+      secondary: true,
+      cell: ({ rule }) => (rule.priority >= FIXED_PRIORITY.tag ? "—" : formatNumber(rule.priority)),
+    },
+    { header: t.modified, secondary: true, cell: (gray) => <Time value={gray.modifyTime} /> },
+    { header: common.actions, kind: "actions", cell: actions },
+  ];
+  return (
+    <Card flush title={t.grayReleases} actions={<span class="muted small">{t.grayOrder}</span>}>
+      <Table
+        label={t.grayReleases}
+        columns={columns}
+        rows={grays}
+        rowKey={(gray) => gray.grayName}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,258 @@
+import { useState } from "preact/hooks";
+import Copy from "~icons/copy";
+import Download from "~icons/download";
+import FileText from "~icons/file-text";
+import Plus from "~icons/plus";
+import Trash from "~icons/trash-2";
+import Upload from "~icons/upload";
+import { type Paged, api } from "@/lib/api";
+import { useQuery } from "@/lib/query";
+import { type PageProps, configUrl, listUrl, navigate, setQuery, usePaging } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import {
+  Async,
+  Badge,
+  Button,
+  Card,
+  type Column,
+  Empty,
+  Menu,
+  Name,
+  NoResults,
+  Page,
+  Pagination,
+  SearchField,
+  SelectField,
+  Table,
+  Time,
+  Toolbar,
+} from "@/ui";
+import { confirmDelete } from "./DeleteDialog";
+import { type ConfigRow, FORMATS, keyOfRow } from "./api";
+import { t } from "./texts";
+import { TransferReport } from "./transfer/Report";
+import { openClone, openImport } from "./transfer/dialogs";
+import { download } from "./transfer/download";
+
+const TEXT_FILTERS = {
+  name: t.dataId,
+  group: common.group,
+  app: t.application,
+  tag: t.tag,
+  text: t.content,
+};
+const FILTERS = [...Object.keys(TEXT_FILTERS), "type"];
+
+/** The largest page; its IDs still fit into a URL that proxies accept. */
+const EXPORT_IDS_MAX = 500;
+const EXPORT_TIMEOUT_MS = 600_000;
+
+type Filter = ReturnType<typeof filterOf>;
+
+function filterOf(namespaceId: string, query: URLSearchParams) {
+  const value = (name: string) => query.get(name)?.trim() || undefined;
+  const containing = (name: string) => value(name) && `*${value(name)}*`;
+  return {
+    namespaceId,
+    search: "blur",
+    dataId: containing("name"),
+    groupName: containing("group"),
+    configDetail: containing("text"),
+    appName: value("app"),
+    configTags: value("tag"),
+    type: value("type"),
+  };
+}
+
+const listConfigs = (filter: Filter, pageNo: number, pageSize: number, signal?: AbortSignal) =>
+  api.get<Paged<ConfigRow>>("console/cs/config/list", { ...filter, pageNo, pageSize }, { signal });
+
+/** Exports the given rows, or else all that match the filter. */
+async function exportConfigs(fileName: string, filter: Filter, rows?: ConfigRow[]) {
+  // The export route has no content filter, so the matches are exported by ID.
+  if (!rows && filter.configDetail) {
+    const { totalCount, pageItems } = await listConfigs(filter, 1, EXPORT_IDS_MAX);
+    if (totalCount === 0) throw new Error(common.noResultsHint);
+    if (totalCount > EXPORT_IDS_MAX) throw new Error(t.exportTooMany(EXPORT_IDS_MAX));
+    rows = pageItems;
+  }
+  const query = rows
+    ? { namespaceId: filter.namespaceId, ids: rows.map((row) => row.id).join(",") }
+    : filter;
+  download(
+    fileName,
+    await api.file("console/cs/config/export2", query, { timeoutMs: EXPORT_TIMEOUT_MS }),
+  );
+}
+
+function Filters({ query }: { query: URLSearchParams }) {
+  const bind = (name: string) => ({
+    value: query.get(name) ?? "",
+    onChange: (value: string) => setQuery({ [name]: value, page: null }, { replace: true }),
+  });
+  const formats = [
+    { value: "", label: t.allFormats },
+    ...FORMATS.map((value) => ({ value, label: value })),
+  ];
+  return (
+    <div class="toolbar config-filters" role="search" aria-label={t.configs}>
+      {Object.entries(TEXT_FILTERS).map(([name, label]) => (
+        <SearchField key={name} label={label} {...bind(name)} />
+      ))}
+      <SelectField inline label={t.format} options={formats} {...bind("type")} />
+    </div>
+  );
+}
+
+function NoMatches({ namespace, query }: Omit<PageProps, "params">) {
+  const text = query.get("name");
+  return (
+    <>
+      <NoResults onClear={() => navigate(listUrl(namespace, "configs"))} />
+      <p class="config-footnote">
+        {t.filterHint}{" "}
+        {text && <a href={`#/find?${new URLSearchParams({ text })}`}>{t.searchEverywhere}</a>}
+      </p>
+    </>
+  );
+}
+
+export function ListPage({ namespace, query }: PageProps) {
+  const me = useMe();
+  const canWrite = me.canWrite(namespace, "configs");
+  const canClone = me.namespaces.some((each) => me.canWrite(each.namespace, "configs"));
+  const { page, pageSize } = usePaging(query);
+  const filter = filterOf(namespace, query);
+  const view = JSON.stringify([filter, page, pageSize]);
+  // A content filter reads every configuration, which is too expensive to repeat.
+  const list = useQuery((signal) => listConfigs(filter, page, pageSize, signal), [view], {
+    live: !filter.configDetail,
+  });
+  // A selection belongs to its filter and page, so an action never includes rows that are not displayed.
+  const [selection, setSelection] = useState({ view, ids: new Set<string>() });
+  const selected = selection.view === view ? selection.ids : new Set<string>();
+  const rows = list.data?.pageItems.filter((row) => selected.has(row.id)) ?? [];
+  const isFiltered = FILTERS.some((name) => query.get(name));
+  const fileName = `${me.namespaceName(namespace)}.zip`;
+  const create = canWrite && (
+    <Button variant="primary" icon={Plus} href={`${listUrl(namespace, "configs")}/new`}>
+      {t.create}
+    </Button>
+  );
+
+  const rowActions = (row: ConfigRow) => {
+    const url = configUrl(keyOfRow(namespace, row));
+    const items = [
+      canWrite && { label: common.edit, onSelect: () => navigate(`${url}/edit`) },
+      { label: t.history, onSelect: () => navigate(`${url}/versions`) },
+      canClone && { label: t.clone, onSelect: () => openClone(namespace, [row]) },
+      canWrite && {
+        label: common.delete,
+        danger: true,
+        onSelect: () => confirmDelete(namespace, [row]),
+      },
+    ];
+    return <Menu label={t.actionsFor(row.dataId)} items={items} />;
+  };
+  const columns: Column<ConfigRow>[] = [
+    {
+      header: t.dataId,
+      kind: "name",
+      cell: (row) => (
+        <>
+          <a href={configUrl(keyOfRow(namespace, row))}>
+            <Name>{row.dataId}</Name>
+          </a>{" "}
+          {Boolean(row.grayCount) && <Badge tone="info">{t.grayCount(row.grayCount ?? 0)}</Badge>}
+        </>
+      ),
+    },
+    { header: common.group, cell: (row) => <Name>{row.groupName}</Name> },
+    { header: t.format, secondary: true, cell: (row) => <Badge>{row.type}</Badge> },
+    { header: t.application, secondary: true, cell: (row) => row.appName },
+    { header: t.modified, secondary: true, cell: (row) => <Time value={row.modifyTime} /> },
+    { header: common.actions, kind: "actions", cell: rowActions },
+  ];
+  const empty = isFiltered ? (
+    <NoMatches namespace={namespace} query={query} />
+  ) : (
+    <Empty icon={FileText} title={t.noConfigs}>
+      {canWrite && t.noConfigsHint}
+    </Empty>
+  );
+  const actions = (
+    <>
+      {canWrite && (
+        <Button icon={Upload} onClick={() => openImport(namespace)}>
+          {t.import}
+        </Button>
+      )}
+      <Button
+        icon={Download}
+        disabled={!list.data?.totalCount}
+        onClick={() => exportConfigs(fileName, filter)}
+      >
+        {isFiltered ? t.exportResults : t.exportAll}
+      </Button>
+      {create}
+    </>
+  );
+  return (
+    <Page
+      title={t.configs}
+      subtitle={me.namespaceName(namespace)}
+      badges={!canWrite && <Badge>{t.readOnly}</Badge>}
+      actions={actions}
+    >
+      <TransferReport />
+      <Card flush>
+        <Filters query={query} />
+        <Async query={list}>
+          {({ totalCount, pageItems }) => (
+            <>
+              <Table
+                label={t.configs}
+                columns={columns}
+                rows={pageItems}
+                rowKey={(row) => row.id}
+                empty={empty}
+                selection={{
+                  selected,
+                  onChange: (ids) => setSelection({ view, ids }),
+                  label: (row) => row.dataId,
+                }}
+              />
+              <Pagination total={totalCount} query={query} />
+            </>
+          )}
+        </Async>
+      </Card>
+      {rows.length > 0 && (
+        <div class="config-selection">
+          <Toolbar>
+            <strong>{t.selected(rows.length)}</strong>
+            <Button small icon={Download} onClick={() => exportConfigs(fileName, filter, rows)}>
+              {t.exportSelected}
+            </Button>
+            {canClone && (
+              <Button small icon={Copy} onClick={() => openClone(namespace, rows)}>
+                {t.cloneSelected}
+              </Button>
+            )}
+            {canWrite && (
+              <Button
+                small
+                icon={Trash}
+                variant="danger"
+                onClick={() => confirmDelete(namespace, rows)}
+              >
+                {t.deleteSelected}
+              </Button>
+            )}
+          </Toolbar>
+        </div>
+      )}
+    </Page>
+  );
+}

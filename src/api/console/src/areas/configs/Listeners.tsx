@@ -1,0 +1,96 @@
+import { clientUrl } from "@/lib/router";
+import { common } from "@/lib/texts";
+import { Alert, Badge, Card, type Column, Empty, Table, Time } from "@/ui";
+import { type Delivery, type Listener, listenerCount } from "./api";
+import { t } from "./texts";
+
+const APPLICATIONS_MAX = 8;
+
+/** "pay-api, orders": the applications among the listed listeners. */
+export function applicationsOf(deliveries: Delivery[]): string {
+  const names = [
+    ...new Set(deliveries.flatMap(({ rows }) => rows.map((row) => row.appName))),
+  ].filter(Boolean);
+  return (
+    names.slice(0, APPLICATIONS_MAX).join(", ") + (names.length > APPLICATIONS_MAX ? ", …" : "")
+  );
+}
+
+/** Whom a publish to all clients affects. */
+export function Reach({ delivery, grayCount = 0 }: { delivery: Delivery; grayCount?: number }) {
+  const count = listenerCount(delivery);
+  return (
+    <Alert tone={count > 0 || delivery.silent.length > 0 ? "warning" : "neutral"}>
+      {t.reach(count, applicationsOf([delivery]))} {grayCount > 0 && t.graysKeepContent(grayCount)}{" "}
+      {delivery.silent.length > 0 && t.silentNodes(delivery.silent.join(", "))}
+    </Alert>
+  );
+}
+
+export function DeliveryBadge({ delivery: { clients, haveNewest } }: { delivery: Delivery }) {
+  if (clients === 0) return null;
+  return (
+    <Badge dot tone={haveNewest === clients ? "success" : "warning"}>
+      {t.upToDateCount(haveNewest, clients)}
+    </Badge>
+  );
+}
+
+const columns: Column<Listener>[] = [
+  {
+    header: t.address,
+    kind: "name",
+    cell: (row) => (
+      <a class="mono" href={clientUrl(row.clientId)}>
+        {row.ip}
+      </a>
+    ),
+  },
+  { header: t.application, cell: (row) => row.appName },
+  {
+    header: common.status,
+    cell: (row) => (
+      <Badge dot tone={row.hasNewest ? "success" : "warning"}>
+        {row.hasNewest ? t.upToDate : (t.pushStates[row.state] ?? row.state)}
+      </Badge>
+    ),
+  },
+  { header: t.lastPush, cell: (row) => row.pushedTime && <Time value={row.pushedTime} /> },
+  {
+    header: t.acknowledgedAfter,
+    kind: "number",
+    secondary: true,
+    cell: ({ acknowledgedAfterMs: ms }) => ms !== null && `${ms} ms`,
+  },
+];
+
+export function Listeners({ delivery }: { delivery: Delivery }) {
+  const { clients, longPolls, rows, silent, slowestMs } = delivery;
+  const summary = [
+    longPolls > 0 && t.longPolls(longPolls),
+    slowestMs && t.slowest(slowestMs),
+    clients > rows.length && t.showing(rows.length, clients),
+  ].filter(Boolean);
+  return (
+    <Card
+      flush
+      title={t.listeners}
+      actions={summary.length > 0 && <span class="muted small">{summary.join(" · ")}</span>}
+    >
+      {silent.length > 0 && <Alert tone="warning">{t.silentNodes(silent.join(", "))}</Alert>}
+      <Table
+        label={t.listeners}
+        columns={columns}
+        rows={rows}
+        rowKey={(row) => row.clientId}
+        empty={
+          longPolls > 0 ? (
+            <Empty title={t.noGrpcListeners}>{t.longPollsHint}</Empty>
+          ) : (
+            <Empty title={t.noListeners} />
+          )
+        }
+      />
+    </Card>
+  );
+}

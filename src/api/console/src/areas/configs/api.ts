@@ -1,0 +1,246 @@
+// The configuration routes of the HTTP API.
+
+import { ApiError, type Paged, api } from "@/lib/api";
+import type { PageProps, ResourceKey } from "@/lib/router";
+
+/** As the expected MD5 of a publish, it creates the configuration and never replaces one. */
+export const EMPTY_MD5 = "d41d8cd98f00b204e9800998ecf8427e";
+
+export const FORMATS = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
+
+const CONFLICT = 20005;
+
+/** The server reviews contents up to this size. */
+const REVIEW_BYTES_MAX = 1024 * 1024;
+
+export interface ConfigRow {
+  id: string;
+  groupName: string;
+  dataId: string;
+  type: string;
+  appName: string;
+  modifyTime: number;
+  grayCount?: number;
+}
+
+/** What a publish replaces besides the content. A field that is not sent back is lost. */
+export interface Details {
+  type: string;
+  desc: string;
+  appName: string;
+  configTags: string;
+  use: string;
+  effect: string;
+  schema: string;
+}
+
+export interface Version extends Details {
+  content: string;
+}
+
+export interface Config extends ConfigRow, Version {
+  md5: string;
+  /** The user and address of the latest publish. */
+  createUser: string;
+  createIp: string;
+  grayNames?: string[];
+}
+
+export interface Author {
+  srcUser: string;
+  srcIp: string;
+}
+
+export interface HistoryRow extends Author {
+  id: string;
+  groupName: string;
+  dataId: string;
+  /** "I", "U" or "D", padded with spaces. */
+  opType: string;
+  publishType: "formal" | "gray";
+  modifyTime: number;
+}
+
+export interface Problem {
+  line: number;
+  column: number;
+  why: string;
+}
+
+export interface DiffLine {
+  kind: " " | "+" | "-";
+  before: number | null;
+  after: number | null;
+  /** Unchanged and changed text in turns. */
+  parts: string[];
+  /** The content ends here without a newline. */
+  isOpen: boolean;
+}
+
+export interface Changes {
+  added: number;
+  cut: number;
+  isWhole: boolean;
+  hunks: DiffLine[][];
+}
+
+export type MergePiece = { text: string } | { mine: string; theirs: string };
+
+export interface Review {
+  problems: Problem[];
+  /** `null` if a content is too large. */
+  changes: Changes | null;
+  merge: MergePiece[] | null;
+  now: (Author & { md5: string }) | null;
+}
+
+export interface Listener {
+  clientId: string;
+  ip: string;
+  appName: string;
+  hasNewest: boolean;
+  state: string;
+  pushedTime: number | null;
+  acknowledgedAfterMs: number | null;
+}
+
+export interface Delivery {
+  clients: number;
+  haveNewest: number;
+  slowestMs: number | null;
+  longPolls: number;
+  rows: Listener[];
+  /** Nodes that did not respond. */
+  silent: string[];
+}
+
+export const keyOfPage = ({ namespace, params }: PageProps): ResourceKey => ({
+  namespace,
+  group: params.group ?? "",
+  name: params.name ?? "",
+});
+
+export const keyOfRow = (
+  namespace: string,
+  row: { groupName: string; dataId: string },
+): ResourceKey => ({
+  namespace,
+  group: row.groupName,
+  name: row.dataId,
+});
+
+export const paramsOf = ({ namespace, group, name }: ResourceKey) => ({
+  namespaceId: namespace,
+  groupName: group,
+  dataId: name,
+});
+
+export function detailsOf(source: Partial<Details>): Details {
+  const {
+    type = "text",
+    desc = "",
+    appName = "",
+    configTags = "",
+    use = "",
+    effect = "",
+    schema = "",
+  } = source;
+  return { type, desc, appName, configTags, use, effect, schema };
+}
+
+export const isConflict = (error: unknown) => error instanceof ApiError && error.code === CONFLICT;
+
+export function nullIfNotFound(error: unknown): null {
+  if (error instanceof ApiError && error.isNotFound) return null;
+  throw error;
+}
+
+export const getConfig = (key: ResourceKey, signal?: AbortSignal) =>
+  api.get<Config>("console/cs/config", paramsOf(key), { signal }).catch(nullIfNotFound);
+
+export const getDelivery = (key: ResourceKey, signal?: AbortSignal) =>
+  api.get<Delivery>("console/cs/config/delivery", paramsOf(key), { signal });
+
+export const listenerCount = ({ clients, longPolls }: Delivery) => clients + longPolls;
+
+/** Publishes to all clients, unless the content's MD5 is no longer `casMd5`. */
+export const publishConfig = (key: ResourceKey, version: Version, casMd5: string) =>
+  api.post(
+    "console/cs/config",
+    { ...paramsOf(key), ...detailsOf(version), content: version.content },
+    { headers: { casMd5 } },
+  );
+
+/** Checks `content` and compares it with `before`. With `baseMd5`, also merges the two. */
+export async function review(
+  key: ResourceKey,
+  request: { content: string; type: string; before?: string; baseMd5?: string },
+  signal?: AbortSignal,
+): Promise<Review> {
+  const isTooLarge = [request.content, request.before ?? ""].some(
+    (text) => new Blob([text]).size > REVIEW_BYTES_MAX,
+  );
+  if (isTooLarge) return { problems: [], changes: null, merge: null, now: null };
+  return api.post<Review>("console/nacre/review", { ...paramsOf(key), ...request }, { signal });
+}
+
+export const getHistory = (
+  key: ResourceKey,
+  pageNo: number,
+  pageSize: number,
+  signal?: AbortSignal,
+) =>
+  api.get<Paged<HistoryRow>>(
+    "console/cs/history/list",
+    { ...paramsOf(key), pageNo, pageSize },
+    { signal },
+  );
+
+export type Change = Awaited<ReturnType<typeof getChange>>;
+
+/** One history entry, with the versions before and after it. */
+export async function getChange(key: ResourceKey, id: string, signal?: AbortSignal) {
+  type Response = Pick<HistoryRow, "opType" | "publishType" | "srcUser" | "srcIp"> &
+    Record<
+      | `${"original" | "updated"}${"Content" | "AppName"}`
+      | "originalExtInfo"
+      | "updateExtInfo"
+      | "grayName",
+      string | null
+    > & { createdTime: string };
+  const change = await api.get<Response>(
+    "console/cs/history/detail",
+    { ...paramsOf(key), nid: id },
+    { signal },
+  );
+  return {
+    ...change,
+    before: versionOf(change.originalContent, change.originalAppName, change.originalExtInfo),
+    after: versionOf(change.updatedContent, change.updatedAppName, change.updateExtInfo),
+  };
+}
+
+function versionOf(
+  content: string | null,
+  appName: string | null,
+  extInfo: string | null,
+): Version | null {
+  if (content === null) return null;
+  const info = JSON.parse(extInfo || "{}") as Record<string, string | undefined>;
+  const {
+    type,
+    effect,
+    config_tags: configTags,
+    c_desc: desc,
+    c_use: use,
+    c_schema: schema,
+  } = info;
+  return {
+    content,
+    ...detailsOf({ type, desc, appName: appName ?? "", configTags, use, effect, schema }),
+  };
+}
+
+export const operationOf = ({ opType }: { opType: string }) => opType.trim() as "I" | "U" | "D";
+
+export const authorOf = ({ srcUser, srcIp }: Author) => srcUser || srcIp;

@@ -1,0 +1,244 @@
+import { useEffect, useRef, useState } from "preact/hooks";
+import Search from "~icons/search";
+import { type ResourceKey, configUrl, currentHash, listUrl, navigate } from "@/lib/router";
+import { useShortcut } from "@/lib/shortcuts";
+import { common } from "@/lib/texts";
+import { Alert, Badge, Button, Card, Page, confirm, toast } from "@/ui";
+import { grayEditUrl } from "../GrayReleases";
+import { EMPTY_MD5, type Review, authorOf, review } from "../api";
+import { useCrumbs } from "../crumbs";
+import { CodeEditor, type EditorHandle } from "../editor/CodeEditor";
+import { t } from "../texts";
+import { FieldsCard } from "./FieldsCard";
+import { MergeDialog, resolve } from "./MergeDialog";
+import { ReviewDialog, publisherOf } from "./ReviewDialog";
+import { type Draft, draftKey, useDraft } from "./draft";
+import { fieldsOf, isValidName, targetOf, validate } from "./form";
+import { type Plan, type Session, execute, makePlan } from "./plan";
+
+const CHECK_AFTER_MS = 500;
+
+/** Longer contents are checked only by the review. */
+const CHECK_LENGTH_MAX = 256 * 1024;
+
+const NO_PROBLEMS: Review["problems"] = [];
+
+/** Has the server check the format whenever typing pauses. */
+function useFormatCheck({ namespace, group, name }: ResourceKey, content: string, type: string) {
+  const [result, setResult] = useState<Review>();
+  useEffect(() => {
+    if (!content.trim() || content.length > CHECK_LENGTH_MAX) return setResult(undefined);
+    const controller = new AbortController();
+    const key = {
+      namespace,
+      group: isValidName(group) ? group : "-",
+      name: isValidName(name) ? name : "-",
+    };
+    const timer = setTimeout(() => {
+      // The check is advisory: the review repeats it, and reports a failure.
+      review(key, { content, type }, controller.signal).then(
+        setResult,
+        () => controller.signal.aborted || setResult(undefined),
+      );
+    }, CHECK_AFTER_MS);
+    return () => {
+      clearTimeout(timer);
+      controller.abort();
+    };
+  }, [namespace, group, name, content, type]);
+  return [result, setResult] as const;
+}
+
+function Taken({ plan: { target, release } }: { plan: Plan }) {
+  const open = (
+    <Button small href={release ? grayEditUrl(target, release.name) : configUrl(target)}>
+      {t.open}
+    </Button>
+  );
+  return (
+    <Alert tone="danger" action={open}>
+      {release ? t.grayTaken(release.name) : t.taken}
+    </Alert>
+  );
+}
+
+export function EditForm({ session }: { session: Session }) {
+  const { key, mode, opened } = session;
+  const source = opened.gray ?? opened.config;
+  const { draft, setDraft, ...drafts } = useDraft(draftKey(key, mode), {
+    baseMd5: source?.md5 ?? EMPTY_MD5,
+    content: source?.content ?? "",
+    edits: {},
+  });
+  const fields = fieldsOf(key, mode, opened, draft.edits);
+  const target = targetOf(key.namespace, fields);
+  const [check, setCheck] = useFormatCheck(target, draft.content, fields.type);
+  const [step, setStep] = useState<{ plan: Plan; note?: string }>();
+  const [isValidated, setIsValidated] = useState(false);
+  const [isBusy, setIsBusy] = useState(false);
+  const editor = useRef<EditorHandle>(null);
+  const latest = useRef(draft);
+  latest.current = draft;
+  const errors = validate(mode, fields, draft.content);
+  const shownErrors = isValidated ? errors : {};
+
+  /** Plans the publish of a draft, after merging other users' changes if they do not conflict. */
+  async function prepare(next: Draft, note?: string): Promise<void> {
+    const plan = await makePlan(session, next);
+    const merged = plan.isOutdated && !plan.isTaken && plan.merge ? resolve(plan.merge) : null;
+    if (merged !== null) return adopt(plan, merged);
+    // The draft may have changed during the requests, and the dialog must show what is published.
+    if (latest.current !== next) return prepare(latest.current, note);
+    setCheck(plan);
+    setStep({ plan, note });
+  }
+
+  function adopt({ draft, base }: Plan, content: string): Promise<void> {
+    if (latest.current === draft)
+      setDraft((latest.current = { ...draft, content, baseMd5: base?.md5 ?? EMPTY_MD5 }));
+    return prepare(latest.current, t.merged(publisherOf(base)));
+  }
+
+  function update(change: Partial<Draft>) {
+    setDraft((latest.current = { ...latest.current, ...change }));
+    setStep(undefined);
+  }
+
+  function startReview() {
+    setIsValidated(true);
+    if (Object.keys(errors).length > 0 || isBusy || document.querySelector("dialog[open]")) return;
+    setIsBusy(true);
+    prepare(latest.current)
+      .catch(toast.error)
+      .finally(() => setIsBusy(false));
+  }
+
+  async function publish(plan: Plan) {
+    const page = currentHash.get();
+    if (!(await execute(session, plan))) {
+      await prepare(latest.current, t.changedMeanwhile);
+      return false;
+    }
+    drafts.end();
+    toast.success(plan.release ? t.grayPublished : t.published);
+    if (currentHash.get() === page) navigate(configUrl(plan.target));
+    return true;
+  }
+
+  async function cancel() {
+    if (
+      drafts.isDirty &&
+      !(await confirm({
+        title: t.discardTitle,
+        reach: t.discardReach,
+        action: t.discard,
+        danger: true,
+      }))
+    )
+      return;
+    drafts.end();
+    navigate(mode.kind === "create" ? listUrl(key.namespace, "configs") : configUrl(key));
+  }
+
+  useShortcut("mod+s", startReview);
+  const problems = check?.problems ?? NO_PROBLEMS;
+  const isGray = fields.audience !== "all";
+  const isOutdated =
+    (mode.kind === "edit" || mode.kind === "newGray") &&
+    check?.now &&
+    check.now.md5 !== draft.baseMd5;
+  const close = () => setStep(undefined);
+  const badge = isGray && (
+    <Badge tone="info">{mode.kind === "gray" ? t.grayRelease(mode.grayName) : t.newGray}</Badge>
+  );
+  const actions = (
+    <>
+      <Button onClick={() => void cancel()}>{common.cancel}</Button>
+      <Button variant="primary" title="Ctrl+S" busy={isBusy} onClick={startReview}>
+        {t.review}
+      </Button>
+    </>
+  );
+  const editorActions = (
+    <>
+      <span class="muted small config-shortcut">{t.editorHint}</span>
+      <Button small icon={Search} title="Ctrl+F" onClick={() => editor.current?.openSearch()}>
+        {t.findAndReplace}
+      </Button>
+    </>
+  );
+  return (
+    <Page
+      title={key.name || t.create}
+      crumbs={useCrumbs(key, key.name && common.edit)}
+      badges={badge}
+      actions={actions}
+    >
+      {drafts.isRestored && (
+        <Alert
+          action={
+            <Button small onClick={drafts.reset}>
+              {t.discardDraft}
+            </Button>
+          }
+        >
+          {t.draftRestored}
+        </Alert>
+      )}
+      {drafts.isTooLarge && <Alert tone="warning">{t.draftTooLarge}</Alert>}
+      {step?.plan.isTaken && <Taken plan={step.plan} />}
+      <FieldsCard
+        mode={mode}
+        fields={fields}
+        errors={shownErrors}
+        onChange={(edits) => update({ edits: { ...latest.current.edits, ...edits } })}
+      />
+      <Card flush title={t.content} actions={editorActions}>
+        <CodeEditor
+          content={draft.content}
+          format={fields.type}
+          problems={problems}
+          autofocus={mode.kind !== "create"}
+          handle={editor}
+          onChange={(content) => content !== latest.current.content && update({ content })}
+        />
+        <div class="config-status" aria-live="polite">
+          {shownErrors.content && <span class="field-error">{shownErrors.content}</span>}
+          {isOutdated && check.now && (
+            <Badge tone="warning">{t.publishedMeanwhile(authorOf(check.now))}</Badge>
+          )}
+          {problems.map((problem, index) => (
+            <button
+              key={index}
+              type="button"
+              class="config-problem"
+              title="F8"
+              onClick={() => editor.current?.goTo(problem)}
+            >
+              {t.problem(problem)}
+            </button>
+          ))}
+          {check?.changes && problems.length === 0 && <span class="muted">{t.noFormatErrors}</span>}
+        </div>
+      </Card>
+      {step &&
+        !step.plan.isTaken &&
+        (step.plan.isOutdated && step.plan.merge ? (
+          <MergeDialog
+            key={step.plan.base?.md5}
+            pieces={step.plan.merge}
+            author={publisherOf(step.plan.base)}
+            onResolve={(content) => adopt(step.plan, content)}
+            onClose={close}
+          />
+        ) : (
+          <ReviewDialog
+            mode={mode}
+            {...step}
+            onPublish={() => publish(step.plan)}
+            onClose={close}
+          />
+        ))}
+    </Page>
+  );
+}

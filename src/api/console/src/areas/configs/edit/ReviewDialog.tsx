@@ -1,0 +1,75 @@
+import { useMe } from "@/lib/session";
+import { Alert, FormDialog } from "@/ui";
+import { Diff, type FieldChange, FieldChanges, changedDetails } from "../Diff";
+import { Reach } from "../Listeners";
+import { SubmitShortcut } from "../PublishDialog";
+import type { Config } from "../api";
+import { t } from "../texts";
+import type { Mode } from "./form";
+import type { Plan } from "./plan";
+
+export const publisherOf = (config: Config | null) =>
+  config?.createUser || config?.createIp || t.anotherUser;
+
+function changedFields({ release, stored: { config, gray }, fields }: Plan): FieldChange[] {
+  if (!release) return changedDetails(config, fields);
+  const { type, expr, priority } = release.rule;
+  const changes: FieldChange[] = [[t.ruleTypes[type], gray?.rule.expr ?? "", expr]];
+  if (type === "tagv2")
+    changes.push([t.priority, String(gray?.rule.priority ?? ""), String(priority)]);
+  return changes.filter(([, before, after]) => before !== after);
+}
+
+interface Props {
+  mode: Mode;
+  plan: Plan;
+  note?: string;
+  onPublish: () => Promise<boolean>;
+  onClose: () => void;
+}
+
+export function ReviewDialog({ mode, plan, note, onPublish, onClose }: Props) {
+  const { target, release, base, problems } = plan;
+  const namespace = useMe().namespaceName(target.namespace);
+  const fields = changedFields(plan);
+  const isUnchanged = base?.content === plan.draft.content && fields.length === 0;
+  const action = release ? t.publishGray : t.publish;
+  return (
+    <FormDialog
+      wide
+      title={
+        release
+          ? t.publishGrayTitle(release.name, target.name, namespace)
+          : t.publishTitle(target.name, namespace)
+      }
+      submitLabel={problems.length > 0 ? t.publishAnyway : action}
+      submitDisabled={isUnchanged}
+      danger={problems.length > 0 || plan.isOutdated}
+      footer={problems.length === 0 && !plan.isOutdated && <SubmitShortcut />}
+      onSubmit={onPublish}
+      onClose={onClose}
+    >
+      {note && <Alert>{note}</Alert>}
+      {plan.isOutdated && <Alert tone="danger">{t.overwrites(publisherOf(base))}</Alert>}
+      {!base && mode.kind !== "create" && (
+        <Alert tone="warning">
+          {mode.kind === "gray" ? t.stoppedMeanwhile : t.deletedMeanwhile}
+        </Alert>
+      )}
+      {release ? (
+        <Alert>
+          {t.grayReach} <code>{release.rule.expr}</code>
+        </Alert>
+      ) : (
+        <Reach delivery={plan.delivery} grayCount={plan.stored.config?.grayNames?.length} />
+      )}
+      {problems[0] && (
+        <Alert tone="danger" title={t.formatErrors(problems.length)}>
+          {t.problem(problems[0])}
+        </Alert>
+      )}
+      <FieldChanges changes={fields} />
+      <Diff changes={plan.changes} />
+    </FormDialog>
+  );
+}

@@ -1,0 +1,98 @@
+// From a draft to a publish: compare it with the server's state, then compare-and-swap.
+
+import type { ResourceKey } from "@/lib/router";
+import {
+  type Delivery,
+  EMPTY_MD5,
+  type Review,
+  getConfig,
+  getDelivery,
+  isConflict,
+  publishConfig,
+  review,
+} from "../api";
+import { getGray, publishGray } from "../gray";
+import type { Draft } from "./draft";
+import { type Fields, type Mode, type Stored, fieldsOf, releaseOf, targetOf } from "./form";
+
+/** What the editor has opened. */
+export interface Session {
+  key: ResourceKey;
+  mode: Mode;
+  opened: Stored;
+}
+
+export interface Plan extends Review {
+  draft: Draft;
+  target: ResourceKey;
+  fields: Fields;
+  release: ReturnType<typeof releaseOf>;
+  stored: Stored;
+  casMd5: string;
+  /** The stored version that the draft is compared with; `null` if there is none. */
+  base: Stored["config"];
+  /** The name of a new configuration or gray release is in use. */
+  isTaken: boolean;
+  /** Another content was published since the draft began. */
+  isOutdated: boolean;
+  delivery: Delivery;
+}
+
+async function loadState({ key, mode, opened }: Session, { edits }: Draft) {
+  const intended = fieldsOf(key, mode, opened, edits);
+  const target = targetOf(key.namespace, intended);
+  const grayName = releaseOf(mode, intended)?.name;
+  const [config, gray] = await Promise.all([
+    getConfig(target),
+    grayName ? getGray(target, grayName) : null,
+  ]);
+  // What was deleted meanwhile is created again as it was opened.
+  const latest = { config: config ?? opened.config, gray: opened.gray && (gray ?? opened.gray) };
+  const fields = fieldsOf(key, mode, latest, edits);
+  const release = releaseOf(mode, fields);
+  const casMd5 = (release ? gray : config)?.md5 ?? EMPTY_MD5;
+  return { target, fields, release, stored: { config, gray }, casMd5 };
+}
+
+export async function makePlan(session: Session, draft: Draft): Promise<Plan> {
+  const state = await loadState(session, draft);
+  const { target, fields, stored } = state;
+  const { kind } = session.mode;
+  const base = kind === "gray" ? stored.gray : stored.config;
+  // The server finds the base of a merge only in the history of the formal configuration.
+  const baseMd5 = kind === "gray" ? undefined : draft.baseMd5;
+  const request = {
+    content: draft.content,
+    type: fields.type,
+    before: base?.content ?? "",
+    baseMd5,
+  };
+  const [reviewed, delivery] = await Promise.all([review(target, request), getDelivery(target)]);
+  const isTaken =
+    kind === "create" ? stored.config !== null : kind !== "gray" && stored.gray !== null;
+  return {
+    ...state,
+    ...reviewed,
+    draft,
+    base,
+    isTaken,
+    isOutdated: base !== null && base.md5 !== draft.baseMd5,
+    delivery,
+  };
+}
+
+/** Returns false if the content on the server is no longer the one that was reviewed. */
+export async function execute(session: Session, plan: Plan): Promise<boolean> {
+  // The compare-and-swap covers only the content, so the other fields are read again.
+  const { target, fields, release, casMd5 } = await loadState(session, plan.draft);
+  if (casMd5 !== plan.casMd5) return false;
+  const version = { ...fields, content: plan.draft.content };
+  try {
+    if (release) await publishGray(target, release.name, release.rule, version, casMd5);
+    else await publishConfig(target, version, casMd5);
+    return true;
+  } catch (error) {
+    if (isConflict(error)) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,29 @@
+import { useImperativeHandle, useLayoutEffect, useRef } from "preact/hooks";
+import { t } from "../texts";
+import type { CodeEditorProps } from "./CodeEditor";
+import { Editor } from "./codemirror";
+
+export function CodeMirrorView({ content, format, problems, handle, ...props }: CodeEditorProps) {
+  const host = useRef<HTMLDivElement>(null);
+  const editor = useRef<Editor>();
+  const latest = useRef({ content, ...props });
+  latest.current = { content, ...props };
+
+  useLayoutEffect(() => {
+    if (!host.current) return;
+    const { content, onChange, autofocus } = latest.current;
+    const report = onChange && ((next: string) => latest.current.onChange?.(next));
+    const created = new Editor(host.current, content, report);
+    editor.current = created;
+    if (autofocus) created.focus();
+    return () => created.destroy();
+  }, []);
+  useLayoutEffect(() => {
+    editor.current?.configure({ format, label: t.content, phrases: t.editorPhrases });
+  }, [format]);
+  useLayoutEffect(() => editor.current?.setContent(content), [content]);
+  useLayoutEffect(() => problems && editor.current?.setProblems(problems), [problems]);
+  useImperativeHandle(handle ?? null, () => editor.current as Editor, []);
+
+  return <div ref={host} class={props.onChange ? "config-editor" : "config-viewer"} />;
+}

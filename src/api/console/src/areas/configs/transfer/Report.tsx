@@ -1,0 +1,137 @@
+// The result of an import or a clone. It stays on its page, across reloads, until it is dismissed.
+
+import { useState } from "preact/hooks";
+import { refreshAll } from "@/lib/query";
+import { listUrl, parseHash } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { Store, useStore } from "@/lib/store";
+import { Alert, Badge, Button, Card, Name } from "@/ui";
+import { t } from "../texts";
+
+/** Items that a report names; all are counted. */
+const ITEMS_MAX = 500;
+
+export type Policy = "ABORT" | "SKIP" | "OVERWRITE";
+
+interface Named {
+  dataId: string;
+  group: string;
+  reason?: string;
+}
+
+export interface TransferResult {
+  succCount: number;
+  failData?: Named[];
+  skipData?: Named[];
+  unrecognizedData?: { itemName: string; reason: string }[];
+}
+
+interface Report {
+  kind: "import" | "clone";
+  target: string;
+  isAborted: boolean;
+  done: number;
+  failed: number;
+  skipped: number;
+  items: { name: string; isFailure: boolean; reason: string }[];
+}
+
+const revision = new Store(0);
+
+const storageKey = () => `nacre.report ${parseHash(location.hash).path}`;
+
+/** Runs an import or a clone, and keeps its report for the current page. */
+export async function transfer(
+  kind: Report["kind"],
+  target: string,
+  policy: Policy,
+  run: () => Promise<TransferResult>,
+) {
+  const key = storageKey();
+  const {
+    succCount,
+    failData = [],
+    skipData = [],
+    unrecognizedData = [],
+  } = await run().finally(refreshAll);
+  const isAborted = policy === "ABORT" && failData.length > 0;
+  const nameOf = ({ group, dataId }: Named) => `${group}/${dataId}`;
+  const items = [
+    ...failData.map((item) => ({
+      name: nameOf(item),
+      isFailure: true,
+      reason: item.reason ?? t.alreadyExists,
+    })),
+    ...unrecognizedData.map(({ itemName, reason }) => ({
+      name: itemName,
+      isFailure: true,
+      reason,
+    })),
+    ...skipData.map((item) => ({
+      name: nameOf(item),
+      isFailure: false,
+      reason: isAborted ? t.notProcessed : t.alreadyExists,
+    })),
+  ];
+  const counts = {
+    done: succCount,
+    failed: items.length - skipData.length,
+    skipped: skipData.length,
+  };
+  const report: Report = { kind, target, isAborted, ...counts, items: items.slice(0, ITEMS_MAX) };
+  sessionStorage.setItem(key, JSON.stringify(report));
+  revision.set(revision.get() + 1);
+}
+
+export function TransferReport() {
+  useStore(revision);
+  const me = useMe();
+  const [key] = useState(storageKey);
+  const report = JSON.parse(sessionStorage.getItem(key) ?? "null") as Report | null;
+  if (!report) return null;
+  const { kind, target, isAborted, done, failed, skipped, items } = report;
+  const dismiss = () => {
+    sessionStorage.removeItem(key);
+    revision.set(revision.get() + 1);
+  };
+  const actions = (
+    <>
+      {kind === "clone" && (
+        <Button small href={listUrl(target, "configs")}>
+          {t.openNamespace(me.namespaceName(target))}
+        </Button>
+      )}
+      <Button small onClick={dismiss}>
+        {t.dismiss}
+      </Button>
+    </>
+  );
+  return (
+    <Card title={t.reportTitle[kind]} actions={actions}>
+      <Alert
+        tone={failed > 0 ? "danger" : skipped > 0 ? "warning" : "success"}
+        title={t.reportCounts(kind, done, skipped, failed)}
+      >
+        {isAborted && t.aborted}
+      </Alert>
+      {items.length > 0 && (
+        <ul class="config-list" tabIndex={0} aria-label={t.reportTitle[kind]}>
+          {items.map(({ name, isFailure, reason }, index) => (
+            <li key={index}>
+              <Badge tone={isFailure ? "danger" : "neutral"}>
+                {isFailure ? t.failed : t.skipped}
+              </Badge>
+              <span class="grow">
+                <Name>{name}</Name>
+              </span>
+              <span class="muted">{reason}</span>
+            </li>
+          ))}
+        </ul>
+      )}
+      {failed + skipped > items.length && (
+        <p class="muted small">{t.showing(items.length, failed + skipped)}</p>
+      )}
+    </Card>
+  );
+}

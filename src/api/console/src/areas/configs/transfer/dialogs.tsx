@@ -1,0 +1,170 @@
+import { useState } from "preact/hooks";
+import { api } from "@/lib/api";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import { Alert, Field, FormDialog, SelectField, TextField, openDialog } from "@/ui";
+import type { ConfigRow } from "../api";
+import { t } from "../texts";
+import { type Policy, type TransferResult, transfer } from "./Report";
+
+/** The server's limit for an import or a clone. */
+const TIMEOUT_MS = 600_000;
+
+function PolicyField({ value, onChange }: { value: Policy; onChange: (policy: Policy) => void }) {
+  const options = (["ABORT", "SKIP", "OVERWRITE"] as const).map((value) => ({
+    value,
+    label: t.policies[value],
+  }));
+  return (
+    <>
+      <SelectField
+        label={t.policy}
+        value={value}
+        onChange={onChange}
+        options={options}
+        hint={value === "ABORT" && t.abortHint}
+      />
+      {value === "OVERWRITE" && <Alert tone="warning">{t.overwriteReach}</Alert>}
+    </>
+  );
+}
+
+function ImportDialog({ namespace, close }: { namespace: string; close: () => void }) {
+  const [file, setFile] = useState<File>();
+  const [policy, setPolicy] = useState<Policy>("ABORT");
+  function submit() {
+    if (!file) return false;
+    const form = new FormData();
+    form.set("namespaceId", namespace);
+    form.set("policy", policy);
+    form.set("file", file);
+    return transfer("import", namespace, policy, () =>
+      api.post<TransferResult>("console/cs/config/import", form, { timeoutMs: TIMEOUT_MS }),
+    );
+  }
+  return (
+    <FormDialog
+      title={t.importTitle(useMe().namespaceName(namespace))}
+      submitLabel={t.import}
+      danger={policy === "OVERWRITE"}
+      onSubmit={submit}
+      onClose={close}
+    >
+      <Field label={t.zipFile} hint={t.zipHint}>
+        {(attributes) => (
+          <input
+            {...attributes}
+            type="file"
+            accept=".zip"
+            required
+            onChange={(event) => setFile(event.currentTarget.files?.[0])}
+          />
+        )}
+      </Field>
+      <PolicyField value={policy} onChange={setPolicy} />
+    </FormDialog>
+  );
+}
+
+function CloneDialog({
+  namespace,
+  rows,
+  close,
+}: {
+  namespace: string;
+  rows: ConfigRow[];
+  close: () => void;
+}) {
+  const me = useMe();
+  const writable = me.namespaces.filter((each) => me.canWrite(each.namespace, "configs"));
+  // The source is the only safe default: another namespace might be production.
+  const [target, setTarget] = useState(me.canWrite(namespace, "configs") ? namespace : "");
+  const [policy, setPolicy] = useState<Policy>("ABORT");
+  const [copies, setCopies] = useState(
+    rows.map((row) => ({ cfgId: row.id, dataId: row.dataId, group: row.groupName })),
+  );
+  const rename = (at: number, change: { dataId?: string; group?: string }) =>
+    setCopies((copies) =>
+      copies.map((copy, index) => (index === at ? { ...copy, ...change } : copy)),
+    );
+
+  function submit() {
+    const trimmed = copies.map((copy) => ({
+      ...copy,
+      dataId: copy.dataId.trim(),
+      group: copy.group.trim(),
+    }));
+    const names = trimmed.map(({ group, dataId }) => `${group}/${dataId}`);
+    const sources = target === namespace ? rows.map((row) => `${row.groupName}/${row.dataId}`) : [];
+    const source = names.find((name) => sources.includes(name));
+    if (source) throw new Error(t.cloneOntoSource(source));
+    const duplicate = names.find((name, index) => names.indexOf(name) !== index);
+    if (duplicate) throw new Error(t.cloneDuplicate(duplicate));
+    const options = {
+      query: { targetNamespaceId: target, policy },
+      headers: { "content-type": "application/json" },
+      timeoutMs: TIMEOUT_MS,
+    };
+    return transfer("clone", target, policy, () =>
+      api.post<TransferResult>("console/cs/config/clone", JSON.stringify(trimmed), options),
+    );
+  }
+
+  const options = [
+    { value: "", label: t.selectNamespace, disabled: true },
+    ...writable.map(({ namespace: value }) => ({ value, label: me.namespaceName(value) })),
+  ];
+  return (
+    <FormDialog
+      wide
+      title={t.cloneTitle(rows.length)}
+      submitLabel={t.clone}
+      danger={policy === "OVERWRITE"}
+      onSubmit={submit}
+      onClose={close}
+    >
+      <SelectField
+        required
+        label={t.targetNamespace}
+        value={target}
+        onChange={setTarget}
+        options={options}
+      />
+      <PolicyField value={policy} onChange={setPolicy} />
+      <div class="config-clone">
+        {[t.source, t.dataId, common.group].map((header) => (
+          <strong key={header}>{header}</strong>
+        ))}
+        {rows.map(({ id, dataId }, index) => [
+          <span key={id} class="name">
+            {dataId}
+          </span>,
+          <TextField
+            key={`${id} name`}
+            inline
+            required
+            pattern=".*\S.*"
+            label={t.newDataId(dataId)}
+            value={copies[index]?.dataId ?? ""}
+            onChange={(dataId) => rename(index, { dataId })}
+          />,
+          <TextField
+            key={`${id} group`}
+            inline
+            required
+            pattern=".*\S.*"
+            label={t.newGroup(dataId)}
+            value={copies[index]?.group ?? ""}
+            onChange={(group) => rename(index, { group })}
+          />,
+        ])}
+      </div>
+    </FormDialog>
+  );
+}
+
+export const openImport = (namespace: string) =>
+  void openDialog((close) => <ImportDialog namespace={namespace} close={close} />);
+
+export const openClone = (namespace: string, rows: ConfigRow[]) =>
+  void openDialog((close) => <CloneDialog namespace={namespace} rows={rows} close={close} />);
