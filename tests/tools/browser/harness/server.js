@@ -43,7 +43,10 @@ class Process {
     child.on("exit", () => children.delete(child));
     await until(() => {
       assert.ok(children.has(child), `${this.command} exited:\n${this.logTail()}`);
-      return fetch(this.probe).then((response) => response.ok, () => false);
+      return fetch(this.probe).then(
+        (response) => response.ok,
+        () => false,
+      );
     });
   }
 
@@ -60,7 +63,7 @@ class Process {
 
 function createNode(home, host, settings) {
   const defines = Object.entries(settings).flatMap(([key, value]) => ["-D", `${key}=${value}`]);
-  const args = ["--host", host, "--port", PORT, "--cores", 1, "--data", "data", ...defines];
+  const args = ["--host", host, "--port", PORT, "--data", "data", ...defines];
   const url = `http://${host}:${PORT}/nacos`;
   const probe = `${url}/v1/console/health/readiness`;
   const node = new Process(process.env.NACRE, args.map(String), home, probe);
@@ -71,7 +74,12 @@ function createProxy(home, nodes) {
   const address = `${randomHost()}:${PORT + 2}`;
   const url = `http://${address}/gateway/nacos`;
   const args = ["-p", home, "-c", "nginx.conf", "-e", "stderr"];
-  const proxy = new Process(process.env.NGINX ?? "/usr/sbin/nginx", args, home, `http://${address}/up`);
+  const proxy = new Process(
+    process.env.NGINX ?? "/usr/sbin/nginx",
+    args,
+    home,
+    `http://${address}/up`,
+  );
   const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
   const config = `daemon off; master_process off; pid nginx.pid; events {}
     http {
@@ -98,6 +106,7 @@ class Server {
     fs.writeFileSync(secret, randomBytes(32).toString("base64"), { mode: 0o600 });
     const all = {
       "nacos.core.auth.enabled": auth,
+      "nacre.shards": 1,
       "nacos.console.port": PORT + 1,
       // The test client sends no health checks.
       "nacre.connection.idle-ms": 3_600_000,
@@ -150,7 +159,12 @@ class Server {
   }
 
   async tokenOf(username, password = passwordOf(username)) {
-    const login = await this.json("POST", "v3/auth/user/login", { username, password }, { authorization: "" });
+    const login = await this.json(
+      "POST",
+      "v3/auth/user/login",
+      { username, password },
+      { authorization: "" },
+    );
     return login.accessToken;
   }
 
@@ -164,12 +178,20 @@ class Server {
     await this.api("POST", "v3/auth/user", { username, password: passwordOf(username) });
     await this.api("POST", "v3/auth/role", { role: username, username });
     for (const [namespace, action] of Object.entries(access)) {
-      await this.api("POST", "v3/auth/permission", { role: username, resource: `${namespace}:*:*`, action });
+      await this.api("POST", "v3/auth/permission", {
+        role: username,
+        resource: `${namespace}:*:*`,
+        action,
+      });
     }
   }
 
   addNamespace(customNamespaceId, namespaceName = customNamespaceId, namespaceDesc = "") {
-    return this.api("POST", "v3/console/core/namespace", { customNamespaceId, namespaceName, namespaceDesc });
+    return this.api("POST", "v3/console/core/namespace", {
+      customNamespaceId,
+      namespaceName,
+      namespaceDesc,
+    });
   }
 
   publish(config, headers) {
@@ -179,7 +201,12 @@ class Server {
   /** Registers an instance over HTTP that stays healthy without heartbeats. */
   register({ metadata, ...instance }) {
     const all = JSON.stringify({ ...NO_HEARTBEATS, ...metadata });
-    return this.api("POST", "v1/ns/instance", { ip: "127.0.0.1", port: 8080, metadata: all, ...instance });
+    return this.api("POST", "v1/ns/instance", {
+      ip: "127.0.0.1",
+      port: 8080,
+      metadata: all,
+      ...instance,
+    });
   }
 
   /** Connects a gRPC client to the first node. */

@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
-import CircleAlert from "~icons/circle-alert";
+import CircleAlert from "~icons/circle-exclamation-point";
 import CircleCheck from "~icons/circle-check";
 import X from "~icons/x";
 import { detailOf, toError } from "@/lib/errors";
@@ -54,7 +54,11 @@ export function Toasts() {
             <p>{text}</p>
             {detail && <p class="muted small">{detail}</p>}
           </div>
-          <button class="button button-ghost button-small button-icon" aria-label={common.close} onClick={() => dismiss(id)}>
+          <button
+            class="button button-ghost button-small button-icon"
+            aria-label={common.close}
+            onClick={() => dismiss(id)}
+          >
             <X size={14} />
           </button>
         </div>
