@@ -532,6 +532,16 @@ async function cloneAndDelete({ page, open, see, click, fill, select, content, d
   assert.ok(await exists("cache.yaml"));
 }
 
+async function paging({ page, open, see, click, publish, until }) {
+  await Promise.all(Array.from({ length: 21 }, (_, index) => publish(`many-${index}`, "a: 1")));
+  await open("#/ns/public/configs?name=many&pageSize=20");
+  await page.getByLabel("Select all").check();
+  await see("20 selected");
+  await click("Next page");
+  await until(async () => (await page.locator("tbody tr").count()) === 1);
+  assert.equal(await page.getByText("Delete selected").count(), 0);
+}
+
 async function readOnly({ page, server, logIn, open, see, url }) {
   await server.addUser("reader", { public: "r" });
   await logIn("reader");
@@ -566,6 +576,6 @@ module.exports = {
   "concurrent edits": journey([merge, failedPublish]),
   "gray releases": journey([grayByAddress, grayByTagAndLabel]),
   "history on a cluster": journey([rollBack, undo, deleteAndRestore], { cluster: true }),
-  "lists and transfers": journey([filterAndExport, importAndCompare, cloneAndDelete, readOnly]),
+  "lists and transfers": journey([filterAndExport, importAndCompare, cloneAndDelete, paging, readOnly]),
   Chinese: journey([inChinese], { locale: "zh-CN" }),
 };

@@ -203,7 +203,7 @@ function Differences({
   return (
     <Async query={query}>
       {({ items, same, next }) => (
-        <>
+        <div class="config-compare">
           <Table
             label={t.compare}
             columns={columns}
@@ -230,7 +230,7 @@ function Differences({
               </Button>
             )}
           </div>
-        </>
+        </div>
       )}
     </Async>
   );

@@ -1,4 +1,4 @@
-import Trash from "~icons/trash-2";
+import Trash from "~icons/trash";
 import { api } from "@/lib/api";
 import { useQuery } from "@/lib/query";
 import { type PageProps, configUrl, setQuery } from "@/lib/router";
@@ -50,7 +50,7 @@ export function DeletedPage({ namespace, query }: PageProps) {
         </a>
       ),
     },
-    { header: common.group, cell: (row) => <Name>{row.groupName}</Name> },
+    { header: common.group, width: "170px", cell: (row) => <Name>{row.groupName}</Name> },
     { header: t.deletedAt, cell: (row) => <Time value={row.modifyTime} /> },
     { header: t.user, cell: authorOf },
     me.canWrite(namespace, "configs") && {

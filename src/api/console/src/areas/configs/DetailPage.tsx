@@ -2,7 +2,7 @@ import { useRef } from "preact/hooks";
 import Download from "~icons/download";
 import FileX from "~icons/file-x";
 import GitBranch from "~icons/git-branch";
-import History from "~icons/history";
+import History from "~icons/rotate-ccw-clock";
 import Pencil from "~icons/pencil";
 import Search from "~icons/search";
 import { formatBytes } from "@/lib/format";
@@ -78,6 +78,7 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
   const filtered = (name: string, value: string) => (
     <a
       key={value}
+      class="config-link"
       href={`${listUrl(key.namespace, "configs")}?${new URLSearchParams({ [name]: value })}`}
     >
       {value}

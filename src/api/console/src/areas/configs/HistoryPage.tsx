@@ -1,5 +1,5 @@
 import { useEffect } from "preact/hooks";
-import History from "~icons/history";
+import History from "~icons/rotate-ccw-clock";
 import { formatTime } from "@/lib/format";
 import { useQuery } from "@/lib/query";
 import { type PageProps, type ResourceKey, configUrl, setQuery, usePaging } from "@/lib/router";

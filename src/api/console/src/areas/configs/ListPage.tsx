@@ -3,7 +3,7 @@ import Copy from "~icons/copy";
 import Download from "~icons/download";
 import FileText from "~icons/file-text";
 import Plus from "~icons/plus";
-import Trash from "~icons/trash-2";
+import Trash from "~icons/trash";
 import Upload from "~icons/upload";
 import { type Paged, api } from "@/lib/api";
 import { useQuery } from "@/lib/query";
@@ -168,9 +168,9 @@ export function ListPage({ namespace, query }: PageProps) {
         </>
       ),
     },
-    { header: common.group, cell: (row) => <Name>{row.groupName}</Name> },
+    { header: common.group, width: "170px", cell: (row) => <Name>{row.groupName}</Name> },
     { header: t.format, secondary: true, cell: (row) => <Badge>{row.type}</Badge> },
-    { header: t.application, secondary: true, cell: (row) => row.appName },
+    { header: t.application, width: "150px", secondary: true, cell: (row) => row.appName },
     { header: t.modified, secondary: true, cell: (row) => <Time value={row.modifyTime} /> },
     { header: common.actions, kind: "actions", cell: rowActions },
   ];

@@ -63,9 +63,9 @@ export function FieldsCard({ mode: { kind }, fields, errors, onChange }: Props) 
         ) : (
           <>
             {audience === "tagv2" && (
-              <TextField label={t.releaseName} readOnly={kind === "gray"} {...bind("grayName")} />
+              <TextField key="name" label={t.releaseName} readOnly={kind === "gray"} {...bind("grayName")} />
             )}
-            <div class="config-field-wide">
+            <div key="rule" class="config-field-wide">
               {/* A tag is part of its release's name. */}
               <TextField
                 mono
@@ -77,7 +77,7 @@ export function FieldsCard({ mode: { kind }, fields, errors, onChange }: Props) 
               />
             </div>
             {audience === "tagv2" && (
-              <TextField label={t.priority} hint={t.priorityHint} {...bind("priority")} />
+              <TextField key="priority" label={t.priority} hint={t.priorityHint} {...bind("priority")} />
             )}
           </>
         )}

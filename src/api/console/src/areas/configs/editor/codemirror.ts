@@ -75,7 +75,22 @@ function positionOf(doc: Text, { line, column }: Problem): number {
   return from + before.join("").length;
 }
 
+/**
+ * When typing replaces a selection, Chromium preserves the text's colours with inline styles, which
+ * the content security policy reports as violations. So the editor makes this change itself.
+ */
+const replaceSelection = EditorView.domEventHandlers({
+  beforeinput({ inputType, data, isComposing }, view) {
+    const { state } = view;
+    if (inputType !== "insertText" || data === null || isComposing || state.readOnly) return false;
+    if (state.selection.main.empty) return false;
+    view.dispatch(state.replaceSelection(data), { userEvent: "input.type", scrollIntoView: true });
+    return true;
+  },
+});
+
 const basics = [
+  replaceSelection,
   lineNumbers(),
   foldGutter(),
   highlightSpecialChars(),
