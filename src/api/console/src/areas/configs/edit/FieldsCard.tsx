@@ -63,7 +63,12 @@ export function FieldsCard({ mode: { kind }, fields, errors, onChange }: Props) 
         ) : (
           <>
             {audience === "tagv2" && (
-              <TextField key="name" label={t.releaseName} readOnly={kind === "gray"} {...bind("grayName")} />
+              <TextField
+                key="name"
+                label={t.releaseName}
+                readOnly={kind === "gray"}
+                {...bind("grayName")}
+              />
             )}
             <div key="rule" class="config-field-wide">
               {/* A tag is part of its release's name. */}
@@ -77,7 +82,12 @@ export function FieldsCard({ mode: { kind }, fields, errors, onChange }: Props) 
               />
             </div>
             {audience === "tagv2" && (
-              <TextField key="priority" label={t.priority} hint={t.priorityHint} {...bind("priority")} />
+              <TextField
+                key="priority"
+                label={t.priority}
+                hint={t.priorityHint}
+                {...bind("priority")}
+              />
             )}
           </>
         )}
