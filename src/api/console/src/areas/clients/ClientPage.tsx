@@ -1,0 +1,219 @@
+import type { ComponentChildren } from "preact";
+import Unplug from "~icons/unplug";
+import { ApiError } from "@/lib/api";
+import { refreshAll, useQuery } from "@/lib/query";
+import {
+  clientUrl,
+  configUrl,
+  type PageProps,
+  type ResourceKey,
+  serviceUrl,
+  setQuery,
+  usePaging,
+} from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import {
+  Alert,
+  Async,
+  Badge,
+  Button,
+  Card,
+  type Column,
+  confirm,
+  Empty,
+  Facts,
+  Name,
+  NoResults,
+  Page,
+  Pagination,
+  SearchField,
+  Table,
+  Tabs,
+  Time,
+  toast,
+  Toolbar,
+} from "@/ui";
+import { addressOf } from "../naming/api";
+import { type Client, getClient, type ServiceRef, setClientEnabled } from "./api";
+import { ClientStatus } from "./ClientsPage";
+import { t } from "./texts";
+
+const TABS = ["instances", "subscriptions", "configs"] as const;
+const LISTED_SERVICES = 10;
+
+interface Row extends ResourceKey {
+  id: string;
+  href: string;
+  extra?: ComponentChildren;
+}
+
+function rowsOf({ publishes, subscribes, listens }: Client): Record<(typeof TABS)[number], Row[]> {
+  const ofService = ({ namespaceId, groupName, serviceName }: ServiceRef, suffix = ""): Row => {
+    const key = { namespace: namespaceId, group: groupName, name: serviceName };
+    return { ...key, id: serviceUrl(key) + suffix, href: serviceUrl(key) };
+  };
+  return {
+    instances: publishes.map((each) => ({
+      ...ofService(each, ` ${addressOf(each)} ${each.clusterName}`),
+      extra: <span class="mono">{addressOf(each)}</span>,
+    })),
+    subscriptions: subscribes.map((each) => ofService(each)),
+    configs: listens.map(({ namespaceId, groupName, dataId, hasNewest }) => {
+      const key = { namespace: namespaceId, group: groupName, name: dataId };
+      const extra = (
+        <Badge dot tone={hasNewest ? "success" : "warning"}>
+          {hasNewest ? t.upToDate : t.outdated}
+        </Badge>
+      );
+      return { ...key, id: configUrl(key), href: configUrl(key), extra };
+    }),
+  };
+}
+
+async function setEnabled({ clientId, ip, publishes }: Client, enabled: boolean): Promise<void> {
+  const names = [...new Set(publishes.map(({ serviceName }) => serviceName))];
+  await confirm({
+    title: enabled ? t.enableNamed(ip) : t.disableNamed(ip),
+    reach: (
+      <>
+        <p>{(enabled ? t.enableReach : t.disableReach)(publishes.length, names.length)}</p>
+        <ul>
+          {names.slice(0, LISTED_SERVICES).map((name) => (
+            <li key={name}>
+              <Name>{name}</Name>
+            </li>
+          ))}
+          {names.length > LISTED_SERVICES && <li>{t.andMore(names.length - LISTED_SERVICES)}</li>}
+        </ul>
+      </>
+    ),
+    action: enabled ? t.enableAll : t.disableAll,
+    danger: !enabled,
+    async run() {
+      const { changed, refused } = await setClientEnabled(clientId, enabled);
+      if (changed.length > 0)
+        toast.success((enabled ? t.wasEnabled : t.wasDisabled)(changed.length));
+      if (refused.length > 0)
+        toast.error(new Error(t.denied(refused.map(({ serviceName }) => serviceName).join(", "))));
+      refreshAll();
+    },
+  });
+}
+
+function Resources({ client, query }: { client: Client; query: URLSearchParams }) {
+  const me = useMe();
+  const { page, pageSize } = usePaging(query);
+  const all = rowsOf(client);
+  const tab =
+    TABS.find((each) => each === query.get("tab")) ??
+    TABS.find((each) => all[each].length > 0) ??
+    "instances";
+  const text = query.get("name") ?? "";
+  const rows = all[tab]
+    .filter(({ name }) => name.toLowerCase().includes(text.trim().toLowerCase()))
+    .sort((one, other) => (one.id < other.id ? -1 : 1));
+  const filter = (name: string) => setQuery({ name, page: null }, { replace: true });
+  const columns: (Column<Row> | false)[] = [
+    {
+      header: tab === "configs" ? "Data ID" : t.service,
+      kind: "name",
+      cell: ({ name, href }) => (
+        <a href={href}>
+          <Name>{name}</Name>
+        </a>
+      ),
+    },
+    { header: common.group, cell: ({ group }) => group },
+    { header: common.namespace, cell: ({ namespace }) => me.namespaceName(namespace) },
+    tab !== "subscriptions" && {
+      header: tab === "configs" ? common.status : t.address,
+      kind: "nowrap",
+      cell: ({ extra }) => extra,
+    },
+  ];
+  return (
+    <>
+      <Tabs
+        label={t.client}
+        items={TABS.map((id) => ({
+          label: t[id],
+          count: all[id].length,
+          active: id === tab,
+          href: `${clientUrl(client.clientId)}?tab=${id}`,
+        }))}
+      />
+      <Card flush>
+        <Toolbar>
+          <SearchField label={common.name} value={text} onChange={filter} />
+        </Toolbar>
+        <Table
+          label={t[tab]}
+          columns={columns}
+          rows={rows.slice((page - 1) * pageSize, page * pageSize)}
+          rowKey={({ id }) => id}
+          empty={text ? <NoResults onClear={() => filter("")} /> : <Empty title={t.nothing[tab]} />}
+        />
+        <Pagination total={rows.length} query={query} />
+      </Card>
+    </>
+  );
+}
+
+export function ClientPage({ params, query }: PageProps) {
+  const id = params.id ?? "";
+  const me = useMe();
+  const loaded = useQuery((signal) => getClient(id, signal), [id], { live: true });
+  const { data, error } = loaded;
+  const canWrite = data?.publishes.some(({ namespaceId }) => me.canWrite(namespaceId, "services"));
+  return (
+    <Page
+      title={data?.ip ?? t.client}
+      crumbs={[{ label: t.clients, href: "#/clients" }]}
+      badges={data && <ClientStatus stalled={data.doesNotRead} />}
+      actions={
+        data &&
+        canWrite && (
+          <>
+            <Button onClick={() => void setEnabled(data, true)}>{t.enableAll}</Button>
+            <Button onClick={() => void setEnabled(data, false)}>{t.disableAll}</Button>
+          </>
+        )
+      }
+    >
+      {error instanceof ApiError && error.isNotFound ? (
+        <Card flush>
+          <Empty icon={Unplug} title={t.notConnected}>
+            {t.notConnectedHint(id)}
+          </Empty>
+        </Card>
+      ) : (
+        <Async query={loaded}>
+          {(client) => (
+            <>
+              {client.doesNotRead && <Alert tone="danger">{t.stalledHint}</Alert>}
+              <Card>
+                <Facts
+                  items={[
+                    [t.application, client.appName],
+                    [t.version, client.version],
+                    [t.connected, <Time key="connected" value={client.connectedTime ?? 0} />],
+                    [t.lastSeen, <Time key="seen" value={client.lastSign ?? 0} />],
+                    client.node ? [t.node, client.node] : null,
+                    [
+                      t.clientId,
+                      <span key="id" class="mono">
+                        <Name>{client.clientId}</Name>
+                      </span>,
+                    ],
+                  ]}
+                />
+              </Card>
+              <Resources client={client} query={query} />
+            </>
+          )}
+        </Async>
+      )}
+    </Page>
+  );
+}

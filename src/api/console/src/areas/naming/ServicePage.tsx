@@ -1,0 +1,196 @@
+import { useRef } from "preact/hooks";
+import Pencil from "~icons/pencil";
+import Trash from "~icons/trash";
+import { formatNumber } from "@/lib/format";
+import { useQuery, useWatch } from "@/lib/query";
+import { listUrl, type PageProps, type ResourceKey, serviceUrl } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import { Alert, Async, Badge, Button, Page, Stat, Stats, Tabs } from "@/ui";
+import {
+  type Counts,
+  type Delivery,
+  getDelivery,
+  getService,
+  listInstances,
+  subscriberCount,
+  waitForChange,
+} from "./api";
+import { Dependencies } from "./graph/Dependencies";
+import { InstancesTab, useInstanceFilter } from "./InstancesTab";
+import { deleteService, editService } from "./serviceActions";
+import { SettingsTab } from "./SettingsTab";
+import { isProtected, ServiceStatus, statusOf, UnreachableNodes } from "./status";
+import { SubscribersTab } from "./SubscribersTab";
+import { t } from "./texts";
+
+const TABS = ["instances", "subscribers", "dependencies", "settings"] as const;
+
+function useService(key: ResourceKey, instanceQuery: URLSearchParams) {
+  const filter = useInstanceFilter(instanceQuery);
+  const pending = useRef(0);
+  const query = useQuery(
+    async (signal) => {
+      pending.current++;
+      try {
+        const [service, instances, delivery] = await Promise.all([
+          getService(key, signal),
+          listInstances(key, filter, signal),
+          getDelivery(key, signal),
+        ]);
+        return { service, instances, delivery };
+      } finally {
+        pending.current--;
+      }
+    },
+    [JSON.stringify(filter)],
+    { live: true },
+  );
+  // A reload cancels the running one, so a large service that keeps changing would never load.
+  useWatch(
+    (since, signal) => waitForChange(key, since, signal),
+    () => pending.current === 0 && query.reload(),
+    [],
+  );
+  return query;
+}
+
+function Summary({
+  counts,
+  delivery,
+  threshold,
+}: {
+  counts: Counts;
+  delivery: Delivery;
+  threshold: number;
+}) {
+  const unhealthy = counts.all - counts.healthy;
+  const behind = delivery.clients - delivery.haveNewest;
+  return (
+    <Stats>
+      <Stat
+        label={t.availableInstances}
+        value={`${formatNumber(counts.available)} / ${formatNumber(counts.all)}`}
+        hint={t.availableHint}
+        tone={statusOf(counts).tone === "danger" ? "danger" : undefined}
+      />
+      <Stat
+        label={t.unhealthy}
+        value={unhealthy}
+        hint={isProtected(counts, threshold) ? t.protectionActive : t.unhealthyHint}
+        tone={unhealthy > 0 ? "danger" : undefined}
+      />
+      <Stat
+        label={t.disabled}
+        value={counts.disabled}
+        hint={t.disabledHint}
+        tone={counts.disabled > 0 ? "warning" : undefined}
+      />
+      <Stat
+        label={t.subscribers}
+        value={subscriberCount(delivery)}
+        hint={delivery.clients > 0 && t.upToDateOf(delivery.haveNewest, delivery.clients)}
+        tone={behind > 0 ? "warning" : undefined}
+      />
+    </Stats>
+  );
+}
+
+export function ServicePage({ namespace, params, query }: PageProps) {
+  const key = { namespace, group: params.group ?? "", name: params.name ?? "" };
+  const me = useMe();
+  const canWrite = me.canWrite(namespace, "services");
+  const tab = TABS.find((each) => each === query.get("tab")) ?? "instances";
+  const loaded = useService(key, tab === "instances" ? query : new URLSearchParams());
+  const { data } = loaded;
+  const tabItem = (id: (typeof TABS)[number], count?: number) => ({
+    label: t[id],
+    count,
+    active: id === tab,
+    href: serviceUrl(key) + (id === "instances" ? "" : `?tab=${id}`),
+  });
+  return (
+    <Page
+      title={key.name}
+      crumbs={[
+        { label: t.services, href: listUrl(namespace, "services") },
+        { label: me.namespaceName(namespace) },
+        { label: key.group },
+      ]}
+      badges={
+        data && (
+          <>
+            <ServiceStatus counts={data.instances.counts} />
+            {!data.service.ephemeral && <Badge>{t.persistent}</Badge>}
+            {!canWrite && <Badge>{t.readOnly}</Badge>}
+          </>
+        )
+      }
+      actions={
+        data &&
+        canWrite && (
+          <>
+            <Button icon={Pencil} onClick={() => editService(key)}>
+              {t.editService}
+            </Button>
+            <Button icon={Trash} onClick={() => deleteService(key)}>
+              {common.delete}
+            </Button>
+          </>
+        )
+      }
+    >
+      <Async query={loaded}>
+        {({ service, instances, delivery }) => (
+          <>
+            <Summary
+              counts={instances.counts}
+              delivery={delivery}
+              threshold={service.protectThreshold}
+            />
+            <Tabs
+              label={t.service}
+              items={[
+                tabItem("instances", instances.counts.all),
+                tabItem("subscribers", subscriberCount(delivery)),
+                tabItem("dependencies"),
+                tabItem("settings"),
+              ]}
+            />
+            {tab === "instances" && (
+              <InstancesTab
+                service={key}
+                clusters={Object.keys(service.clusterMap)}
+                page={instances}
+                subscribers={subscriberCount(delivery)}
+                query={query}
+                canWrite={canWrite}
+              />
+            )}
+            {tab === "subscribers" && (
+              <SubscribersTab service={key} delivery={delivery} query={query} />
+            )}
+            {tab === "dependencies" && (
+              <Dependencies
+                service={key}
+                urlOf={(other) => `${serviceUrl(other)}?tab=dependencies`}
+              />
+            )}
+            {tab === "settings" && (
+              <SettingsTab service={key} settings={service} canWrite={canWrite} />
+            )}
+            {/* Below the table: an alert that appears above it would move the rows. */}
+            {isProtected(instances.counts, service.protectThreshold) && (
+              <Alert tone="warning" title={t.protectionActive}>
+                {t.protectionActiveHint(service.protectThreshold)}
+              </Alert>
+            )}
+            {tab !== "dependencies" && (
+              <UnreachableNodes nodes={[...instances.silent, ...delivery.silent]} />
+            )}
+          </>
+        )}
+      </Async>
+    </Page>
+  );
+}

@@ -1,0 +1,188 @@
+import Pencil from "~icons/pencil";
+import Plus from "~icons/plus";
+import Server from "~icons/server";
+import Trash from "~icons/trash";
+import Workflow from "~icons/workflow";
+import { formatNumber } from "@/lib/format";
+import { useQuery } from "@/lib/query";
+import { navigate, type PageProps, serviceUrl, setQuery, usePaging } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import {
+  Async,
+  Button,
+  Card,
+  Checkbox,
+  type Column,
+  Empty,
+  Menu,
+  Name,
+  NoResults,
+  Page,
+  Pagination,
+  SearchField,
+  Table,
+  Toolbar,
+} from "@/ui";
+import { countsOf, listServices, type ServiceSummary } from "./api";
+import { createService, deleteService, editService } from "./serviceActions";
+import { ServiceStatus } from "./status";
+import { t } from "./texts";
+
+function Availability({ service }: { service: ServiceSummary }) {
+  const { all, disabled, available } = countsOf(service);
+  const parts = [
+    ["success", available],
+    ["danger", all - disabled - available],
+    ["warning", disabled],
+  ] as const;
+  return (
+    <span class="naming-availability">
+      <span class="naming-bar">
+        {parts.map(
+          ([tone, count]) =>
+            count > 0 && <span key={tone} class={`tone-${tone}`} style={{ flexGrow: count }} />,
+        )}
+      </span>
+      {`${formatNumber(available)} / ${formatNumber(all)}`}
+    </span>
+  );
+}
+
+export function ServicesPage({ namespace, query }: PageProps) {
+  const me = useMe();
+  const canWrite = me.canWrite(namespace, "services");
+  const { page, pageSize } = usePaging(query);
+  const [name, group] = [query.get("name") ?? "", query.get("group") ?? ""];
+  const [unhealthy, hideEmpty] = [query.has("unhealthy"), query.has("hideEmpty")];
+  const services = useQuery(
+    (signal) =>
+      listServices(
+        namespace,
+        {
+          serviceNameParam: name.trim(),
+          groupNameParam: group.trim(),
+          hasUnhealthy: unhealthy,
+          ignoreEmptyService: hideEmpty,
+          pageNo: page,
+          pageSize,
+        },
+        signal,
+      ),
+    [namespace, name, group, unhealthy, hideEmpty, page, pageSize],
+    { live: true },
+  );
+  const filter = (changes: Parameters<typeof setQuery>[0]) =>
+    setQuery({ ...changes, page: null }, { replace: true });
+  const keyOf = (service: ServiceSummary) => ({
+    namespace,
+    group: service.groupName,
+    name: service.name,
+  });
+  const columns: Column<ServiceSummary>[] = [
+    {
+      header: t.service,
+      kind: "name",
+      cell: (service) => (
+        <a href={serviceUrl(keyOf(service))}>
+          <Name>{service.name}</Name>
+        </a>
+      ),
+    },
+    { header: common.group, width: "18%", cell: (service) => <Name>{service.groupName}</Name> },
+    {
+      header: common.status,
+      width: "140px",
+      cell: (service) => <ServiceStatus counts={countsOf(service)} />,
+    },
+    {
+      header: t.availableInstances,
+      kind: "nowrap",
+      width: "170px",
+      cell: (service) => <Availability service={service} />,
+    },
+    {
+      header: t.clusters,
+      kind: "number",
+      width: "80px",
+      secondary: true,
+      cell: (service) => service.clusterCount,
+    },
+    {
+      header: "",
+      kind: "actions",
+      cell: (service) => (
+        <Menu
+          label={t.actionsFor(service.name)}
+          items={[
+            {
+              label: t.dependencies,
+              icon: Workflow,
+              onSelect: () => navigate(`${serviceUrl(keyOf(service))}?tab=dependencies`),
+            },
+            canWrite && {
+              label: common.edit,
+              icon: Pencil,
+              onSelect: () => editService(keyOf(service)),
+            },
+            canWrite && {
+              label: common.delete,
+              icon: Trash,
+              danger: true,
+              onSelect: () => deleteService(keyOf(service)),
+            },
+          ]}
+        />
+      ),
+    },
+  ];
+  const empty =
+    name || group || unhealthy || hideEmpty ? (
+      <NoResults
+        onClear={() => filter({ name: null, group: null, unhealthy: null, hideEmpty: null })}
+      />
+    ) : (
+      <Empty icon={Server} title={t.noServices}>
+        {t.noServicesHint}
+      </Empty>
+    );
+  const create = canWrite && (
+    <Button variant="primary" icon={Plus} onClick={() => void createService(namespace)}>
+      {t.createService}
+    </Button>
+  );
+  return (
+    <Page title={t.services} subtitle={t.servicesIn(me.namespaceName(namespace))} actions={create}>
+      <Card flush>
+        <Toolbar>
+          <SearchField label={t.serviceName} value={name} onChange={(name) => filter({ name })} />
+          <SearchField label={common.group} value={group} onChange={(group) => filter({ group })} />
+          <Checkbox
+            label={t.needsAttention}
+            checked={unhealthy}
+            onChange={(unhealthy) => filter({ unhealthy })}
+          />
+          <Checkbox
+            label={t.hideEmpty}
+            checked={hideEmpty}
+            onChange={(hideEmpty) => filter({ hideEmpty })}
+          />
+        </Toolbar>
+        <Async query={services}>
+          {({ pageItems, totalCount }) => (
+            <>
+              <Table
+                label={t.services}
+                columns={columns}
+                rows={pageItems}
+                rowKey={(service) => `${service.groupName}@@${service.name}`}
+                empty={empty}
+              />
+              <Pagination total={totalCount} query={query} />
+            </>
+          )}
+        </Async>
+      </Card>
+    </Page>
+  );
+}

@@ -1,0 +1,72 @@
+import { formatDuration } from "@/lib/format";
+import { Alert, Badge, type Tone } from "@/ui";
+import type { Counts, Instance } from "./api";
+import { t } from "./texts";
+
+/** The status as clients experience it: they are not sent disabled instances. */
+export function statusOf({ all, healthy, disabled, available }: Counts): {
+  tone: Tone;
+  label: string;
+} {
+  if (all === 0) return { tone: "neutral", label: t.noInstances };
+  if (disabled === all) return { tone: "danger", label: t.allDisabled };
+  if (available === 0) return { tone: "danger", label: t.unavailable };
+  if (healthy < all) return { tone: "warning", label: t.degraded };
+  if (disabled > 0) return { tone: "info", label: t.partlyDisabled };
+  return { tone: "success", label: t.healthy };
+}
+
+export function ServiceStatus({ counts }: { counts: Counts }) {
+  const { tone, label } = statusOf(counts);
+  return (
+    <Badge dot tone={tone}>
+      {label}
+    </Badge>
+  );
+}
+
+/** Whether clients are sent unhealthy instances too, because too few are healthy. */
+export function isProtected({ all, disabled, available }: Counts, threshold: number): boolean {
+  const enabled = all - disabled;
+  return threshold > 0 && available < enabled && available / enabled <= threshold;
+}
+
+function explain({ healthy, livesBy, reason, unhealthySince }: Instance): string {
+  const since =
+    !healthy && unhealthySince ? ` · ${formatDuration(Date.now() - unhealthySince)}` : "";
+  if (reason && !(healthy && livesBy === "beat")) return (t.reasons[reason] ?? reason) + since;
+  return livesBy ? t.livesBy[livesBy] : "";
+}
+
+export function InstanceHealth({ instance }: { instance: Instance }) {
+  const { healthy, enabled, livesBy, lastSign, reason } = instance;
+  const isPending = livesBy === "check" && !lastSign && !reason;
+  const lastSeen = lastSign ? t.lastSeen(formatDuration(Date.now() - lastSign)) : undefined;
+  return (
+    <div class="naming-health" title={lastSeen}>
+      <span class="row">
+        {!enabled && (
+          <Badge dot tone="warning">
+            {t.disabled}
+          </Badge>
+        )}
+        {!healthy && (
+          <Badge dot tone="danger">
+            {t.unhealthy}
+          </Badge>
+        )}
+        {healthy && enabled && (
+          <Badge dot tone="success">
+            {t.healthy}
+          </Badge>
+        )}
+      </span>
+      <span class="muted small">{isPending ? t.notCheckedYet : explain(instance)}</span>
+    </div>
+  );
+}
+
+export function UnreachableNodes({ nodes }: { nodes: string[] }) {
+  if (nodes.length === 0) return null;
+  return <Alert tone="warning">{t.unreachableNodes([...new Set(nodes)].join(", "))}</Alert>;
+}
