@@ -37,7 +37,8 @@ const BY_CODE: Record<number, Translation> = {
   22002: ["The namespace already exists.", "命名空间已存在。"],
   40001: ["This function is disabled on the server.", "服务器已禁用此功能。"],
   100002: ["The archive's metadata is invalid.", "导入文件的元数据无效。"],
-  100003: ["The archive contains no configurations.", "导入文件中没有有效的配置。"],
+  100004: ["Not a valid ZIP file.", "不是有效的 ZIP 文件。"],
+  100005: ["The archive contains no configurations.", "导入文件中没有有效的配置。"],
 };
 
 const BY_STATUS: Record<number, Translation> = {
