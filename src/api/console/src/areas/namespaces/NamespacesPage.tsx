@@ -208,7 +208,7 @@ export function NamespacesPage({ query }: PageProps) {
                 {
                   header: t.id,
                   cell: (each) => (
-                    <span class="row">
+                    <span class="row row-nowrap">
                       <code class="name">{each.namespace}</code>
                       <CopyButton text={each.namespace} label={t.copyId(nameOf(each))} />
                     </span>
