@@ -4,6 +4,7 @@
 const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
 const { request } = require("node:http");
+const { ADMIN, passwordOf } = require("../harness/server.js");
 
 const GROUP = "DEFAULT_GROUP";
 const PRODUCTION = "5f1c9a4e-7b2d-4c58-9e36-0d8a41b7c2f3";
@@ -254,21 +255,38 @@ async function merge({ page, see, click, publish, edit, write, content, details,
   assert.equal(await content("shared.yaml"), "a: small");
 }
 
-async function failedPublish({ page, see, click, publish, edit, write, content, review, submit }) {
+async function failedPublish({ page, server, see, click, publish, edit, write, content, review, submit }) {
   await publish("offline.yaml", "a: 1");
   await edit("offline.yaml");
   await write("a: 2");
   await review();
-  await page.context().setOffline(true);
+  await server.kill();
   await click("Publish");
   const error = page.getByRole("dialog").getByRole("alert");
   assert.match(await error.innerText(), /not responding/);
   assert.doesNotMatch(await error.innerText(), /retrying|automatically/i);
-  await page.context().setOffline(false);
+  await server.start();
   assert.equal(await content("offline.yaml"), "a: 1");
   await submit("Publish");
   await see("Configuration published.");
   assert.equal(await content("offline.yaml"), "a: 2");
+}
+
+async function expiredSession({ page, see, click, fill, publish, edit, write, content, submit }) {
+  await publish("session.yaml", "a: 1");
+  await edit("session.yaml");
+  await write("a: 2");
+  await see("No format errors");
+  await page.evaluate(() => sessionStorage.setItem("nacre.token", "expired"));
+  await page.keyboard.press("Control+s");
+  await see("Your session has ended.");
+  await fill("Username", ADMIN);
+  await fill("Password", passwordOf(ADMIN));
+  await click("Log in");
+  await page.getByText("Your session has ended.").waitFor({ state: "detached" });
+  await see("1 line added, 1 removed");
+  await submit("Publish");
+  assert.equal(await content("session.yaml"), "a: 2");
 }
 
 async function grayByAddress({ open, see, click, fill, select, publish, edit, write, lines, details, url, readAs, review, submit, reviewAndPublish, checkPage }) {
@@ -573,7 +591,7 @@ async function inChinese({ page, see, click, publish, edit, editor, dialog, cont
 
 module.exports = {
   editing: journey([publishWithKeyboard, editorCommands, lineEndings, drafts, create]),
-  "concurrent edits": journey([merge, failedPublish]),
+  "conflicts and interruptions": journey([merge, failedPublish, expiredSession]),
   "gray releases": journey([grayByAddress, grayByTagAndLabel]),
   "history on a cluster": journey([rollBack, undo, deleteAndRestore], { cluster: true }),
   "lists and transfers": journey([filterAndExport, importAndCompare, cloneAndDelete, paging, readOnly]),

@@ -89,7 +89,7 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
     .map((tag) => tag.trim())
     .filter(Boolean);
   return (
-    <Card>
+    <div class="card card-body config-summary">
       <Facts
         items={[
           [t.format, config.type],
@@ -124,7 +124,7 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
           ],
         ]}
       />
-    </Card>
+    </div>
   );
 }
 

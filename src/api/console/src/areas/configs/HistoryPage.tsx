@@ -140,6 +140,11 @@ export function HistoryPage(props: PageProps) {
     // eslint-disable-next-line react-hooks/exhaustive-deps -- the key is constant while the page is mounted
   }, [undoId]);
 
+  // On a narrow screen the version is above the list.
+  useEffect(() => {
+    if (matchMedia("(width <= 1100px)").matches) scrollTo(0, 0);
+  }, [selected]);
+
   const versionUrl = (id: string) => {
     const next = new URLSearchParams(query);
     next.set("version", id);

@@ -57,8 +57,9 @@ export function fieldsOf(
     priority: String(gray?.rule.priority ?? 0),
     ...edits,
   };
-  // A release has the format and details of its configuration.
-  return fields.audience !== "all" && config ? { ...fields, ...detailsOf(config) } : fields;
+  // A release keeps its format and details; a new one has those of its configuration.
+  const source = gray ?? config;
+  return fields.audience !== "all" && source ? { ...fields, ...detailsOf(source) } : fields;
 }
 
 export const targetOf = (namespace: string, { group, name }: Fields): ResourceKey => ({

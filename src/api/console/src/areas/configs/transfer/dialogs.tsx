@@ -54,7 +54,7 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
         {(attributes) => (
           <input
             {...attributes}
-            type="file"
+            class="config-file" type="file"
             accept=".zip"
             required
             onChange={(event) => setFile(event.currentTarget.files?.[0])}
