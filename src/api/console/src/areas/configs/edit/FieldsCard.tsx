@@ -32,7 +32,6 @@ export function FieldsCard({ mode: { kind }, fields, errors, onChange }: Props) 
               <TextField
                 label={t.dataId}
                 placeholder="application.yaml"
-                autofocus
                 {...bind("name")}
               />
             </div>

@@ -54,7 +54,11 @@ const layout = EditorView.theme({
     top: "6px",
   },
   ".cm-textfield, .cm-button": control,
-  ".cm-panel.cm-search [type=checkbox]": { verticalAlign: "middle", marginRight: "4px", accentColor: "var(--accent)" },
+  ".cm-panel.cm-search [type=checkbox]": {
+    verticalAlign: "middle",
+    marginRight: "4px",
+    accentColor: "var(--accent)",
+  },
   ":is(input, button):focus-visible": { outline: "2px solid var(--accent)", outlineOffset: "-1px" },
   // CodeMirror underlines with a data: image, which the content security policy forbids.
   ".cm-lintRange-error": {

@@ -54,7 +54,8 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
         {(attributes) => (
           <input
             {...attributes}
-            class="config-file" type="file"
+            class="config-file"
+            type="file"
             accept=".zip"
             required
             onChange={(event) => setFile(event.currentTarget.files?.[0])}
