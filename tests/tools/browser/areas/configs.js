@@ -13,7 +13,8 @@ function helpers(tab) {
   const { page, server, open, click, see, dialog, settled } = tab;
   const editor = page.getByRole("textbox", { name: /^(Content|配置内容)$/ });
   const url = (dataId, namespace = "public") => `#/ns/${namespace}/configs/${GROUP}/${dataId}`;
-  const config = (dataId, namespaceId = "public", groupName = GROUP) => server.json("GET", "v3/console/cs/config", { dataId, groupName, namespaceId });
+  const config = (dataId, namespaceId = "public", groupName = GROUP) =>
+    server.json("GET", "v3/console/cs/config", { dataId, groupName, namespaceId });
   const self = {
     editor,
     url,
@@ -23,10 +24,13 @@ function helpers(tab) {
       const { type, desc, appName, configTags } = await config(...key);
       return [type, desc, appName, configTags];
     },
-    exists: async (dataId, tenant = "public") => (await server.request("GET", "v1/cs/configs", { dataId, group: GROUP, tenant })).ok,
-    publish: (dataId, content, more, headers) => server.publish({ dataId, content, type: "yaml", ...more }, headers),
+    exists: async (dataId, tenant = "public") =>
+      (await server.request("GET", "v1/cs/configs", { dataId, group: GROUP, tenant })).ok,
+    publish: (dataId, content, more, headers) =>
+      server.publish({ dataId, content, type: "yaml", ...more }, headers),
     press: (keys) => page.keyboard.press(keys),
-    select: (label, option) => page.getByLabel(label, { exact: true }).selectOption({ label: option }),
+    select: (label, option) =>
+      page.getByLabel(label, { exact: true }).selectOption({ label: option }),
     lines: () => editor.locator(".cm-line").allTextContents(),
     async edit(dataId, query = "") {
       await open(`${url(dataId)}/edit${query}`);
@@ -55,22 +59,39 @@ function helpers(tab) {
       await click(item);
     },
     /** Waits until the list has exactly these data IDs. */
-    listed: (names) => tab.until(async () => String((await page.locator("td.cell-name a").allInnerTexts()).sort()) === String(names)),
+    listed: (names) =>
+      tab.until(
+        async () =>
+          String((await page.locator("td.cell-name a").allInnerTexts()).sort()) === String(names),
+      ),
     /** A 1.x client that has the current content and waits for a change. */
     async longPoll(dataId) {
       const listening = `${dataId}\u0002${GROUP}\u0002${(await config(dataId)).md5}\u0001`;
       const values = { "Listening-Configs": listening };
-      const response = server.api("POST", "v1/cs/configs/listener", values, { "Long-Pulling-Timeout": "600000" }).catch(String);
-      await tab.until(async () => (await server.json("GET", "v3/console/cs/config/delivery", { dataId, groupName: GROUP })).longPolls);
+      const response = server
+        .api("POST", "v1/cs/configs/listener", values, { "Long-Pulling-Timeout": "600000" })
+        .catch(String);
+      await tab.until(
+        async () =>
+          (await server.json("GET", "v3/console/cs/config/delivery", { dataId, groupName: GROUP }))
+            .longPolls,
+      );
       return () => response;
     },
     /** What an HTTP client with this address and tag receives. */
     readAs: (dataId, localAddress, tag) =>
       new Promise((resolve, reject) => {
-        const headers = { authorization: `Bearer ${server.token}`, ...(tag && { "Vipserver-Tag": tag }) };
-        request(`${server.nodes[0].url}/v1/cs/configs?dataId=${dataId}&group=${GROUP}`, { localAddress, headers }, (response) =>
-          response.toArray().then((parts) => resolve(parts.join("")), reject),
-        ).on("error", reject).end();
+        const headers = {
+          authorization: `Bearer ${server.token}`,
+          ...(tag && { "Vipserver-Tag": tag }),
+        };
+        request(
+          `${server.nodes[0].url}/v1/cs/configs?dataId=${dataId}&group=${GROUP}`,
+          { localAddress, headers },
+          (response) => response.toArray().then((parts) => resolve(parts.join("")), reject),
+        )
+          .on("error", reject)
+          .end();
       }),
     async checkPage(text) {
       await see(text);
@@ -88,12 +109,37 @@ const journey = (steps, options) => ({
   },
 });
 
-async function publishWithKeyboard({ page, server, open, see, until, press, publish, config, details, url, editor, longPoll, checkPage }) {
-  await publish("pay.yaml", "url: one\n", { desc: "Payments", appName: "pay", config_tags: "a,b", use: "u", effect: "e", schema: "s" });
+async function publishWithKeyboard({
+  page,
+  server,
+  open,
+  see,
+  until,
+  press,
+  publish,
+  config,
+  details,
+  url,
+  editor,
+  longPoll,
+  checkPage,
+}) {
+  await publish("pay.yaml", "url: one\n", {
+    desc: "Payments",
+    appName: "pay",
+    config_tags: "a,b",
+    use: "u",
+    effect: "e",
+    schema: "s",
+  });
   const client = await server.client({ app: "pay-api" });
   await client.listen("pay.yaml");
   const polled = await longPoll("pay.yaml");
-  const scripts = () => page.evaluate(() => performance.getEntriesByType("resource").filter(({ name }) => name.endsWith(".js")).length);
+  const scripts = () =>
+    page.evaluate(
+      () =>
+        performance.getEntriesByType("resource").filter(({ name }) => name.endsWith(".js")).length,
+    );
   await open("#/ns/public/configs");
   const withoutEditor = await scripts();
   await open(url("pay.yaml"));
@@ -116,7 +162,20 @@ async function publishWithKeyboard({ page, server, open, see, until, press, publ
   assert.deepEqual([use, effect, schema], ["u", "e", "s"]);
 }
 
-async function editorCommands({ page, see, click, fill, press, publish, edit, editor, lines, content, reviewAndPublish, checkPage }) {
+async function editorCommands({
+  page,
+  see,
+  click,
+  fill,
+  press,
+  publish,
+  edit,
+  editor,
+  lines,
+  content,
+  reviewAndPublish,
+  checkPage,
+}) {
   await publish("keys.yaml", "db:\n  host: old\n  replica: old\nport: 1");
   await edit("keys.yaml");
   await editor.press("Control+a");
@@ -165,7 +224,10 @@ async function drafts({ page, open, see, click, fill, publish, edit, write, line
   await open("#/ns/public/configs");
   await edit("draft.yaml");
   await see("Your unpublished draft was restored.");
-  assert.deepEqual([await lines(), await page.getByLabel("Tags").inputValue()], [["a: draft"], "kept"]);
+  assert.deepEqual(
+    [await lines(), await page.getByLabel("Tags").inputValue()],
+    [["a: draft"], "kept"],
+  );
   await click("Discard draft");
   assert.deepEqual(await lines(), ["a: 1"]);
 
@@ -173,11 +235,31 @@ async function drafts({ page, open, see, click, fill, publish, edit, write, line
   await click("Cancel");
   await submit("Discard");
   await page.waitForURL((at) => at.hash === url("draft.yaml"));
-  const leaving = () => [dispatchEvent(new Event("beforeunload", { cancelable: true })), Object.keys(sessionStorage).filter((key) => key.includes("draft"))];
+  const leaving = () => [
+    dispatchEvent(new Event("beforeunload", { cancelable: true })),
+    Object.keys(sessionStorage).filter((key) => key.includes("draft")),
+  ];
   assert.deepEqual(await page.evaluate(leaving), [true, []]);
 }
 
-async function create({ page, open, see, click, fill, press, select, write, editor, lines, content, config, review, submit, url, MARKUP }) {
+async function create({
+  page,
+  open,
+  see,
+  click,
+  fill,
+  press,
+  select,
+  write,
+  editor,
+  lines,
+  content,
+  config,
+  review,
+  submit,
+  url,
+  MARKUP,
+}) {
   await open("#/ns/public/configs/new");
   await click("Review and publish");
   await see("This field is required.");
@@ -189,7 +271,10 @@ async function create({ page, open, see, click, fill, press, select, write, edit
   await write("other: 1");
   await click("Review and publish");
   await see("A configuration with this data ID and group already exists.");
-  assert.equal(await page.getByRole("link", { name: "Open" }).getAttribute("href"), url("pay.yaml"));
+  assert.equal(
+    await page.getByRole("link", { name: "Open" }).getAttribute("href"),
+    url("pay.yaml"),
+  );
   assert.match(await content("pay.yaml"), /url: one/);
 
   await fill("Data ID", "wrong");
@@ -214,10 +299,26 @@ async function create({ page, open, see, click, fill, press, select, write, edit
   await press("Control+Enter"); // Publishes only content without errors.
   await submit("Publish with errors");
   await see(MARKUP);
-  assert.deepEqual([await content("wrong"), (await config("wrong")).type], ['{\n  "😀": }\n', "json"]);
+  assert.deepEqual(
+    [await content("wrong"), (await config("wrong")).type],
+    ['{\n  "😀": }\n', "json"],
+  );
 }
 
-async function merge({ page, see, click, publish, edit, write, content, details, review, submit, reviewAndPublish, checkPage }) {
+async function merge({
+  page,
+  see,
+  click,
+  publish,
+  edit,
+  write,
+  content,
+  details,
+  review,
+  submit,
+  reviewAndPublish,
+  checkPage,
+}) {
   await publish("shared.yaml", "a: 1\nb: 1\nc: 1\n", { desc: "old" });
   await edit("shared.yaml");
   await write("a: mine\nb: 1\nc: 1\n");
@@ -255,7 +356,18 @@ async function merge({ page, see, click, publish, edit, write, content, details,
   assert.equal(await content("shared.yaml"), "a: small");
 }
 
-async function failedPublish({ page, server, see, click, publish, edit, write, content, review, submit }) {
+async function failedPublish({
+  page,
+  server,
+  see,
+  click,
+  publish,
+  edit,
+  write,
+  content,
+  review,
+  submit,
+}) {
   await publish("offline.yaml", "a: 1");
   await edit("offline.yaml");
   await write("a: 2");
@@ -289,8 +401,26 @@ async function expiredSession({ page, see, click, fill, publish, edit, write, co
   assert.equal(await content("session.yaml"), "a: 2");
 }
 
-async function grayByAddress({ open, see, click, fill, select, publish, edit, write, lines, details, url, readAs, review, submit, reviewAndPublish, checkPage }) {
-  const received = () => Promise.all([2, 3, 4].map((host) => readAs("beta.yaml", `127.0.0.${host}`)));
+async function grayByAddress({
+  open,
+  see,
+  click,
+  fill,
+  select,
+  publish,
+  edit,
+  write,
+  lines,
+  details,
+  url,
+  readAs,
+  review,
+  submit,
+  reviewAndPublish,
+  checkPage,
+}) {
+  const received = () =>
+    Promise.all([2, 3, 4].map((host) => readAs("beta.yaml", `127.0.0.${host}`)));
   await publish("beta.yaml", "v: 1", { desc: "kept", appName: "shop", config_tags: "x" });
   await edit("beta.yaml");
   await write("v: 2");
@@ -344,7 +474,25 @@ async function grayByAddress({ open, see, click, fill, select, publish, edit, wr
   assert.deepEqual(await received(), ["v: 5", "v: 5", "v: 5"]);
 }
 
-async function grayByTagAndLabel({ server, open, see, click, fill, until, select, publish, edit, write, content, url, readAs, review, submit, menu, reviewAndPublish }) {
+async function grayByTagAndLabel({
+  server,
+  open,
+  see,
+  click,
+  fill,
+  until,
+  select,
+  publish,
+  edit,
+  write,
+  content,
+  url,
+  readAs,
+  review,
+  submit,
+  menu,
+  reviewAndPublish,
+}) {
   await publish("rules.yaml", "v: all");
   const north = await server.client({ labels: { app_zone: "north" } });
   await north.listen("rules.yaml");
@@ -389,7 +537,18 @@ async function grayByTagAndLabel({ server, open, see, click, fill, until, select
   assert.match(await readAs("rules.yaml", "127.0.0.2", "canary"), /not exist/);
 }
 
-async function rollBack({ page, open, see, click, publish, content, details, url, submit, checkPage }) {
+async function rollBack({
+  page,
+  open,
+  see,
+  click,
+  publish,
+  content,
+  details,
+  url,
+  submit,
+  checkPage,
+}) {
   await publish("kept", '{"a": 1}', { type: "json", desc: "first", config_tags: "x" });
   await publish("kept", "a: 2\n", { desc: "second" });
   await publish("kept", "a: 3\n");
@@ -404,7 +563,10 @@ async function rollBack({ page, open, see, click, publish, content, details, url
   await see("Nothing was published, because the configuration changed meanwhile.");
   await page.getByRole("dialog").getByText("a: 4").waitFor();
   await submit("Roll back");
-  assert.deepEqual([await content("kept"), ...(await details("kept"))], ['{"a": 1}', "json", "first", "", "x"]);
+  assert.deepEqual(
+    [await content("kept"), ...(await details("kept"))],
+    ['{"a": 1}', "json", "first", "", "x"],
+  );
   await open(`${url("kept")}/versions`);
   assert.match(await page.locator("tbody tr").first().innerText(), /Updated\s+nacos/);
 }
@@ -412,7 +574,10 @@ async function rollBack({ page, open, see, click, publish, content, details, url
 async function undo({ page, server, open, see, click, publish, content, url, submit }) {
   await publish("undone.yaml", "a: 1\n");
   await publish("undone.yaml", "a: 2\n");
-  const history = await server.json("GET", "v3/console/cs/history/list", { dataId: "undone.yaml", groupName: GROUP });
+  const history = await server.json("GET", "v3/console/cs/history/list", {
+    dataId: "undone.yaml",
+    groupName: GROUP,
+  });
   await open(`${url("undone.yaml")}/versions?version=${history.pageItems[0].id}&undo=true`);
   await see("1 line added, 1 removed");
   await page.getByRole("dialog", { name: "Roll back undone.yaml?" }).waitFor();
@@ -424,7 +589,20 @@ async function undo({ page, server, open, see, click, publish, content, url, sub
   assert.equal(await content("undone.yaml"), "a: 2\n");
 }
 
-async function deleteAndRestore({ open, see, click, fill, dialog, details, exists, url, longPoll, menu, submit, checkPage }) {
+async function deleteAndRestore({
+  open,
+  see,
+  click,
+  fill,
+  dialog,
+  details,
+  exists,
+  url,
+  longPoll,
+  menu,
+  submit,
+  checkPage,
+}) {
   await open(url("undone.yaml"));
   await menu("More actions", "Delete");
   await see("No client is listening now.");
@@ -455,7 +633,11 @@ async function deleteAndRestore({ open, see, click, fill, dialog, details, exist
 async function filterAndExport({ page, open, see, click, select, publish, listed, checkPage }) {
   await open("#/ns/public/configs");
   await see("No configurations");
-  await publish("cache.yaml", "redis: 1", { appName: "shop", config_tags: "hot,eu", desc: "Cache" });
+  await publish("cache.yaml", "redis: 1", {
+    appName: "shop",
+    config_tags: "hot,eu",
+    desc: "Cache",
+  });
   await publish("db.json", "{}", { type: "json", appName: "shop" });
   await publish("mail.yaml", "smtp: 1", { config_tags: "eu" });
   await listed(["cache.yaml", "db.json", "mail.yaml"]);
@@ -481,13 +663,32 @@ async function filterAndExport({ page, open, see, click, select, publish, listed
   assert.deepEqual(await exported("Export selected"), ["db.json"]);
 }
 
-async function importAndCompare({ page, server, open, see, click, select, publish, content, details, lines, submit, checkPage }) {
+async function importAndCompare({
+  page,
+  server,
+  open,
+  see,
+  click,
+  select,
+  publish,
+  content,
+  details,
+  lines,
+  submit,
+  checkPage,
+}) {
   await server.addNamespace(PRODUCTION, "production");
   await open("#/ns/public/configs");
   const [download] = await Promise.all([page.waitForEvent("download"), click("Export all")]);
   await open(`#/ns/${PRODUCTION}/configs`);
   await click("Import");
-  await page.getByLabel("ZIP file").setInputFiles({ name: "bad.zip", mimeType: "application/zip", buffer: Buffer.from("no archive") });
+  await page
+    .getByLabel("ZIP file")
+    .setInputFiles({
+      name: "bad.zip",
+      mimeType: "application/zip",
+      buffer: Buffer.from("no archive"),
+    });
   await click("Import");
   await page.getByRole("dialog").getByRole("alert").waitFor();
   await page.getByLabel("ZIP file").setInputFiles(await download.path());
@@ -505,7 +706,11 @@ async function importAndCompare({ page, server, open, see, click, select, publis
   await open("#/ns/public/compare");
   await select("Other namespace", "production");
   await see("0 differences, 3 identical");
-  await publish("cache.yaml", "redis: 2", { desc: "Test cache", appName: "test", config_tags: "test" });
+  await publish("cache.yaml", "redis: 2", {
+    desc: "Test cache",
+    appName: "test",
+    config_tags: "test",
+  });
   await publish("mail.yaml", "smtp: 2");
   await page.reload();
   await checkPage("2 differences, 1 identical");
@@ -520,11 +725,27 @@ async function importAndCompare({ page, server, open, see, click, select, publis
   await click("Edit first");
   await see("Find and replace");
   await see("smtp: 2");
-  assert.deepEqual([await lines(), await content("mail.yaml", PRODUCTION)], [["smtp: 2"], "smtp: 1"]);
+  assert.deepEqual(
+    [await lines(), await content("mail.yaml", PRODUCTION)],
+    [["smtp: 2"], "smtp: 1"],
+  );
   await click("Discard draft");
 }
 
-async function cloneAndDelete({ page, open, see, click, fill, select, content, details, exists, listed, submit, checkPage }) {
+async function cloneAndDelete({
+  page,
+  open,
+  see,
+  click,
+  fill,
+  select,
+  content,
+  details,
+  exists,
+  listed,
+  submit,
+  checkPage,
+}) {
   await open("#/ns/public/configs?name=cache");
   await page.getByLabel("Select cache.yaml").check();
   await click("Clone selected");
@@ -536,7 +757,12 @@ async function cloneAndDelete({ page, open, see, click, fill, select, content, d
   await submit("Clone");
   await see("1 cloned, 0 skipped, 0 failed");
   assert.equal(await content("cache-eu.yaml", PRODUCTION, "EU"), "redis: 2");
-  assert.deepEqual(await details("cache-eu.yaml", PRODUCTION, "EU"), ["yaml", "Test cache", "test", "test"]);
+  assert.deepEqual(await details("cache-eu.yaml", PRODUCTION, "EU"), [
+    "yaml",
+    "Test cache",
+    "test",
+    "test",
+  ]);
 
   // Select all covers the displayed rows only.
   await open(`#/ns/${PRODUCTION}/configs?name=yaml`);
@@ -563,7 +789,9 @@ async function paging({ page, open, see, click, publish, until }) {
 async function readOnly({ page, server, logIn, open, see, url }) {
   await server.addUser("reader", { public: "r" });
   await logIn("reader");
-  const writes = page.locator("main :is(a, button)", { hasText: /^(Create|Import|Edit|New gray|Undo|Delete|Clone|Roll back)/ });
+  const writes = page.locator("main :is(a, button)", {
+    hasText: /^(Create|Import|Edit|New gray|Undo|Delete|Clone|Roll back)/,
+  });
   for (const [route, text] of [
     ["#/ns/public/configs", "cache.yaml"],
     [url("cache.yaml"), "redis: 2"],
@@ -594,6 +822,12 @@ module.exports = {
   "conflicts and interruptions": journey([merge, failedPublish, expiredSession]),
   "gray releases": journey([grayByAddress, grayByTagAndLabel]),
   "history on a cluster": journey([rollBack, undo, deleteAndRestore], { cluster: true }),
-  "lists and transfers": journey([filterAndExport, importAndCompare, cloneAndDelete, paging, readOnly]),
+  "lists and transfers": journey([
+    filterAndExport,
+    importAndCompare,
+    cloneAndDelete,
+    paging,
+    readOnly,
+  ]),
   Chinese: journey([inChinese], { locale: "zh-CN" }),
 };

@@ -29,11 +29,7 @@ export function FieldsCard({ mode: { kind }, fields, errors, onChange }: Props) 
         {kind === "create" ? (
           <>
             <div class="config-field-wide">
-              <TextField
-                label={t.dataId}
-                placeholder="application.yaml"
-                {...bind("name")}
-              />
+              <TextField label={t.dataId} placeholder="application.yaml" {...bind("name")} />
             </div>
             <TextField label={common.group} {...bind("group")} />
           </>
