@@ -54,6 +54,7 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
         {(attributes) => (
           <input
             {...attributes}
+            class="config-file"
             type="file"
             accept=".zip"
             required
