@@ -6,7 +6,11 @@ const { setTimeout: sleep } = require("node:timers/promises");
 
 const PROD = "7f3c9a52-1b6e-4d08-9c41-e2a85b7d6f10";
 const DUBBO = "providers:com.example.trade.order.facade.OrderQueryFacadeService:1.0.0:";
-const CALLS = { gateway: ["orders", "payments", "stock"], orders: ["payments", "stock"], stock: [] };
+const CALLS = {
+  gateway: ["orders", "payments", "stock"],
+  orders: ["payments", "stock"],
+  stock: [],
+};
 const PAYMENTS = `server:
   port: 8080
 spring:
@@ -30,8 +34,17 @@ async function addServices(server) {
   await server.api("PUT", "v1/ns/operator/switches", { entry: "tcpHealthParams", value });
   for (const last of [1, 2, 3]) {
     const metadata = { zone: `cn-hangzhou-${"abc"[last - 1]}`, version: "2.1.0" };
-    const instance = { namespaceId: PROD, ip: `127.0.0.${last}`, port: healthy.address().port, ephemeral: false };
-    await server.api("POST", "v1/ns/instance", { ...instance, serviceName: "payments", metadata: JSON.stringify(metadata) });
+    const instance = {
+      namespaceId: PROD,
+      ip: `127.0.0.${last}`,
+      port: healthy.address().port,
+      ephemeral: false,
+    };
+    await server.api("POST", "v1/ns/instance", {
+      ...instance,
+      serviceName: "payments",
+      metadata: JSON.stringify(metadata),
+    });
     for (const [index, [app, callees]] of Object.entries(CALLS).entries()) {
       const ip = `127.0.${index + 1}.${last}`;
       const client = await server.client({ app, ip, namespace: PROD });
@@ -47,7 +60,8 @@ module.exports = {
   documentation: {
     manual: true,
     async run({ page, server, open, see, dialog, shot }) {
-      const publish = (dataId, content, appName) => server.publish({ tenant: PROD, dataId, content, appName, type: dataId.split(".").at(-1) });
+      const publish = (dataId, content, appName) =>
+        server.publish({ tenant: PROD, dataId, content, appName, type: dataId.split(".").at(-1) });
       const save = async (name) => {
         await page.mouse.move(0, 0);
         await shot(name, { all: Boolean(process.env.ALL_VARIANTS) });

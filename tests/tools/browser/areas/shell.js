@@ -173,6 +173,47 @@ module.exports = {
     },
   },
 
+  "every page opens in Chinese and fits a phone": {
+    locale: "zh-CN",
+    async run({ page, server, open, shot, checkPhone }) {
+      const namespace = "7f3c9a52-1b6e-4d08-9c41-e2a85b7d6f10";
+      await server.addNamespace(namespace, "生产环境");
+      await server.publish({
+        tenant: namespace,
+        dataId: "app.yaml",
+        type: "yaml",
+        content: "名称: 订单\n",
+      });
+      const client = await server.client({ namespace });
+      await client.register(DUBBO);
+      await client.subscribe(DUBBO);
+      await client.listen("app.yaml");
+      await open(`#/ns/${namespace}/configs`);
+      const links = await page.getByRole("navigation", { name: "主导航" }).getByRole("link").all();
+      const listed = await Promise.all(links.map((link) => link.getAttribute("href")));
+      assert.equal(listed.length, 12);
+      const config = `#/ns/${namespace}/configs/DEFAULT_GROUP/app.yaml`;
+      const service = `#/ns/${namespace}/services/DEFAULT_GROUP/${encodeURIComponent(DUBBO)}`;
+      const details = [
+        config,
+        `${config}/edit`,
+        `${config}/versions`,
+        service,
+        `#/clients/${encodeURIComponent(client.id)}`,
+      ];
+      for (const [index, route] of [...listed, ...details].entries()) {
+        await open(route);
+        assert.equal(new URL(page.url()).hash, route);
+        assert.deepEqual(await page.getByRole("alert").allInnerTexts(), [], route);
+        const text = await page.locator("main").innerText();
+        assert.match(text, /\p{Script=Han}/u, route);
+        assert.doesNotMatch(text, /undefined|NaN|\[object/, route);
+        await checkPhone();
+        await shot(`zh-${index}`, { all: false });
+      }
+    },
+  },
+
   "a cluster behind nginx loses a node, then all, and recovers": {
     cluster: true,
     async run(tab) {

@@ -120,8 +120,13 @@ async function call<T>(method: string, url: string, request: Request): Promise<T
     return await send<T>(method, url, request);
   } catch (error) {
     if (!isForbidden(error) || !logInAgain) throw error;
-    if (await send("GET", ME_URL).then(() => false, isForbidden)) await logInAgain();
-    else if (token === sessionStorage.getItem(TOKEN_KEY)) throw error;
+    const hasEnded = await send("GET", ME_URL).then(() => false, isForbidden);
+    const current = sessionStorage.getItem(TOKEN_KEY);
+    const isReplaced = current !== null && current !== token;
+    if (!isReplaced) {
+      if (!hasEnded) throw error;
+      await logInAgain();
+    }
     return send<T>(method, url, request);
   }
 }

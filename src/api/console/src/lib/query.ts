@@ -6,7 +6,7 @@ import { ApiError, toError } from "./errors";
 import { Store } from "./store";
 
 const POLL_MS = 3000;
-const WATCH_GAP_MS = 1000;
+const MIN_GAP_MS = 1000;
 
 /** When the user paused live updates; `null` while they run. */
 export const pausedSince = new Store<number | null>(null);
@@ -62,6 +62,7 @@ export function useQuery<T>(
     const tick = () => (latest.current.live && isActive() ? void fetchNow() : schedule());
     async function fetchNow() {
       clearTimeout(timer);
+      hasFailed = false;
       controller.abort();
       controller = new AbortController();
       const { signal } = controller;
@@ -69,7 +70,7 @@ export function useQuery<T>(
         const data = await latest.current.load(signal);
         if (signal.aborted) return;
         if (!hasLoaded) selections++;
-        [hasLoaded, hasFailed] = [true, false];
+        hasLoaded = true;
         setState({ data, loading: false });
       } catch (thrown) {
         if (signal.aborted) return;
@@ -90,8 +91,9 @@ export function useQuery<T>(
       pausedSince.subscribe(resume),
       unreachableSince.subscribe(() => {
         if (hasFailed && unreachableSince.get() === null) {
-          hasFailed = false;
-          void fetchNow();
+          // The delay prevents a busy loop if a proxy fails only some of the requests.
+          clearTimeout(timer);
+          timer = setTimeout(() => void fetchNow(), MIN_GAP_MS);
         }
       }),
     ];
@@ -140,7 +142,7 @@ export function useWatch(
         if (signal.aborted) return;
         if (next !== null && since > 0 && next !== since) latest.current.onChange();
         since = next ?? 0;
-        await new Promise((done) => setTimeout(done, next === null ? POLL_MS : WATCH_GAP_MS));
+        await new Promise((done) => setTimeout(done, next === null ? POLL_MS : MIN_GAP_MS));
       }
     }
     const restart = () => {

@@ -56,7 +56,7 @@ export function RecentChanges({ changes, namespace }: { changes: Change[]; names
                   variant="ghost"
                   icon={Undo}
                   label={`${t.undo} ${change.dataId}`}
-                  href={`${url(change)}?undo=${change.id}`}
+                  href={`${url(change)}/versions?version=${change.id}&undo=true`}
                 />
               ),
           },
