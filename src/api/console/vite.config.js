@@ -1,4 +1,5 @@
-import { fileURLToPath } from "node:url";
+import process from "node:process";
+import { URL, fileURLToPath } from "node:url";
 import { defineConfig } from "vite";
 
 /** The server that `npm run dev` forwards API requests to. */

@@ -131,7 +131,7 @@ function Resources() {
               {node.limits.map(({ label, value }) => (
                 <label key={label} class={value >= NEAR_LIMIT ? "tone-danger" : undefined}>
                   <span class="row">
-                    <span class="grow cluster-limit-name">{label.replaceAll("_", " ")}</span>
+                    <span class="grow">{t.limitNames[label] ?? label}</span>
                     {value >= NEAR_LIMIT && <Badge tone="danger">{t.nearLimit}</Badge>}
                     <span class="muted">{percent(value)}</span>
                   </span>
