@@ -133,3 +133,15 @@ pub fn check(content: &str, deadline: Deadline, replayed_max: usize) -> Result<(
         Problem { line: line as usize, column: column as usize, why }
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn non_finite_floats_are_valid() {
+        let deadline = Deadline::after(Duration::from_secs(60));
+        assert!(check("a: .inf\nb: [-.inf, .nan]\n", deadline, REPLAYED_MAX).is_ok());
+    }
+}

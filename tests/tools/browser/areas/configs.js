@@ -690,7 +690,7 @@ async function importAndCompare({
       buffer: Buffer.from("no archive"),
     });
   await click("Import");
-  await page.getByRole("dialog").getByRole("alert").waitFor();
+  await see("Not a valid ZIP file.");
   await page.getByLabel("ZIP file").setInputFiles(await download.path());
   await submit("Import");
   await see("3 imported, 0 skipped, 0 failed");
