@@ -17,6 +17,7 @@ use crate::home::push::subscription;
 use crate::home::push::trace::{Event, TraceEvent};
 use crate::key::{ConfigKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, PUSHES_SHOWN_MAX};
+use crate::message::call::Case;
 use crate::message::inspection::{
     ClientRow, InspectionReply, Outcome, PushTrace, ServiceRow, Stage, SubscriberTrace, TargetsOf,
     Topic, TopicTrace, Wanted,
@@ -182,7 +183,8 @@ impl HomeState {
 fn is_wanted(row: &ClientRow, wanted: &Wanted) -> bool {
     let of_namespace = wanted.namespace.as_deref().is_none_or(|tenant| *row.tenant == *tenant);
     let text = wanted.text.as_str();
-    of_namespace && (row.id.contains(text) || row.ip.contains(text) || row.app.contains(text))
+    let contains = |field: &str| Case::Insensitive.contains(field, text);
+    of_namespace && (contains(&row.id) || contains(&row.ip) || contains(&row.app))
 }
 
 /// Converts the deadlines of records to Unix time.
@@ -320,18 +322,19 @@ impl Wanted {
 }
 
 fn is_unwell(service: &Service) -> bool {
-    let Counts { instances, healthy } = service.counts();
+    let Counts { instances, healthy, any_enabled } = service.counts();
     let is_followed = !service.interest.is_empty() || service.pollers.is_some();
-    healthy < instances || instances == 0 && is_followed
+    if instances == 0 { is_followed } else { healthy < instances || !any_enabled }
 }
 
 fn service_row(service: &Service) -> ServiceRow {
-    let Counts { instances, healthy } = service.counts();
+    let Counts { instances, healthy, any_enabled } = service.counts();
     let explicit = service.entry().and_then(|entry| entry.explicit.as_ref());
     ServiceRow {
         service: service.key.clone(),
         instances,
         healthy,
+        any_enabled,
         publishers: service.publishers.len() as u32,
         revision: service.revision,
         persistent: service.persistent,

@@ -122,6 +122,83 @@ fn many_instances_change_at_once_and_keep_the_rest() {
     drop(providers);
 }
 
+/// Percent-encodes the JSON in a query.
+fn encoded(query: &str) -> String {
+    query.replace('"', "%22").replace('{', "%7B").replace('}', "%7D")
+}
+
+#[test]
+fn instances_are_filtered_and_keep_their_order_when_disabled() {
+    let server = Server::start();
+    let provider = client(&server);
+    // More than are listed on the core.
+    let zone = |port| [("Zone", if port % 100 == 0 { "East" } else { "west" })];
+    let all: Vec<_> = (1..=300).rev().map(|port| instance("10.0.0.1", port, &zone(port))).collect();
+    provider.batch(&service("large"), &all).expect("register");
+    let first = encoded(r#"instances=[{"ip":"10.0.0.1","port":1}]"#);
+    let change = format!("/v3/console/nacre/instances?serviceName=large&{first}");
+    must(&server, "PUT", &format!("{change}&enabled=false"));
+    let page = |query: &str| {
+        shown(&server, &format!("health?serviceName=large&withInstances=true&pageSize=3&{query}"))
+    };
+    for (query, total, ports) in [
+        ("", 300, vec![1, 2, 3]),
+        ("pageNo=100", 300, vec![298, 299, 300]),
+        ("enabled=false", 1, vec![1]),
+        ("healthy=false", 0, vec![]),
+        ("text=zone%3Deast", 3, vec![100, 200, 300]),
+        ("text=0.1:29", 11, vec![29, 290, 291]),
+        ("clusterName=other", 0, vec![]),
+    ] {
+        let page = page(query);
+        let rows = page["rows"].as_array().expect("rows");
+        let found: Value = rows.iter().map(|row| row["port"].clone()).collect();
+        assert_eq!((&page["totalCount"], found), (&json!(total), json!(ports)), "{query}");
+        let counts = json!({"all": 300, "healthy": 300, "disabled": 1, "available": 299});
+        assert_eq!(page["counts"], counts);
+    }
+
+    // Metadata changes key by key, and leaves the instance disabled.
+    let edit = |query: &str| {
+        must(&server, "PUT", &format!("{change}&{}", encoded(query)));
+        let row = page("")["rows"][0].take();
+        assert_eq!(row["enabled"], false);
+        row["metadata"].clone()
+    };
+    assert_eq!(edit(r#"metadata={"a":"1"}"#), json!({"Zone": "west", "a": "1"}));
+    assert_eq!(edit(r#"metadata={"Zone":"x"}"#), json!({"Zone": "x", "a": "1"}));
+    assert_eq!(edit(r#"removeMetadata=["a","Zone"]"#), json!({"Zone": "west"}));
+    for wrong in ["removeMetadata=a", "healthy=true"] {
+        assert_eq!(ask(&server, "PUT", &format!("{change}&{wrong}")).status, 400, "{wrong}");
+    }
+}
+
+#[test]
+fn a_fully_disabled_service_needs_attention_and_is_found_in_any_case() {
+    let server = Server::start();
+    let provider = client(&server);
+    provider.register(&service("OrderQuery"), &instance("10.0.0.1", 80, &[])).expect("register");
+    let list = |query: &str| {
+        let path = format!("/v3/console/ns/service/list?{query}");
+        must(&server, "GET", &path).json()["data"]["pageItems"].take()
+    };
+    until("it is listed", || list("serviceNameParam=Query")[0]["availableInstanceCount"] == 1);
+    assert_eq!(list("serviceNameParam=query"), json!([]), "as in Nacos");
+    assert_eq!(list("hasUnhealthy=true"), json!([]));
+
+    let place = encoded(r#"instances=[{"ip":"10.0.0.1","port":80}]"#);
+    let path = format!("/v3/console/nacre/instances?serviceName=OrderQuery&{place}&enabled=false");
+    must(&server, "PUT", &path);
+    for more in ["", "&hasUnhealthy=true"] {
+        let query = format!("serviceNameParam=rQUERY&groupNameParam=default&ignoreCase=true{more}");
+        let line = list(&query)[0].take();
+        let counts = json!([line["availableInstanceCount"], line["disabledInstanceCount"]]);
+        assert_eq!(counts, json!([0, 1]), "{query}");
+    }
+    assert_eq!(shown(&server, "troubles")["rows"][0]["trouble"], "disabled");
+    assert_eq!(shown(&server, "find?text=orderquery")["services"][0]["serviceName"], "OrderQuery");
+}
+
 #[test]
 fn clients_are_listed_in_pages() {
     let server = Server::start();

@@ -53,6 +53,26 @@ pub enum Needs {
     Cluster,
 }
 
+/// Whether a search distinguishes ASCII upper and lower case. Nacos' does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Case {
+    Sensitive,
+    Insensitive,
+}
+
+impl Case {
+    /// Whether `name` contains `text`.
+    pub fn contains(self, name: &str, text: &str) -> bool {
+        let is_text = |part: &[u8]| part.eq_ignore_ascii_case(text.as_bytes());
+        match self {
+            Case::Sensitive => name.contains(text),
+            Case::Insensitive => {
+                text.is_empty() || name.as_bytes().windows(text.len()).any(is_text)
+            }
+        }
+    }
+}
+
 /// A page of a list; pages count from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Page {
@@ -148,6 +168,7 @@ pub enum Call {
     /// Services of a namespace whose group and name contain these texts.
     Search {
         name: Name,
+        case: Case,
         page_no: i64,
         page_size: i64,
     },

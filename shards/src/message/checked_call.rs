@@ -2,7 +2,7 @@
 
 use crate::durable::naming::Mode;
 use crate::key::ServiceKey;
-use crate::message::call::{Name, Needs, Poller};
+use crate::message::call::{Case, Name, Needs, Poller};
 use crate::message::waiter::Purpose;
 use crate::naming::host::{Beats, Edit, Host};
 use crate::naming::services::ServiceSettings;
@@ -73,6 +73,7 @@ pub enum CheckedCall {
     Search {
         namespace: Box<str>,
         name: Name,
+        case: Case,
         page_no: i64,
         page_size: i64,
     },

@@ -74,11 +74,12 @@ pub struct Wanted {
     /// Only rows of this namespace.
     pub namespace: Option<String>,
     /// Only rows whose name contains this text. For a client, its id, address and application are
-    /// searched.
+    /// searched, ignoring case.
     pub text: String,
     /// Only clients that read nothing, to which nothing is pushed.
     pub congested: bool,
-    /// Only services with an unhealthy instance, and those without instances that somebody follows.
+    /// Only services with an unhealthy instance, with disabled instances only, or with subscribers
+    /// but no instances.
     pub unwell: bool,
     /// Maximum number of rows; capped at [`INSPECTION_ROWS_MAX`].
     pub rows: usize,
@@ -175,6 +176,8 @@ pub struct ServiceRow {
     pub service: ServiceKey,
     pub instances: u32,
     pub healthy: u32,
+    /// At least one instance is enabled.
+    pub any_enabled: bool,
     pub publishers: u32,
     pub revision: u64,
     pub persistent: bool,

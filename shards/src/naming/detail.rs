@@ -20,6 +20,10 @@ pub struct ServiceDetail {
     pub instances: usize,
     /// Instances that are healthy.
     pub healthy: usize,
+    /// Instances that are disabled.
+    pub disabled: usize,
+    /// Instances that are both healthy and enabled.
+    pub available: usize,
     /// The instances, if they were asked for.
     pub hosts: Vec<Host>,
 }
@@ -33,10 +37,12 @@ impl ServiceDetail {
             None => Cluster::untouched(name),
         };
         let (mut names, mut hosts) = (BTreeSet::new(), Vec::new());
-        let (mut instances, mut healthy) = (0, 0);
+        let (mut instances, mut healthy, mut disabled, mut available) = (0, 0, 0, 0);
         for host in service.hosts() {
             instances += 1;
             healthy += usize::from(host.healthy());
+            disabled += usize::from(!host.enabled());
+            available += usize::from(host.healthy() && host.enabled());
             if !names.contains(host.cluster()) {
                 names.insert(host.cluster().to_owned());
             }
@@ -51,6 +57,8 @@ impl ServiceDetail {
             clusters: names.iter().map(|name| cluster(name)).collect(),
             instances,
             healthy,
+            disabled,
+            available,
             hosts,
         }
     }

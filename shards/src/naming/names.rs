@@ -44,7 +44,7 @@ impl Block {
     }
 }
 
-/// The names of a block, joined in one text for searching.
+/// The names of a block in ASCII lower case, joined in one text for searching.
 #[derive(Debug)]
 struct BlockText {
     text: Box<[u8]>,
@@ -80,6 +80,7 @@ impl BlockText {
             NameEnd { end: text.len() as u32, before: count(before), behind: count(behind) }
         };
         let names = keys.iter().map(name).collect();
+        text.make_ascii_lowercase();
         Self { text: text.into(), names }
     }
 
@@ -201,16 +202,17 @@ impl Names {
         self.blocks.iter().flat_map(|block| &block.keys)
     }
 
-    /// Calls `found` with the names that contain a text, in order. Takes some 12 ns for each that
-    /// does, 2 or 3 if the match is in a prefix or suffix shared with its neighbour, and 2 to 4 for
-    /// the others. At most `joins` blocks are newly joined, which takes 10 or 20 µs each; `joins`
-    /// is counted down.
+    /// Calls `found` with the names that contain a lower-case text in any ASCII case, in order.
+    /// Takes some 12 ns for each that does, 2 or 3 if the match is in a prefix or suffix shared
+    /// with its neighbour, and 2 to 4 for the others. At most `joins` blocks are newly joined,
+    /// which takes 10 or 20 µs each; `joins` is counted down.
     pub fn holding<'a>(
         &'a mut self,
         text: &Finder<'_>,
         joins: &mut usize,
         mut found: impl FnMut(&'a ServiceKey),
     ) {
+        let mut folded = Vec::new();
         for Block { keys, joined } in &mut self.blocks {
             if joined.is_none() && *joins > 0 {
                 *joins -= 1;
@@ -219,7 +221,11 @@ impl Names {
             match joined {
                 Some(joined) => joined.holding(text, |at| found(&keys[at])),
                 None => {
-                    let holds = |key: &&ServiceKey| text.find(key.service().as_bytes()).is_some();
+                    let holds = |key: &&ServiceKey| {
+                        folded.clear();
+                        folded.extend(key.service().bytes().map(|byte| byte.to_ascii_lowercase()));
+                        text.find(&folded).is_some()
+                    };
                     keys.iter().filter(holds).for_each(&mut found);
                 }
             }
@@ -247,6 +253,19 @@ mod tests {
         assert_eq!(names.skipping(0).count(), 0);
         assert_eq!(names.skipping(9).count(), 0);
         assert_eq!(names.starting_at("x").count(), 0);
+    }
+
+    #[test]
+    fn a_search_ignores_case_in_joined_and_other_blocks() {
+        let mut list = Names::default();
+        for name in ["OrderQuery", "Pay", "orderquery"] {
+            list.insert(key(name));
+        }
+        for mut joins in [0, 1] {
+            let mut found = Vec::new();
+            list.holding(&Finder::new("rquery"), &mut joins, |key| found.push(key.service()));
+            assert_eq!(found, ["OrderQuery", "orderquery"]);
+        }
     }
 
     proptest! {

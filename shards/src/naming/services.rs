@@ -109,6 +109,8 @@ pub struct Service {
 pub struct Counts {
     pub instances: u32,
     pub healthy: u32,
+    /// At least one instance is enabled.
+    pub any_enabled: bool,
 }
 
 /// What is needed to build a view, besides the service.
@@ -179,10 +181,11 @@ impl Service {
     /// How many instances it has.
     pub fn counts(&self) -> Counts {
         self.counts.get().unwrap_or_else(|| {
-            let mut counts = Counts { instances: 0, healthy: 0 };
+            let mut counts = Counts { instances: 0, healthy: 0, any_enabled: false };
             for host in self.hosts() {
                 counts.instances += 1;
                 counts.healthy += u32::from(host.healthy());
+                counts.any_enabled |= host.enabled();
             }
             self.counts.set(Some(counts));
             counts

@@ -60,10 +60,10 @@ impl OwnerState {
             CheckedCall::Names { namespace, group, page_no, page_size } => {
                 self.open_names(&namespace, &group, Page { page_no, page_size })
             }
-            CheckedCall::Search { namespace, name, page_no, page_size } => {
+            CheckedCall::Search { namespace, name, case, page_no, page_size } => {
                 let page = Page { page_no, page_size };
                 let (count, services) =
-                    self.directory.search(&namespace, &name.service, &name.group, page);
+                    self.directory.search(&namespace, &name.service, &name.group, case, page);
                 Ok(Answer::Found { count, services })
             }
             CheckedCall::Alike { namespace, name } => {

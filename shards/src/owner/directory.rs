@@ -9,7 +9,7 @@
 use crate::key::{ConnKey, Core, Home, ServiceKey};
 use crate::limits::{CHANGES_PER_TURN_MAX, FUZZY_PATTERNS_PER_CORE_MAX};
 use crate::message::CoreReply;
-use crate::message::call::Page;
+use crate::message::call::{Case, Page};
 use crate::message::effect::Effect;
 use crate::message::waiter::Waiter;
 use crate::naming::cores::Cores;
@@ -106,17 +106,18 @@ impl Directory {
 
     /// The services of a namespace whose group and name contain these texts: the total, and one
     /// page of them. Without a text for the name, the cost depends on the groups and the page only.
-    /// With one, every name is searched: 2 to 4 ns each, 12 ns if each contains the text at another
-    /// position. Only administrators search.
+    /// With one, every name is searched ([`Names::holding`]), and a case-sensitive search compares
+    /// each match again. Only administrators search.
     pub fn search(
         &mut self,
         namespace: &str,
         service: &str,
         group: &str,
+        case: Case,
         page: Page,
     ) -> (usize, Vec<ServiceKey>) {
         let groups = self.namespaces.get_mut(namespace).into_iter().flatten();
-        let groups = groups.filter(|(name, _)| name.contains(group));
+        let groups = groups.filter(|(name, _)| case.contains(name, group));
         let (start, items) = page.range();
         let (mut count, mut found) = (0, Vec::new());
         if service.is_empty() {
@@ -130,9 +131,13 @@ impl Directory {
             }
             return (count, found);
         }
-        let (text, mut joins) = (Finder::new(service), BLOCKS_JOINED_MAX);
+        let folded = service.to_ascii_lowercase();
+        let (text, mut joins) = (Finder::new(&folded), BLOCKS_JOINED_MAX);
         for (_, names) in groups {
             names.holding(&text, &mut joins, |key| {
+                if case == Case::Sensitive && !key.service().contains(service) {
+                    return;
+                }
                 if count >= start && found.len() < items {
                     found.push(key.clone());
                 }

@@ -108,12 +108,12 @@ fn of_service(call: Call, rules: &Rules) -> Result<CheckedCall, Refused> {
             let (namespace, group) = (key.namespace().into(), key.group().into());
             Ok(CheckedCall::Names { namespace, group, page_no, page_size })
         }
-        Call::Search { name, page_no, page_size } => {
+        Call::Search { name, case, page_no, page_size } => {
             let namespace = if is_blank(&name.namespace) { PUBLIC } else { &name.namespace };
             let params = Params { namespace: Some(namespace), ..Params::default() };
             check(&params, rules)?;
             let namespace = namespace.into();
-            Ok(CheckedCall::Search { namespace, name, page_no, page_size })
+            Ok(CheckedCall::Search { namespace, name, case, page_no, page_size })
         }
         Call::Alike { name } => {
             let namespace = name.namespace.as_str().into();

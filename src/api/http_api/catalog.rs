@@ -12,7 +12,7 @@ use bytes::Bytes;
 use nacre_proto::json;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::answer::{Answer, Reason};
-use nacre_shards::message::call::{Call, Name, Needs, Page};
+use nacre_shards::message::call::{Call, Case, Name, Needs, Page};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, ServiceRow, Wanted};
 
 /// Maximum services or instances of one page.
@@ -31,8 +31,12 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     let skips = if version == Version::V3 { "ignoreEmptyService" } else { "hasIpCount" };
     let skips_empty = input.flag(skips)?.unwrap_or(false);
     let has_unhealthy = input.flag("hasUnhealthy")?.unwrap_or(false);
+    let case = match input.flag("ignoreCase")? {
+        Some(true) => Case::Insensitive,
+        _ => Case::Sensitive,
+    };
     // Also checks the names, whoever finds the services then.
-    let search = Call::Search { name: name.clone(), page_no, page_size };
+    let search = Call::Search { name: name.clone(), case, page_no, page_size };
     let (mut count, mut services) = match api.ask(search).await? {
         Answer::Found { count, services } => (count, services),
         other => return Err(super::unexpected(&other)),
@@ -41,11 +45,12 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         let size = usize::try_from(page_size).unwrap_or_default();
         let from =
             usize::try_from(page_no.saturating_sub(1)).unwrap_or_default().saturating_mul(size);
-        let found = by_health(api, &name, has_unhealthy).await?;
+        let found = by_health(api, &name, case, has_unhealthy).await?;
         count = found.len();
         services = found.into_iter().skip(from).take(size).collect();
     }
     let form = match (with_instances, version) {
+        (false, _) if input.path.contains("/v3/console/") => ServiceForm::ConsoleLine,
         (false, _) => ServiceForm::Line,
         (true, Version::V3) => ServiceForm::Whole,
         (true, _) => ServiceForm::Hosts,
@@ -70,9 +75,15 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 /// The services with instances whose group and name contain the texts of `name`, ordered as a
-/// search has them. With `unhealthy`, only those with an unhealthy instance, and first those that
-/// have no healthy one. The directory does not know instances, so all owner cores are asked.
-async fn by_health(api: &Api, name: &Name, unhealthy: bool) -> Result<Vec<ServiceKey>, Refused> {
+/// search has them. With `unhealthy`, only those with an unhealthy instance or no enabled one,
+/// and first those that cannot serve. The directory does not know instances, so all owner cores are
+/// asked.
+async fn by_health(
+    api: &Api,
+    name: &Name,
+    case: Case,
+    unhealthy: bool,
+) -> Result<Vec<ServiceKey>, Refused> {
     let namespace = if name.namespace.trim().is_empty() { PUBLIC } else { &name.namespace };
     let mut found = Vec::new();
     for core in api.core_query.cores() {
@@ -81,7 +92,7 @@ async fn by_health(api: &Api, name: &Name, unhealthy: bool) -> Result<Vec<Servic
             let namespace = Some(namespace.to_owned());
             let wanted = Wanted {
                 namespace,
-                text: name.service.clone(),
+                text: if case == Case::Sensitive { name.service.clone() } else { String::new() },
                 rows: usize::MAX,
                 unwell: unhealthy,
                 congested: false,
@@ -93,9 +104,8 @@ async fn by_health(api: &Api, name: &Name, unhealthy: bool) -> Result<Vec<Servic
             next = more;
             found.extend(rows.into_iter().filter(|row| {
                 row.instances > 0
-                    && !(unhealthy && row.healthy == row.instances)
-                    && row.service.group().contains(&name.group)
-                    && row.service.service().contains(&name.service)
+                    && case.contains(row.service.group(), &name.group)
+                    && case.contains(row.service.service(), &name.service)
             }));
         }
     }
@@ -104,7 +114,7 @@ async fn by_health(api: &Api, name: &Name, unhealthy: bool) -> Result<Vec<Servic
 }
 
 fn order(row: &ServiceRow, unhealthy: bool) -> (bool, &str, &str) {
-    (unhealthy && row.healthy > 0, row.service.group(), row.service.service())
+    (unhealthy && row.healthy > 0 && row.any_enabled, row.service.group(), row.service.service())
 }
 
 /// Requests to owners at a time, so that the queues between cores have room for other requests.

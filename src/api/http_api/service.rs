@@ -44,6 +44,7 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
     let form = match input.version {
         Version::V1 => ServiceForm::List,
         Version::V2 => ServiceForm::Map,
+        Version::V3 if input.flag("withInstances")? == Some(false) => ServiceForm::Map,
         Version::V3 => ServiceForm::Whole,
     };
     let json = api.service(input.name()?, form).await?;

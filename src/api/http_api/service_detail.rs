@@ -16,6 +16,8 @@ pub enum ServiceForm {
     Whole,
     /// An item of a list: the numbers of instances and of healthy ones.
     Line,
+    /// The same for the console, with the numbers of disabled and of available instances.
+    ConsoleLine,
     /// v1's catalog: the service, then its clusters.
     Catalog,
     /// v1's list with instances.
@@ -32,7 +34,7 @@ impl ServiceForm {
         match self {
             Self::List => list(service),
             Self::Map | Self::Whole => map(service, self == Self::Whole),
-            Self::Line => line(service),
+            Self::Line | Self::ConsoleLine => line(service, self == Self::ConsoleLine),
             Self::Catalog => catalog(service),
             Self::Hosts => with_hosts(service),
         }
@@ -127,15 +129,21 @@ fn map(service: &ServiceDetail, whole: bool) -> Vec<u8> {
 }
 
 /// `triggerFlag`: so few instances are healthy that all are shown healthy.
-fn line(service: &ServiceDetail) -> Vec<u8> {
+fn line(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     let mut out = Vec::new();
     put(&mut out, "{\"name\":", service.key.service());
     put(&mut out, ",\"groupName\":", service.key.group());
-    for (name, number) in [
+    let of_nacos = [
         (",\"clusterCount\":", service.clusters.len()),
         (",\"ipCount\":", service.instances),
         (",\"healthyInstanceCount\":", service.healthy),
-    ] {
+    ];
+    let of_console = [
+        (",\"disabledInstanceCount\":", service.disabled),
+        (",\"availableInstanceCount\":", service.available),
+    ];
+    for (name, number) in of_nacos.into_iter().chain(of_console.into_iter().filter(|_| for_console))
+    {
         out.extend_from_slice(name.as_bytes());
         json::write_i64(&mut out, number as i64);
     }
@@ -207,6 +215,8 @@ mod tests {
             clusters: vec![Cluster::untouched("east"), Cluster::untouched("we\"st")],
             instances: 4,
             healthy: 3,
+            disabled: 1,
+            available: 2,
             hosts: Vec::new(),
         }
     }
@@ -221,6 +231,7 @@ mod tests {
             (ServiceForm::Whole, "/clusterMap/east/hosts", json!([])),
             (ServiceForm::Whole, "/namespaceId", json!("public")),
             (ServiceForm::Line, "/healthyInstanceCount", json!(3)),
+            (ServiceForm::ConsoleLine, "/availableInstanceCount", json!(2)),
             (ServiceForm::Line, "/triggerFlag", json!("true")),
             (ServiceForm::Catalog, "/service/metadata/a", json!("b")),
             (ServiceForm::Catalog, "/clusters/0/defaultCheckPort", json!(80)),

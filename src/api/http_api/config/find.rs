@@ -18,7 +18,7 @@ use nacre_shards::config::table::Tables;
 use nacre_shards::durable::question::{StateQuery, StateReply};
 use nacre_shards::key::ConfigKey;
 use nacre_shards::message::answer::Answer;
-use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::call::{Call, Case, Name};
 use nacre_shards::validate::read::serving;
 use serde_json::{Value, json};
 use std::ops::Range;
@@ -100,7 +100,8 @@ async fn services(
     for namespace in readable.take(NAMESPACES_MAX) {
         let name =
             Name { namespace: namespace.into(), group: String::new(), service: text.to_owned() };
-        let search = Call::Search { name, page_no: 1, page_size: rows_max as i64 };
+        let search =
+            Call::Search { name, case: Case::Insensitive, page_no: 1, page_size: rows_max as i64 };
         let services = match api.ask(search).await? {
             Answer::Found { services, .. } => services,
             other => return Err(unexpected(&other).into()),

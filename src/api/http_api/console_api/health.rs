@@ -1,5 +1,8 @@
 //! Why instances are healthy or not: `/v3/console/nacre/health`, one page of a service's instances
-//! in the order of `/v3/console/ns/instance/list`.
+//! in the order of `/v3/console/ns/instance/list`. With `withInstances=true`, the page is that of
+//! [`listing`], and each row also has the fields of its instance.
+
+mod listing;
 
 use super::nodes::{self, At, Name, NodeResponses, Question};
 use super::{Api, Refused, rows, strange};
@@ -21,12 +24,17 @@ pub async fn of_page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let (clusters, name) = (input.text("clusterName"), input.name()?);
     let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
     let key = nacre_shards::validate::call::key_of(&name, false)?;
-    let (needs, poller) = (Needs::Service, None);
-    let call = Call::List { name, clusters, healthy_only: false, needs, poller };
-    let (view, filter) = api.view(call).await?;
     let (start, items) = Page { page_no, page_size }.range();
-    let (count, hosts) = view.hosts_page(&filter, start, items);
-    let hosts: Vec<Value> = serde_json::from_slice(&hosts).map_err(|_| strange())?;
+    let (count, hosts, counts) = if input.flag("withInstances")? == Some(true) {
+        let page = listing::page(api, input, start, items).await?;
+        (page.matches, page.instances, Some(page.counts))
+    } else {
+        let (needs, poller) = (Needs::Service, None);
+        let call = Call::List { name, clusters, healthy_only: false, needs, poller };
+        let (view, filter) = api.view(call).await?;
+        let (count, hosts) = view.hosts_page(&filter, start, items);
+        (count, serde_json::from_slice::<Vec<Value>>(&hosts).map_err(|_| strange())?, None)
+    };
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let place = |host: &Value| -> At {
         let port = host["port"].as_i64().and_then(|port| i32::try_from(port).ok());
@@ -35,8 +43,16 @@ pub async fn of_page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
     let service = (key.namespace().into(), key.group().into(), key.service().into());
     let places: Vec<At> = hosts.iter().map(place).collect();
     let said = nodes::ask_all(api, &Question::Health { service, places: places.clone() }).await?;
-    let (rows, silent) = joined(&places, &hosts, said);
-    Ok(json!({ "totalCount": count, "rows": rows, "silent": silent }))
+    let (mut rows, silent) = joined(&places, &hosts, said);
+    let Some(counts) = counts else {
+        return Ok(json!({ "totalCount": count, "rows": rows, "silent": silent }));
+    };
+    for (row, mut host) in rows.iter_mut().zip(hosts) {
+        for field in ["enabled", "weight", "ephemeral", "metadata"] {
+            row[field] = host[field].take();
+        }
+    }
+    Ok(json!({ "totalCount": count, "rows": rows, "silent": silent, "counts": counts }))
 }
 
 /// One row for each instance. Only one node knows the reason; the others have none.

@@ -61,6 +61,8 @@ async fn recent(
 enum Trouble {
     /// It has no healthy instance.
     Down,
+    /// All instances are disabled, so clients get an empty list.
+    Disabled,
     /// Too few are healthy, so clients are given all of them.
     Protected,
     /// Some instances are unhealthy.
@@ -77,6 +79,7 @@ impl Trouble {
             (0, _) if row.listed => Some(Trouble::Down),
             (0, _) => Some(Trouble::Missing),
             (_, 0) => Some(Trouble::Down),
+            _ if !row.any_enabled => Some(Trouble::Disabled),
             (all, healthy) if all == healthy => None,
             _ if share <= row.protect_threshold => Some(Trouble::Protected),
             _ => Some(Trouble::Weak),
@@ -86,6 +89,7 @@ impl Trouble {
     fn text(self) -> &'static str {
         match self {
             Trouble::Down => "down",
+            Trouble::Disabled => "disabled",
             Trouble::Protected => "protected",
             Trouble::Weak => "weak",
             Trouble::Missing => "missing",
@@ -214,6 +218,7 @@ mod tests {
             service: ServiceKey::new("public", "G", "s").unwrap(),
             instances,
             healthy,
+            any_enabled: instances > 0,
             publishers: instances,
             revision: 1,
             persistent: false,
@@ -226,6 +231,10 @@ mod tests {
             (row(3, 3, 0.0, true, true), None),
             (row(3, 3, 1.0, true, true), None),
             (row(3, 0, 0.0, false, true), Some(Trouble::Down)),
+            (
+                ServiceRow { any_enabled: false, ..row(3, 3, 0.0, true, true) },
+                Some(Trouble::Disabled),
+            ),
             (row(3, 1, 0.5, true, true), Some(Trouble::Protected)),
             (row(3, 2, 0.5, true, true), Some(Trouble::Weak)),
             (row(0, 0, 0.0, true, true), Some(Trouble::Down)),

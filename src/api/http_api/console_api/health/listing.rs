@@ -1,0 +1,125 @@
+//! The console's list of a service's instances: filtered, and ordered by address. Nacos' list has
+//! disabled instances last, so disabling one would move it to another page.
+
+use crate::http_api::input::Input;
+use crate::http_api::{Api, Refused, strange, unexpected};
+use nacre_node::jobs;
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::Call;
+use nacre_shards::naming::detail::ServiceDetail;
+use nacre_shards::naming::host::{Grouped, Host};
+use serde::Serialize;
+use serde_json::Value;
+use std::net::IpAddr;
+
+/// A larger service is filtered and sorted by a job, not on the core.
+const INLINE_INSTANCES_MAX: usize = 256;
+
+pub struct Listing {
+    /// The number of instances that pass the filter.
+    pub matches: usize,
+    /// One page of them, as Nacos shows instances.
+    pub instances: Vec<Value>,
+    pub counts: Counts,
+}
+
+/// The instances of the whole service, whatever the filter.
+#[derive(Serialize)]
+pub struct Counts {
+    all: usize,
+    healthy: usize,
+    disabled: usize,
+    available: usize,
+}
+
+struct Filter {
+    cluster: Option<String>,
+    healthy: Option<bool>,
+    enabled: Option<bool>,
+    /// Part of the address, of a metadata key or of a value, in lower case.
+    text: String,
+    /// `text` as it appears in the metadata's JSON if it is `key=value`.
+    pair: Option<String>,
+}
+
+impl Filter {
+    fn from_input(input: &Input<'_>) -> Result<Self, Refused> {
+        let text = input.text("text").trim().to_lowercase();
+        Ok(Self {
+            cluster: input.get("clusterName").map(str::to_owned),
+            healthy: input.flag("healthy")?,
+            enabled: input.flag("enabled")?,
+            pair: text.split_once('=').map(|(key, value)| format!("{key}\":\"{value}")),
+            text,
+        })
+    }
+
+    fn matches(&self, host: &Host) -> bool {
+        self.cluster.as_deref().is_none_or(|cluster| cluster == host.cluster())
+            && self.healthy.is_none_or(|healthy| healthy == host.healthy())
+            && self.enabled.is_none_or(|enabled| enabled == host.enabled())
+            && (self.text.is_empty() || self.matches_text(host))
+    }
+
+    fn matches_text(&self, host: &Host) -> bool {
+        let text = format!("{}:{} {}", host.ip(), host.port(), host.metadata()).to_lowercase();
+        text.contains(&self.text) || self.pair.as_ref().is_some_and(|pair| text.contains(pair))
+    }
+}
+
+/// Up to `items` instances, beginning with match number `start`.
+pub async fn page(
+    api: &Api,
+    input: &Input<'_>,
+    start: usize,
+    items: usize,
+) -> Result<Listing, Refused> {
+    let filter = Filter::from_input(input)?;
+    let call = Call::Service { name: input.name()?, with_instances: true };
+    let service = match api.ask(call).await? {
+        Answer::Service(service) => service,
+        other => return Err(unexpected(&other)),
+    };
+    let is_small = service.hosts.len() <= INLINE_INSTANCES_MAX;
+    let work = move || select(&service, &filter, start, items);
+    let listing = match is_small {
+        true => work(),
+        false => jobs::run("instance list", work).await?,
+    };
+    listing.map_err(|_| strange())
+}
+
+fn select(
+    service: &ServiceDetail,
+    filter: &Filter,
+    start: usize,
+    items: usize,
+) -> serde_json::Result<Listing> {
+    // Overrides apply to an address, so registrations of one address by several clients are one row.
+    let mut hosts: Vec<_> = service
+        .hosts
+        .iter()
+        .map(|host| {
+            ((host.ip().parse::<IpAddr>().ok(), host.ip(), host.port(), host.cluster()), host)
+        })
+        .collect();
+    hosts.sort_by(|(one, _), (other, _)| one.cmp(other));
+    hosts.dedup_by_key(|(address, _)| *address);
+    let hosts = || hosts.iter().map(|(_, host)| *host);
+    let count = |is_counted: fn(&Host) -> bool| hosts().filter(|host| is_counted(host)).count();
+    let counts = Counts {
+        all: hosts().count(),
+        healthy: count(Host::healthy),
+        disabled: count(|host| !host.enabled()),
+        available: count(|host| host.healthy() && host.enabled()),
+    };
+    let matches: Vec<&Host> = hosts().filter(|host| filter.matches(host)).collect();
+    let grouped = Grouped::of(&service.key);
+    let as_json = |host: &&Host| {
+        let mut out = Vec::new();
+        host.write(&grouped, &mut out);
+        serde_json::from_slice(&out)
+    };
+    let instances = matches.iter().skip(start).take(items).map(as_json);
+    Ok(Listing { matches: matches.len(), instances: instances.collect::<Result<_, _>>()?, counts })
+}
