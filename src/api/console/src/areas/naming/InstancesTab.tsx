@@ -150,12 +150,12 @@ export function InstancesTab({ service, clusters, page, subscribers, query, canW
     {
       header: t.address,
       kind: "name",
-      width: "190px",
+      width: "180px",
       cell: (instance) => <span class="mono">{addressOf(instance)}</span>,
     },
     {
       header: common.status,
-      width: "220px",
+      width: "212px",
       cell: (instance) => <InstanceHealth instance={instance} />,
     },
     hasClusters && { header: t.cluster, kind: "nowrap", cell: (instance) => instance.clusterName },

@@ -13,7 +13,6 @@ import {
   getDelivery,
   getService,
   listInstances,
-  subscriberCount,
   waitForChange,
 } from "./api";
 import { Dependencies } from "./graph/Dependencies";
@@ -88,7 +87,7 @@ function Summary({
       />
       <Stat
         label={t.subscribers}
-        value={subscriberCount(delivery)}
+        value={delivery.total}
         hint={delivery.clients > 0 && t.upToDateOf(delivery.haveNewest, delivery.clients)}
         tone={behind > 0 ? "warning" : undefined}
       />
@@ -152,7 +151,7 @@ export function ServicePage({ namespace, params, query }: PageProps) {
               label={t.service}
               items={[
                 tabItem("instances", instances.counts.all),
-                tabItem("subscribers", subscriberCount(delivery)),
+                tabItem("subscribers", delivery.total),
                 tabItem("dependencies"),
                 tabItem("settings"),
               ]}
@@ -162,7 +161,7 @@ export function ServicePage({ namespace, params, query }: PageProps) {
                 service={key}
                 clusters={Object.keys(service.clusterMap)}
                 page={instances}
-                subscribers={subscriberCount(delivery)}
+                subscribers={delivery.total}
                 query={query}
                 canWrite={canWrite}
               />

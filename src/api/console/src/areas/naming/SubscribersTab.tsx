@@ -1,5 +1,4 @@
 import Plug from "~icons/plug";
-import { api, type Paged } from "@/lib/api";
 import { formatNumber } from "@/lib/format";
 import { useQuery } from "@/lib/query";
 import { clientUrl, type ResourceKey, usePaging } from "@/lib/router";
@@ -7,18 +6,10 @@ import { common } from "@/lib/texts";
 import { Async, Badge, Card, type Column, Empty, Pagination, Table, Time } from "@/ui";
 import {
   type Delivery,
-  SERVICE_PATH,
-  serviceParams,
+  type ListedSubscriber, listSubscribers,
   type Subscriber,
-  subscriberCount,
 } from "./api";
 import { t } from "./texts";
-
-interface Listed {
-  ip: string;
-  appName: string;
-  agent: string;
-}
 
 interface Props {
   service: ResourceKey;
@@ -30,15 +21,11 @@ function AllSubscribers({ service, query }: Props) {
   const { page, pageSize } = usePaging(query);
   const list = useQuery(
     (signal) =>
-      api.get<Paged<Listed>>(
-        `${SERVICE_PATH}/subscribers`,
-        { ...serviceParams(service), pageNo: page, pageSize },
-        { signal },
-      ),
+      listSubscribers(service, { pageNo: page, pageSize }, signal),
     [page, pageSize],
     { live: 10_000 },
   );
-  const columns: Column<Listed & { index: number }>[] = [
+  const columns: Column<ListedSubscriber & { index: number }>[] = [
     { header: t.address, kind: "name", cell: ({ ip }) => <span class="mono">{ip}</span> },
     { header: t.application, cell: ({ appName }) => appName || "—" },
     { header: t.clientVersion, cell: ({ agent }) => agent || "—" },
@@ -78,7 +65,7 @@ function PushState({ hasNewest, state }: Subscriber) {
 
 export function SubscribersTab({ delivery, ...props }: Props & { delivery: Delivery }) {
   const { clients, rows, slowestMs } = delivery;
-  if (subscriberCount(delivery) === 0) {
+  if (delivery.total === 0) {
     return (
       <Card flush>
         <Empty icon={Plug} title={t.noSubscribers}>
@@ -131,7 +118,7 @@ export function SubscribersTab({ delivery, ...props }: Props & { delivery: Deliv
           />
         </Card>
       )}
-      {subscriberCount(delivery) > rows.length && <AllSubscribers {...props} />}
+      {delivery.total > rows.length && <AllSubscribers {...props} />}
     </>
   );
 }

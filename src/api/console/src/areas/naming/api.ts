@@ -1,6 +1,6 @@
 // Requests about services and instances, and the types of their responses.
 
-import { api, type Paged, type Values } from "@/lib/api";
+import { api, ApiError, type Paged, type Values } from "@/lib/api";
 import { WATCH_TIMEOUT_MS } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 
@@ -88,12 +88,18 @@ export interface Subscriber {
   acknowledgedAfterMs: number | null;
 }
 
+export interface ListedSubscriber {
+  ip: string;
+  appName: string;
+  agent: string;
+}
+
 export interface Delivery {
   clients: number;
   haveNewest: number;
   slowestMs: number | null;
-  /** 1.x clients, which subscribe without a connection. */
-  longPolls: number;
+  /** `clients` and 1.x clients, which subscribe without a connection. */
+  total: number;
   /** At most 100; those that lack the latest revision are first. */
   rows: Subscriber[];
   silent: string[];
@@ -119,8 +125,6 @@ export const addressOf = ({ ip, port }: { ip: string; port: number }) =>
 
 export const instanceKey = (instance: Instance) => `${addressOf(instance)} ${instance.clusterName}`;
 
-export const subscriberCount = (delivery: Delivery) => delivery.clients + delivery.longPolls;
-
 export const listServices = (namespace: string, query: Values, signal: AbortSignal) =>
   api.get<Paged<ServiceSummary>>(
     `${SERVICE_PATH}/list`,
@@ -138,8 +142,20 @@ export const listInstances = (key: ResourceKey, query: Values, signal?: AbortSig
     { signal },
   );
 
-export const getDelivery = (key: ResourceKey, signal?: AbortSignal) =>
-  api.get<Delivery>(`${SERVICE_PATH}/delivery`, serviceParams(key), { signal });
+export const listSubscribers = (key: ResourceKey, query: Values, signal?: AbortSignal) =>
+  api.get<Paged<ListedSubscriber>>(`${SERVICE_PATH}/subscribers`, { ...serviceParams(key), ...query }, { signal });
+
+export async function getDelivery(key: ResourceKey, signal?: AbortSignal): Promise<Delivery> {
+  const [delivery, listed] = await Promise.all([
+    api.get<Omit<Delivery, "total">>(`${SERVICE_PATH}/delivery`, serviceParams(key), { signal }),
+    // This counts as a search, and the page must work while the server is at its limit of those.
+    listSubscribers(key, { pageSize: 1 }, signal).catch((error: unknown) => {
+      if (error instanceof ApiError && error.status === 503) return null;
+      throw error;
+    }),
+  ]);
+  return { ...delivery, total: Math.max(delivery.clients, listed?.totalCount ?? 0) };
+}
 
 /** Resolves with the service's revision once it is higher than `since`, or after 25 s. */
 export async function waitForChange(key: ResourceKey, since: number, signal: AbortSignal) {

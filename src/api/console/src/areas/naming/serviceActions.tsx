@@ -24,7 +24,6 @@ import {
   type Service,
   SERVICE_PATH,
   serviceParams,
-  subscriberCount,
 } from "./api";
 import { applyChanges, diffMetadata, MetadataEditor, toEntries } from "./metadata";
 import { t } from "./texts";
@@ -195,7 +194,7 @@ export async function deleteService(service: ResourceKey): Promise<void> {
     reach: (
       <>
         <Location service={service} />
-        <p>{t.deleteReach(subscriberCount(delivery))}</p>
+        <p>{t.deleteReach(delivery.total)}</p>
       </>
     ),
     action: common.delete,

@@ -6,6 +6,7 @@ import { countsOf, listServices } from "../api";
 import { statusOf } from "../status";
 import { t } from "../texts";
 import { Dependencies } from "./Dependencies";
+import { shortName } from "./Diagram";
 
 const LISTED_SERVICES = 50;
 
@@ -51,11 +52,11 @@ export function DependenciesPage({ namespace, query }: PageProps) {
                     const status = statusOf(countsOf(service));
                     return (
                       <a
-                        key={urlOf(key)}
+                        key={urlOf(key)} title={key.name}
                         href={urlOf(key)}
                         aria-current={key.name === name && key.group === group}
                       >
-                        <Name>{key.name}</Name>
+                        <Name>{shortName(key.name)}</Name>
                         <span
                           class={`graph-status small tone-${status.tone}`}
                         >{`${status.label} · ${key.group}`}</span>

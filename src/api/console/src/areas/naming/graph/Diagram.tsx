@@ -88,12 +88,15 @@ function stack(total: number, callers: number, dependencies: number): Layout {
   };
 }
 
-/** Shortens a text to a width. A Dubbo name first loses its prefix and package. */
+/** A Dubbo interface without its prefix and package; any other name as it is. */
+export const shortName = (name: string) => name.replace(/^providers:(?:[^:]*\.)?([^:]+.*?):*$/, "$1");
+
+/** Shortens a text to a width. */
 function fit(text: string, width: number, characterWidth: number): string {
   const fits = (each: string) =>
     [...each].reduce((sum, c) => sum + (c > "\u2e80" ? 2 : 1), 0) * characterWidth <= width;
   if (fits(text)) return text;
-  let short = text.replace(/^providers:(?:[^:]*\.)?([^:]+.*?):*$/, "$1");
+  let short = shortName(text);
   if (fits(short)) return short;
   short = short.slice(0, Math.floor(width / characterWidth));
   while (short && !fits(`${short}…`)) short = short.slice(0, -1);

@@ -6,7 +6,7 @@
 import { ApiError } from "@/lib/api";
 import type { ResourceKey } from "@/lib/router";
 import { type Client, getClient, type ServiceRef } from "../../clients/api";
-import { getDelivery, listInstances, type Subscriber, subscriberCount } from "../api";
+import { getDelivery, listInstances, type Subscriber } from "../api";
 
 /** Clients to inspect. Each costs one request, which the server forwards to all nodes. */
 export const SAMPLES = {
@@ -140,7 +140,7 @@ export async function loadGraph(
     dependencies: group(found(providerIds), (client) =>
       client.subscribes.filter((other) => !isSelf(other)).map(identify),
     ),
-    subscribers: { inspected: found(subscriberIds).length, total: subscriberCount(delivery) },
+    subscribers: { inspected: found(subscriberIds).length, total: delivery.total },
     instances: {
       inspected: providerOf.filter((id) => providerIds.includes(id) && clients.has(id)).length,
       total: instances.counts.all,
