@@ -6,9 +6,13 @@ module.exports = {
   "a stalled client is found, and its instances are disabled everywhere": {
     async run({ page, server, open, see, click, fill, until, checkAccessibility, checkPhone }) {
       const rows = page.locator("tbody tr");
-      const served = async (serviceName) => (await server.json("GET", "v1/ns/instance/list", { serviceName })).hosts.length;
+      const served = async (serviceName) =>
+        (await server.json("GET", "v1/ns/instance/list", { serviceName })).hosts.length;
       await server.publish({ dataId: "app.yaml", content: "a: 1" });
-      const [active, stalled] = [await server.client({ app: "OrderCenter" }), await server.client({ app: "billing" })];
+      const [active, stalled] = [
+        await server.client({ app: "OrderCenter" }),
+        await server.client({ app: "billing" }),
+      ];
       await active.subscribe("invoices");
       await stalled.register("invoices");
       await stalled.listen("app.yaml");

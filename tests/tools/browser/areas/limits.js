@@ -6,7 +6,8 @@ module.exports = {
   "a request type is limited, counted and released": {
     settings: { "nacos.plugin.control.manager.type": "nacos" },
     async run({ page, server, open, see, click, fill, dialog, checkAccessibility, checkPhone }) {
-      const query = async () => (await server.request("GET", "v1/cs/configs", { dataId: "absent", group: "G" })).text();
+      const query = async () =>
+        (await server.request("GET", "v1/cs/configs", { dataId: "absent", group: "G" })).text();
       const cell = (text) => page.getByRole("cell", { name: text, exact: true }).waitFor();
       await open("#/limits");
       await see("No request type is limited.");
@@ -18,12 +19,18 @@ module.exports = {
       await click("Save");
       await cell("0 / hour");
       assert.match(await query(), /tps over limit :0/);
-      await page.getByRole("table", { name: "Requests" }).locator("td[data-label=Rejected]", { hasText: "1" }).waitFor();
+      await page
+        .getByRole("table", { name: "Requests" })
+        .locator("td[data-label=Rejected]", { hasText: "1" })
+        .waitFor();
       await checkAccessibility();
       await checkPhone();
 
       await click("Add rule");
-      assert.ok(await dialog.locator("option[value=ConfigQuery]").isDisabled(), "adding cannot replace a rule");
+      assert.ok(
+        await dialog.locator("option[value=ConfigQuery]").isDisabled(),
+        "adding cannot replace a rule",
+      );
       await click("Cancel");
       await click("Edit ConfigQuery");
       await dialog.getByLabel("Over the limit").selectOption("Count only");

@@ -10,7 +10,8 @@ const SERVICES = "#/ns/public/services";
 const urlOf = (name) => `${SERVICES}/DEFAULT_GROUP/${encodeURIComponent(name)}`;
 
 const PRODUCTION = "6f1c2a9e-83d4-4b7a-9c55-0e2f7d41b8a3";
-const dubboName = (name) => `providers:com.example.trade.order.api.facade.${name}FacadeService:1.0.0:`;
+const dubboName = (name) =>
+  `providers:com.example.trade.order.api.facade.${name}FacadeService:1.0.0:`;
 
 const DUBBO_METADATA = {
   anyhost: "true",
@@ -33,7 +34,11 @@ const DUBBO_METADATA = {
 
 const rowOf = (page, text) => page.getByRole("row").filter({ hasText: text });
 const namesIn = (page) => page.locator("td.cell-name").allInnerTexts();
-const portsOf = (client, name) => client.instances[name].map(({ port }) => port).sort().join();
+const portsOf = (client, name) =>
+  client.instances[name]
+    .map(({ port }) => port)
+    .sort()
+    .join();
 
 const instancesOf = async (server, serviceName) =>
   (await server.json("GET", "v3/console/nacre/health", { serviceName, withInstances: true })).rows;
@@ -111,20 +116,32 @@ module.exports = {
       await submit(tab, "Create");
       await see("No instances");
       const created = await stored();
-      assert.deepEqual([created.protectThreshold, created.metadata, created.ephemeral], [0.5, { owner: "trade" }, true]);
+      assert.deepEqual(
+        [created.protectThreshold, created.metadata, created.ephemeral],
+        [0.5, { owner: "trade" }, true],
+      );
 
       // Another user's changes of other fields survive.
       await click("Edit service");
       await fill("Value of owner", "payments");
       const selector = JSON.stringify(created.selector);
-      await server.api("PUT", "v3/console/ns/service", { serviceName: "orders", protectThreshold: 0.8, selector, metadata: '{"owner":"trade","tier":"1"}' });
+      await server.api("PUT", "v3/console/ns/service", {
+        serviceName: "orders",
+        protectThreshold: 0.8,
+        selector,
+        metadata: '{"owner":"trade","tier":"1"}',
+      });
       await click("Add key");
       await fill("Key 2", "owner");
       await click("Save");
       await see('Duplicate key "owner"');
       await fill("Key 2", "");
       await submit(tab, "Save");
-      assert.deepEqual(await stored(), { ...created, protectThreshold: 0.8, metadata: { owner: "payments", tier: "1" } });
+      assert.deepEqual(await stored(), {
+        ...created,
+        protectThreshold: 0.8,
+        metadata: { owner: "payments", tier: "1" },
+      });
       await click("Settings", "link");
       await see("CONSUMER.label.zone = PROVIDER.label.zone");
 
@@ -133,7 +150,10 @@ module.exports = {
       await see("no instances and 1 subscriber.");
       await submit(tab, "Delete");
       await page.waitForURL(/services$/);
-      assert.equal((await server.request("GET", "v3/console/ns/service", { serviceName: "orders" })).ok, false);
+      assert.equal(
+        (await server.request("GET", "v3/console/ns/service", { serviceName: "orders" })).ok,
+        false,
+      );
       await click("Actions for taken");
       await click("Delete");
       await see("The service has 1 instance.");
@@ -145,7 +165,9 @@ module.exports = {
       const { page, server, open, see, click, fill, dialog, until, MARKUP } = tab;
       const metadata = { ...DUBBO_METADATA, note: MARKUP };
       for (const port of [8081, 8082, 8083]) {
-        await (await server.client()).register("orders", { port, metadata: { ...metadata, pid: `p${port}` } });
+        await (
+          await server.client()
+        ).register("orders", { port, metadata: { ...metadata, pid: `p${port}` } });
       }
       const subscriber = await server.client({ app: "gateway" });
       await subscriber.subscribe("orders");
@@ -163,7 +185,10 @@ module.exports = {
       await see("2 instances will remain available.");
       await submit(tab, "Disable");
       await until(() => portsOf(subscriber, "orders") === "8082,8083");
-      assert.deepEqual(await page.getByRole("button", { name: "Enable 127.0.0.1:8081" }).boundingBox(), box);
+      assert.deepEqual(
+        await page.getByRole("button", { name: "Enable 127.0.0.1:8081" }).boundingBox(),
+        box,
+      );
 
       await click("Actions for 127.0.0.1:8081");
       await click("Set weight");
@@ -177,7 +202,10 @@ module.exports = {
       await submit(tab, "Save");
       await see("they keep its values: side");
       const [first] = await instancesOf(server, "orders");
-      assert.deepEqual([first.enabled, first.weight, first.metadata], [false, 0.5, { ...metadata, pid: "p8081", zone: "cn-beijing" }]);
+      assert.deepEqual(
+        [first.enabled, first.weight, first.metadata],
+        [false, 0.5, { ...metadata, pid: "p8081", zone: "cn-beijing" }],
+      );
       await page.locator(".toast.tone-danger").getByRole("button").click();
 
       // A filter ends the selection, so a hidden row is not changed.
@@ -200,8 +228,16 @@ module.exports = {
       await until(() => portsOf(subscriber, "orders") === "");
       await click("Enable selected");
       await until(() => portsOf(subscriber, "orders") === "8082,8083");
-      const state = (await instancesOf(server, "orders")).map(({ weight, metadata }) => [weight, metadata.canary, metadata.pid]);
-      assert.deepEqual(state, [[0.5, undefined, "p8081"], [3, "true", "p8082"], [3, "true", "p8083"]]);
+      const state = (await instancesOf(server, "orders")).map(({ weight, metadata }) => [
+        weight,
+        metadata.canary,
+        metadata.pid,
+      ]);
+      assert.deepEqual(state, [
+        [0.5, undefined, "p8081"],
+        [3, "true", "p8082"],
+        [3, "true", "p8083"],
+      ]);
       await open(`${urlOf("orders")}?state=disabled`);
       await click("Enable 127.0.0.1:8081");
       await until(() => portsOf(subscriber, "orders") === "8081,8082,8083");
@@ -209,7 +245,12 @@ module.exports = {
       // A 1.x client has no connection, and is in the full list only.
       const socket = createSocket("udp4").unref();
       await once(socket.bind(0, "127.0.0.1"), "listening");
-      await server.api("GET", "v1/ns/instance/list", { serviceName: "orders", udpPort: socket.address().port }, { "user-agent": "Nacos-Java-Client:v1.4.8" });
+      await server.api(
+        "GET",
+        "v1/ns/instance/list",
+        { serviceName: "orders", udpPort: socket.address().port },
+        { "user-agent": "Nacos-Java-Client:v1.4.8" },
+      );
       await open(`${urlOf("orders")}?tab=subscribers`);
       await rowOf(page, "gateway").getByText("Up to date").waitFor();
       await see("Nacos-Java-Client:v1.4.8");
@@ -219,7 +260,13 @@ module.exports = {
       await tab.logIn("reader");
       await open(urlOf("orders"));
       await see("Read-only");
-      assert.equal(await page.locator("main").getByRole("button", { name: /Disable|Edit|Delete/ }).count(), 0);
+      assert.equal(
+        await page
+          .locator("main")
+          .getByRole("button", { name: /Disable|Edit|Delete/ })
+          .count(),
+        0,
+      );
     },
   },
 
@@ -235,18 +282,35 @@ module.exports = {
       await once(backend.listen(0, "127.0.0.1"), "listening");
       const { port } = backend.address();
       const pace = JSON.stringify({ max: 3000, min: 500, factor: 0 });
-      for (const entry of ["tcpHealthParams", "httpHealthParams"]) await server.api("PUT", "v1/ns/operator/switches", { entry, value: pace });
+      for (const entry of ["tcpHealthParams", "httpHealthParams"])
+        await server.api("PUT", "v1/ns/operator/switches", { entry, value: pace });
       await server.register({ serviceName: "db", port, ephemeral: false });
-      const cluster = { serviceName: "db", clusterName: "DEFAULT", checkPort: 81, useInstancePort4Check: true, metadata: '{"rack":"7"}' };
-      await server.api("PUT", "v3/console/ns/service/cluster", { ...cluster, healthChecker: '{"type":"HTTP","path":"/old","expectedResponseCode":204}' });
+      const cluster = {
+        serviceName: "db",
+        clusterName: "DEFAULT",
+        checkPort: 81,
+        useInstancePort4Check: true,
+        metadata: '{"rack":"7"}',
+      };
+      await server.api("PUT", "v3/console/ns/service/cluster", {
+        ...cluster,
+        healthChecker: '{"type":"HTTP","path":"/old","expectedResponseCode":204}',
+      });
       await open(`${urlOf("db")}?tab=settings`);
       await click("Edit cluster DEFAULT");
       assert.equal(await dialog.getByLabel("Health check").inputValue(), "HTTP");
       await fill("Path", "/ready");
       await submit(tab, "Save");
-      const { clusterMap } = await server.json("GET", "v3/console/ns/service", { serviceName: "db", withInstances: false });
+      const { clusterMap } = await server.json("GET", "v3/console/ns/service", {
+        serviceName: "db",
+        withInstances: false,
+      });
       const { healthChecker, healthyCheckPort, metadata } = clusterMap.DEFAULT;
-      assert.deepEqual([healthChecker.expectedResponseCode, healthyCheckPort, metadata], [204, 81, { rack: "7" }], "hidden fields stay");
+      assert.deepEqual(
+        [healthChecker.expectedResponseCode, healthyCheckPort, metadata],
+        [204, 81, { rack: "7" }],
+        "hidden fields stay",
+      );
       await until(() => paths.has("/ready"));
 
       await open(urlOf("db"));
@@ -254,7 +318,10 @@ module.exports = {
       await button.focus();
       status = 500;
       await rowOf(page, "HTTP status is not 200").getByText("Unhealthy").waitFor();
-      assert.ok(await button.evaluate((element) => element === document.activeElement), "the focus stays");
+      assert.ok(
+        await button.evaluate((element) => element === document.activeElement),
+        "the focus stays",
+      );
       backend.close();
     },
   },
@@ -262,8 +329,12 @@ module.exports = {
   "leaving a service ends its long poll": {
     async run({ page, server, open, until }) {
       const held = new Set();
-      page.on("request", (request) => /nacre\/changes.*since=[1-9]/.test(request.url()) && held.add(request));
-      for (const end of ["requestfinished", "requestfailed"]) page.on(end, (request) => held.delete(request));
+      page.on(
+        "request",
+        (request) => /nacre\/changes.*since=[1-9]/.test(request.url()) && held.add(request),
+      );
+      for (const end of ["requestfinished", "requestfailed"])
+        page.on(end, (request) => held.delete(request));
       await server.register({ serviceName: "orders" });
       await open(urlOf("orders"));
       const [poll] = await until(() => held.size > 0 && [...held]);
@@ -288,7 +359,10 @@ module.exports = {
         await caller.subscribe("orders");
       }
       for (const node of server.nodes) {
-        const list = () => fetch(`${node.url}/v3/console/ns/service/list?pageSize=50`, { headers: { authorization: `Bearer ${server.token}` } });
+        const list = () =>
+          fetch(`${node.url}/v3/console/ns/service/list?pageSize=50`, {
+            headers: { authorization: `Bearer ${server.token}` },
+          });
         await until(async () => (await (await list()).json()).data?.totalCount === 25);
       }
       let requests = 0;
@@ -303,8 +377,15 @@ module.exports = {
       const titlesOf = (name) => linksOf(name).locator(".graph-title").allTextContents();
       assert.deepEqual(await titlesOf("Depends on"), ["payments", "stock"]);
       assert.equal((await titlesOf("Callers")).length, 9);
-      assert.match(await linksOf("Callers").first().getAttribute("href"), /^#\/clients\//, "it registers no service");
-      assert.equal(await page.getByRole("table", { name: "Callers" }).getByRole("link").count(), 24);
+      assert.match(
+        await linksOf("Callers").first().getAttribute("href"),
+        /^#\/clients\//,
+        "it registers no service",
+      );
+      assert.equal(
+        await page.getByRole("table", { name: "Callers" }).getByRole("link").count(),
+        24,
+      );
       await tab.checkAccessibility();
       await tab.checkPhone();
 
@@ -326,10 +407,26 @@ module.exports = {
       for (let part = 0; part < 100; part++) {
         const client = await server.client();
         const numbers = Array.from({ length: 1000 }, (_, index) => part * 1000 + index);
-        const instances = numbers.map((number) => ({ ip: `127.1.${part}.1`, port: (number % 1000) + 1, ephemeral: true, weight: 1, healthy: true, enabled: true, metadata: { id: `n${number}` } }));
-        await client.succeed("BatchInstanceRequest", { namespace: "public", groupName: "DEFAULT_GROUP", serviceName: "large", type: "batchRegisterInstance", instances });
+        const instances = numbers.map((number) => ({
+          ip: `127.1.${part}.1`,
+          port: (number % 1000) + 1,
+          ephemeral: true,
+          weight: 1,
+          healthy: true,
+          enabled: true,
+          metadata: { id: `n${number}` },
+        }));
+        await client.succeed("BatchInstanceRequest", {
+          namespace: "public",
+          groupName: "DEFAULT_GROUP",
+          serviceName: "large",
+          type: "batchRegisterInstance",
+          instances,
+        });
         for (let start = 0; start < 1000; start += 50) {
-          await Promise.all(numbers.slice(start, start + 50).map((number) => client.register(`Service-${number}`)));
+          await Promise.all(
+            numbers.slice(start, start + 50).map((number) => client.register(`Service-${number}`)),
+          );
         }
       }
       await open(`${SERVICES}?page=900`);
@@ -355,7 +452,14 @@ module.exports = {
         for (let index = 0; index < count; index++) {
           const ip = `127.20.${index + 1}.${hosts++}`;
           const client = await server.client({ app, ip, namespace: PRODUCTION });
-          const instance = { ip, clusterName: index % 2 ? "shanghai" : "hangzhou", metadata: metadata ?? { version: "2.14.0", "preserved.register.source": "SPRING_CLOUD" } };
+          const instance = {
+            ip,
+            clusterName: index % 2 ? "shanghai" : "hangzhou",
+            metadata: metadata ?? {
+              version: "2.14.0",
+              "preserved.register.source": "SPRING_CLOUD",
+            },
+          };
           for (const name of provides) await client.register(name, instance);
           for (const name of calls) await client.subscribe(name);
           await client.listen(`${app}.yaml`);
@@ -364,21 +468,57 @@ module.exports = {
         return all;
       }
       const orderQuery = dubboName("OrderQuery");
-      const orders = await application("order-center", 5, ["order-center", orderQuery, dubboName("OrderRefundApproval")], ["inventory", "payment-gateway", "user-profile", dubboName("CouponSettlement")], DUBBO_METADATA);
+      const orders = await application(
+        "order-center",
+        5,
+        ["order-center", orderQuery, dubboName("OrderRefundApproval")],
+        ["inventory", "payment-gateway", "user-profile", dubboName("CouponSettlement")],
+        DUBBO_METADATA,
+      );
       await application("inventory", 3, ["inventory"], []);
       await application("payment-gateway", 2, ["payment-gateway"], ["order-center"]);
       await application("user-profile", 2, ["user-profile"], []);
       await application("api-gateway", 3, ["api-gateway"], ["order-center", orderQuery]);
       await application("nightly-report", 1, [], ["order-center", orderQuery]);
-      await application("coupon", 1, [dubboName("CouponSettlement")], ["order-center"], DUBBO_METADATA);
+      await application(
+        "coupon",
+        1,
+        [dubboName("CouponSettlement")],
+        ["order-center"],
+        DUBBO_METADATA,
+      );
       const service = (serviceName) => ({ namespaceId: PRODUCTION, serviceName });
-      await orders[1].client.register(orderQuery, { ...orders[1], client: undefined, healthy: false });
-      await server.api("PUT", "v3/console/nacre/instances", { ...service(orderQuery), enabled: false, instances: JSON.stringify([{ ip: orders[3].ip, port: 8080, clusterName: "shanghai" }]) });
+      await orders[1].client.register(orderQuery, {
+        ...orders[1],
+        client: undefined,
+        healthy: false,
+      });
+      await server.api("PUT", "v3/console/nacre/instances", {
+        ...service(orderQuery),
+        enabled: false,
+        instances: JSON.stringify([{ ip: orders[3].ip, port: 8080, clusterName: "shanghai" }]),
+      });
       await server.register({ ...service("legacy-billing"), enabled: false });
-      await server.api("POST", "v3/console/ns/service", { ...service("mysql-replica"), protectThreshold: 0.3, metadata: '{"owner":"dba","tier":"1"}' });
-      await server.register({ ...service("mysql-replica"), port: server.nodes[0].url.match(/:(\d+)/)[1], ip: server.nodes[0].host, ephemeral: false });
-      await server.api("PUT", "v3/console/nacre/limits", { pointName: "ConfigPublish", maxCount: 100 });
-      await server.api("PUT", "v3/console/nacre/limits", { pointName: "NamingInstanceRegister", maxCount: 5000, monitorType: "monitor" });
+      await server.api("POST", "v3/console/ns/service", {
+        ...service("mysql-replica"),
+        protectThreshold: 0.3,
+        metadata: '{"owner":"dba","tier":"1"}',
+      });
+      await server.register({
+        ...service("mysql-replica"),
+        port: server.nodes[0].url.match(/:(\d+)/)[1],
+        ip: server.nodes[0].host,
+        ephemeral: false,
+      });
+      await server.api("PUT", "v3/console/nacre/limits", {
+        pointName: "ConfigPublish",
+        maxCount: 100,
+      });
+      await server.api("PUT", "v3/console/nacre/limits", {
+        pointName: "NamingInstanceRegister",
+        maxCount: 5000,
+        monitorType: "monitor",
+      });
       const list = `#/ns/${PRODUCTION}/services`;
       const one = `${list}/DEFAULT_GROUP/${encodeURIComponent(orderQuery)}`;
       const visit = async (name, route, options) => {

@@ -4,11 +4,7 @@ import { useQuery } from "@/lib/query";
 import { clientUrl, type ResourceKey, usePaging } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Async, Badge, Card, type Column, Empty, Pagination, Table, Time } from "@/ui";
-import {
-  type Delivery,
-  type ListedSubscriber, listSubscribers,
-  type Subscriber,
-} from "./api";
+import { type Delivery, type ListedSubscriber, listSubscribers, type Subscriber } from "./api";
 import { t } from "./texts";
 
 interface Props {
@@ -20,8 +16,7 @@ interface Props {
 function AllSubscribers({ service, query }: Props) {
   const { page, pageSize } = usePaging(query);
   const list = useQuery(
-    (signal) =>
-      listSubscribers(service, { pageNo: page, pageSize }, signal),
+    (signal) => listSubscribers(service, { pageNo: page, pageSize }, signal),
     [page, pageSize],
     { live: 10_000 },
   );

@@ -143,7 +143,11 @@ export const listInstances = (key: ResourceKey, query: Values, signal?: AbortSig
   );
 
 export const listSubscribers = (key: ResourceKey, query: Values, signal?: AbortSignal) =>
-  api.get<Paged<ListedSubscriber>>(`${SERVICE_PATH}/subscribers`, { ...serviceParams(key), ...query }, { signal });
+  api.get<Paged<ListedSubscriber>>(
+    `${SERVICE_PATH}/subscribers`,
+    { ...serviceParams(key), ...query },
+    { signal },
+  );
 
 export async function getDelivery(key: ResourceKey, signal?: AbortSignal): Promise<Delivery> {
   const [delivery, listed] = await Promise.all([

@@ -52,7 +52,8 @@ export function DependenciesPage({ namespace, query }: PageProps) {
                     const status = statusOf(countsOf(service));
                     return (
                       <a
-                        key={urlOf(key)} title={key.name}
+                        key={urlOf(key)}
+                        title={key.name}
                         href={urlOf(key)}
                         aria-current={key.name === name && key.group === group}
                       >

@@ -89,7 +89,8 @@ function stack(total: number, callers: number, dependencies: number): Layout {
 }
 
 /** A Dubbo interface without its prefix and package; any other name as it is. */
-export const shortName = (name: string) => name.replace(/^providers:(?:[^:]*\.)?([^:]+.*?):*$/, "$1");
+export const shortName = (name: string) =>
+  name.replace(/^providers:(?:[^:]*\.)?([^:]+.*?):*$/, "$1");
 
 /** Shortens a text to a width. */
 function fit(text: string, width: number, characterWidth: number): string {
