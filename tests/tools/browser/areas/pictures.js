@@ -24,7 +24,7 @@ retry:
 `;
 
 /** Seconds of traffic before the overview's screenshot, so that its charts have samples. */
-const TRAFFIC_S = Number(process.env.TRAFFIC_S ?? 120);
+const TRAFFIC_S = Number(process.env.TRAFFIC_S ?? 190);
 
 async function addServices(server) {
   // Only the third instance of `payments` passes its health check.

@@ -179,7 +179,7 @@ class Client {
     if (changedConfigs?.length) await this.listen(dataId, group);
   }
 
-  /** Stops reading, and requests more than the socket buffers hold. */
+  /** Stops reading, and requests more than the socket buffers hold, but not the server's backlog. */
   async stall() {
     const service = { namespace: this.namespace, groupName: GROUP, serviceName: "stall-filler" };
     const metadata = { padding: "x".repeat(900) };
@@ -195,7 +195,7 @@ class Client {
       instances,
     });
     this.upstream.unpipe().pause();
-    for (let count = 0; count < 30; count++) {
+    for (let count = 0; count < 20; count++) {
       this.open("/Request/request").end(encode("ServiceQueryRequest", service, this.headers));
     }
   }

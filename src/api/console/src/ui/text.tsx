@@ -26,7 +26,7 @@ export function Badge({
 
 /** A name that wraps after its separators if it is long, as Dubbo's are. */
 export function Name({ children }: { children: string }) {
-  const parts = children.length > 32 ? children.split(/(?<=[.:/@_])/) : [children];
+  const parts = children.length > 32 ? children.split(/(?<=[.:/@_])(?=\D)/) : [children];
   return (
     <span class="name">
       {parts.flatMap((part, index) => (index ? [<wbr key={index} />, part] : part))}

@@ -4,7 +4,9 @@ import "uplot/dist/uPlot.min.css";
 import { formatClock } from "@/lib/format";
 
 const HEIGHT = 112;
-const HOUR_S = 3600;
+
+/** The time axis grows from this span to an hour after the server's start. */
+const MIN_SPAN_S = 180;
 
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 
@@ -30,7 +32,7 @@ function options(host: HTMLElement, onHover: (index: number | null) => void): uP
       x: {
         range: (plot) => {
           const end = plot.data[0].at(-1) ?? 0;
-          return [end - HOUR_S, end];
+          return [Math.min(plot.data[0][0] ?? end, end - MIN_SPAN_S), end];
         },
       },
       y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] },
@@ -40,6 +42,7 @@ function options(host: HTMLElement, onHover: (index: number | null) => void): uP
         ...axis,
         size: 20,
         space: 48,
+        incrs: [60, 120, 300, 600, 900, 1800],
         grid: { show: false },
         values: (_, ticks) => ticks.map((s) => formatClock(s * 1000).slice(0, 5)),
       },
