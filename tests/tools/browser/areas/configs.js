@@ -682,13 +682,11 @@ async function importAndCompare({
   const [download] = await Promise.all([page.waitForEvent("download"), click("Export all")]);
   await open(`#/ns/${PRODUCTION}/configs`);
   await click("Import");
-  await page
-    .getByLabel("ZIP file")
-    .setInputFiles({
-      name: "bad.zip",
-      mimeType: "application/zip",
-      buffer: Buffer.from("no archive"),
-    });
+  await page.getByLabel("ZIP file").setInputFiles({
+    name: "bad.zip",
+    mimeType: "application/zip",
+    buffer: Buffer.from("no archive"),
+  });
   await click("Import");
   await see("Not a valid ZIP file.");
   await page.getByLabel("ZIP file").setInputFiles(await download.path());
