@@ -59,7 +59,7 @@ function useHeartbeat() {
 }
 
 function ErrorBoundary({ children }: { children: ComponentChildren }) {
-  const [error] = useErrorBoundary(reportError) as [unknown, unknown];
+  const [error] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, unknown];
   return error ? <LoadFailure detail={toError(error).message} /> : <>{children}</>;
 }
 

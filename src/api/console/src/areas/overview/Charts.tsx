@@ -32,7 +32,8 @@ interface ChartProps {
 function Chart({ title, time, values, format = formatNumber, absent }: ChartProps) {
   const [hovered, setHovered] = useState<number | null>(null);
   const present = values.filter((value) => value !== null);
-  const text = (value: number | null | undefined) => (value == null ? "—" : format(value));
+  const text = (value: number | null | undefined) =>
+    value == null ? "—" : format(Number(value.toFixed(value < 100 ? 1 : 0)));
   const hoveredTime = hovered === null ? undefined : time[hovered];
   return (
     <div class="chart">
