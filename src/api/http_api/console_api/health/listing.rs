@@ -95,7 +95,7 @@ fn select(
     start: usize,
     items: usize,
 ) -> serde_json::Result<Listing> {
-    // Overrides apply to an address, so registrations of one address by several clients are one row.
+    // Overrides apply to an address, so several registrations of one address are one row.
     let mut hosts: Vec<_> = service
         .hosts
         .iter()
