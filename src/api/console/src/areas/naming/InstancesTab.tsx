@@ -150,7 +150,7 @@ export function InstancesTab({ service, clusters, page, subscribers, query, canW
     {
       header: t.address,
       kind: "name",
-      width: "180px",
+      width: "160px",
       cell: (instance) => <span class="mono">{addressOf(instance)}</span>,
     },
     {
@@ -158,7 +158,12 @@ export function InstancesTab({ service, clusters, page, subscribers, query, canW
       width: "212px",
       cell: (instance) => <InstanceHealth instance={instance} />,
     },
-    hasClusters && { header: t.cluster, kind: "nowrap", cell: (instance) => instance.clusterName },
+    hasClusters && {
+      header: t.cluster,
+      kind: "nowrap",
+      width: "1%",
+      cell: (instance) => instance.clusterName,
+    },
     { header: t.weight, kind: "number", width: "72px", cell: (instance) => instance.weight },
     {
       header: t.metadata,

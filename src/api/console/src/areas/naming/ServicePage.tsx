@@ -69,7 +69,12 @@ function Summary({
     <Stats>
       <Stat
         label={t.availableInstances}
-        value={`${formatNumber(counts.available)} / ${formatNumber(counts.all)}`}
+        value={
+          <>
+            {formatNumber(counts.available)}{" "}
+            <span class="naming-total">/ {formatNumber(counts.all)}</span>
+          </>
+        }
         hint={t.availableHint}
         tone={statusOf(counts).tone === "danger" ? "danger" : undefined}
       />
