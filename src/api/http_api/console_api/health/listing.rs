@@ -103,7 +103,7 @@ fn select(
             ((host.ip().parse::<IpAddr>().ok(), host.ip(), host.port(), host.cluster()), host)
         })
         .collect();
-    hosts.sort_by(|(one, _), (other, _)| one.cmp(other));
+    hosts.sort_by_key(|(address, _)| *address);
     hosts.dedup_by_key(|(address, _)| *address);
     let hosts = || hosts.iter().map(|(_, host)| *host);
     let count = |is_counted: fn(&Host) -> bool| hosts().filter(|host| is_counted(host)).count();
