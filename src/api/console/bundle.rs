@@ -93,7 +93,7 @@ pub fn hash(files: &Files) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// `OUT_DIR` is `TARGET/[TRIPLE/]PROFILE/build/PACKAGE/out`. With another layout, nothing is shared.
+/// `OUT_DIR` is `TARGET/[TRIPLE/]PROFILE/build/PACKAGE/out`. Other layouts share nothing.
 fn target_directory(out_dir: &Path) -> &Path {
     let Some(build) = out_dir.ancestors().nth(2).filter(|path| path.ends_with("build")) else {
         return out_dir;
