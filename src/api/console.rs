@@ -166,8 +166,8 @@ mod tests {
     #[cfg_attr(not(console_built), ignore = "built without the console")]
     fn the_editor_and_the_charts_load_on_demand() {
         let first = first_load();
-        // CSS classes that only CodeMirror and uPlot use.
-        for marker in ["cm-announced", "u-cursor-pt"] {
+        // A CSS class of CodeMirror, and an event of uPlot.
+        for marker in ["cm-announced", "dppxchange"] {
             let names = PAGES.iter().map(|(name, ..)| *name);
             let holders: Vec<&str> = names.filter(|name| text_of(name).contains(marker)).collect();
             assert!(!holders.is_empty(), "no file contains {marker}");
