@@ -2,7 +2,7 @@
 """Prints the licence notices of the third-party code in the binary: notices.py TARGET
 
 TARGET is a Rust target such as x86_64-unknown-linux-musl. The texts are the files that each
-crate ships. A crate whose licence is not in ACCEPTED is an error.
+crate, and each npm package in the web console, ships. One whose licence is not in ACCEPTED is an error.
 """
 
 import json
@@ -22,6 +22,9 @@ ACCEPTED = {
 
 # Crates whose manifest names a licence file instead of an SPDX expression.
 LICENCES = {"webpki": "ISC"}
+
+# Directories of the npm package preact that have a manifest of their own. Its licence covers them.
+PREACT_PARTS = {"jsx-runtime", "preact-hooks"}
 
 NOTICE_FILE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 MUSL_NOTICE = Path("/usr/share/doc/musl/copyright")
@@ -49,6 +52,16 @@ def linked_crates(target: str) -> list[dict[str, Any]]:
         if crate["source"] and (crate["name"], f"v{crate['version']}") in linked
     ]
     return sorted(crates, key=lambda crate: (crate["name"], crate["version"]))
+
+
+def console_packages() -> list[dict[str, str]]:
+    """The npm packages in the console's bundle, as Vite listed them in the last Cargo build."""
+    metadata = json.loads(output("cargo", "metadata", "--format-version=1", "--no-deps"))
+    path = Path(metadata["target_directory"]) / "console/project/dist/licenses.json"
+    if not path.exists():
+        sys.exit(f"notices.py: {path} is missing: build the server with Node.js installed")
+    packages: list[dict[str, str]] = json.loads(path.read_text(encoding="utf-8"))
+    return [package for package in packages if package["name"] not in PREACT_PARTS]
 
 
 def is_accepted(expression: str) -> bool:
@@ -81,9 +94,11 @@ def render(target: str) -> str:
     # Many crates ship identical files, so each distinct text is printed once.
     numbers: dict[str, int] = {}
 
+    def cite_text(text: str) -> str:
+        return f"[{numbers.setdefault(text.strip(), len(numbers) + 1)}]"
+
     def cite(path: Path) -> str:
-        text = path.read_text(encoding="utf-8", errors="replace").strip()
-        return f"[{numbers.setdefault(text, len(numbers) + 1)}]"
+        return cite_text(path.read_text(encoding="utf-8", errors="replace"))
 
     apache = cite(REPOSITORY / "LICENSE")
     lines = [
@@ -109,6 +124,14 @@ def render(target: str) -> str:
             if "Apache-2.0" not in re.split(" OR | ?/ ?", licence):
                 sys.exit(f"notices.py: {name} ships no text of its licence: {licence}")
             lines.append(f"    ships no licence file; used under Apache-2.0 {apache}")
+    for package in console_packages():
+        name = f"{package['name']} {package['version']} (npm)"
+        licence = package.get("identifier", "unknown")
+        if not is_accepted(licence):
+            sys.exit(f"notices.py: {name} has a licence that is not accepted: {licence}")
+        if not package.get("text"):
+            sys.exit(f"notices.py: {name} ships no text of its licence: {licence}")
+        lines += [f"{name}: {licence}", f"    LICENSE {cite_text(package['text'])}"]
     for text, number in numbers.items():
         lines += ["", f"{f' [{number}] ':=^80}", "", text]
     return "\n".join(lines) + "\n"

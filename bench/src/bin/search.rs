@@ -16,7 +16,7 @@ use nacre_shards::config::names::Names;
 use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern};
 use nacre_shards::config::table::{Tables, TablesWriter};
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
-use nacre_shards::message::call::Page;
+use nacre_shards::message::call::{Case, Page};
 use nacre_shards::owner::directory::Directory;
 use nacre_shards::settings::Settings;
 use std::hint::black_box;
@@ -136,7 +136,7 @@ fn services_of(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) {
         let (mut turn, mut count) = (0, 0);
         measure(&format!("{what} with {text}, a page anywhere"), 500, |_| {
             let page = Page { page_no: 1 + turn % 9, page_size: SIZE as i64 };
-            (count, _) = black_box(directory.search("public", text, "", page));
+            (count, _) = black_box(directory.search("public", text, "", Case::Sensitive, page));
             turn += 1;
         });
         println!("{count:>46} services");

@@ -15,12 +15,14 @@ use super::config::own_listeners;
 use super::input::Input;
 use super::{Api, Outcome, Refused, instance, plugin, response, strange};
 pub(super) use delivery::{Followed, everywhere};
+use nacre_proto::text::Pairs;
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::durable::naming::Mode;
 use nacre_shards::message::call::Call;
 use nacre_shards::naming::host::Edit;
 use nodes::Question;
 use serde_json::Value;
+use std::collections::BTreeSet;
 pub use troubles::Kept;
 
 /// The operation of a route.
@@ -96,18 +98,35 @@ async fn own(api: &Api, question: &Question) -> Result<Value, Refused> {
     }
 }
 
-/// What is not given stays as it is.
+/// What is not given stays as it is. `metadata` sets keys; `removeMetadata`, a JSON array, removes
+/// keys that were set this way. A key that the client has registered gets its value back.
 async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, places) = (input.name()?, instance::places(input)?);
     if places.is_empty() {
         return Err(Refused::invalid("Param 'instances' is illegal: the list is empty"));
     }
     let (weight, enabled) = (input.double("weight")?, input.flag("enabled")?);
-    if weight.is_none() && enabled.is_none() {
-        return Err(Refused::invalid("nothing to change: specify 'weight' or 'enabled'"));
+    let removed = input.get("removeMetadata").map(serde_json::from_str::<BTreeSet<String>>);
+    let removed = removed.transpose().map_err(|_| {
+        Refused::invalid("Param 'removeMetadata' is illegal: expected a JSON array of keys")
+    })?;
+    let edit = Edit { weight, enabled, metadata: input.metadata()? };
+    let sets = weight.is_some() || enabled.is_some() || edit.metadata.is_some();
+    if !sets && removed.is_none() {
+        return Err(Refused::invalid(
+            "nothing to change: specify 'weight', 'enabled', 'metadata' or 'removeMetadata'",
+        ));
     }
-    let edit = Edit { weight, enabled, metadata: None };
-    api.decide(Call::EditMany { name, places, edit, mode: Mode::Patch }).await?;
+    if sets {
+        let (name, places) = (name.clone(), places.clone());
+        let mode = if edit.metadata.is_some() { Mode::Merge } else { Mode::Patch };
+        api.decide(Call::EditMany { name, places, edit, mode }).await?;
+    }
+    if let Some(keys) = removed {
+        let keys = Pairs(keys.into_iter().map(|key| (key.into(), "".into())).collect());
+        let edit = Edit { metadata: Some(keys), ..Edit::default() };
+        api.decide(Call::EditMany { name, places, edit, mode: Mode::Without }).await?;
+    }
     Ok(response::done(input.version))
 }
 

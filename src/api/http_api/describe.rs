@@ -154,6 +154,7 @@ fn words(route: &Route) -> Words {
         Endpoint::ServiceCreate | Endpoint::ServiceUpdate => {
             (SERVICE, "protectThreshold:n metadata selector ephemeral:b")
         }
+        Endpoint::ServiceDetail if version == Version::V3 => (SERVICE, "withInstances:b"),
         Endpoint::ServiceDelete | Endpoint::ServiceDetail | Endpoint::CatalogService => {
             (SERVICE, "")
         }
@@ -167,9 +168,9 @@ fn words(route: &Route) -> Words {
         Endpoint::CatalogServices => (
             "namespaceId serviceNameParam groupNameParam withInstances:b pageNo:i pageSize:i",
             if version == Version::V3 {
-                "ignoreEmptyService:b hasUnhealthy:b"
+                "ignoreEmptyService:b hasUnhealthy:b ignoreCase:b"
             } else {
-                "hasIpCount:b hasUnhealthy:b"
+                "hasIpCount:b hasUnhealthy:b ignoreCase:b"
             },
         ),
         Endpoint::CatalogInstances if v1 => {
@@ -305,9 +306,11 @@ fn of_insight(op: console_api::Op) -> Words {
     use console_api::Op;
     match op {
         Op::Me => ("username", ""),
-        Op::Health => (SERVICE, "clusterName pageNo:i pageSize:i"),
+        Op::Health => {
+            (SERVICE, "clusterName pageNo:i pageSize:i withInstances:b text healthy:b enabled:b")
+        }
         Op::Changes => (SERVICE, "since"),
-        Op::Instances => (SERVICE, "instances! weight:n enabled:b"),
+        Op::Instances => (SERVICE, "instances! weight:n enabled:b metadata removeMetadata"),
         Op::Clients => ("text doesNotRead:b from pageSize:i", ""),
         Op::Client => ("clientId!", ""),
         Op::ClientState => ("clientId! enabled!:b", ""),

@@ -101,6 +101,8 @@ pub fn check(content: &str, deadline: Deadline, replayed_max: usize) -> Result<(
         },
         with_snippet: false,
     };
+    // `.inf` and `.nan` are valid YAML.
+    options.non_finite_float_policy = serde_saphyr::NonFiniteFloatPolicy::AsString;
     options.alias_limits.max_total_replayed_events = replayed_max;
     let (offset, has_timed_out) = (&Cell::new(0), &Cell::new(false));
     let mut input = TimedInput { content: content.as_bytes(), offset, has_timed_out, deadline };
@@ -130,4 +132,16 @@ pub fn check(content: &str, deadline: Deadline, replayed_max: usize) -> Result<(
         let why = why.split(" at line ").next().unwrap_or_default().to_owned();
         Problem { line: line as usize, column: column as usize, why }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn non_finite_floats_are_valid() {
+        let deadline = Deadline::after(Duration::from_secs(60));
+        assert!(check("a: .inf\nb: [-.inf, .nan]\n", deadline, REPLAYED_MAX).is_ok());
+    }
 }
