@@ -29,7 +29,7 @@ async function timeNavigation(hash) {
   const start = performance.now();
   location.hash = hash;
   const main = document.querySelector("main");
-  while (main.dataset.url !== hash || main.querySelector("[aria-busy=true]")) {
+  while (main.dataset.url !== location.hash || main.querySelector("[aria-busy=true]")) {
     await new Promise(requestAnimationFrame);
   }
   return performance.now() - start;
