@@ -5,6 +5,7 @@ use super::held_memory::HeldMemory;
 use super::hpack::encode::Presets;
 use super::hpack::{Atoms, Head, decode::Strings, repeat::Repeat};
 use super::limits::{CORE_OUT_BYTES_MAX, Limits};
+use nacre_runtime::heap;
 
 /// What the connections of one core share.
 pub struct Core {
@@ -52,6 +53,10 @@ impl Core {
     /// Sets the number of bytes in the send buffers of all connections, which limits how much
     /// waiting output is copied there. Call it once per event-loop iteration.
     pub fn set_total_backlog(&mut self, bytes: usize) {
-        self.copy_budget = CORE_OUT_BYTES_MAX.saturating_sub(bytes);
+        // Copies must not exhaust the memory budget, which would close clients that do read. A
+        // growing buffer may take twice its length.
+        let free = heap::limit().saturating_sub(heap::allocated()) / 2;
+        let free = usize::try_from(free).unwrap_or(usize::MAX);
+        self.copy_budget = CORE_OUT_BYTES_MAX.saturating_sub(bytes).min(free);
     }
 }

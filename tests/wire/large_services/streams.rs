@@ -6,21 +6,27 @@ use crate::support::WAIT;
 use nacre_client::http2::frame::{self, flag, kind};
 use nacre_client::raw::{RawError, RawPeer, header_block};
 use nacre_proto::standard::Message;
+use std::collections::HashMap;
 use std::time::Duration;
 
 const PREFIX_BYTES: usize = 5;
+/// Like gRPC libraries, the client returns credit in batches. Credit for every frame would split
+/// the window into ever smaller frames, which the server treats as a flood.
+const CREDIT_BYTES: u32 = 16 << 10;
 
 pub struct Streams {
     peer: RawPeer,
     /// The incomplete messages of the streams 1, 3, 5 and so on.
     buffers: Vec<Vec<u8>>,
+    /// Bytes that were read but not yet credited, by stream; 0 is the connection.
+    uncredited: HashMap<u32, u32>,
     has_unlimited_credit: bool,
 }
 
 impl Streams {
     pub fn connect(server: &Server) -> Self {
         let peer = RawPeer::greeted(server.grpc_address(), WAIT).unwrap();
-        Self { peer, buffers: Vec::new(), has_unlimited_credit: false }
+        Self { peer, buffers: Vec::new(), uncredited: HashMap::new(), has_unlimited_credit: false }
     }
 
     pub fn open(&mut self, path: &str, request: &impl Message) {
@@ -41,6 +47,13 @@ impl Streams {
 
     fn grant(&mut self, stream: u32, bytes: u32) {
         self.peer.send_frame(kind::WINDOW_UPDATE, 0, stream, &bytes.to_be_bytes()).unwrap();
+    }
+
+    fn credit(&mut self, stream: u32, bytes: u32) {
+        match self.uncredited.remove(&stream).unwrap_or(0) + bytes {
+            total @ CREDIT_BYTES.. => self.grant(stream, total),
+            total => _ = self.uncredited.insert(stream, total),
+        }
     }
 
     pub fn grant_unlimited_credit(&mut self) {
@@ -80,8 +93,8 @@ impl Streams {
             if frame.head.kind == kind::DATA {
                 self.buffers[frame.head.stream as usize / 2].extend_from_slice(&frame.payload);
                 if !self.has_unlimited_credit {
-                    self.grant(0, frame.payload.len() as u32);
-                    self.grant(frame.head.stream, frame.payload.len() as u32);
+                    self.credit(0, frame.payload.len() as u32);
+                    self.credit(frame.head.stream, frame.payload.len() as u32);
                 }
             }
         }
