@@ -70,12 +70,7 @@ impl OwnerState {
             }
             Request::Slots { slots, after } => self.whole_slots(&slots, after),
             Request::Edits => self.take_unsaved(),
-            Request::Published { from } => {
-                if from == 0 {
-                    self.unsaved.restart(self.publications);
-                }
-                self.page_from(from, unsaved::snapshot)
-            }
+            Request::Published { from } => self.snapshot_page(from),
             Request::Held { peer, from } => {
                 self.page_from(from, |service, items, bytes| put_of(peer, service, items, bytes))
             }
@@ -174,6 +169,14 @@ impl OwnerState {
             items.entry(*slot).or_default().extend(of_slot);
         }
         Reply::Slots { items: items.into_values().flatten().collect(), next }
+    }
+
+    /// A page of a snapshot of the `instances` file. The first page discards the unsaved changes.
+    fn snapshot_page(&mut self, from: u32) -> Reply {
+        if from == 0 {
+            self.unsaved.restart(self.publications);
+        }
+        self.page_from(from, unsaved::snapshot)
     }
 
     /// What clients publish, in the services of some positions. `put` appends that of one service.
