@@ -12,7 +12,7 @@ const SERVICES: usize = 32;
 const PAYLOAD_BYTES: usize = 900;
 
 fn service(number: usize) -> ServiceName {
-    ServiceName::public(&format!("service-{number}"))
+    ServiceName::public(format!("service-{number}"))
 }
 
 /// The sum of the series of a metric that have all these labels.

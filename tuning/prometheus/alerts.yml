@@ -69,6 +69,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} still runs below cluster version {{ $value }}."
+      - alert: NacreReplicationLinkFailing
+        expr: sum by (job, instance) (increase(nacre_distro_link_failures_total[3m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing to replicate instances to a member."
       - alert: NacreInstancesLost
         expr: increase(nacre_member_services_halved_total[10m]) > 0
         labels: {severity: warning}

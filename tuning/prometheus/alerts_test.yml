@@ -145,6 +145,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre}
             exp_annotations: {summary: "nacre still runs below cluster version 2."}
+  - name: "NacreReplicationLinkFailing: the restart of a member is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_distro_link_failures_total{job="nacre",instance="a",reason="error"}'
+        values: 0x2 8x15 8+10x15
+    alert_rule_test:
+      - {alertname: NacreReplicationLinkFailing, eval_time: 9m, exp_alerts: []}
+      - alertname: NacreReplicationLinkFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations: {summary: "a keeps failing to replicate instances to a member."}
   - name: "NacreInstancesLost: an earlier loss is ignored"
     interval: 1m
     input_series:

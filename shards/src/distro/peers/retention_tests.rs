@@ -179,3 +179,12 @@ fn nothing_expires_while_one_core_link_of_a_member_is_down() {
     node.link(&[1]);
     assert!(node.expiry_ms().is_some());
 }
+
+#[test]
+fn a_core_link_that_keeps_reconnecting_delays_a_start_for_a_limited_time() {
+    let mut node = Node::starting(&[2, 3]);
+    node.run_for(TICK_MS);
+    node.link(&[0, 1]);
+    assert_eq!(node.peers.taken_over(UNREACHABLE_RETENTION_MS), None);
+    assert_eq!(node.peers.taken_over(2 * UNREACHABLE_RETENTION_MS), Some(Instances::Unknown));
+}

@@ -35,7 +35,10 @@ impl Peers {
         for (address, feed) in &self.feeds {
             match self.connected_sender(address, feed) {
                 Some(sender) => {
-                    if !sender.is_known() && self.ticked_ms < sender.since_ms + TAKE_OVER_MS {
+                    // Every reconnect restarts that time, so a link that keeps failing needs a cap.
+                    let is_syncing = self.ticked_ms < sender.since_ms + TAKE_OVER_MS
+                        && waited_ms < longest_ms + TAKE_OVER_MS;
+                    if !sender.is_known() && is_syncing {
                         return None;
                     }
                     // It is as unreachable as a partitioned member, but nobody relays its slots.
