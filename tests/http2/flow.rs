@@ -159,6 +159,21 @@ fn output_without_progress_ends_the_connection_and_progress_does_not() {
 }
 
 #[test]
+fn an_unread_stream_is_reset_and_the_other_streams_continue() {
+    let mut wire = Wire::new();
+    wire.send([setting(4, 0), call(1, "/bidi"), call(3, "/bidi")].concat());
+    wire.push(1, b"never read");
+    wire.told();
+    wire.noted();
+    wire.now_ms += 30_000;
+    wire.check().unwrap();
+    assert_eq!(wire.told(), ["RST_STREAM 1 ENHANCE_YOUR_CALM"]);
+    assert_eq!(wire.noted(), ["reset 1"]);
+    wire.now_ms += 30_000;
+    wire.check().unwrap();
+}
+
+#[test]
 fn a_socket_that_takes_nothing_is_too_slow() {
     let mut wire = Wire::new();
     wire.codec.set_now(wire.now_ms);

@@ -42,6 +42,9 @@ impl Connection {
         service: &mut impl Service,
     ) -> Result<(), Closed> {
         codec.set_now(now_ms);
+        if self.http2.has_stalled_streams(&codec.http2) {
+            self.reset_stalled(codec, out, service);
+        }
         self.http2.check(&mut codec.http2, out)?;
         let now = codec.http2.now_ms;
         let passed = |due: u32| now.wrapping_sub(due) as i32 >= 0;
@@ -66,6 +69,22 @@ impl Connection {
             self.expire(stream, expired, codec, out, service);
         }
         Ok(())
+    }
+
+    /// Resets the streams that the peer does not read, if it has a stream that works: that one may
+    /// hold an instance. Otherwise the connection is closed.
+    fn reset_stalled(&mut self, codec: &mut Codec, out: &mut Vec<u8>, service: &mut impl Service) {
+        let (stalled, others): (Vec<_>, Vec<_>) =
+            self.http2.streams().iter().partition(|stream| stream.held.is_some());
+        if !others.iter().any(|stream| stream.call.method.kind == Kind::Bidi) {
+            return;
+        }
+        for stream in Vec::from_iter(stalled.iter().map(|stream| stream.id)) {
+            codec.http2.counters.streams_reset_by_us += 1;
+            if let Some(method) = self.abandon(stream, ErrorCode::EnhanceYourCalm, codec, out) {
+                service.reset(stream, method);
+            }
+        }
     }
 
     fn expire(

@@ -57,6 +57,15 @@ impl<C: Default> Connection<C> {
         Err(self.close(reason, core, out))
     }
 
+    /// Whether waiting output has reached its time limit although the peer reads the socket and has
+    /// connection credit: it has only stopped reading some streams.
+    pub fn has_stalled_streams(&self, core: &Core) -> bool {
+        self.flags & (STUCK | CLOSED) == STUCK
+            && core.now_ms.wrapping_sub(self.stuck_ms) >= core.limits.held_ms
+            && self.backlog == 0
+            && self.send.available() > 0
+    }
+
     fn keep_alive(&mut self, core: &mut Core, out: &mut Vec<u8>) -> Result<(), Closed> {
         let every = core.limits.keep_alive_ms;
         let silent = core.now_ms.wrapping_sub(self.heard_ms);
