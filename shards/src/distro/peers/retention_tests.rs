@@ -188,3 +188,12 @@ fn a_core_link_that_keeps_reconnecting_delays_a_start_for_a_limited_time() {
     assert_eq!(node.peers.taken_over(UNREACHABLE_RETENTION_MS), None);
     assert_eq!(node.peers.taken_over(2 * UNREACHABLE_RETENTION_MS), Some(Instances::Unknown));
 }
+
+#[test]
+fn a_start_waits_for_a_slow_core_link() {
+    let mut node = Node::starting(&[2, 3]);
+    node.run_for(TICK_MS);
+    node.link(&[0, 1]);
+    node.peers.ticked_ms += 60_000;
+    assert_eq!(node.peers.taken_over(60_000), None);
+}

@@ -41,8 +41,11 @@ impl Peers {
                     if !sender.is_known() && is_syncing {
                         return None;
                     }
-                    // It is as unreachable as a partitioned member, but nobody relays its slots.
-                    if sender.lacks_links() && !sender.is_known() && waited_ms < longest_ms {
+                    // Nobody relays the slots of a link that is down or slow.
+                    let has_clients =
+                        sender.links_since_ms.is_some() && feed.met.is_some_and(|met| met.serves);
+                    let is_awaited = sender.lacks_links() || has_clients;
+                    if is_awaited && !sender.is_known() && waited_ms < longest_ms {
                         return None;
                     }
                     let is_complete = sender.held_end.is_some_and(|end| end.is_complete)
