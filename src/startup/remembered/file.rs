@@ -17,6 +17,9 @@ pub const NAME: &str = "instances";
 /// Begins the file; its last character is the version of its format.
 const HEADER: &[u8] = b"nacre instances 1\n";
 
+/// The length and the checksum before each payload.
+const FRAME_BYTES: usize = 8;
+
 /// Only the owner may read it.
 const MODE: u32 = 0o600;
 
@@ -30,14 +33,29 @@ pub fn create(path: &Path) -> io::Result<()> {
 /// a partial chunk, which hides anything appended later.
 pub fn append(path: &Path, texts: &SmallFileCipher, items: &Items) -> io::Result<u64> {
     let chunk = framed(&texts.sealed(NAME, item::pack(items))?);
-    OpenOptions::new().append(true).open(path)?.write_all(&chunk)?;
+    let mut file = OpenOptions::new().append(true).open(path)?;
+    if file.metadata()?.len() < HEADER.len() as u64 {
+        return Err(io::Error::other("the file was truncated"));
+    }
+    file.write_all(&chunk)?;
     Ok(chunk.len() as u64)
 }
 
 /// The publications as of the last chunk before the first damaged one.
 pub fn read(path: &Path, texts: &SmallFileCipher) -> io::Result<Items> {
     let mut items = Items::new();
-    for payload in payloads(fs::read(path)?)? {
+    let file = fs::read(path)?;
+    let (length, payloads) = (file.len(), payloads(file)?);
+    let valid: usize = payloads.iter().map(|payload| FRAME_BYTES + payload.len()).sum();
+    if let ignored_bytes @ 1.. = length - HEADER.len() - valid {
+        tracing::warn!(
+            target: "nacre::boot::remembered",
+            path = %path.display(),
+            ignored_bytes,
+            "the instances file is incomplete or damaged; loading the part before that"
+        );
+    }
+    for payload in payloads {
         let mut packed = Bytes::from(texts.opened(NAME, payload.into())?);
         let Some(chunk) = item::unpack(&mut packed) else { break };
         items.extend(chunk);
