@@ -46,6 +46,8 @@ pub struct Verdict {
     pub text: String,
     /// The number of lines that are worse by more than allowed.
     pub worse: usize,
+    /// How many figures both sides have.
+    compared: usize,
 }
 
 /// One figure on both sides.
@@ -121,7 +123,7 @@ fn logarithms(samples: &[f64]) -> Option<(f64, f64)> {
 /// Compares all workloads that both sides have run. `fail_over` is the greatest accepted ratio.
 /// Returns an error when the sides have no workload in common.
 pub fn compare(old: &[Run], new: &[Run], fail_over: f64) -> io::Result<Verdict> {
-    let mut verdict = Verdict { text: String::new(), worse: 0 };
+    let mut verdict = Verdict { text: String::new(), worse: 0, compared: 0 };
     let mut seen: Vec<(&str, &str)> = Vec::new();
     for run in new {
         let key = (run.scenario.as_str(), run.workload.as_str());
@@ -137,6 +139,10 @@ pub fn compare(old: &[Run], new: &[Run], fail_over: f64) -> io::Result<Verdict> 
     if verdict.text.is_empty() {
         return Err(io::Error::other("the two sides have no scenario and workload in common"));
     }
+    if verdict.compared == 0 {
+        let text = verdict.text;
+        return Err(io::Error::other(format!("the two sides have no figure in common:\n{text}")));
+    }
     Ok(verdict)
 }
 
@@ -151,6 +157,7 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, verdict: &mut Ve
     let mut tell = |line: Option<Line>, human: fn(f64) -> String| {
         let Some(line) = line else { return };
         let is_worse = !line.is_covered() && line.ratio > fail_over;
+        verdict.compared += 1;
         verdict.worse += usize::from(is_worse);
         verdict.text += &line.text(human, is_worse);
     };
