@@ -60,7 +60,7 @@ impl Remote {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct Connection {
-    /// HOST[:PORT] or URL; separate the nodes of one cluster by commas (NACRE_SERVER; default
+    /// HOST, HOST:PORT or URL; separate the nodes of one cluster by commas (NACRE_SERVER; default
     /// 127.0.0.1:8848)
     #[arg(long, short, value_name = "ADDRESS", global = true)]
     pub server: Option<String>,

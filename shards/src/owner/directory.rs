@@ -106,7 +106,7 @@ impl Directory {
 
     /// The services of a namespace whose group and name contain these texts: the total, and one
     /// page of them. Without a text for the name, the cost depends on the groups and the page only.
-    /// With one, every name is searched ([`Names::holding`]), and a case-sensitive search compares
+    /// With one, every name is searched (`Names::holding`), and a case-sensitive search compares
     /// each match again. Only administrators search.
     pub fn search(
         &mut self,
