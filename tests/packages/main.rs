@@ -261,7 +261,10 @@ fn shells_complete_and_manual_pages_are_read() {
     let folder = Directory::new("documents");
     let script = run(Command::new(server::binary()).args(["completions", "bash"]));
     let ask = "COMP_WORDS=(nacre sta); COMP_CWORD=1; _nacre nacre sta nacre; echo \"$COMPREPLY\"";
-    let completed = run(Command::new("bash").args(["-c", &format!("{script}\n{ask}")]));
+    // The script is longer than an argument may be.
+    let file = folder.path().join("complete.bash");
+    fs::write(&file, format!("{script}\n{ask}")).expect("the script");
+    let completed = run(Command::new("bash").arg(&file));
     assert_eq!(completed, "status\n");
     run(Command::new(server::binary()).arg("man").arg(folder.path()));
     let page = fs::read_to_string(folder.path().join("nacre.1")).expect("the page");
