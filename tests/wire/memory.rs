@@ -175,12 +175,13 @@ fn a_clone_copies_one_config_at_a_time() {
 #[test]
 fn responses_that_nobody_reads_and_unfinished_requests_stay_within_the_limit() {
     let server = limited_server();
-    // With an escaped character, each response is a copy.
+    // Each response of this route is a copy.
+    let path = "/nacos/v2/cs/config?namespaceId=public&group=g&dataId=d";
     assert_eq!(publish(&server, "public", "d", &format!("%22{}", "x".repeat(8 * MB))).status, 200);
     let unread: Vec<_> = (0..60)
         .map(|_| {
             let mut http = Http::connect(&server);
-            http.begin("GET", &config_path("public", "d"), "", b"");
+            http.begin("GET", path, "", b"");
             http
         })
         .collect();
