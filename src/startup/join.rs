@@ -240,7 +240,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), Fault> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
         let cluster = node.assess(&status, &observations);
-        if let Some(conflict) = cluster.conflict().filter(|_| !group.is_joining()) {
+        if let Some(conflict) = cluster.conflict() {
             return Err(Fault::Refused(conflict.to_string()));
         }
         let join_error = node.join_error.borrow().clone();

@@ -156,8 +156,11 @@ impl<'a> Assessment<'a> {
         }
     }
 
+    /// Only a single voter can have one. A learner whose log ends while the cluster had one voter
+    /// is merely behind.
     pub fn conflict(&self) -> Option<HistoryConflict> {
-        if self.status.voters() != 1 {
+        let voters = self.status.members.iter().filter(|(.., is_voter)| *is_voter);
+        if !voters.map(|(node, ..)| *node).eq([self.status.node]) {
             return None;
         }
         if let Some(other) = self.foreign().into_iter().find(|hello| hello.has_formed_quorum()) {
@@ -167,5 +170,54 @@ impl<'a> Assessment<'a> {
         let is_newer = |hello: &&Hello| hello.view.voters > 1 && hello.view.membership_index > own;
         let newer = self.same_cluster().find(is_newer)?;
         Some(HistoryConflict::Outdated(newer.address.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::hello::tests::member;
+    use crate::cluster::probe::Observation;
+    use nacre_runtime::executor::now;
+    use nacre_storage::raft::{Counted, Role, State};
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    /// The conflict of a node whose log ends with voter 1 and learner 2, when another node reports
+    /// a later membership with two voters.
+    fn conflict_of(node: u64) -> Option<HistoryConflict> {
+        let status = Status {
+            state: State::Ok,
+            role: Role::None,
+            node,
+            cluster: 7,
+            term: 1,
+            leader: None,
+            leader_committed: None,
+            is_current: false,
+            follower_lag: BTreeMap::new(),
+            disk_stall: Duration::ZERO,
+            is_forked: false,
+            invitations: BTreeMap::new(),
+            membership_index: Some(2),
+            members: vec![(1, "a".to_owned(), true), (2, "b".to_owned(), false)],
+            last_log: Some(2),
+            applied: None,
+            checkpointed: None,
+            purged: None,
+            counters: Counted::default(),
+        };
+        let mut hello = member("c", 3, 7);
+        (hello.view.voters, hello.view.membership_index) = (2, 5);
+        let outcome = Outcome::Responded(Box::new(hello));
+        let seen = Observation { outcome, probed: now(), since: now() };
+        let observations = Observations::from([("c".to_owned(), seen)]);
+        Assessment { status: &status, observations: &observations, listed: &[] }.conflict()
+    }
+
+    #[test]
+    fn a_newer_membership_stops_a_single_voter_but_not_its_learner() {
+        assert_eq!(conflict_of(1), Some(HistoryConflict::Outdated("c".to_owned())));
+        assert_eq!(conflict_of(2), None);
     }
 }
