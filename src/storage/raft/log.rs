@@ -9,7 +9,7 @@ use super::encoding::Stored;
 use super::fault::Fault;
 use super::limits::LOG_CACHE_BYTES;
 use super::store::{Store, log_file};
-use super::types::{Entry, LogId, Types, Vote};
+use super::types::{Entry, LogId, Payload, Types, Vote};
 use nacre_runtime::executor::now;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{LogIdOptionExt, OptionalSend};
@@ -218,6 +218,9 @@ impl RaftLogReader<Types> for Log {
         Ok(entries)
     }
 
+    /// Reads entries for replication. A membership is not sent before it is on this node's disk:
+    /// after a crash, a single voter without it could not be told from one that was rolled back,
+    /// and would refuse to start.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let end = {
             let state = self.0.state.borrow();
@@ -228,7 +231,12 @@ impl RaftLogReader<Types> for Log {
             };
             start + (start..end).take_while(fits).count() as u64
         };
-        self.try_get_log_entries(start..end).await
+        let entries = self.try_get_log_entries(start..end).await?;
+        if entries.iter().any(|entry| matches!(entry.payload, Payload::Membership(_))) {
+            // Runs after the writes that were submitted before.
+            self.0.store.log(|_| Ok(())).await?;
+        }
+        Ok(entries)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {

@@ -1,4 +1,4 @@
-//! openraft's test suite for log storage and state machines.
+//! openraft's test suite for log storage and state machines, and our additions to its contract.
 
 use super::{SimFiles, Toy, disk, on_a_core};
 use crate::raft::files::Folder;
@@ -6,9 +6,11 @@ use crate::raft::log::Log;
 use crate::raft::machine::{Applied, Applier};
 use crate::raft::store::redb_file::Identity;
 use crate::raft::store::{Disk, Store};
-use crate::raft::types::Types;
+use crate::raft::types::{Entry, Membership, Payload, Types, log_id};
 use openraft::StorageError;
+use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -36,6 +38,20 @@ impl StoreBuilder<Types, Log, Applier<Toy>> for Simulated {
 #[test]
 fn openrafts_storage_suite() {
     on_a_core(Suite::test_all(Simulated)).unwrap();
+}
+
+#[test]
+fn a_membership_is_replicated_only_when_it_is_durable() {
+    on_a_core(async {
+        let place = SimFiles::default();
+        let (mut log, _applier) = build(disk(&place)).await;
+        place.faults(|faults| faults.sync_ms = 200);
+        let members = Membership::new_with_defaults(vec![BTreeSet::from([1, 2])], [1, 2]);
+        let entry = Entry { log_id: log_id(0, 0), payload: Payload::Membership(members) };
+        log.append([entry], IOFlushed::noop()).await.unwrap();
+        assert_eq!(log.limited_get_log_entries(0, 1).await.unwrap().len(), 1);
+        assert!(log.stalled_for().is_zero(), "the entry is still being written");
+    });
 }
 
 /// A temporary directory, removed when dropped.
