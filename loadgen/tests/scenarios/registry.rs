@@ -120,7 +120,8 @@ impl Registry {
                     let mut state = shared.lock().unwrap();
                     state.connections += 1;
                     let id = state.connections;
-                    let link = Link { id, peer, node: own.clone(), state: shared.clone() };
+                    let (node, state) = (own.clone(), shared.clone());
+                    let link = Link { id, peer, node, state, subscribing: Arc::default() };
                     tokio::spawn(link.serve(socket));
                 }
             });
@@ -192,6 +193,9 @@ struct Link {
     peer: SocketAddr,
     node: Arc<Node>,
     state: Arc<Mutex<State>>,
+    /// Held until the response to a subscription has been written. `h2` interleaves the frames of
+    /// its streams, so a later push could otherwise arrive before the response's trailers.
+    subscribing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Link {
@@ -257,11 +261,17 @@ impl Link {
         let (message, _) = envelope::split_message(&bytes).unwrap().unwrap();
         let request = envelope::decode(message).unwrap();
         let body: Value = serde_json::from_slice(request.body).unwrap();
+        let is_subscription = request.kind == "SubscribeServiceRequest";
+        let guard = if is_subscription { Some(self.subscribing.lock().await) } else { None };
         let (kind, answer) = self.answer(request.kind, &body);
         let mut out = Vec::new();
         envelope::encode_message(&kind, "", &[], answer.to_string().as_bytes(), &mut out);
         let _ = stream.send_data(out.into(), false);
         let _ = stream.send_trailers(trailers());
+        if guard.is_some() {
+            // The runtime has one thread: the connection's task writes before this one resumes.
+            tokio::task::yield_now().await;
+        }
     }
 
     fn answer(&self, kind: &str, body: &Value) -> (String, Value) {
@@ -331,8 +341,10 @@ impl Link {
 
     async fn stream(self, mut body: RecvStream, mut stream: SendStream<Bytes>) {
         let (outbox, mut waiting) = mpsc::channel::<(String, Vec<u8>)>(STREAM_QUEUE_MAX);
+        let subscribing = self.subscribing.clone();
         tokio::spawn(async move {
             while let Some((kind, body)) = waiting.recv().await {
+                let _guard = subscribing.lock().await;
                 if kind == END {
                     let _ = stream.send_trailers(trailers());
                     return;
