@@ -59,7 +59,7 @@ pub fn judge(host: &Host, cores: usize, engine: &mut EngineSettings) -> Verdict 
             verdict.warnings.extend(engine.why.as_ref().map(|why| {
                 format!(
                     "using epoll, not io_uring: {why}. All features work, but small requests \
-                     cost more CPU (docs/performance.md). Set nacre.engine=io_uring to print the \
+                     cost more CPU (docs/benchmarks.md). Set nacre.engine=io_uring to print the \
                      required host changes, or nacre.engine=epoll to silence this warning"
                 )
             }));
