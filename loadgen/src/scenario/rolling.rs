@@ -1,9 +1,9 @@
 //! `rolling`: a rolling deployment of one large service with many subscribers.
 //!
 //! Instances are replaced in batches: the new ones connect and register, then as many old ones
-//! disconnect. Every list must have each instance or its replacement, and every subscriber must end
-//! with exactly the new ones. Bystanders, the clients of small unrelated services, measure what the
-//! deployment costs them.
+//! disconnect. No list may lose a live instance, and every subscriber must end with exactly the new
+//! ones. Bystanders, the clients of small unrelated services, measure what the deployment costs
+//! them.
 //!
 //! Providers and bystanders each have a thread besides those of the subscribers, so that they do
 //! not wait while large lists are read. All threads pass the same barriers, in this order: the old
@@ -20,7 +20,7 @@ use crate::engine::priority;
 use crate::report::Report;
 use crate::team;
 use std::io;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 /// The threads of the providers and the bystanders; those of the subscribers follow. Bystanders
@@ -56,6 +56,15 @@ pub struct Plan {
     pub run: String,
 }
 
+/// The providers' progress. It is updated before the disconnects that it describes.
+#[derive(Default)]
+struct Deployment {
+    /// The old instances below this number may have disconnected.
+    retired: AtomicUsize,
+    /// When the last of them began to disconnect.
+    retired_ns: AtomicU64,
+}
+
 /// Deploys the service, replaces all its instances, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!(
@@ -68,8 +77,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     );
     target.check_divisible(plan.subscribers, "subscribers")?;
     let threads = target.threads;
-    // When the last old instances began to disconnect.
-    let deployed_ns = AtomicU64::new(0);
+    let deployment = Deployment::default();
     target.in_team(SUBSCRIBERS + threads, "rolling", workload, |target, report| {
         let index = target.team.index();
         if plan.idle_priority && index != BYSTANDERS {
@@ -77,10 +85,10 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         }
         match index {
             BYSTANDERS => bystanders(plan, target, report),
-            PROVIDERS => providers::run(plan, &deployed_ns, target, report),
+            PROVIDERS => providers::run(plan, &deployment, target, report),
             _ => {
                 let clients = team::share(plan.subscribers, index - SUBSCRIBERS, threads);
-                subscribers::run(plan, clients, &deployed_ns, target, report)
+                subscribers::run(plan, clients, &deployment, target, report)
             }
         }
     })

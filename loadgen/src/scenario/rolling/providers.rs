@@ -1,15 +1,15 @@
 //! The providers of a rolling deployment. Client `i` registers instance `i`, and client
 //! `instances + i` replaces it.
 
-use super::Plan;
 use super::group::{Group, Receiver};
+use super::{Deployment, Plan};
 use crate::progress::Progress;
 use crate::report::Report;
 use crate::scenario::{Costs, Target, feed};
 use crate::session::Script;
 use std::io;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 /// Providers do not subscribe.
 struct Providers;
@@ -20,7 +20,7 @@ impl Receiver for Providers {
 
 pub(super) fn run(
     plan: &Plan,
-    deployed_ns: &AtomicU64,
+    deployment: &Deployment,
     target: &Target,
     report: &mut Report,
 ) -> io::Result<()> {
@@ -41,7 +41,8 @@ pub(super) fn run(
         due_ns = group.drive.now_ns() + plan.every.as_nanos() as u64;
         let end = instances.min(first + plan.batch);
         start(plan, instances + first..instances + end, &mut group)?;
-        deployed_ns.store(group.drive.now_ns(), Ordering::SeqCst);
+        deployment.retired.store(end, Ordering::SeqCst);
+        deployment.retired_ns.store(group.drive.now_ns(), Ordering::SeqCst);
         for old in first..end.min(group.drive.opened()) {
             group.drive.leave(old as u32);
         }

@@ -1,15 +1,19 @@
 //! The subscribers of a rolling deployment, and the check of their lists. Each distinct list is
 //! parsed once; for the other subscribers it costs a comparison of bytes.
+//!
+//! One node orders all changes, so each of its lists has every instance or its replacement. Nodes
+//! of a cluster replicate independently: a disconnect on one may overtake an earlier registration
+//! on another. There, only a list that loses a live instance of an earlier list is a fault.
 
-use super::Plan;
 use super::group::{Group, Receiver};
+use super::{Deployment, Plan};
 use crate::report::Report;
 use crate::scenario::crowd::truth::{Glance, Glances};
 use crate::scenario::{Costs, Target, feed, report_counts};
 use crate::series::Series;
 use crate::session::Script;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// What a list contains.
@@ -22,23 +26,16 @@ enum Contents {
     /// Exactly the new instances.
     New,
     /// Neither an instance nor its replacement.
-    Incomplete,
+    Gap,
     /// A duplicate or unknown instance, or no list at all.
     Invalid,
 }
 
 impl Contents {
-    fn new(list: &Glance, instances: usize) -> Self {
-        let mut listed = vec![false; 2 * instances];
-        for instance in list.instances() {
-            match listed.get_mut(instance) {
-                Some(seen) if !*seen => *seen = true,
-                _ => return Self::Invalid,
-            }
-        }
-        let (old, new) = listed.split_at(instances);
+    fn new(listed: &[bool]) -> Self {
+        let (old, new) = listed.split_at(listed.len() / 2);
         if old.iter().zip(new).any(|(old, new)| !old && !new) {
-            Self::Incomplete
+            Self::Gap
         } else if !new.contains(&true) {
             Self::Old
         } else if !old.contains(&true) {
@@ -49,26 +46,73 @@ impl Contents {
     }
 }
 
+/// For each old and new instance whether it is listed; `None` if one is unknown or listed twice.
+fn listed(list: &Glance, instances: usize) -> Option<Vec<bool>> {
+    let mut listed = vec![false; 2 * instances];
+    for instance in list.instances() {
+        *listed.get_mut(instance).filter(|is_listed| !**is_listed)? = true;
+    }
+    Some(listed)
+}
+
 /// The last list of a subscriber.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct Subscriber {
     contents: Contents,
     revision: i64,
     /// Since when its lists have had these contents.
     since_ns: u64,
+    /// For each instance whether any of its lists has had it.
+    seen: Vec<bool>,
 }
 
-struct Subscribers {
+impl Subscriber {
+    /// Records a list. Returns whether it lacks an instance from `retired` on that was seen before.
+    fn loses_live_instance(&mut self, listed: &[bool], retired: usize) -> bool {
+        let mut is_lost = false;
+        for (seen, is_listed) in self.seen[retired..].iter_mut().zip(&listed[retired..]) {
+            is_lost |= *seen & !is_listed;
+            *seen |= is_listed;
+        }
+        is_lost
+    }
+}
+
+struct Subscribers<'a> {
+    deployment: &'a Deployment,
+    is_cluster: bool,
     instances: usize,
     all: Vec<Subscriber>,
     glances: Glances,
     lists: u64,
+    /// Lists that have lost a live instance; on one node, also those with a gap.
     incomplete: u64,
+    /// In a cluster: other lists with neither an instance nor its replacement.
+    reordered: u64,
     invalid: u64,
     out_of_order: u64,
 }
 
-impl Receiver for Subscribers {
+impl<'a> Subscribers<'a> {
+    fn new(instances: usize, clients: usize, deployment: &'a Deployment, is_cluster: bool) -> Self {
+        let seen = vec![false; 2 * instances];
+        let subscriber = Subscriber { contents: Contents::Invalid, revision: 0, since_ns: 0, seen };
+        Self {
+            deployment,
+            is_cluster,
+            instances,
+            all: vec![subscriber; clients],
+            glances: Glances::default(),
+            lists: 0,
+            incomplete: 0,
+            reordered: 0,
+            invalid: 0,
+            out_of_order: 0,
+        }
+    }
+}
+
+impl Receiver for Subscribers<'_> {
     fn receive(&mut self, client: u32, body: &[u8], now_ns: u64) {
         self.lists += 1;
         let Some(list) = self.glances.read(body) else {
@@ -81,16 +125,23 @@ impl Receiver for Subscribers {
             self.out_of_order += 1;
             return;
         }
-        let contents = Contents::new(&list, self.instances);
-        self.incomplete += u64::from(contents == Contents::Incomplete);
+        let listed = listed(&list, self.instances);
+        let contents = listed.as_deref().map_or(Contents::Invalid, Contents::new);
+        let retired = self.deployment.retired.load(Ordering::SeqCst);
+        let is_lost = listed.is_some_and(|it| subscriber.loses_live_instance(&it, retired));
+        let has_gap = contents == Contents::Gap;
+        self.incomplete += u64::from(is_lost || has_gap && !self.is_cluster);
+        self.reordered += u64::from(!is_lost && has_gap && self.is_cluster);
         self.invalid += u64::from(contents == Contents::Invalid);
-        let since_ns = if contents == subscriber.contents { subscriber.since_ns } else { now_ns };
-        *subscriber = Subscriber { contents, revision: list.revision(), since_ns };
+        if contents != subscriber.contents {
+            (subscriber.contents, subscriber.since_ns) = (contents, now_ns);
+        }
+        subscriber.revision = list.revision();
     }
 }
 
 /// The number of connected subscribers whose last list has other contents.
-fn lacking(group: &Group<Subscribers>, contents: Contents) -> usize {
+fn lacking(group: &Group<Subscribers<'_>>, contents: Contents) -> usize {
     let all = group.events.receiver.all.iter().zip(0..);
     all.filter(|(it, client)| it.contents != contents && group.drive.is_ready(*client)).count()
 }
@@ -98,19 +149,12 @@ fn lacking(group: &Group<Subscribers>, contents: Contents) -> usize {
 pub(super) fn run(
     plan: &Plan,
     clients: usize,
-    deployed_ns: &AtomicU64,
+    deployment: &Deployment,
     target: &Target,
     report: &mut Report,
 ) -> io::Result<()> {
-    let subscribers = Subscribers {
-        instances: plan.instances,
-        all: vec![Subscriber { contents: Contents::Invalid, revision: 0, since_ns: 0 }; clients],
-        glances: Glances::default(),
-        lists: 0,
-        incomplete: 0,
-        invalid: 0,
-        out_of_order: 0,
-    };
+    let subscribers =
+        Subscribers::new(plan.instances, clients, deployment, target.node_count() > 1);
     let mut group = Group::new(plan, clients, "SubscribeServiceResponse", subscribers, target)?;
     group.connect(clients)?;
     group.barrier()?;
@@ -130,13 +174,13 @@ pub(super) fn run(
     let received = group.drive.traffic().received_bytes - traffic.received_bytes;
     report.count("received_bytes", received, "bytes received");
     report_counts(&[(wrong_before as u64, "wrong lists before the deployment")], report);
-    report_lists(&group, deployed_ns.load(Ordering::SeqCst), target, report);
+    report_lists(&group, deployment.retired_ns.load(Ordering::SeqCst), report);
     group.report(report);
     group.barrier()
 }
 
 /// Waits for the push that follows each subscription, so that the quiet time is quiet.
-fn wait_for_silence(group: &mut Group<Subscribers>) -> io::Result<()> {
+fn wait_for_silence(group: &mut Group<Subscribers<'_>>) -> io::Result<()> {
     const SILENCE_NS: u64 = 500_000_000;
     loop {
         let lists = group.events.receiver.lists;
@@ -148,12 +192,7 @@ fn wait_for_silence(group: &mut Group<Subscribers>) -> io::Result<()> {
     }
 }
 
-fn report_lists(
-    group: &Group<Subscribers>,
-    deployed_ns: u64,
-    target: &Target,
-    report: &mut Report,
-) {
+fn report_lists(group: &Group<Subscribers<'_>>, deployed_ns: u64, report: &mut Report) {
     let subscribers = &group.events.receiver;
     let mut delays = Series::default();
     delays.begin(deployed_ns, Duration::ZERO);
@@ -165,13 +204,57 @@ fn report_lists(
     report.count("wrong_final_lists", wrong, "wrong final lists");
     report.count("incomplete_lists", subscribers.incomplete, "incomplete lists");
     report.series("final_list", "last batch to final list", &delays);
-    // In a cluster, a node may learn of a disconnect before a registration on another node.
-    let incomplete = if target.other_nodes.is_empty() { subscribers.incomplete } else { 0 };
+    let incomplete = if subscribers.is_cluster {
+        let label = "lists in which a disconnect overtook a registration";
+        report.count("reordered_lists", subscribers.reordered, label);
+        "lists lost a live instance"
+    } else {
+        "lists lost a live instance, or had neither an instance nor its replacement"
+    };
     let counts = [
         (if group.drive.is_interrupted() { 0 } else { wrong }, "subscribers lack the final list"),
-        (incomplete, "lists had neither an instance nor its replacement"),
+        (subscribers.incomplete, incomplete),
         (subscribers.invalid, "lists were unreadable or had a duplicate or unknown instance"),
         (subscribers.out_of_order, "lists older than one before them"),
     ];
     report_counts(&counts, report);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    /// The incomplete and the reordered lists among these, each with the number of retired
+    /// instances. Instances 2 and 3 replace 0 and 1.
+    fn check(is_cluster: bool, lists: &[(usize, &[usize])]) -> (u64, u64) {
+        let deployment = Deployment::default();
+        let mut subscribers = Subscribers::new(2, 1, &deployment, is_cluster);
+        for (revision, (retired, list)) in lists.iter().enumerate() {
+            deployment.retired.store(*retired, Ordering::SeqCst);
+            let hosts: Vec<_> = list.iter().map(|number| feed::instance(*number, 0, 0)).collect();
+            let name = feed::service_name("run", 0);
+            let info = json!({"name": name, "hosts": hosts, "lastRefTime": revision});
+            let body = json!({"requestId": "1", "serviceInfo": info});
+            subscribers.receive(0, body.to_string().as_bytes(), 0);
+        }
+        assert_eq!(subscribers.invalid, 0);
+        (subscribers.incomplete, subscribers.reordered)
+    }
+
+    #[test]
+    fn a_disconnect_may_overtake_a_registration_only_in_a_cluster() {
+        let lists: [(usize, &[usize]); 3] = [(0, &[0, 1]), (1, &[1]), (1, &[1, 2])];
+        assert_eq!((check(true, &lists), check(false, &lists)), ((0, 1), (1, 0)));
+    }
+
+    #[test]
+    fn the_loss_of_a_live_instance_is_a_fault_everywhere() {
+        for is_cluster in [false, true] {
+            // An old instance with and without its replacement, and a new one.
+            assert_eq!(check(is_cluster, &[(0, &[0, 1]), (0, &[1, 2])]), (1, 0));
+            assert_eq!(check(is_cluster, &[(0, &[0, 1]), (1, &[2])]), (1, 0));
+            assert_eq!(check(is_cluster, &[(1, &[1, 2]), (1, &[1]), (2, &[3])]), (2, 0));
+        }
+    }
 }
