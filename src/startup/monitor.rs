@@ -36,6 +36,12 @@ const FORKED: &str = "the other members have lost committed entries that this no
                       and have continued without them; this node keeps its data and is not ready. \
                       Back it up, then see \"Disaster recovery\" in the manual";
 
+const LINKS_DOWN: &str = "instance lists may be stale and retained instances do not expire, \
+                          because replication links keep failing from these members";
+
+const LINKS_TUNNELLED: &str = "replication uses the control connection, because new connections \
+                               fail to the peer port of these members";
+
 pub struct Monitor {
     node: Rc<Node>,
     group: Group<Replica>,
@@ -92,6 +98,7 @@ impl Monitor {
         let serving = cluster.peers().filter(|hello| hello.serves);
         node.shared.tables.modules().set_peers(serving.map(|hello| hello.view.function_mode));
         self.raise_alerts(&cluster);
+        self.raise_link_alerts();
         self.publish_view(&cluster);
         self.publish_members(&cluster);
         if let Some(request) = node.shared.transfers.take() {
@@ -158,18 +165,7 @@ impl Monitor {
             ("forked", is_forked, FORKED),
             ("foreign-cluster", is_foreign, &foreign_alert),
         ] {
-            let alert = is_raised.then(|| message.to_owned());
-            // Startup reports what it waits for by itself.
-            let is_logged = self.node.me.serves.get() || name != "quorum";
-            match (shared.members.set_alert(name, alert.clone()) && is_logged, alert) {
-                (true, Some(message)) => {
-                    tracing::warn!(target: "nacre::boot::keeper", alert = name, "{message}")
-                }
-                (true, None) => {
-                    tracing::info!(target: "nacre::boot::keeper", alert = name, "alert resolved")
-                }
-                (false, _) => {}
-            }
+            self.set_alert(name, is_raised.then(|| message.to_owned()));
         }
         let message = || format!("unreachable members: {}", unreachable.join(", "));
         shared.members.set_alert("members", (!unreachable.is_empty()).then(message));
@@ -183,6 +179,32 @@ impl Monitor {
             foreign_members: foreign.len() as u64,
             leader_transfers: cluster.status.counters.leader_transfers,
         });
+    }
+
+    fn raise_link_alerts(&self) {
+        let distro = &self.node.distro;
+        for (name, members, message) in [
+            ("links-down", distro.links_down(), LINKS_DOWN),
+            ("links-tunnelled", distro.links_tunnelled(), LINKS_TUNNELLED),
+        ] {
+            let alert = || format!("{message}: {}", members.join(", "));
+            self.set_alert(name, (!members.is_empty()).then(alert));
+        }
+    }
+
+    /// Raises or clears an alert, and logs a change.
+    fn set_alert(&self, name: &'static str, alert: Option<String>) {
+        // Startup reports what it waits for by itself.
+        let is_logged = self.node.me.serves.get() || name != "quorum";
+        match (self.node.shared.members.set_alert(name, alert.clone()) && is_logged, alert) {
+            (true, Some(message)) => {
+                tracing::warn!(target: "nacre::boot::keeper", alert = name, "{message}")
+            }
+            (true, None) => {
+                tracing::info!(target: "nacre::boot::keeper", alert = name, "alert resolved")
+            }
+            (false, _) => {}
+        }
     }
 
     /// Updates what this node reports to the others.

@@ -2,8 +2,9 @@
 
 use crate::nodes::{Nodes, WAIT};
 use crate::server::{Server, http_get};
+use crate::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
 use crate::wait::until;
-use nacre_client::{Client, ServiceName, addresses, instance};
+use nacre_client::{Client, Profile, ServiceName, addresses, instance};
 
 /// Enough for every link to carry some.
 const SERVICES: usize = 32;
@@ -146,4 +147,48 @@ fn the_switch_to_core_links_empties_no_list() {
         assert_eq!(info.hosts.len(), 1, "{info:?}");
         current.extend((addresses(&info) == ["10.0.0.2:80"]).then(|| info.name.clone()));
     }
+}
+
+#[test]
+fn links_that_cannot_connect_are_tunnelled_and_reported() {
+    const UNREACHABLE: &str = "members are unreachable; retaining";
+    const RESUMED: &str = "resumed the expiry of retained instances";
+    let mut bed = Testbed::new(3, &[STABLE_LEADER, "nacre.shards=2"]);
+    // Core links open when node 2 returns without this limit.
+    bed[2].settings.push("nacre.cluster.max-version=2".to_owned());
+    bed.start_three();
+    let [provider, reader] = [0, 1].map(|node| {
+        let mut client = Client::connect(bed[node].endpoint().grpc(), Profile::default()).unwrap();
+        client.set_call_timeout(DEADLINE);
+        client
+    });
+    provide(&provider, "10.0.0.1");
+    wait_until("the control connection", || lists(&reader, &["10.0.0.1"]));
+    bed.network.block_new_connections(0, 1);
+    bed[2].kill();
+    bed[2].settings.pop();
+    bed[2].start();
+
+    let status = wait_for("the alert", || {
+        let status = bed[0].status();
+        status.json["alerts"]["links-tunnelled"].is_string().then_some(status).ok_or("none")
+    });
+    assert_eq!(status.code, Some(1));
+    let alert = status.json["alerts"]["links-tunnelled"].as_str().unwrap();
+    assert!(alert.ends_with(&format!("members: {}", bed[1].address())), "{alert}");
+    provide(&provider, "10.0.0.2");
+    wait_until("changes to pass the tunnel", || lists(&reader, &["10.0.0.2"]));
+    wait_until("expiry to resume", || {
+        let log = bed[1].log();
+        log.rfind(UNREACHABLE).is_some_and(|at| log[at..].contains(RESUMED))
+    });
+
+    bed.network.heal();
+    bed.wait_healthy(&[0, 1, 2]);
+    for core in 0..2 {
+        let series = format!("nacre_distro_links{{core=\"{core}\",role=\"receiver\"}}");
+        wait_until("direct links", || bed[1].endpoint().metric(&series) == Some(2.0));
+    }
+    provide(&provider, "10.0.0.3");
+    wait_until("changes to pass the direct links", || lists(&reader, &["10.0.0.3"]));
 }

@@ -14,3 +14,7 @@ pub const LINK_HANDSHAKES_MAX: usize = 16;
 
 /// Milliseconds between heartbeats on the control connection, which carries no digests.
 pub const LINK_HEARTBEAT_MS: u64 = 1_000;
+
+/// Milliseconds for which the links of a connected member may be down or failing before that is
+/// reported. Longer than [`SYNC_MS_MAX`](crate::limits::SYNC_MS_MAX), which a repair may take.
+pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;

@@ -63,6 +63,7 @@ struct State {
     bytes: HashMap<Direction, u64>,
     pids: HashMap<usize, u32>,
     firewalled: Option<usize>,
+    blocked: Option<Direction>,
     hosts: u32,
 }
 
@@ -168,11 +169,16 @@ impl Network {
         self.state.lock().firewalled = Some(node);
     }
 
+    /// Drops new connections from one node to another. Established ones still work.
+    pub fn block_new_connections(&self, from: usize, to: usize) {
+        self.state.lock().blocked = Some((from, to));
+    }
+
     /// Ends all faults.
     pub fn heal(&self) {
         let mut state = self.state.lock();
         state.links.clear();
-        state.firewalled = None;
+        (state.firewalled, state.blocked) = (None, None);
     }
 
     /// Bytes that all other nodes have sent to `node`.
@@ -207,7 +213,11 @@ async fn forward(state: Shared, mut client: TcpStream, to: usize, ip: Ipv4Addr) 
         pids.into_iter().find(|(_, pid)| owns_socket(*pid, inode))
     });
     let Some((from, _)) = owner.await? else { return Ok(()) };
-    if state.lock().firewalled == Some(to) {
+    let is_dropped = {
+        let state = state.lock();
+        state.firewalled == Some(to) || state.blocked == Some((from, to))
+    };
+    if is_dropped {
         sleep(CUT_TIMEOUT).await;
         return Ok(());
     }

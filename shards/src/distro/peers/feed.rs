@@ -64,6 +64,8 @@ pub struct Feed {
     pub relay_request_ms: u64,
     /// The node has accepted core links since it was last met.
     pub has_links: bool,
+    /// Since when the node has been connected without working links to this one.
+    pub links_down_ms: Option<u64>,
     /// The earliest time of the next heartbeat.
     pub heartbeat_ms: u64,
 }
@@ -87,6 +89,7 @@ impl Feed {
             retained_until_ms,
             relay_request_ms: 0,
             has_links: false,
+            links_down_ms: None,
             heartbeat_ms: 0,
         }
     }

@@ -9,6 +9,7 @@ use super::job::JobKind;
 use super::sender::Sender;
 use super::{Act, Peers};
 use crate::distro::control::Stage;
+use crate::distro::limits::LINKS_DOWN_REPORT_MS;
 use crate::distro::link::LinkRequest;
 use crate::distro::{NodeSet, Part, Reachability, Request};
 use crate::key::{Core, Peer};
@@ -19,6 +20,14 @@ impl Peers {
     /// Whether a member is unreachable, so that retained instances do not expire.
     pub fn is_partitioned(&self) -> bool {
         self.reachability.is_partitioned()
+    }
+
+    /// The addresses of connected members whose links have been down or failing for a while. They
+    /// count as unreachable without a time limit, because they may be serving any client.
+    pub fn links_down(&self) -> Vec<String> {
+        let is_overdue = |since_ms| self.ticked_ms >= since_ms + LINKS_DOWN_REPORT_MS;
+        let down = self.feeds.iter().filter(|(_, feed)| feed.links_down_ms.is_some_and(is_overdue));
+        down.map(|(address, _)| address.clone()).collect()
     }
 
     /// The node of a feed has refused a connection.
@@ -56,6 +65,9 @@ impl Peers {
             }
             let is_complete =
                 |of: &&Sender| of.is_in_contact(now_ms) && !(needs_links && of.lacks_links());
+            let lacks_links =
+                connected.is_some_and(|of| of.links_since_ms.is_some() && !is_complete(&of));
+            feed.links_down_ms = lacks_links.then(|| feed.links_down_ms.unwrap_or(now_ms));
             if let Some(sender) = connected.filter(is_complete) {
                 (feed.node, feed.is_down) = (Some(sender.run.node), false);
                 in_contact += 1;

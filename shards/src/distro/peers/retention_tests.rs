@@ -176,8 +176,27 @@ fn nothing_expires_while_one_core_link_of_a_member_is_down() {
     node.refusing.push(3);
     node.run_for(2 * UNREACHABLE_RETENTION_MS);
     assert_eq!(node.dropped_ms, BTreeMap::new());
+    assert_eq!(node.peers.links_down(), ["2"]);
     node.link(&[1]);
     assert!(node.expiry_ms().is_some());
+}
+
+#[test]
+fn a_core_link_that_keeps_reconnecting_is_reported_until_it_stays_open() {
+    let mut node = Node::serving();
+    node.link(&[0, 1]);
+    for round in 1..=10 {
+        // Admitted, but no comparison succeeds on it.
+        node.link(&[1]);
+        for _ in 0..20 {
+            node.now_ms += TICK_MS;
+            node.peers.tick(node.now_ms);
+            node.execute();
+        }
+        assert_eq!(node.peers.links_down().len(), usize::from(round >= 8), "round {round}");
+    }
+    node.run_for(TICK_MS);
+    assert!(node.peers.links_down().is_empty());
 }
 
 #[test]
