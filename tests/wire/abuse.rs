@@ -39,7 +39,8 @@ fn closed_by(reason: &str) -> String {
 
 /// Runs one class of attack: `opening` once, then frames of `flood` until the server closes.
 fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
-    let server = Server::start();
+    // The warm-up would not reach the buffers of many shards.
+    let server = Server::start_with(&["-D", "nacre.shards=2"]);
     let honest = Honest::start(&server);
     let alone = honest.p99_until(Duration::from_millis(500));
     let attack = |_| end_of(&server, opening, &flood);
@@ -285,6 +286,8 @@ fn a_subscriber_with_a_closed_window_costs_little_and_is_dropped() {
         std::thread::sleep(LIFE_SIGN); // The attacker's own pace.
     }
     until_metric(&server, &closed_by("too_slow"), 1.0);
+    until_metric(&server, r#"nacre_connections_closed_total{reason="too_slow"}"#, 1.0);
+    assert_eq!(metric(&server, r#"nacre_connections_closed_total{reason="protocol"}"#), 0.0);
     healthy.health_check().unwrap();
 }
 

@@ -309,8 +309,8 @@ impl CoreState {
         }
         match verdict {
             Ok(progress) => Some(progress),
-            Err(_) => {
-                self.refuse(sends, socket);
+            Err(closed) => {
+                self.refuse(sends, socket, closed.reason);
                 None
             }
         }
@@ -367,12 +367,15 @@ impl CoreState {
         self.checks.schedule(&mut self.links, socket, due_ms);
     }
 
-    /// Closes a connection after a protocol error, once the queued bytes that explain the error are
-    /// sent.
-    pub(super) fn refuse(&mut self, sends: &mut Sends, socket: Socket) {
+    /// Closes a connection that the protocol layer has ended, once the queued bytes that explain
+    /// the reason are sent.
+    pub(super) fn refuse(&mut self, sends: &mut Sends, socket: Socket, reason: grpc::Reason) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         link.leaving = true;
-        self.metrics.inc(Counter::ClosedProtocol);
+        self.metrics.inc(match reason {
+            grpc::Reason::TooSlow => Counter::ClosedTooSlow,
+            _ => Counter::ClosedProtocol,
+        });
         secured::close(sends, socket, &mut link.tls, Closing::AfterQueued);
     }
 

@@ -107,8 +107,9 @@ impl CoreState {
         backlog: Option<usize>,
         outcome: Outcome,
     ) {
-        if let Outcome::Closed(_) = outcome {
-            return self.refuse(sends, Socket { slot: conn.slot, generation: conn.generation });
+        if let Outcome::Closed(closed) = outcome {
+            let socket = Socket { slot: conn.slot, generation: conn.generation };
+            return self.refuse(sends, socket, closed.reason);
         }
         if outcome == Outcome::Held {
             let socket = Socket { slot: conn.slot, generation: conn.generation };

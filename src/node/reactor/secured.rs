@@ -190,7 +190,7 @@ impl CoreState {
         let peer = self.shard.peer_ip(conn_key(self.home, socket));
         let peer = peer.map_or("somebody".to_owned(), |peer| peer.to_string());
         self.node.tls.iter().for_each(|port| port.handshakes.note_refused(&peer, &why));
-        self.refuse(sends, socket);
+        self.refuse(sends, socket, nacre_transport::grpc::Reason::Protocol);
     }
 }
 
