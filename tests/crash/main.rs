@@ -9,6 +9,7 @@ mod configs;
 mod full;
 mod history;
 mod instances;
+mod instances_file;
 mod killed;
 mod kinds;
 mod mount;

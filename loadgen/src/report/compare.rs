@@ -288,6 +288,15 @@ mod tests {
     }
 
     #[test]
+    fn a_common_workload_without_a_common_figure_is_an_error() {
+        let mut empty = run(1, 1_000, u64::MAX);
+        empty.series.clear();
+        empty.figures.clear();
+        let error = compare(&[run(1, 1_000, u64::MAX)], &[empty], 1.1).err().expect("an error");
+        assert!(error.to_string().contains("no figure in common"), "{error}");
+    }
+
+    #[test]
     fn nothing_in_common_is_an_error() {
         let mut other = run(1, 1_000, u64::MAX);
         other.workload = "else".into();
