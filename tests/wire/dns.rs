@@ -348,7 +348,7 @@ fn long_lists_are_cut_over_udp_and_whole_over_tcp() {
 
 #[test]
 fn connections_have_limits() {
-    let node = Node::start(&["-D", "nacre.cores=0"]);
+    let node = Node::start(&["-D", "nacre.cores=0", "-D", "nacre.shards=1"]);
     // A query that is too long ends its connection.
     let mut long = TcpStream::connect(node.dns).expect("connect");
     long.set_read_timeout(Some(WAIT)).expect("set a timeout");

@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 pub const MB: usize = 1_000_000;
+/// Each shard takes part of a memory limit, and the tests' sizes assume two.
+pub const TWO_SHARDS: &str = "nacre.shards=2";
 const EXHAUSTED: &str = "memory budget is exhausted";
 const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
 
@@ -19,7 +21,8 @@ pub fn limited_server() -> Server {
 
 pub fn limited_server_with(arguments: &[&str]) -> Server {
     let limit = [(DATA_LIMIT, "268435456")];
-    let server = Server::start_in(Directory::new("memory"), arguments, &limit);
+    let arguments = [&["-D", TWO_SHARDS], arguments].concat();
+    let server = Server::start_in(Directory::new("memory"), &arguments, &limit);
     assert_eq!(metric(&server, "nacre_memory_limit_bytes"), 268_435_456.0);
     server
 }

@@ -5,7 +5,7 @@ use crate::config_files::import;
 use crate::http_client::Http;
 use crate::jobs::zip;
 use crate::memory::{
-    MB, fill_with_instances, limited_server, limited_server_with, publish, service_in,
+    MB, TWO_SHARDS, fill_with_instances, limited_server, limited_server_with, publish, service_in,
 };
 use crate::server::Server;
 use crate::support::*;
@@ -55,6 +55,25 @@ fn typed_readers_of_a_large_config() {
             scope.spawn(move || assert!(reader.next(WAIT).unwrap().content == *content));
         }
     });
+}
+
+#[test]
+fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
+    let mut server = Server::start();
+    // Stored with six bytes for each character: the node has memory for that once, but not twice.
+    assert_eq!(publish(&server, "a", "c", &"\u{1}".repeat(8 * MB)).status, 200);
+    assert!(server.terminate().success());
+    server.add_arguments(&["-D", "nacre.memory.limit=120MiB", "-D", TWO_SHARDS]);
+    server.start_again();
+    let provider = client(&server);
+    let rejected = r#"nacre_memory_rejected_total{kind="buffer"}"#;
+    let before = metric(&server, rejected);
+    let mut reader = call::<GetConfigResponse>(&server, "GetConfig");
+    reader.end().unwrap();
+    let status = reader.status(WAIT).unwrap();
+    assert!(status.starts_with("14 not enough memory"), "{status}");
+    assert!(metric(&server, rejected) > before);
+    provider.health_check().unwrap();
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::streams::Streams;
 use crate::http_client::Http;
-use crate::memory::{MB, limited_server, publish};
+use crate::memory::{MB, TWO_SHARDS, limited_server, publish};
 use crate::server::Server;
 use crate::support::*;
 use nacre_client::instance;
@@ -74,7 +74,7 @@ fn the_watchers_of_one_connection_take_turns() {
 /// Each filter has its own message, and together they exceed the limit.
 #[test]
 fn subscribers_with_different_filters_wait_for_memory() {
-    let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB"]);
+    let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB", "-D", TWO_SHARDS]);
     let (provider, padding) = (client(&server), "x".repeat(900));
     let batch: Vec<_> =
         (1..=1_000).map(|port| instance("10.0.0.1", port, &[("p", &padding)])).collect();
