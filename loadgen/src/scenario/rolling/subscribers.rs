@@ -2,8 +2,8 @@
 //! parsed once; for the other subscribers it costs a comparison of bytes.
 //!
 //! One node orders all changes, so each of its lists has every instance or its replacement. Nodes
-//! of a cluster replicate independently: a disconnect on one may overtake an earlier registration
-//! on another. There, only a list that loses a live instance of an earlier list is a fault.
+//! of a cluster replicate independently: a subscription or a disconnect on one may overtake an
+//! earlier registration on another. There, only the loss of a listed live instance is a fault.
 
 use super::group::{Group, Receiver};
 use super::{Deployment, Plan};
@@ -87,7 +87,7 @@ struct Subscribers<'a> {
     lists: u64,
     /// Lists that have lost a live instance; on one node, also those with a gap.
     incomplete: u64,
-    /// In a cluster: other lists with neither an instance nor its replacement.
+    /// In a cluster: other lists of the deployment with neither an instance nor its replacement.
     reordered: u64,
     invalid: u64,
     out_of_order: u64,
@@ -131,7 +131,7 @@ impl Receiver for Subscribers<'_> {
         let is_lost = listed.is_some_and(|it| subscriber.loses_live_instance(&it, retired));
         let has_gap = contents == Contents::Gap;
         self.incomplete += u64::from(is_lost || has_gap && !self.is_cluster);
-        self.reordered += u64::from(!is_lost && has_gap && self.is_cluster);
+        self.reordered += u64::from(!is_lost && has_gap && self.is_cluster && retired > 0);
         self.invalid += u64::from(contents == Contents::Invalid);
         if contents != subscriber.contents {
             (subscriber.contents, subscriber.since_ns) = (contents, now_ns);
@@ -246,6 +246,12 @@ mod tests {
     fn a_disconnect_may_overtake_a_registration_only_in_a_cluster() {
         let lists: [(usize, &[usize]); 3] = [(0, &[0, 1]), (1, &[1]), (1, &[1, 2])];
         assert_eq!((check(true, &lists), check(false, &lists)), ((0, 1), (1, 0)));
+    }
+
+    #[test]
+    fn a_subscription_may_overtake_a_registration_only_in_a_cluster() {
+        let lists: [(usize, &[usize]); 2] = [(0, &[1]), (0, &[0, 1])];
+        assert_eq!((check(true, &lists), check(false, &lists)), ((0, 0), (1, 0)));
     }
 
     #[test]
