@@ -60,6 +60,18 @@ fn a_list_without_a_live_instance_is_detected() {
 }
 
 #[test]
+fn the_loss_of_a_live_instance_is_detected_in_a_cluster() {
+    let registry = Registry::start(true);
+    registry.lie(RegistryFault::TakenBack);
+    let other_nodes = vec![registry.add_node().addr];
+    let target = Target { other_nodes, ..Target::new("cluster", registry.addr) };
+    let patience = Duration::from_secs(3);
+    let plan = rolling::Plan { bystander_every: Duration::ZERO, patience, ..plan() };
+    let text = rolling::run(&plan, &target).unwrap().text();
+    assert!(text.contains("lists lost a live instance"), "{text}");
+}
+
+#[test]
 fn disconnects_are_counted() {
     let registry = Registry::start(true);
     // The bystanders' quiet time ends early when they are disconnected.
