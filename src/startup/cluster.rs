@@ -91,7 +91,6 @@ impl Handler for Dispatcher {
         Box::pin(async move {
             match (service, group, from.hello.identity) {
                 (Service::Distro, ..) => distro.take(&from.hello, from.connection, request).await,
-                (Service::Tunnel, ..) => distro.tunnel(&from.hello, from.connection, request).await,
                 (Service::Call, ..) => distro.carry(&from.hello, request).await,
                 (Service::Raft, Some(group), Some(of))
                     if request.try_get_u64_le() == Ok(group.identity().node) =>

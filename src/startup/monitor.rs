@@ -39,9 +39,6 @@ const FORKED: &str = "the other members have lost committed entries that this no
 const LINKS_DOWN: &str = "instance lists may be stale and retained instances do not expire, \
                           because replication links keep failing from these members";
 
-const LINKS_TUNNELLED: &str = "replication uses the control connection, because new connections \
-                               fail to the peer port of these members";
-
 pub struct Monitor {
     node: Rc<Node>,
     group: Group<Replica>,
@@ -98,7 +95,6 @@ impl Monitor {
         let serving = cluster.peers().filter(|hello| hello.serves);
         node.shared.tables.modules().set_peers(serving.map(|hello| hello.view.function_mode));
         self.raise_alerts(&cluster);
-        self.raise_link_alerts();
         self.publish_view(&cluster);
         self.publish_members(&cluster);
         if let Some(request) = node.shared.transfers.take() {
@@ -167,6 +163,9 @@ impl Monitor {
         ] {
             self.set_alert(name, is_raised.then(|| message.to_owned()));
         }
+        let failing = self.node.distro.links_down();
+        let message = || format!("{LINKS_DOWN}: {}", failing.join(", "));
+        self.set_alert("links-down", (!failing.is_empty()).then(message));
         let message = || format!("unreachable members: {}", unreachable.join(", "));
         shared.members.set_alert("members", (!unreachable.is_empty()).then(message));
         let unready = cluster.unready(now());
@@ -179,17 +178,6 @@ impl Monitor {
             foreign_members: foreign.len() as u64,
             leader_transfers: cluster.status.counters.leader_transfers,
         });
-    }
-
-    fn raise_link_alerts(&self) {
-        let distro = &self.node.distro;
-        for (name, members, message) in [
-            ("links-down", distro.links_down(), LINKS_DOWN),
-            ("links-tunnelled", distro.links_tunnelled(), LINKS_TUNNELLED),
-        ] {
-            let alert = || format!("{message}: {}", members.join(", "));
-            self.set_alert(name, (!members.is_empty()).then(alert));
-        }
     }
 
     /// Raises or clears an alert, and logs a change.

@@ -150,9 +150,7 @@ fn the_switch_to_core_links_empties_no_list() {
 }
 
 #[test]
-fn links_that_cannot_connect_are_tunnelled_and_reported() {
-    const UNREACHABLE: &str = "members are unreachable; retaining";
-    const RESUMED: &str = "resumed the expiry of retained instances";
+fn links_that_cannot_connect_are_reported_until_they_return() {
     let mut bed = Testbed::new(3, &[STABLE_LEADER, "nacre.shards=2"]);
     // Core links open when node 2 returns without this limit.
     bed[2].settings.push("nacre.cluster.max-version=2".to_owned());
@@ -170,25 +168,16 @@ fn links_that_cannot_connect_are_tunnelled_and_reported() {
     bed[2].start();
 
     let status = wait_for("the alert", || {
-        let status = bed[0].status();
-        status.json["alerts"]["links-tunnelled"].is_string().then_some(status).ok_or("none")
+        let status = bed[1].status();
+        status.json["alerts"]["links-down"].is_string().then_some(status).ok_or("none")
     });
     assert_eq!(status.code, Some(1));
-    let alert = status.json["alerts"]["links-tunnelled"].as_str().unwrap();
-    assert!(alert.ends_with(&format!("members: {}", bed[1].address())), "{alert}");
-    provide(&provider, "10.0.0.2");
-    wait_until("changes to pass the tunnel", || lists(&reader, &["10.0.0.2"]));
-    wait_until("expiry to resume", || {
-        let log = bed[1].log();
-        log.rfind(UNREACHABLE).is_some_and(|at| log[at..].contains(RESUMED))
-    });
+    let alert = status.json["alerts"]["links-down"].as_str().unwrap();
+    assert!(alert.ends_with(&format!("members: {}", bed[0].address())), "{alert}");
+    assert!(lists(&reader, &["10.0.0.1"]));
 
+    provide(&provider, "10.0.0.2");
     bed.network.heal();
     bed.wait_healthy(&[0, 1, 2]);
-    for core in 0..2 {
-        let series = format!("nacre_distro_links{{core=\"{core}\",role=\"receiver\"}}");
-        wait_until("direct links", || bed[1].endpoint().metric(&series) == Some(2.0));
-    }
-    provide(&provider, "10.0.0.3");
-    wait_until("changes to pass the direct links", || lists(&reader, &["10.0.0.3"]));
+    wait_until("the missed change", || lists(&reader, &["10.0.0.2"]));
 }

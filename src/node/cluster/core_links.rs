@@ -4,7 +4,6 @@
 mod http2;
 pub mod metrics;
 pub mod setup;
-pub(super) mod tunnel;
 
 use super::limits::{LINK_INBOX_MAX, RETRY_BUSY};
 use super::stream::{Detached, Io};
@@ -20,7 +19,6 @@ use nacre_shards::distro::{Reply, Request};
 use nacre_shards::key::Core;
 use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
-use nacre_storage::raft::network::CallError;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
@@ -34,8 +32,6 @@ pub enum LinkError {
     Io(#[from] io::Error),
     #[error("HTTP/2 error: {0}")]
     Http2(#[from] h2::Error),
-    #[error("the control connection has failed: {0}")]
-    Tunnel(CallError),
     #[error("timed out")]
     Timeout,
     #[error("the peer has closed the connection")]

@@ -4,7 +4,6 @@
 
 use super::core_links::metrics::Direction;
 use super::core_links::setup::{self, Upgrade};
-use super::core_links::tunnel::{self, FrameHeader, FrameKind, Tunnels};
 use super::core_links::{self, CoreLinks, LinkError, Role};
 use super::hello::Hello;
 use super::limits::{CALL_PATIENCE, COMPARE_PATIENCE, LINK_SETUP, MEMBERS_EVERY};
@@ -15,9 +14,9 @@ use bytes::Bytes;
 use nacre_runtime::executor::{now, sleep, within};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Run;
-use nacre_shards::distro::link::{self, LinkReply, LinkRequest, SlotRange};
+use nacre_shards::distro::link::{self, LinkRequest, SlotRange};
 use nacre_shards::distro::peers::{Act, Caller, Instances, PeerIdentity, Peers};
-use nacre_shards::distro::{Handover, Reply, Request};
+use nacre_shards::distro::{Handover, Request};
 use nacre_shards::key::{Core, Map};
 use nacre_storage::raft::network::Lane;
 use nacre_storage::raft::runtime::{OnceReceiver, OnceSender, once, spawn};
@@ -31,13 +30,9 @@ pub struct Distro {
     shard_client: ShardClient,
     links: Rc<Links>,
     core_links: CoreLinks,
-    tunnels: Tunnels,
-    map: Map,
     peers: RefCell<Peers>,
     /// Requested core links that wait for their admission, by connection.
     upgrades: RefCell<HashMap<u64, Upgrade>>,
-    /// The same for tunnelled links; receives whether they are admitted.
-    tunnel_requests: RefCell<HashMap<u64, OnceSender<bool>>>,
     /// Messages and calls of other nodes that are being handled, by their numbers.
     asked: RefCell<HashMap<u64, OnceSender<Bytes>>>,
     last: Cell<u64>,
@@ -59,13 +54,10 @@ impl Distro {
         retention_ms: u64,
     ) -> Rc<Self> {
         Rc::new(Self {
-            tunnels: Tunnels::new(links.clone(), shard_client.clone(), core_links.metrics.clone()),
-            map,
             shard_client,
             links,
             core_links,
             upgrades: RefCell::default(),
-            tunnel_requests: RefCell::default(),
             peers: RefCell::new(Peers::new(map, 0, retention_ms)),
             asked: RefCell::default(),
             last: Cell::new(0),
@@ -108,7 +100,6 @@ impl Distro {
     /// Sets the nodes to which changes are sent.
     pub fn send_to(self: &Rc<Self>, addresses: &[String]) {
         self.peers.borrow_mut().send_to(self.now_ms(), addresses);
-        self.tunnels.retain(addresses);
         self.carry_on();
     }
 
@@ -144,11 +135,6 @@ impl Distro {
         self.peers.borrow().links_down()
     }
 
-    /// The members to which core links are tunnelled through the control connection.
-    pub fn links_tunnelled(&self) -> Vec<String> {
-        self.tunnels.addresses()
-    }
-
     /// Takes in what another node sends. Returns the slots that differ. `connection` rises with
     /// each one that is accepted.
     pub async fn take(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
@@ -170,42 +156,6 @@ impl Distro {
         self.upgrades.borrow_mut().insert(connection, upgrade);
         self.peers.borrow_mut().link_requested(self.now_ms(), run, connection, slots);
         self.carry_on();
-    }
-
-    /// Handles a frame of a tunnelled link, which has arrived on the connection `control`. Returns
-    /// the body of the response; `None` rejects the frame.
-    async fn receive_frame(self: &Rc<Self>, run: Run, control: u64, frame: Bytes) -> Option<Bytes> {
-        let (header, message) = FrameHeader::decode(frame)?;
-        let (connection, core) = (header.connection(control), header.slots.owner(self.map)?);
-        self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
-        let request = match header.kind {
-            FrameKind::Open => {
-                let (done, is_admitted) = once();
-                self.tunnel_requests.borrow_mut().insert(connection, done);
-                self.peers.borrow_mut().link_requested(
-                    self.now_ms(),
-                    run,
-                    connection,
-                    header.slots,
-                );
-                self.carry_on();
-                return is_admitted.await.ok()?.then(Bytes::new);
-            }
-            FrameKind::Message => LinkRequest::Receive { connection, message },
-            FrameKind::Close => LinkRequest::End { connection },
-        };
-        match core_links::ask(&self.shard_client, core, Request::Link(request)).await {
-            Reply::Link(LinkReply::Send(response)) => Some(response),
-            Reply::Link(LinkReply::Done) => Some(Bytes::new()),
-            _ => None,
-        }
-    }
-
-    /// Responds to a frame of a tunnelled link.
-    pub async fn tunnel(self: &Rc<Self>, from: &Hello, control: u64, frame: Bytes) -> Bytes {
-        let Some(run) = from.run() else { return Bytes::new() };
-        let body = self.receive_frame(run, control, frame).await;
-        body.map(|body| [tunnel::ACCEPTED, &body[..]].concat().into()).unwrap_or_default()
     }
 
     /// Carries out a call that another node hands over.
@@ -339,31 +289,14 @@ impl Distro {
         core: Core,
         slots: SlotRange,
     ) {
-        let (began, mut is_open) = (now(), false);
-        let mut tunnel = self.tunnels.find(to, run);
-        if tunnel.is_none() {
-            let stream = within(LINK_SETUP, setup::connect(&self.links, to, run, slots)).await;
-            let stream = stream.unwrap_or(Err(LinkError::Timeout));
-            is_open = self.pass(core, stream, Role::Sender { link });
-            if is_open {
-                self.tunnels.connected(to);
-            } else {
-                tunnel = self.tunnels.failed(to, run, began);
-            }
-        }
-        if let Some(tunnel) = tunnel {
-            let opened = tunnel.open(link, core, slots).await;
-            is_open =
-                opened.inspect_err(|error| self.core_links.metrics.link_failed(error)).is_ok();
-        }
+        let stream = within(LINK_SETUP, setup::connect(&self.links, to, run, slots)).await;
+        let stream = stream.unwrap_or(Err(LinkError::Timeout));
+        let is_open = self.pass(core, stream, Role::Sender { link });
         self.peers.borrow_mut().connected(self.now_ms(), link, is_open);
         self.carry_on();
     }
 
     async fn admit(&self, connection: u64, core: Option<Core>) {
-        let tunnel_request = self.tunnel_requests.borrow_mut().remove(&connection);
-        // The control connection may have ended, which revokes the link.
-        let _ = tunnel_request.map(|request| request.put(core.is_some()));
         let upgrade = self.upgrades.borrow_mut().remove(&connection);
         let Some((upgrade, core)) = upgrade.zip(core) else { return };
         if !self.pass(core, upgrade.accept().await, Role::Receiver { connection }) {

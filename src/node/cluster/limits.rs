@@ -79,13 +79,6 @@ pub const MEMBERS_EVERY: Duration = Duration::from_millis(100);
 /// Time to connect a core link and have it admitted. Then the attempt is repeated.
 pub const LINK_SETUP: Duration = Duration::from_secs(5);
 
-/// Time for which no core link to a peer connects before its links are tunnelled through the
-/// control connection. Shorter failures are normal while a node starts.
-pub const TUNNEL_AFTER: Duration = Duration::from_secs(5);
-
-/// Interval of testing whether a peer with tunnelled links accepts new connections again.
-pub const TUNNEL_PROBE_EVERY: Duration = Duration::from_secs(5);
-
 /// Time without data after which the receiver closes a core link. Digests arrive every 3 s. Well
 /// below the expiry of retained instances, which a closed link suspends.
 pub const LINK_IDLE: Duration = Duration::from_secs(5);

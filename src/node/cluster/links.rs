@@ -31,8 +31,6 @@ pub enum Service {
     Call = 3,
     /// Turns the connection into a core link.
     Link = 4,
-    /// A frame of a core link that is tunnelled through the control connection.
-    Tunnel = 5,
 }
 
 /// All connections from this node to others.

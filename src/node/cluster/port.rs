@@ -161,7 +161,6 @@ impl Port {
                     Ok(2) => Service::Distro,
                     Ok(3) => Service::Call,
                     Ok(4) if lane == Lane::Bulk => return Ok((call, request)),
-                    Ok(5) if lane == Lane::Changes => Service::Tunnel,
                     _ => return Err(io::Error::other("received a request for an unknown service")),
                 };
                 let handling = self.handler.handle(&from, service, request);
