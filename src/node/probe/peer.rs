@@ -1,10 +1,10 @@
 //! One health check of one address.
 
 use super::limits::{ANSWER_MS, CONNECT_MS, QUERY_MS, READ_BYTES};
-use super::{get, grpc, query};
+use super::{PREFER_MINIMAL, get, grpc, query};
 use nacre_runtime::executor::{Pollable, connect, within};
 use nacre_shards::health::check::Outcome;
-use nacre_shards::health::probe::Probe;
+use nacre_shards::health::probe::{Get, Probe};
 use rustix::io::Errno;
 use std::io;
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -41,7 +41,7 @@ pub(super) async fn ask(to: SocketAddr, probe: &Probe) -> Outcome {
         Some(Ok((status, read))) => {
             // The status counts even if the rest of the answer does not arrive in time.
             let _ = within(answer, get::drain(&peer, read)).await;
-            judge(status)
+            judge(status, get)
         }
         Some(Err(outcome)) => outcome,
         None => Outcome::TimedOut,
@@ -86,10 +86,12 @@ pub(super) async fn leave(peer: &Peer) {
     }
 }
 
-/// The rules of Nacos; redirects are not followed.
-fn judge(status: u16) -> Outcome {
+/// The rules of Nacos, and [`PREFER_MINIMAL`]. Redirects are not followed.
+fn judge(status: u16, get: &Get) -> Outcome {
+    let is_minimal = |header: &str| header.eq_ignore_ascii_case(PREFER_MINIMAL);
     match status {
         200 => Outcome::Passed,
+        204 if get.headers.lines().any(is_minimal) => Outcome::Passed,
         302 | 503 => Outcome::Busy,
         _ => Outcome::Wrong,
     }

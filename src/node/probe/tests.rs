@@ -101,6 +101,13 @@ fn codes_are_judged_as_the_reference_judges_them() {
 }
 
 #[test]
+fn no_content_passes_if_the_check_prefers_it() {
+    let minimal = || Probe::get("/", &format!("A:1|{}", super::PREFER_MINIMAL)).unwrap();
+    assert_eq!(ask(says(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()), Outcome::Passed);
+    assert_eq!(ask(says(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()), Outcome::Wrong);
+}
+
+#[test]
 fn a_redirect_is_not_followed() {
     let target = TcpListener::bind("127.0.0.1:0").unwrap();
     let to = target.local_addr().unwrap();
