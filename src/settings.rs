@@ -176,6 +176,9 @@ pub struct OpenSettings {
     pub console: bool,
     /// Whether Prometheus may discover instances.
     pub discovery: bool,
+    /// Whether the Consul API for Dapr is served.
+    pub consul: bool,
+    pub consul_remove_after_s: u64,
     /// Whether the console's pages are shown.
     pub pages: bool,
     /// Names that browsers may use beside `localhost`.
@@ -456,6 +459,8 @@ impl Reader<'_> {
             admin: self.flag(&keys::OPEN_ADMIN),
             console: self.flag(&keys::OPEN_CONSOLE),
             discovery: self.flag(&keys::DISCOVERY),
+            consul: self.flag(&keys::CONSUL),
+            consul_remove_after_s: self.whole(&keys::CONSUL_REMOVE_AFTER),
             pages: self.flag(&keys::CONSOLE_PAGES),
             hosts: self.hosts(),
             trusted_proxies: self.proxies(),

@@ -5,7 +5,8 @@ use super::keys::{self, Key};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 
 /// The keys that enable an integration, with the module that it needs.
-const SWITCHES: [(&Key, Module); 7] = [
+const SWITCHES: [(&Key, Module); 8] = [
+    (&keys::CONSUL, Module::Naming),
     (&keys::DNS_PORT, Module::Naming),
     (&keys::DNS_AS_NACOS, Module::Naming),
     (&keys::XDS_SERVER, Module::Naming),

@@ -391,6 +391,11 @@ keys! {
          authentication.";
     HTTP_CONNECTIONS = "nacre.http.connection.max", [], count(16, 1_048_576), "16384",
         "Maximum number of HTTP connections per core. Further connections are closed.";
+    CONSUL = "nacre.consul.enabled", [], Shape::Flag, "false",
+        "Serve the part of Consul's API that Dapr's name resolver uses, on the HTTP port.";
+    CONSUL_REMOVE_AFTER = "nacre.consul.remove-after-seconds", [],
+        Shape::Whole { min: 1, max: 31_536_000, unit: "seconds" }, "86400",
+        "How long a Dapr sidecar may be unreachable before its instance is removed.";
     DNS_PORT = "nacre.dns.port", [], count(1, 65_535), "",
         "Enables DNS on this port (UDP and TCP), by default on the HTTP port's addresses.";
     DNS_ZONE = "nacre.dns.zone", ["nacos.naming.dns.domain-suffix"], Shape::Text("a domain"), "nacos",

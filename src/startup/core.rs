@@ -193,7 +193,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
 
 /// Health checks may connect to loopback addresses if the server listens on one, because then
 /// clients that register are on this host.
-fn probes(settings: &Settings) -> health::Policy {
+pub fn probes(settings: &Settings) -> health::Policy {
     let mut listened = settings.http.iter().chain(&settings.grpc);
     health::Policy {
         loopback: listened.any(|address| address.ip().is_loopback()),

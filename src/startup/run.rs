@@ -15,7 +15,7 @@ use crate::startup::serve::{CoreResources, serve};
 use crate::startup::shared::{Gate, Shared};
 use crate::startup::token_key::{self, KeyFiles};
 use crate::startup::{backups, clock_file, listen, passwords, version};
-use nacre_api::http_api::{self, Facts, Ports, Switches, ops};
+use nacre_api::http_api::{self, Facts, Ports, Switches, consul, ops};
 use nacre_api::local_admin::socket;
 use nacre_auth::first::FirstToken;
 use nacre_auth::{Policy, worker};
@@ -227,7 +227,7 @@ fn counted(
         members: Members::default(),
         readiness: Readiness::new(),
         handshakes: tls.iter().flatten().map(|port| port.handshakes.clone()).collect(),
-        paths: http_api::rows().iter().map(|row| row.path).collect(),
+        paths: http_api::rows().iter().chain(consul::routes()).map(|row| row.path).collect(),
         tallied: Vec::new(),
         bounds: Bounds {
             connections: u64::from(settings.transport.connections_max),
@@ -318,6 +318,10 @@ fn facts(
         transfers: TransferSlot::default(),
         metrics,
         discovery: open.discovery,
+        consul: open.consul.then(|| consul::Settings {
+            remove_after_ms: open.consul_remove_after_s * 1_000,
+            probes: core::probes(settings),
+        }),
         pages: open.pages,
         hosts: (!is_guarded).then(|| open.hosts.clone()),
         troubles: http_api::Kept::default(),

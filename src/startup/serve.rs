@@ -12,7 +12,7 @@ use crate::startup::remembered::Remembered;
 use crate::startup::shared::Shared;
 use crate::startup::{listen, passwords};
 use futures_lite::future;
-use nacre_api::http_api::Api;
+use nacre_api::http_api::{Api, consul};
 use nacre_api::local_admin::handler::{self, AdminHandler};
 use nacre_api::local_admin::socket;
 use nacre_api::typed_api::{self, Feeds, Lists, TypedApi};
@@ -98,7 +98,7 @@ pub(super) async fn serve(
     let server = Server::with_places(shared.settings.open.connections_max as usize)
         .with_tls(shared.http_tls.clone());
     if core == 0 {
-        start_node_tasks(&shared);
+        start_node_tasks(&shared, &api);
     }
     if let Some(durable) = &durable {
         if let Some(webhook) = &shared.webhook {
@@ -198,8 +198,9 @@ fn offer_xds(turn: &Turn, shared: &Shared, core: usize) {
 }
 
 /// Starts the tasks that run once for the node: the memory budget, the history for the console's
-/// charts, and reloading rate limits and certificates.
-fn start_node_tasks(shared: &Shared) {
+/// charts, the removal of dead Dapr sidecars, and reloading rate limits and certificates.
+fn start_node_tasks(shared: &Shared, api: &Api) {
+    executor::spawn(consul::remove_dead_instances(api.clone())).detach();
     let (budget, members) = (shared.tables.budget().clone(), shared.facts.members.clone());
     executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
     executor::spawn(history::sample(Arc::clone(&shared.metrics), shared.epoch)).detach();

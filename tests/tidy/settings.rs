@@ -35,6 +35,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ),
     ("Config hooks", &["nacos.core.config.plugin.", "nacre.webhook."]),
     ("Rate limiting", &["nacos.plugin.control."]),
+    ("Dapr", &["nacre.consul."]),
     ("DNS", &["nacre.dns.", "nacos.naming.dns."]),
     ("Service mesh", &["nacos.istio.", "nacos.extension.naming.istio.", "nacre.xds."]),
     ("Kubernetes", &["nacre.kubernetes.", "nacos.k8s."]),

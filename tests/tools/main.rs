@@ -7,6 +7,8 @@ mod alerts;
 mod certificates;
 mod console;
 #[allow(clippy::disallowed_methods)]
+mod dapr;
+#[allow(clippy::disallowed_methods)]
 mod dns;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 mod envoy;
@@ -17,6 +19,9 @@ mod health;
 mod nodes;
 #[allow(clippy::disallowed_methods)]
 mod oidc;
+#[path = "../process/port.rs"]
+#[allow(clippy::disallowed_methods)]
+mod port;
 #[path = "../process/prepared.rs"]
 mod prepared;
 #[allow(clippy::disallowed_methods)]

@@ -1,7 +1,7 @@
 //! What the HTTP APIs of all cores share.
 
 use super::console_api::Kept;
-use super::ops;
+use super::{consul, ops};
 use nacre_auth::first::FirstToken;
 use nacre_node::cluster::transfer::TransferSlot;
 use nacre_node::hooks::Plugins;
@@ -49,6 +49,8 @@ pub struct Facts {
     pub metrics: Arc<Metrics>,
     /// Whether the Prometheus discovery paths are on.
     pub discovery: bool,
+    /// `None` if the Consul API is disabled.
+    pub consul: Option<consul::Settings>,
     /// Whether the console's pages are shown.
     pub pages: bool,
     /// The names that browsers may use for this server, if it is open and on loopback alone.

@@ -1,0 +1,73 @@
+//! How a Consul registration is stored: as a persistent instance with reserved metadata, in a
+//! cluster whose health check is the registration's.
+
+use crate::http_api::Api;
+use nacre_shards::key::{DEFAULT_GROUP, SLOTS, ServiceKey};
+use nacre_shards::message::call::{Address, Call, Name};
+use nacre_shards::naming::host::Host;
+use nacre_shards::naming::replicated::Entry;
+use sha2::{Digest, Sha256};
+use std::sync::Arc;
+
+pub const CLUSTER_PREFIX: &str = "consul-";
+pub const RESERVED_PREFIX: &str = "consul.";
+
+/// Metadata: the Consul service ID.
+pub const ID_KEY: &str = "consul.id";
+/// Metadata: the [`owner`] of the registration.
+pub const OWNER_KEY: &str = "consul.owner";
+/// Metadata: the time of the registration, Unix ms. It gives a repeated registration a new
+/// revision, which restarts the removal timeout and voids the results of earlier probes.
+pub const REGISTERED_KEY: &str = "consul.registered";
+
+/// Slots that a scan reads before it lets the core do other work.
+const SLOTS_PER_STEP: u32 = 64;
+
+/// A 48-bit hash that is the same on every node and in every release.
+pub fn digest(bytes: &[u8]) -> u64 {
+    Sha256::digest(bytes)[..6].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+}
+
+/// Identifies a user in metadata, which every reader of the service sees.
+pub fn owner(user: &str) -> String {
+    format!("{:012x}", digest(user.as_bytes()))
+}
+
+/// Whether an instance was registered through the Consul API.
+pub fn is_consul(host: &Host) -> bool {
+    host.cluster().starts_with(CLUSTER_PREFIX) && host.metadata().contains("\"consul.id\":")
+}
+
+/// Whether an instance that was registered through the Consul API has this value in its metadata.
+pub fn has_value(host: &Host, key: &str, value: &str) -> bool {
+    // Valid IDs and owners need no escaping in JSON, so most instances are rejected unparsed.
+    is_consul(host)
+        && host.metadata().contains(value)
+        && serde_json::from_str::<serde_json::Value>(host.metadata())
+            .is_ok_and(|metadata| metadata[key] == value)
+}
+
+/// All services with persistent instances in the group that the Consul API uses.
+pub async fn services(api: &Api) -> Vec<Arc<Entry>> {
+    let mut found = Vec::new();
+    for index in 0..SLOTS {
+        let slot = api.tables.services().slot(index);
+        let entries = slot.entries.iter().filter(|entry| entry.key.group() == DEFAULT_GROUP);
+        found.extend(entries.filter(|entry| !entry.instances.is_empty()).cloned());
+        if index % SLOTS_PER_STEP == 0 {
+            futures_lite::future::yield_now().await;
+        }
+    }
+    found
+}
+
+pub fn name(key: &ServiceKey) -> Name {
+    let (namespace, group) = (key.namespace().into(), key.group().into());
+    Name { namespace, group, service: key.service().into() }
+}
+
+pub fn deregistration(service: &ServiceKey, host: &Host) -> Call {
+    let (ip, cluster) = (host.ip().into(), host.cluster().into());
+    let address = Address { ip, port: host.port().into(), cluster };
+    Call::Deregister { name: name(service), address, ephemeral: false }
+}

@@ -1,0 +1,137 @@
+//! Removes the instances of dead sidecars. Dapr registers only once, so a wrong removal lasts until
+//! the sidecar restarts: every doubt restarts the timeout.
+
+use super::instance;
+use super::store::catch_up;
+use crate::http_api::Api;
+use nacre_runtime::executor;
+use nacre_shards::config::function_mode::Module;
+use nacre_shards::health::check::Outcome;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::checked_call::Place;
+use nacre_shards::message::inspection::signs::Sign;
+use nacre_shards::message::inspection::{Inspection, InspectionReply};
+use nacre_shards::naming::replicated::{Entry, PersistentInstance};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The longest interval between two scans.
+const SCAN_INTERVAL_MAX_MS: u64 = 60_000;
+
+/// The fewest scans that must find an instance dead.
+const SCANS_MIN: u64 = 4;
+
+/// Runs on one core of each node, and handles the instances that this node probes.
+pub async fn remove_dead_instances(api: Api) {
+    let Some(settings) = &api.facts.consul else { return };
+    if !api.function_mode().serves(Module::Naming) {
+        return;
+    }
+    let timeout_ms = settings.remove_after_ms;
+    let interval = Duration::from_millis((timeout_ms / SCANS_MIN).min(SCAN_INTERVAL_MAX_MS));
+    let api = Api { shard_client: api.shard_client.for_component("consul"), ..api };
+    // By the revision of the registration, which is unique.
+    let mut dead_since_ms: HashMap<u64, u64> = HashMap::new();
+    loop {
+        executor::sleep(interval).await;
+        let earlier = std::mem::take(&mut dead_since_ms);
+        let dead = find_dead(&api).await;
+        // A node without a quorum may be the one that is unreachable.
+        if dead.is_empty() || catch_up(&api).await.is_err() {
+            continue;
+        }
+        let now_ms = api.counted.1.elapsed_ms();
+        for (service, instance) in dead {
+            let since_ms = earlier.get(&instance.revision).copied().unwrap_or(now_ms);
+            dead_since_ms.insert(instance.revision, since_ms);
+            if now_ms - since_ms >= timeout_ms {
+                remove(&api, &service, &instance).await;
+            }
+        }
+    }
+}
+
+/// The unhealthy instances whose last probe got no response, or an error from another sidecar that
+/// has since registered the same check address.
+async fn find_dead(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
+    if !api.tables.switches().now().health_check_enabled {
+        return Vec::new();
+    }
+    let services = instance::services(api).await;
+    let (mut healthy_revisions, mut unhealthy) = (HashMap::new(), Vec::new());
+    for entry in &services {
+        for instance in entry.instances.iter().filter(|it| instance::is_consul(&it.host)) {
+            if instance.host.healthy() {
+                healthy_revisions.insert(check_address(entry, instance), instance.revision);
+            } else {
+                unhealthy.push((entry, instance));
+            }
+        }
+        futures_lite::future::yield_now().await;
+    }
+    let mut dead = Vec::new();
+    for (entry, instance) in unhealthy {
+        let is_dead = match last_outcome(api, &entry.key, instance).await {
+            Some(Outcome::Refused | Outcome::TimedOut | Outcome::Broken) => true,
+            Some(Outcome::Wrong | Outcome::Busy) => healthy_revisions
+                .get(&check_address(entry, instance))
+                .is_some_and(|revision| *revision > instance.revision),
+            _ => false,
+        };
+        if is_dead {
+            dead.push((entry.key.clone(), instance.clone()));
+        }
+    }
+    dead
+}
+
+/// With the namespace, so that no registration causes a removal in another one.
+fn check_address<'a>(
+    entry: &'a Entry,
+    instance: &'a PersistentInstance,
+) -> (&'a str, &'a str, i32) {
+    let host = &instance.host;
+    let cluster = entry.cluster(host.cluster()).filter(|cluster| !cluster.use_instance_port);
+    (entry.key.namespace(), host.ip(), cluster.map_or(host.port(), |cluster| cluster.check_port))
+}
+
+/// The result of the last probe; `None` if this node does not probe the instance.
+async fn last_outcome(
+    api: &Api,
+    service: &ServiceKey,
+    instance: &PersistentInstance,
+) -> Option<Outcome> {
+    let host = &instance.host;
+    let place = Place { ip: host.ip().into(), port: host.port(), cluster: host.cluster().into() };
+    let query = Inspection::Signs { service: service.clone(), places: vec![place], from: 0 };
+    let owner = api.core_query.map().owner(service).0;
+    let InspectionReply::Signs { found, .. } = api.core_query.look(owner, query).await? else {
+        return None;
+    };
+    match found[..] {
+        [(_, Sign::Checked { unchecked: None, last: Some((outcome, _)), .. })] => Some(outcome),
+        _ => None,
+    }
+}
+
+async fn remove(api: &Api, service: &ServiceKey, instance: &PersistentInstance) {
+    let (ip, port) = (instance.host.ip(), instance.host.port());
+    let entry = api.tables.services().get(service);
+    if entry.as_ref().and_then(|entry| entry.instance(ip, port)).is_none_or(|it| **it != *instance)
+    {
+        return;
+    }
+    let result = api.decide(instance::deregistration(service, &instance.host)).await;
+    let (namespace, service) = (service.namespace(), service.service());
+    match result {
+        Ok(()) => tracing::warn!(
+            target: "nacre::consul", namespace, service, ip, port,
+            "removed the instance of a sidecar that was dead for nacre.consul.remove-after-seconds"
+        ),
+        Err(error) => tracing::warn!(
+            target: "nacre::consul", namespace, service, ip, port, error = %error.text,
+            "failed to remove the instance of a dead sidecar; will retry"
+        ),
+    }
+}

@@ -1,0 +1,190 @@
+//! One request of the Consul API: its query parameters, user, permissions and audit record.
+
+use crate::http_api::identity::of_denial;
+use crate::http_api::route::{Route, Verb};
+use crate::http_api::{Api, Outcome, X_FORWARDED_FOR, X_REAL_IP, source, text_of};
+use http::request::Parts;
+use nacre_auth::ext_authz::Via;
+use nacre_auth::token::Claims;
+use nacre_auth::{Credentials, Scope};
+use nacre_node::audit::{self, Source};
+use nacre_node::telemetry::health::State;
+use nacre_shards::auth::resource::of_service;
+use nacre_shards::auth::{Action, Denial, Resource};
+use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
+use nacre_shards::message::answer::Refused;
+use nacre_shards::message::call::Name;
+use nacre_shards::validate::call::key_of;
+use nacre_transport::http1::form::{self, Form};
+use nacre_transport::http1::header::{self, HeaderName};
+use nacre_transport::http1::{Ends, pause};
+use std::borrow::Cow;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+const X_CONSUL_TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
+
+/// Parameters that would change a result in Consul, and so must not be ignored.
+const UNSUPPORTED: [&str; 5] = ["ns", "partition", "peer", "tag", "node-meta"];
+
+/// How long a sidecar's first call waits for the node to start or for a leader. Dapr never repeats
+/// that call.
+const RETRY_WINDOW_MS: u64 = 30_000;
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+pub struct Request<'a> {
+    pub api: &'a Api,
+    pub ends: &'a Ends,
+    /// The client's address, as reported by trusted proxies.
+    pub source: IpAddr,
+    /// `None` if authentication is off.
+    pub claims: Option<Rc<Claims>>,
+    /// `None` for a read, or if the audit log is off.
+    pub audit: Option<Rc<audit::Request>>,
+    head: &'a Parts,
+    query: Form<'a>,
+    received_ms: u64,
+}
+
+impl<'a> Request<'a> {
+    pub fn new(api: &'a Api, route: &Route, ends: &'a Ends, head: &'a Parts) -> Self {
+        let peer = ends.peer.ip().to_canonical();
+        let source = source(peer, head, &api.facts.trusted_proxies);
+        let audit = (route.verb == Verb::Put && audit::is_on()).then(|| {
+            let claimed = text_of(head, X_FORWARDED_FOR).or_else(|| text_of(head, X_REAL_IP));
+            let source = Source {
+                api: "consul",
+                what: format!("PUT {}", route.path),
+                peer: peer.to_string(),
+                from: source.to_string(),
+                client_ip: claimed.unwrap_or_default().to_owned(),
+            };
+            audit::Request::new(source, true)
+        });
+        let received_ms = api.counted.1.elapsed_ms();
+        Self { api, ends, source, claims: None, audit, head, query: Form::default(), received_ms }
+    }
+
+    pub fn parse_query(&mut self) -> Result<(), Refused> {
+        let query = self.head.uri.query().unwrap_or_default().as_bytes();
+        self.query.add(query).map_err(|error| Refused::invalid(error.to_string()))?;
+        match UNSUPPORTED.iter().find(|name| self.get(name).is_some()) {
+            Some(name) => Err(Refused::invalid(format!("the parameter '{name}' is not supported"))),
+            None => Ok(()),
+        }
+    }
+
+    /// A query parameter that is present and not empty.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.query.get(name).filter(|value| !value.is_empty())
+    }
+
+    /// Whether a query parameter is present, and not `false` or `0`.
+    pub fn flag(&self, name: &str) -> bool {
+        self.query.get(name).is_some_and(|value| !matches!(value, "false" | "0"))
+    }
+
+    /// The key of a service. Consul's datacenter is the namespace.
+    pub fn service_key(&self, service: &str) -> Result<ServiceKey, Refused> {
+        let namespace = self.get("dc").unwrap_or_default().to_owned();
+        key_of(&Name { namespace, group: DEFAULT_GROUP.into(), service: service.into() }, true)
+    }
+
+    /// Waits before another attempt. Returns false if the retry window has ended.
+    pub async fn backoff(&self) -> bool {
+        let is_open = self.api.counted.1.elapsed_ms() < self.received_ms + RETRY_WINDOW_MS
+            && self.api.facts.readiness.get() != State::Stopping;
+        if is_open {
+            pause(RETRY_INTERVAL).await;
+        }
+        is_open
+    }
+
+    /// Identifies the user, once the node has started. `waits`: whether to wait for that.
+    pub async fn authenticate(&mut self, waits: bool) -> Result<(), Refused> {
+        while self.api.facts.readiness.get() == State::Starting {
+            if !waits || !self.backoff().await {
+                return Err(of_denial(Denial::Starting));
+            }
+        }
+        if self.api.authenticator.guards(Scope::Clients) {
+            let credentials = credentials(self.head);
+            let claims = self.api.authenticator.prove(&credentials, self.source).await;
+            self.claims = claims.as_ref().ok().cloned();
+            self.record_authorization(&Resource::Named("consul"), claims.map(drop))?;
+        }
+        Ok(())
+    }
+
+    /// The user's name; empty if authentication is off.
+    pub fn user(&self) -> &str {
+        self.claims.as_ref().map_or("", |claims| &claims.user.name)
+    }
+
+    /// Checks the user's own permissions, without the policy service.
+    pub fn check_permission(&self, action: Action, service: &ServiceKey) -> Result<(), Denial> {
+        let Some(claims) = &self.claims else { return Ok(()) };
+        self.api.authenticator.decide(&claims.user, action, &of_service(service))
+    }
+
+    /// Checks the user's permissions, and then queries the policy service.
+    pub async fn authorize(&self, action: Action, service: &ServiceKey) -> Result<(), Refused> {
+        let resource = of_service(service);
+        let mut decision = self.check_permission(action, service);
+        if decision.is_ok() {
+            let (claims, from) = (self.claims.as_deref(), (self.source, Via::Http));
+            decision = self.api.authenticator.consult(claims, (action, &resource), from).await;
+        }
+        if let Some(audit) = &self.audit {
+            let names = [("namespaceId", service.namespace()), ("serviceName", service.service())];
+            audit.set_named(audit::shown(names));
+        }
+        self.record_authorization(&resource, decision)
+    }
+
+    fn record_authorization(
+        &self,
+        resource: &Resource<'_>,
+        decision: Result<(), Denial>,
+    ) -> Result<(), Refused> {
+        if let Some(audit) = &self.audit {
+            audit.set_authorization(self.user(), resource, decision.err());
+        }
+        decision.map_err(of_denial)
+    }
+
+    pub fn finish_audit(&self, outcome: &Outcome) {
+        match (&self.audit, outcome) {
+            (None, _) => {}
+            (Some(audit), Ok(_)) => audit.finish(200),
+            (Some(audit), Err(error)) => {
+                audit.finish_with_reason(error.reason.number(), &error.text);
+            }
+        }
+    }
+}
+
+/// A Consul token is `user:password`, which does not expire, or an access token, which has no
+/// colon.
+fn credentials(head: &Parts) -> Credentials<'_> {
+    let mut credentials = Credentials::default();
+    let token = head.headers.get(X_CONSUL_TOKEN).map(|value| str::from_utf8(value.as_bytes()));
+    match token.and_then(Result::ok).map(|token| (token, token.split_once(':'))) {
+        Some((_, Some((user, password)))) => {
+            credentials.add("username", user);
+            credentials.add("password", password);
+        }
+        Some((token, None)) => credentials.add("accessToken", token),
+        None => {
+            let bearer = text_of(head, header::AUTHORIZATION).unwrap_or_default();
+            credentials.add("authorization", bearer);
+        }
+    }
+    credentials
+}
+
+pub fn decode_segment(segment: &str) -> Result<Cow<'_, str>, Refused> {
+    let decoded = form::decode_path(segment.as_bytes());
+    decoded.map_err(|error| Refused::invalid(form::Malformed::of("path", error).to_string()))
+}

@@ -1,0 +1,193 @@
+//! Registers and deregisters instances.
+
+use super::Settings;
+use super::instance::{self, CLUSTER_PREFIX, ID_KEY, OWNER_KEY, REGISTERED_KEY};
+use super::registration::Registration;
+use super::request::Request;
+use crate::http_api::{Api, of_body};
+use nacre_node::audit::scope;
+use nacre_node::reactor::read_barrier::ReadError;
+use nacre_proto::code::Code;
+use nacre_proto::naming::Instance;
+use nacre_proto::text::Pairs;
+use nacre_shards::auth::Action;
+use nacre_shards::durable::answer::Uncommitted;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::answer::{Reason, Refused};
+use nacre_shards::message::call::{self, Call};
+use nacre_shards::naming::host::Host;
+use nacre_shards::naming::replicated::{Cluster, Entry};
+use nacre_transport::http1::{Incoming, body};
+use std::collections::HashSet;
+use std::net::IpAddr;
+use std::pin::pin;
+
+/// Dapr's registration has about 400 bytes.
+const BODY_BYTES_MAX: usize = 64 * 1024;
+
+/// A service with this many clusters reuses those without instances. Cluster settings are removed
+/// only with their service, and `dapr run` picks a new check port at each start.
+const CLUSTER_REUSE_THRESHOLD: usize = 256;
+
+/// Errors that end with a leader election.
+const TRANSIENT: [&str; 4] = [
+    Uncommitted::NoLeader.sentence(),
+    Uncommitted::Unknown.sentence(),
+    Uncommitted::Full.sentence(),
+    ReadError::Unconfirmed.text(),
+];
+
+pub async fn register(
+    request: &Request<'_>,
+    settings: &Settings,
+    body: Incoming,
+) -> Result<(), Refused> {
+    let body = body::read_within(body, BODY_BYTES_MAX, &request.api.room).await;
+    let body = body.map_err(|error| of_body(error, BODY_BYTES_MAX))?;
+    let registration = Registration::parse(body.bytes(), &settings.probes);
+    let registration = registration.map_err(|error| Refused::invalid(error.to_string()))?;
+    let key = request.service_key(&registration.service)?;
+    request.authorize(Action::Write, &key).await?;
+    loop {
+        let attempt = pin!(write(request, &key, &registration));
+        match scope(request.audit.clone(), attempt).await {
+            Err(error) if TRANSIENT.contains(&&*error.text) && request.backoff().await => {}
+            result => return result,
+        }
+    }
+}
+
+/// Stores the instance, then its check, and removes what it replaces. Idempotent.
+async fn write(
+    request: &Request<'_>,
+    key: &ServiceKey,
+    registration: &Registration,
+) -> Result<(), Refused> {
+    let api = request.api;
+    catch_up(api).await?;
+    let entry = api.tables.services().get(key);
+    let (ip, port) = (registration.address.ip().to_string(), registration.address.port().into());
+    let previous = entry.as_ref().and_then(|entry| entry.instance(&ip, port)).map(|it| &it.host);
+    if previous.is_some_and(|host| !instance::is_consul(host)) {
+        let address = registration.address;
+        let text = format!("{address} is already registered in this service through another API");
+        return Err(Refused::new(Reason::Conflict, Code::InvalidParam, text));
+    }
+    let has_id = |host: &Host| instance::has_value(host, ID_KEY, &registration.id);
+    // As in Consul, a new instance is critical until its check passes.
+    let healthy = registration.is_passing
+        || previous.is_some_and(|host| has_id(host) && host.healthy())
+        || !api.tables.switches().now().health_check_enabled;
+    let cluster = cluster_name(entry.as_deref(), registration);
+    let instance = Instance {
+        ip: Some(ip.clone().into()),
+        port: port.into(),
+        healthy,
+        ephemeral: false,
+        cluster_name: Some(cluster.clone().into()),
+        metadata: metadata(request, registration),
+        ..Instance::default()
+    };
+    // The instance comes first: cluster settings would make an empty service ephemeral.
+    api.decide(Call::Register { name: instance::name(key), instance }).await?;
+    let Some(entry) = api.tables.services().get(key) else { return Ok(()) };
+    if !entry.cluster(&cluster).is_some_and(|cluster| has_check(cluster, registration)) {
+        let cluster = call::Cluster {
+            name: cluster,
+            check_port: registration.check_port.into(),
+            use_instance_port: false,
+            checker: registration.checker.clone(),
+            metadata: String::new(),
+        };
+        api.decide(Call::SetCluster { name: instance::name(key), cluster }).await?;
+    }
+    // The same sidecar with its previous application port, whose check would keep passing.
+    for host in entry.instances.iter().map(|it| &it.host) {
+        if host.ip() == ip && host.port() != port && has_id(host) {
+            api.decide(instance::deregistration(key, host)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Waits until this node has applied every acknowledged write.
+pub async fn catch_up(api: &Api) -> Result<(), Refused> {
+    if let Some(barrier) = &api.read_barrier {
+        barrier.wait().await?;
+    }
+    Ok(())
+}
+
+fn metadata(request: &Request<'_>, registration: &Registration) -> Pairs<'static> {
+    let reserved = [
+        (ID_KEY, registration.id.clone()),
+        (OWNER_KEY, instance::owner(request.user())),
+        (REGISTERED_KEY, request.api.counted.1.unix_ms().to_string()),
+    ];
+    let reserved = reserved.map(|(key, value)| (key.to_owned(), value));
+    let pairs = registration.meta.clone().into_iter().chain(reserved);
+    Pairs(pairs.map(|(key, value)| (key.into(), value.into())).collect())
+}
+
+fn has_check(cluster: &Cluster, registration: &Registration) -> bool {
+    !cluster.use_instance_port
+        && cluster.check_port == i32::from(registration.check_port)
+        && *cluster.checker == registration.checker
+}
+
+/// The cluster for a registration's check. Its name follows from the check, so that concurrent
+/// registrations on different nodes do not overwrite each other's.
+fn cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
+    let Registration { check_port, checker, .. } = registration;
+    let digest = instance::digest(format!("{check_port} {checker}").as_bytes());
+    let derived = format!("{CLUSTER_PREFIX}{digest:012x}");
+    let Some((entry, explicit)) = entry.and_then(|it| Some((it, it.explicit.as_ref()?))) else {
+        return derived;
+    };
+    let clusters = || explicit.clusters.iter().filter(|it| it.name.starts_with(CLUSTER_PREFIX));
+    if let Some(cluster) = clusters().find(|cluster| has_check(cluster, registration)) {
+        return cluster.name.to_string();
+    }
+    if explicit.clusters.len() >= CLUSTER_REUSE_THRESHOLD {
+        let used: HashSet<&str> = entry.instances.iter().map(|it| it.host.cluster()).collect();
+        let unused: Vec<_> = clusters().filter(|cluster| !used.contains(&*cluster.name)).collect();
+        if let Some(index) = (digest as usize).checked_rem(unused.len()) {
+            return unused[index].name.to_string();
+        }
+    }
+    // The derived name may have been reused for another check.
+    let names = (1..).map(|attempt| format!("{derived}-{attempt}"));
+    let mut names = std::iter::once(derived.clone()).chain(names);
+    names.find(|name| entry.cluster(name).is_none()).expect("the clusters are finite")
+}
+
+/// Removes the instance that this user has registered under an ID.
+pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), Refused> {
+    let api = request.api;
+    let (any_service, owner) = (request.service_key("any")?, instance::owner(request.user()));
+    catch_up(api).await?;
+    let services = instance::services(api).await;
+    let mut found = Vec::new();
+    for entry in services.iter().filter(|entry| entry.key.namespace() == any_service.namespace()) {
+        let hosts = entry.instances.iter().map(|it| &it.host);
+        let hosts = hosts.filter(|host| instance::has_value(host, ID_KEY, id));
+        let hosts = hosts.filter(|host| instance::has_value(host, OWNER_KEY, &owner));
+        found.extend(hosts.map(|host| (&entry.key, host)));
+    }
+    if found.is_empty() {
+        let text = "unknown service ID: this user has no such registration in this namespace";
+        return Err(Refused::new(Reason::NotFound, Code::InstanceNotFound, text));
+    }
+    // In Consul an ID is unique only within a host's agent.
+    if found.len() > 1 {
+        found.retain(|(_, host)| host.ip().parse::<IpAddr>() == Ok(request.source));
+    }
+    let [(service, host)] = found[..] else {
+        let text = "ambiguous service ID: several instances have it; send the request from the \
+                    instance's address, or register unique IDs";
+        return Err(Refused::new(Reason::Conflict, Code::InvalidParam, text));
+    };
+    request.authorize(Action::Write, service).await?;
+    let removal = pin!(async { api.decide(instance::deregistration(service, host)).await });
+    scope(request.audit.clone(), removal).await
+}

@@ -1,0 +1,171 @@
+//! Dapr's own name resolver and configuration store (`dapr.md`). `dapr/main.go` has the commands.
+
+use crate::port::Answering;
+use crate::server::{Server, binary, free_port, http_get};
+use crate::wait::until;
+use crate::{http_post, is_here};
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+/// A process that is killed when the test ends.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+struct Component {
+    process: Process,
+    output: BufReader<ChildStdout>,
+}
+
+impl Component {
+    fn start(kind: &str, argument: &str) -> Result<Self, String> {
+        let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/dapr"));
+        command.args([kind, argument]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut process = Process(command.spawn().expect("run the component"));
+        let output = BufReader::new(process.0.stdout.take().expect("a pipe"));
+        let mut component = Self { process, output };
+        component.response().map(|_| component)
+    }
+
+    fn response(&mut self) -> Result<Value, String> {
+        let mut line = String::new();
+        self.output.read_line(&mut line).expect("a line");
+        let mut response: Value = serde_json::from_str(&line).expect("a response");
+        match response["error"].as_str() {
+            Some(error) => Err(error.to_owned()),
+            None => Ok(response["value"].take()),
+        }
+    }
+
+    fn call(&mut self, command: &str) -> Result<Value, String> {
+        writeln!(self.process.0.stdin.as_mut().expect("a pipe"), "{command}").expect("it reads");
+        self.response()
+    }
+
+    fn close(mut self) {
+        self.process.0.stdin = None;
+        assert_eq!(self.response(), Ok(json!("closed")));
+    }
+}
+
+fn post(server: &Server, target: &str) {
+    let response = http_post(server.http_port(), target);
+    assert!(response.starts_with("HTTP/1.1 200 "), "{target}: {response}");
+}
+
+/// The requests that the server has counted for a route.
+fn requests(server: &Server, route: &str) -> f64 {
+    let page = http_get(server.http_port(), "/metrics").expect("the metrics");
+    let lines = page.lines().filter(|line| line.contains("_count{") && line.contains(route));
+    lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
+}
+
+#[test]
+fn the_consul_resolver_registers_resolves_and_deregisters() {
+    if !is_here("dapr") {
+        return;
+    }
+    let settings = ["-D", "nacre.consul.enabled=true", "-D", "nacos.core.auth.enabled=true"];
+    let server = Server::start_with(&settings);
+    post(&server, "/nacos/v3/auth/user/admin?password=first-secret");
+    let healthz = Answering::with(204);
+    let start = |token: &str, dapr_port: u16, mut configuration: Value| {
+        configuration["client"] =
+            json!({"address": server.address(), "token": token, "datacenter": "dev"});
+        let instance = json!({
+            "AppID": "orders", "Address": "127.0.0.1", "AppPort": 8080,
+            "DaprHTTPPort": healthz.number(), "DaprInternalPort": dapr_port,
+        });
+        let metadata = json!({"Instance": instance, "Configuration": configuration});
+        Component::start("resolver", &metadata.to_string())
+    };
+    let error = start("nacos:wrong", 1, json!({})).err().expect("a wrong password");
+    assert!(error.contains("403"), "{error}");
+    let start = |port, configuration| start("nacos:first-secret", port, configuration).unwrap();
+    let mut callers = [start(1, json!({})), start(1, json!({"useCache": true}))];
+    let all_resolve = |callers: &mut [Component; 2], expected: Result<&str, &str>| {
+        for caller in callers {
+            until(&format!("{expected:?}"), || match (caller.call("resolve orders"), expected) {
+                (Ok(address), Ok(expected)) => address == expected,
+                (Err(error), Err(expected)) => error.contains(expected),
+                _ => false,
+            });
+        }
+    };
+    all_resolve(&mut callers, Err("no healthy services"));
+
+    let registers = json!({"selfRegister": true, "selfDeregister": true});
+    let killed = start(50_002, registers.clone());
+    all_resolve(&mut callers, Ok("127.0.0.1:50002"));
+    let queries = || requests(&server, "/v1/health/service/");
+    until("a resolution from the cache", || {
+        let before = queries();
+        assert_eq!(callers[1].call("resolve orders"), Ok(json!("127.0.0.1:50002")));
+        before > 0.0 && queries() == before
+    });
+
+    // The sidecar restarts with the same ID and another internal port.
+    drop(killed);
+    let restarted = start(50_003, registers);
+    all_resolve(&mut callers, Ok("127.0.0.1:50003"));
+    restarted.close();
+    all_resolve(&mut callers, Err("no healthy services"));
+    let watches = requests(&server, "/v1/health/state/any");
+    assert!((2.0..50.0).contains(&watches), "{watches} blocking queries for a few changes");
+}
+
+#[test]
+fn the_redis_configuration_store_reads_and_subscribes_through_the_agent() {
+    if !is_here("dapr") {
+        return;
+    }
+    let server = Server::start();
+    let publish = |data_id: &str, content: &str| {
+        let config = format!("dataId={data_id}&group=DEFAULT_GROUP&content={content}");
+        post(&server, &format!("/nacos/v1/cs/configs?{config}"));
+    };
+    publish("color", "blue");
+    publish("size", "large");
+    publish("unlisted", "hidden");
+    let redis = format!("127.0.0.1:{}", free_port());
+    let mut agent = Command::new(binary());
+    agent.args(["agent", "--server", &server.address(), "--redis", &redis]);
+    agent.args(["--config", "color", "--config", "size", "--config", "missing"]);
+    let _agent = Process(agent.current_dir(server.home()).spawn().expect("run the agent"));
+    until("the agent listens", || TcpStream::connect(&redis).is_ok());
+
+    let mut store = Component::start("configuration", &redis).unwrap();
+    until("all configs", || store.call("get") == Ok(json!({"color": "blue", "size": "large"})));
+    assert_eq!(store.call("get color missing"), Ok(json!({"color": "blue"})));
+
+    // Without keys, it subscribes to a pattern.
+    for (command, key) in [("subscribe color", "color"), ("subscribe", "size")] {
+        store.call(command).unwrap();
+        let mut update = || store.call("updates").unwrap()[key].take();
+        // Dapr returns before its subscription is active.
+        let mut version = 0;
+        until("the subscription is active", || {
+            version += 1;
+            publish(key, &format!("v{version}"));
+            !update().is_null()
+        });
+        publish(key, "final");
+        until("the last update", || update() == "final");
+    }
+
+    publish("color", "a%7C%7Cb");
+    until("an error instead of a truncated value", || match store.call("get color") {
+        Ok(items) => {
+            assert_eq!(items, json!({"color": "final"}));
+            false
+        }
+        Err(error) => error.contains("||"),
+    });
+}

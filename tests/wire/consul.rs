@@ -1,0 +1,435 @@
+//! The Consul API for Dapr (`dapr.md`). `tests/tools/dapr.rs` runs Dapr's own resolver.
+
+#[path = "../cluster/nodes.rs"]
+mod nodes;
+
+use crate::auth::Town;
+use crate::http_client::{Answer, Http, ask, must};
+use crate::port::{Answering, Port};
+use crate::server::Server;
+use crate::support::*;
+use nodes::Nodes;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+const ENABLED: [&str; 2] = ["-D", "nacre.consul.enabled=true"];
+const REGISTER: &str = "/v1/agent/service/register";
+const LIMITS: &str = r#"nacre_limit_reached_total{limit="rows_of_a_list"}"#;
+
+fn start(settings: &[&str]) -> Server {
+    let settings = settings.iter().flat_map(|setting| ["-D", setting]);
+    Server::start_with(&ENABLED.into_iter().chain(settings).collect::<Vec<_>>())
+}
+
+fn set_switch(server: &Server, entry: &str, value: &str) {
+    must(server, "PUT", &format!("/nacos/v1/ns/operator/switches?entry={entry}&value={value}"));
+}
+
+/// Instances are then healthy from the start, and stay so.
+fn disable_checks(server: &Server) {
+    set_switch(server, "healthCheckEnabled", "false");
+}
+
+fn probe_often(server: &Server) {
+    set_switch(server, "httpHealthParams", "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D");
+}
+
+/// What daprd sends. Its ID is `{app}-{check_port}`.
+fn registration(app: &str, port: u16, check_port: u16) -> Value {
+    let url = format!("http://127.0.0.1:{check_port}/v1.0/healthz?appid={app}");
+    json!({
+        "ID": format!("{app}-{check_port}"), "Name": app, "Address": "127.0.0.1", "Port": port,
+        "Meta": {"DAPR_PORT": "50002"}, "Check": null,
+        "Checks": [{"CheckID": "daprHealth", "Interval": "15s", "HTTP": url}],
+    })
+}
+
+fn with(mut body: Value, pointer: &str, value: Value) -> Value {
+    *body.pointer_mut(pointer).expect("an existing field") = value;
+    body
+}
+
+fn send(server: &Server, method: &str, target: &str, token: &str, body: &str) -> Answer {
+    let headers = format!("x-consul-token: {token}\r\n");
+    Http::connect(server).ask_with(method, target, &headers, body.as_bytes())
+}
+
+#[track_caller]
+fn expect(response: &Answer, status: u16, text: &str) {
+    let actual = (response.status, response.text());
+    assert!(actual.0 == status && actual.1.contains(text), "{actual:?}, not {status} {text}");
+}
+
+#[track_caller]
+fn register(server: &Server, body: &Value) {
+    expect(&send(server, "PUT", REGISTER, "", &body.to_string()), 200, "");
+}
+
+fn deregister(server: &Server, id: &str, token: &str) -> Answer {
+    send(server, "PUT", &format!("/v1/agent/service/deregister/{id}"), token, "")
+}
+
+/// The application ports in a service's entries.
+fn ports(server: &Server, service_and_query: &str) -> Vec<u64> {
+    let entries = must(server, "GET", &format!("/v1/health/service/{service_and_query}")).json();
+    let entries = entries.as_array().expect("a list").iter();
+    let mut ports: Vec<_> = entries.map(|it| it["Service"]["Port"].as_u64().unwrap()).collect();
+    ports.sort_unstable();
+    ports
+}
+
+fn state(services: &[&str]) -> String {
+    let terms: Vec<_> = services.iter().map(|name| format!("ServiceName==%22{name}%22")).collect();
+    format!("/v1/health/state/any?filter={}", terms.join("+or+"))
+}
+
+fn index(response: &Answer) -> &str {
+    response.header("x-consul-index").unwrap_or_else(|| panic!("no index: {response:?}"))
+}
+
+/// Sends a blocking query for the change after `known`.
+fn watch(server: &Server, target: &str, known: &Answer, token: &str) -> Http {
+    let mut http = Http::connect(server);
+    let headers = format!("x-consul-token: {token}\r\n");
+    http.begin("GET", &format!("{target}&index={}", index(known)), &headers, b"");
+    // Gives a query that does not block the time to respond with the old state.
+    std::thread::sleep(QUIET);
+    http
+}
+
+#[test]
+fn the_api_is_off_by_default_and_without_the_naming_module() {
+    let body = registration("orders", 1, 2).to_string();
+    let disabled = shared_server();
+    expect(&send(&disabled, "PUT", REGISTER, "", &body), 404, "nacre.consul.enabled");
+    expect(&ask(&disabled, "GET", "/v1/health/service/orders"), 404, "nacre.consul.enabled");
+    let server = start(&["nacos.functionMode=config"]);
+    expect(&send(&server, "PUT", REGISTER, "", &body), 501, "naming");
+    assert!(server.log().contains("nacre.consul.enabled is ignored"), "{}", server.log());
+}
+
+#[test]
+fn health_follows_the_check_url_and_wakes_blocking_queries() {
+    let (server, sidecar, application) = (start(&[]), Answering::with(500), Port::closed());
+    probe_often(&server);
+    register(&server, &registration("orders", application.number(), sidecar.number()));
+    let target = state(&["orders", "unknown"]);
+    let mut known = must(&server, "GET", &target);
+    assert_eq!(known.json()[0]["Status"], "critical");
+    assert_eq!(ports(&server, "orders?passing=1"), [0; 0]);
+    for (status, expected, passing) in [(204, "passing", 1), (500, "critical", 0)] {
+        let mut watcher = watch(&server, &target, &known, "");
+        sidecar.answer(status);
+        known = watcher.answer().expect("a response");
+        assert_eq!(known.json()[0]["Status"], expected);
+        assert_eq!(ports(&server, "orders?cached=&passing=1").len(), passing);
+    }
+    let entry = &must(&server, "GET", "/v1/health/service/orders").json()[0]["Service"];
+    let expected = json!({
+        "ID": format!("orders-{}", sidecar.number()), "Service": "orders", "Address": "127.0.0.1",
+        "Port": application.number(), "Meta": {"DAPR_PORT": "50002"},
+    });
+    assert_eq!(entry, &expected);
+    let hosts = must(&server, "GET", "/nacos/v1/ns/instance/list?serviceName=orders").json();
+    assert_eq!(hosts["hosts"][0]["port"], application.number());
+}
+
+#[test]
+fn a_query_blocks_until_its_own_result_changes() {
+    let server = start(&[]);
+    disable_checks(&server);
+    let target = state(&["orders"]);
+    let empty = must(&server, "GET", &target);
+    let began = Instant::now();
+    let unchanged = must(&server, "GET", &format!("{target}&index={}&wait=400ms", index(&empty)));
+    assert_lasted(began.elapsed(), Duration::from_millis(400));
+    assert_eq!((unchanged.text(), index(&unchanged)), ("[]", index(&empty)));
+
+    let mut watcher = watch(&server, &target, &empty, "");
+    register(&server, &registration("other", 1, 2));
+    let elsewhere = registration("orders", 9, 2).to_string();
+    expect(&send(&server, "PUT", &format!("{REGISTER}?dc=dev"), "", &elsewhere), 200, "");
+    register(&server, &registration("orders", 1, 2));
+    let first = watcher.answer().expect("a response");
+    assert_eq!(first.json()[0]["ServiceID"], "orders-2");
+    assert_eq!((ports(&server, "orders"), ports(&server, "orders?dc=dev")), (vec![1], vec![9]));
+
+    // Dapr reloads a service only if Node, ServiceID or Status differs.
+    let mut watcher = watch(&server, &target, &first, "");
+    register(&server, &registration("orders", 1, 2));
+    register(&server, &with(registration("orders", 1, 2), "/Meta/DAPR_PORT", json!("50003")));
+    let second = watcher.answer().expect("a response");
+    assert_ne!(second.json()[0]["Node"], first.json()[0]["Node"]);
+    let outdated = must(&server, "GET", &format!("{target}&index={}", index(&empty)));
+    assert_eq!(index(&outdated), index(&second));
+
+    register(&server, &registration("orders", 3, 2));
+    assert_eq!(ports(&server, "orders"), [3], "the same ID with another application port");
+}
+
+#[test]
+fn instances_of_other_apis_and_hosts_are_left_alone() {
+    let server = start(&[]);
+    disable_checks(&server);
+    let nacos = |method: &str, more: &str| {
+        let query = format!("serviceName=orders&ip=127.0.0.1&ephemeral=false&{more}");
+        must(&server, method, &format!("/nacos/v1/ns/instance?{query}"));
+    };
+    nacos("POST", "port=1");
+    nacos("POST", "port=2&metadata=DAPR_PORT=50002");
+    nacos("POST", "port=3&metadata=DAPR_PORT=50002&enabled=false");
+    nacos("POST", "port=4&metadata=DAPR_PORT=50002&weight=0");
+    assert_eq!(ports(&server, "orders"), [2]);
+    let taken = registration("orders", 2, 9).to_string();
+    expect(&send(&server, "PUT", REGISTER, "", &taken), 409, "another API");
+    expect(&deregister(&server, "orders-127.0.0.1-2", ""), 404, "unknown service ID");
+
+    for (ip, port) in [("127.0.0.1", 11), ("127.0.0.2", 12), ("127.0.0.3", 13)] {
+        let check = json!({"TCP": format!("{ip}:{port}")});
+        let meta = json!({"DAPR_PORT": "50002"});
+        let body =
+            json!({"Name": "orders", "Address": ip, "Port": port, "Meta": meta, "Check": check});
+        register(&server, &body);
+    }
+    expect(&deregister(&server, "orders?dc=dev", ""), 404, "unknown service ID");
+    expect(&deregister(&server, "orders", ""), 200, "");
+    expect(&deregister(&server, "orders", ""), 409, "ambiguous");
+    assert_eq!(ports(&server, "orders"), [2, 12, 13]);
+
+    must(&server, "POST", "/nacos/v1/ns/instance?serviceName=sdk&ip=127.0.0.1&port=1");
+    let ephemeral = registration("sdk", 2, 3).to_string();
+    expect(&send(&server, "PUT", REGISTER, "", &ephemeral), 400, "is ephemeral service");
+}
+
+#[test]
+fn bad_input_is_rejected_and_stores_nothing() {
+    let (server, sidecar) = (start(&[]), Port::closed());
+    let port = sidecar.number();
+    let valid = registration("orders", 1, port);
+    let url = format!("http://127.0.0.1:{port}/");
+    let target = "IP is the Address";
+    for (pointer, value, error) in [
+        ("/Name", json!(" "), "Name is required"),
+        ("/Name", json!("g@@orders"), "serviceName"),
+        ("/ID", json!("a\"b"), "ID must be"),
+        ("/ID", json!("x".repeat(257)), "ID must be"),
+        ("/Address", json!("localhost"), "must be an IP address"),
+        ("/Address", json!("0.0.0.0"), "may not probe"),
+        ("/Port", json!(0), "Port must be"),
+        ("/Port", json!(65_536), "Port must be"),
+        ("/Port", json!("80"), "invalid registration"),
+        ("/Meta", json!({"consul.owner": "x"}), "Meta keys"),
+        ("/Meta", json!({"long": "x".repeat(2_000)}), "Metadata"),
+        ("/Checks", json!([]), "found 0"),
+        ("/Check", json!({"HTTP": url}), "found 2"),
+        ("/Checks/0", json!({"TTL": "10s"}), "either TCP"),
+        ("/Checks/0", json!({"HTTP": url, "Method": "POST"}), "either TCP"),
+        ("/Checks/0", json!({"HTTP": url, "Header": {"Host": ["x"]}}), "either TCP"),
+        ("/Checks/0", json!({"TCP": format!("127.0.0.2:{port}")}), target),
+        ("/Checks/0/HTTP", json!(format!("http://127.0.0.2:{port}/")), target),
+        ("/Checks/0/HTTP", json!(format!("http://localhost:{port}/")), target),
+        ("/Checks/0/HTTP", json!(format!("http://127.0.0.1:{port}@127.0.0.2:{port}/")), target),
+        ("/Checks/0/HTTP", json!(format!("https://127.0.0.1:{port}/")), target),
+        ("/Checks/0/HTTP", json!(format!("{url} HTTP/1.1\r\nX: y")), target),
+        ("/Checks/0/HTTP", json!(format!("{url}{}", "x".repeat(5_000))), "exceed 4096"),
+    ] {
+        let body = with(valid.clone(), pointer, value).to_string();
+        expect(&send(&server, "PUT", REGISTER, "", &body), 400, error);
+    }
+    for body in ["", "{", "null", "7"] {
+        expect(&send(&server, "PUT", REGISTER, "", body), 400, "invalid registration");
+    }
+    expect(&send(&server, "PUT", REGISTER, "", &" ".repeat(65_537)), 413, "65536");
+    for (method, target, status, error) in [
+        ("GET", REGISTER, 405, "PUT"),
+        ("PUT", "/v1/agent/self", 405, "GET"),
+        ("GET", "/v1/catalog/services", 404, "unknown path"),
+        ("PUT", "/v1/agent/service/deregister/%FF", 400, "path"),
+        ("GET", "/v1/health/service/a%20b", 400, "serviceName"),
+        ("GET", "/v1/health/service/orders?dc=a.b", 400, "namespaceId"),
+        ("GET", "/v1/health/service/orders?dc=%FF", 400, "dc"),
+        ("GET", "/v1/health/service/orders?index=-1", 400, "invalid index"),
+        ("GET", "/v1/health/service/orders?wait=5", 400, "invalid wait"),
+        ("GET", "/v1/health/service/orders?tag=blue", 400, "'tag' is not supported"),
+        ("GET", "/v1/health/service/orders?filter=x", 400, "'filter' is not supported"),
+        ("GET", "/v1/health/state/any", 400, "expected a filter"),
+        ("GET", "/v1/health/state/any?filter=ServiceName==%22a%22+or+", 400, "expected a filter"),
+    ] {
+        expect(&ask(&server, method, target), status, error);
+    }
+    assert_eq!(must(&server, "GET", &state(&["orders", "a%20b"])).text(), "[]");
+}
+
+#[test]
+fn permissions_ownership_and_audit_apply() {
+    let log = ["-D", "nacre.log=warn,nacre::audit=info"];
+    let town = Town::guarded_with(&[ENABLED, log].concat());
+    let (server, sidecar) = (&town.server, Port::closed());
+    town.user("orders", "public:DEFAULT_GROUP:naming/orders", "rw");
+    town.user("reader", "public:*:*", "r");
+    let (writer, reader) = ("orders:orders-pw", "reader:reader-pw");
+    let body = |app| registration(app, 1, sidecar.number()).to_string();
+    let id = format!("orders-{}", sidecar.number());
+    let both = state(&["orders", "billing"]);
+    for token in ["", "orders:wrong", "no-token"] {
+        expect(&send(server, "GET", "/v1/agent/self", token, ""), 403, "");
+        expect(&send(server, "GET", &both, token, ""), 403, "");
+        expect(&send(server, "PUT", REGISTER, token, &body("orders")), 403, "");
+    }
+    expect(&send(server, "GET", "/v1/agent/self", reader, ""), 200, "{}");
+    expect(&send(server, "PUT", REGISTER, reader, &body("orders")), 403, "");
+    expect(&send(server, "PUT", REGISTER, writer, &body("billing")), 403, "");
+    expect(&send(server, "PUT", &format!("{REGISTER}?dc=dev"), writer, &body("orders")), 403, "");
+    expect(&send(server, "PUT", REGISTER, writer, &body("orders")), 200, "");
+    expect(&send(server, "PUT", REGISTER, &town.admin, &body("billing")), 200, "");
+
+    expect(&send(server, "GET", "/v1/health/service/billing", writer, ""), 403, "");
+    let rows = |token| send(server, "GET", &both, token, "").json().as_array().unwrap().len();
+    assert_eq!((rows(writer), rows(reader)), (1, 2));
+
+    let mut watcher = watch(server, &both, &send(server, "GET", &both, reader, ""), reader);
+    town.must("PUT", "/nacos/v3/auth/user", "username=reader&newPassword=another-pw");
+    expect(&watcher.answer().expect("a response"), 403, "");
+
+    expect(&deregister(server, &id, &town.admin), 404, "unknown service ID");
+    let permission = "role=of-orders&resource=public:DEFAULT_GROUP:naming/orders&action=rw";
+    town.must("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
+    expect(&deregister(server, &id, writer), 403, "");
+    town.must("POST", "/nacos/v3/auth/permission", permission);
+    expect(&deregister(server, &id, writer), 200, "");
+    assert_eq!(rows(&town.admin), 1);
+
+    let log = server.log();
+    assert!(!log.contains("-pw"), "{log}");
+    for (user, call, status) in
+        [("reader", "register", 403), ("orders", "register", 200), ("orders", "deregister", 200)]
+    {
+        let fields = [
+            format!("user=\"{user}\""),
+            format!("what=PUT /v1/agent/service/{call}"),
+            format!("serviceName=\"orders\" outcome={status}"),
+            "api=\"consul\"".to_owned(),
+        ];
+        let is_record = |line: &str| fields.iter().all(|field| line.contains(field));
+        assert!(log.lines().any(is_record), "no {fields:?} in {log}");
+    }
+}
+
+#[test]
+fn the_quota_and_the_limits_of_queries_apply() {
+    let arguments = [ENABLED, ["-D", "nacre.quota.instances=*=1"], ["--cores", "0"]];
+    let server = Server::start_with(&arguments.concat());
+    disable_checks(&server);
+    register(&server, &registration("orders", 1, 2));
+    let second = registration("orders", 3, 4).to_string();
+    expect(&send(&server, "PUT", REGISTER, "", &second), 503, "nacre.quota.instances");
+
+    let names: Vec<String> = (0..257).map(|number| format!("app{number}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    expect(&ask(&server, "GET", &state(&names)), 400, "more than 256");
+    let target = state(&names[..256]);
+    let target = format!("{target}&index={}", index(&must(&server, "GET", &target)));
+    let mut watchers: Vec<Http> = (0..8_192 / 256 + 1).map(|_| Http::connect(&server)).collect();
+    watchers.iter_mut().for_each(|watcher| watcher.begin("GET", &target, "", b""));
+    until_metric(&server, LIMITS, 2.0);
+    let brief = || ask(&server, "GET", &format!("{target}&wait=1ms"));
+    expect(&brief(), 503, "too many services are watched");
+    assert_eq!(ports(&server, "orders"), [1]);
+    drop(watchers);
+    until("disconnecting frees the watches", || brief().status == 200);
+}
+
+#[test]
+fn the_clusters_of_old_check_ports_are_reused() {
+    let server = start(&[]);
+    disable_checks(&server);
+    register(&server, &registration("orders", 1, 1));
+    let mut names = BTreeSet::new();
+    for check_port in 2..280 {
+        register(&server, &registration("orders", 2, check_port));
+        let service =
+            must(&server, "GET", "/nacos/v1/ns/catalog/service?serviceName=orders").json();
+        let clusters = service["clusters"].as_array().expect("a list").iter();
+        names.extend(clusters.clone().map(|cluster| cluster["name"].to_string()));
+        let ports = clusters.map(|cluster| cluster["defaultCheckPort"].as_u64().unwrap());
+        assert_eq!(ports.collect::<BTreeSet<_>>(), [1, check_port.into()].into());
+    }
+    assert_eq!(names.len(), 256);
+}
+
+#[test]
+fn only_dead_sidecars_are_removed() {
+    let server = start(&["nacre.consul.remove-after-seconds=1"]);
+    probe_often(&server);
+    let (healthy, failing, dead) = (Answering::with(204), Answering::with(500), Port::closed());
+    let foreign = format!("serviceName=orders&ip=127.0.0.1&port={}", dead.number());
+    let foreign = format!("{foreign}&ephemeral=false&metadata=DAPR_PORT=1");
+    must(&server, "POST", &format!("/nacos/v1/ns/instance?{foreign}"));
+    register(&server, &registration("orders", 1, healthy.number()));
+    register(&server, &registration("orders", 2, failing.number()));
+    let failed = r#"nacre_health_probes_total{outcome="failed"}"#;
+    until_metric(&server, failed, 3.0);
+    register(&server, &registration("orders", 3, dead.number()));
+    until("the dead sidecar is removed", || !ports(&server, "orders").contains(&3));
+    assert_eq!(ports(&server, "orders"), [1, 2, dead.number().into()]);
+
+    // Another process has the address of the failing sidecar.
+    let check = json!({"TCP": format!("127.0.0.1:{}", failing.number()), "Status": "passing"});
+    register(&server, &with(registration("billing", 4, 0), "/Checks/0", check));
+    until("the replaced sidecar is removed", || !ports(&server, "orders").contains(&2));
+    assert_eq!(ports(&server, "orders"), [1, dead.number().into()]);
+    assert_eq!(ports(&server, "billing"), [4]);
+}
+
+#[test]
+fn registrations_checks_and_indexes_survive_a_restart() {
+    let (mut server, sidecar) = (start(&[]), Answering::with(500));
+    probe_often(&server);
+    register(&server, &registration("orders", 1, sidecar.number()));
+    let target = state(&["orders"]);
+    let known = must(&server, "GET", &target);
+    server.kill();
+    server.begin_again();
+    // Accepted even if the node is still replaying its log.
+    until("the port opens", || TcpStream::connect(("127.0.0.1", server.http_port())).is_ok());
+    register(&server, &registration("early", 2, sidecar.number()));
+    let mut watcher = watch(&server, &target, &known, "");
+    sidecar.answer(204);
+    let known = watcher.answer().expect("a response");
+    assert_eq!(known.json()[0]["Status"], "passing");
+    expect(&deregister(&server, &format!("early-{}", sidecar.number()), ""), 200, "");
+    assert_eq!(ports(&server, "early"), [0; 0]);
+}
+
+#[test]
+fn every_node_of_a_cluster_serves_the_same_registrations() {
+    let mut cluster = Nodes::start_with(3, &[ENABLED[1]]);
+    let (sidecar, target) = (Answering::with(204), state(&["orders"]));
+    let nodes = &mut cluster.nodes;
+    let passing = |port| {
+        let mut body = registration("orders", port, sidecar.number());
+        body["Checks"][0]["Status"] = json!("passing");
+        with(body, "/ID", json!(format!("orders-{port}")))
+    };
+    disable_checks(&nodes[0]);
+    let mut watcher = watch(&nodes[2], &target, &must(&nodes[1], "GET", &target), "");
+    register(&nodes[0], &passing(1));
+    let known = watcher.answer().expect("a response");
+    assert_eq!(index(&known), index(&must(&nodes[0], "GET", &target)));
+
+    // The first node bootstraps the cluster, so it usually leads.
+    nodes[0].kill();
+    register(&nodes[1], &passing(2));
+    let mut status = 503;
+    until("a quorum", || {
+        status = deregister(&nodes[2], "orders-1", "").status;
+        status != 503
+    });
+    assert_ne!(status, 409);
+    nodes[0].start_again();
+    for node in nodes {
+        until("every node lists the survivor", || ports(node, "orders") == [2]);
+    }
+}
