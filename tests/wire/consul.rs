@@ -29,7 +29,7 @@ fn set_switch(server: &Server, entry: &str, value: &str) {
 
 /// Instances are then healthy from the start, and stay so.
 fn disable_checks(server: &Server) {
-    set_switch(server, "healthCheckEnabled", "false");
+    set_switch(server, "check", "false");
 }
 
 fn probe_often(server: &Server) {
