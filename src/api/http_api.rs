@@ -11,6 +11,7 @@ mod client;
 mod cluster;
 mod config;
 mod console_api;
+pub mod consul;
 mod delivery;
 mod describe;
 mod domains;
@@ -313,7 +314,7 @@ impl Api {
                 memory::within_budget(reply, &head.method, route)
             }
             Found::OtherMethods(rows, at) => self.other_method(&head.method, path, rows, &at),
-            Found::Nothing => self.nothing_there(&head.method, path),
+            Found::Nothing => Box::pin(consul::serve(&self, ends, &head, body, &mut number)).await,
         };
         let reply = response::secured(reply, self.is_console);
         let reply = reply::compressed(reply, decodable_encodings(&head));

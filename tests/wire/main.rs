@@ -35,6 +35,7 @@ mod config_http;
 mod conformance;
 mod console_configs;
 mod console_naming;
+mod consul;
 mod coredns;
 mod curl;
 mod datagrams;
