@@ -1,5 +1,7 @@
 //! The command line, and the commands that do not start a node.
 
+#[cfg(feature = "agent")]
+mod agent;
 mod check_config;
 pub mod command;
 pub mod load;

@@ -81,6 +81,11 @@ pub enum Tool {
     #[cfg(feature = "migrate")]
     #[command(flatten)]
     Migration(Box<super::migrate::Migration>),
+    /// Register an application that has no SDK, keep its config files up to date, and serve
+    /// discovery locally
+    #[cfg(feature = "agent")]
+    #[command(after_long_help = super::agent::HELP)]
+    Agent(Box<nacre_agent::Options>),
     /// Create a new node, in a new cluster, from a backup. The directory given by --data must be
     /// empty, except for conf
     Restore {

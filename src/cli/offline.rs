@@ -44,6 +44,8 @@ pub fn run(
     environment: Vec<(String, String)>,
 ) -> Result<ExitCode, Failure> {
     let said = match instead {
+        #[cfg(feature = "agent")]
+        Tool::Agent(options) => return super::agent::run(options, command, &environment),
         Tool::Remote(tool) => return remote::run(tool, command, &environment),
         Tool::AboutNode(AboutNode::Status { connection, json })
             if remote::is_selected(connection, command, &environment) =>

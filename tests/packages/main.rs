@@ -139,6 +139,13 @@ fn rendered(tools: &Path, arguments: &[&str]) -> String {
 }
 
 #[test]
+fn the_agents_pod_is_valid() {
+    let Some(tools) = tools() else { return };
+    let mut validate = Command::new(tools.join("python/bin/kubernetes-validate"));
+    run(validate.args(["--strict", "-k", "1.25"]).arg(repository("tuning/agent/pod.yaml")));
+}
+
+#[test]
 fn the_manifests_are_valid_and_form_a_cluster() {
     if !has(&["unshare", "ip"]) {
         return;

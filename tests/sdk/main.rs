@@ -4,6 +4,9 @@
 // Tests may wait, read the time and start threads; code on a core may not.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
+mod agent;
+#[path = "../process/agent.rs"]
+mod agent_process;
 mod availability;
 #[path = "../process/certificates.rs"]
 mod certificates;

@@ -10,9 +10,12 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.BufferedReader;
+import java.io.InputStream;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.lang.reflect.Method;
+import java.net.Proxy;
+import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -93,6 +96,8 @@ public final class Judge {
                 return hosts(naming.getAllInstances(service, group, NO_CLUSTERS, false));
             case "select":
                 return hosts(naming.selectInstances(service, group, NO_CLUSTERS, true, false));
+            case "call":
+                return call(naming.selectOneHealthyInstance(service, group, false));
             case "list_services":
                 return services(request, group);
             case "timed_unary":
@@ -169,6 +174,14 @@ public final class Judge {
         List<Instance> all = new ArrayList<>();
         request.path("instances").forEach(each -> all.add(instance(each)));
         return all;
+    }
+
+    /** The body of the instance's response to GET /. */
+    private static JsonNode call(Instance instance) throws Exception {
+        URI uri = URI.create("http://" + instance.toInetAddr() + "/");
+        try (InputStream body = uri.toURL().openConnection(Proxy.NO_PROXY).getInputStream()) {
+            return JSON.textNode(new String(body.readAllBytes(), StandardCharsets.UTF_8));
+        }
     }
 
     private static ArrayNode hosts(List<Instance> instances) {

@@ -1,0 +1,28 @@
+//! Exponential retry delays with jitter.
+
+use std::time::Duration;
+
+const FIRST: Duration = Duration::from_millis(100);
+
+pub struct Backoff {
+    next: Duration,
+    max: Duration,
+}
+
+impl Backoff {
+    /// For calls to a server, which must resume well within a lease.
+    pub const fn short() -> Self {
+        Self { next: FIRST, max: Duration::from_secs(2) }
+    }
+
+    /// For commands, disk writes and logins.
+    pub const fn long() -> Self {
+        Self { next: Duration::from_secs(1), max: Duration::from_secs(30) }
+    }
+
+    pub fn next_delay(&mut self) -> Duration {
+        let delay = self.next.mul_f64(0.5 + rand::random::<f64>() / 2.0);
+        self.next = self.max.min(self.next * 2);
+        delay
+    }
+}

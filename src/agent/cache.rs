@@ -1,0 +1,165 @@
+//! The disk cache. README.md describes the format.
+
+use crate::LOG;
+use crate::atomic::{self, Attributes, Candidate};
+use crate::backoff::Backoff;
+use crate::context::Context;
+use crate::report::Component;
+use crate::settings::connection::{Connection, Login};
+use crate::store::{self, Config, Entry, Instance, Key, Slot};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const MAGIC: &str = "nacre-agent-cache 1";
+
+/// The least time between two writes.
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Without changes, the cache is rewritten this often to record that it is still current.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
+
+#[derive(Debug, thiserror::Error)]
+enum LoadError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("another user owns it or may write to it")]
+    Permissions,
+    #[error("unknown format or checksum mismatch")]
+    Corrupt,
+    #[error("it was written for other servers, another namespace or another user")]
+    OtherSettings,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Snapshot<C, S> {
+    origin: Origin,
+    current_at_unix_ms: Option<u64>,
+    configs: BTreeMap<String, C>,
+    services: BTreeMap<String, S>,
+}
+
+/// The settings that the data was read with.
+#[derive(Serialize, Deserialize)]
+struct Origin {
+    servers: Vec<String>,
+    namespace: String,
+    user: Option<String>,
+}
+
+impl Origin {
+    fn new(connection: &Connection) -> Self {
+        let servers = connection.servers.iter().map(|it| it.endpoint.authority()).collect();
+        let user = match &connection.login {
+            Login::Password { user, .. } => Some(user.clone()),
+            _ => None,
+        };
+        Self { servers, namespace: connection.namespace.clone(), user }
+    }
+
+    /// One common server suffices, because the members of a cluster change.
+    fn matches(&self, other: &Self) -> bool {
+        (&self.namespace, &self.user) == (&other.namespace, &other.user)
+            && self.servers.iter().any(|server| other.servers.contains(server))
+    }
+}
+
+fn header(body: &[u8]) -> String {
+    format!("{MAGIC} {:08x}\n", crc32c::crc32c(body))
+}
+
+/// Fills the store from the cache. An unusable cache is reported and ignored.
+pub fn load(context: &Context) {
+    let Some(path) = &context.settings.cache else { return };
+    let (store, subject) = (&context.store, path.display().to_string());
+    match read(path, &Origin::new(&context.settings.connection)) {
+        Ok(snapshot) => {
+            restore(&store.configs, snapshot.configs);
+            restore(&store.services, snapshot.services);
+            store.set_current_at_unix_ms(snapshot.current_at_unix_ms);
+            let age_seconds = store.age_seconds();
+            tracing::info!(target: LOG, subject, age_seconds, "loaded the cache");
+        }
+        Err(LoadError::Io(error)) if error.kind() == io::ErrorKind::NotFound => {}
+        Err(error) => {
+            context.report.fail(Component::Cache, &subject, format!("ignoring the cache: {error}"));
+        }
+    }
+}
+
+fn read(path: &Path, own: &Origin) -> Result<Snapshot<Option<Config>, Vec<Instance>>, LoadError> {
+    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    let metadata = file.metadata()?;
+    if metadata.uid() != rustix::process::geteuid().as_raw() || metadata.mode() & 0o022 != 0 {
+        return Err(LoadError::Permissions);
+    }
+    file.read_to_end(&mut bytes)?;
+    let parts = bytes.split_at_checked(header(b"").len());
+    let parts = parts.filter(|(head, body)| *head == header(body).as_bytes());
+    let snapshot: Snapshot<_, _> =
+        parts.and_then(|(_, body)| serde_json::from_slice(body).ok()).ok_or(LoadError::Corrupt)?;
+    if snapshot.origin.matches(own) { Ok(snapshot) } else { Err(LoadError::OtherSettings) }
+}
+
+fn restore<T>(slots: &BTreeMap<Key, Slot<T>>, mut values: BTreeMap<String, T>) {
+    for (key, slot) in slots {
+        let value = values.remove(&key.to_string());
+        slot.send_replace(value.map(|value| Entry { value: Rc::new(value), is_cached: true }));
+    }
+}
+
+/// Writes the cache after each change.
+pub async fn maintain(context: Rc<Context>) {
+    let (mut changes, mut backoff) = (context.store.changes.subscribe(), Backoff::long());
+    // Until a server has responded, there is nothing to add to the file, whatever it contains.
+    let _ = changes.changed().await;
+    loop {
+        if save(&context).await {
+            backoff = Backoff::long();
+            sleep(WRITE_INTERVAL).await;
+            let _ = timeout(REFRESH_INTERVAL, changes.changed()).await;
+        } else {
+            sleep(backoff.next_delay()).await;
+        }
+    }
+}
+
+/// Writes the cache, if one is configured. Returns false after it has reported a failure.
+pub async fn save(context: &Context) -> bool {
+    let Some(path) = context.settings.cache.clone() else { return true };
+    // An older snapshot must not overtake a newer one.
+    let _permit = context.cache_lock.lock().await;
+    let (subject, body) = (path.display().to_string(), encode(context));
+    let write = move || {
+        let body = body?;
+        let content = [header(&body).as_bytes(), &body].concat();
+        let owner = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+        let attributes = Attributes { mode: Some(0o600), owner: Some(owner) };
+        Candidate::write(&path, &content, attributes)?.map_or(Ok(()), |it| it.commit()?.sync_all())
+    };
+    let result = atomic::unblock(write).await;
+    match &result {
+        Ok(()) => context.report.clear(Component::Cache, &subject),
+        Err(error) => context.report.fail(Component::Cache, &subject, error),
+    }
+    result.is_ok()
+}
+
+fn encode(context: &Context) -> serde_json::Result<Vec<u8>> {
+    fn values<T>(slots: &BTreeMap<Key, Slot<T>>) -> Vec<(String, Rc<T>)> {
+        slots.iter().filter_map(|(key, slot)| Some((key.to_string(), store::get(slot)?))).collect()
+    }
+    let (configs, services) = (values(&context.store.configs), values(&context.store.services));
+    serde_json::to_vec(&Snapshot {
+        origin: Origin::new(&context.settings.connection),
+        current_at_unix_ms: context.store.current_at_unix_ms(),
+        configs: configs.iter().map(|(key, value)| (key.clone(), &**value)).collect(),
+        services: services.iter().map(|(key, value)| (key.clone(), &**value)).collect(),
+    })
+}

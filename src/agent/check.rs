@@ -1,0 +1,126 @@
+//! Health checks and their thresholds.
+
+use crate::client::HEALTH_CHECK;
+use crate::context::{Context, set, until};
+use crate::http_client::{self, HttpError, NAME};
+use crate::limits::RESPONSE_BYTES_MAX;
+use crate::process::CommandError;
+use crate::report::Component;
+use crate::settings::service::{Check, Service};
+use crate::settings::value::Probe;
+use http::StatusCode;
+use nacre_proto::standard::Message;
+use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
+use nacre_transport::outbound::{Endpoint, grpc};
+use serde_json::Value;
+use std::io;
+use std::process::Stdio;
+use std::rc::Rc;
+use tokio::time::{sleep, timeout};
+
+#[derive(Debug, thiserror::Error)]
+enum CheckError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Http(#[from] HttpError),
+    #[error(transparent)]
+    Grpc(#[from] grpc::CallError),
+    #[error(transparent)]
+    Command(#[from] CommandError),
+    #[error("HTTP status {0}")]
+    HttpStatus(StatusCode),
+    #[error("the response's status is not {0}")]
+    Status(&'static str),
+    #[error("the check timed out")]
+    Timeout,
+}
+
+/// Decides whether an instance should be registered, while the application is active.
+pub async fn maintain(context: Rc<Context>, index: usize) {
+    loop {
+        until(&context.is_active, |is_active| *is_active).await;
+        tokio::select! {
+            biased;
+            () = until(&context.is_active, |is_active| !is_active) => {}
+            () = monitor(&context, index) => {}
+        }
+    }
+}
+
+async fn monitor(context: &Context, index: usize) {
+    let service = &context.settings.services[index];
+    let (mut successes, mut failures, mut is_healthy) = (0_u32, 0_u32, None);
+    loop {
+        match check(context, service).await {
+            Ok(()) => {
+                (successes, failures) = (successes.saturating_add(1), 0);
+                context.report.clear(Component::Check, &service.label());
+            }
+            Err(error) => {
+                (successes, failures) = (0, failures.saturating_add(1));
+                context.report.fail(Component::Check, &service.label(), error);
+            }
+        }
+        if successes >= service.successes || failures >= service.failures {
+            is_healthy = Some(failures == 0);
+        }
+        let is_in_maintenance = service.maintenance_file.as_ref().is_some_and(|it| it.exists());
+        if let Some(desired) = if is_in_maintenance { Some(false) } else { is_healthy } {
+            set(&context.registrations[index].desired, Some(desired));
+        }
+        sleep(service.interval).await;
+    }
+}
+
+async fn check(context: &Context, service: &Service) -> Result<(), CheckError> {
+    let probe = match &service.check {
+        Check::Probe(probe) => probe,
+        Check::Command(line) => {
+            let mut command = line.command();
+            command.stdout(Stdio::null()).stderr(Stdio::null());
+            return Ok(context
+                .processes
+                .run(&mut command, service.timeout, &context.report)
+                .await?);
+        }
+    };
+    let check = async {
+        match probe {
+            Probe::None => Ok(()),
+            Probe::Tcp(endpoint) => Ok(http_client::connect(endpoint).await.map(drop)?),
+            Probe::Http(endpoint) => check_http(context, endpoint).await,
+            Probe::Grpc(endpoint) => check_grpc(endpoint).await,
+        }
+    };
+    timeout(service.timeout, check).await.unwrap_or(Err(CheckError::Timeout))
+}
+
+async fn check_http(context: &Context, endpoint: &Endpoint) -> Result<(), CheckError> {
+    let (status, body) = http_client::request(endpoint, None, None, &context.report).await?;
+    if !status.is_success() {
+        return Err(CheckError::HttpStatus(status));
+    }
+    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+    match body["status"].as_str() {
+        Some(status) if !status.eq_ignore_ascii_case("UP") => Err(CheckError::Status("UP")),
+        _ => Ok(()),
+    }
+}
+
+async fn check_grpc(endpoint: &Endpoint) -> Result<(), CheckError> {
+    let options = grpc::Options {
+        is_tls: false,
+        authority: &endpoint.authority(),
+        user_agent: NAME,
+        response_bytes_max: RESPONSE_BYTES_MAX,
+        concurrent_calls: 1,
+    };
+    let request = HealthCheckRequest { service: endpoint.target[1..].to_owned() }.encode_to_vec();
+    let stream = http_client::connect(endpoint).await?;
+    let response = grpc::call_once(stream, options, HEALTH_CHECK, &request).await?;
+    match HealthCheckResponse::decode(response).map(|response| response.status()) {
+        Ok(ServingStatus::Serving) => Ok(()),
+        _ => Err(CheckError::Status("SERVING")),
+    }
+}

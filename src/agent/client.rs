@@ -1,0 +1,248 @@
+//! The connection to one server of the cluster: failover, keepalive and authentication.
+
+pub mod grpc;
+mod login;
+
+use crate::backoff::Backoff;
+use crate::report::{Component, Event, Limit, Report};
+use crate::settings::Settings;
+use crate::settings::connection::Server;
+use grpc::{CallError, Channel, Responses, UNAUTHENTICATED, UNAVAILABLE};
+use http::HeaderValue;
+use login::LoginError;
+use nacre_proto::standard::Message;
+use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+pub const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
+
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
+
+pub struct Client {
+    settings: Rc<Settings>,
+    report: Rc<Report>,
+    current: watch::Sender<Option<Rc<Connection>>>,
+    /// Whether each server has failed once since the last connection.
+    pub is_offline: watch::Sender<bool>,
+    /// Of the first connection, so that a failover does not change the registered address.
+    local_ip: OnceCell<IpAddr>,
+    authorization: RefCell<Option<HeaderValue>>,
+    /// Serializes logins, and holds the earliest time of the next one.
+    next_login: Mutex<(Instant, Backoff)>,
+}
+
+pub struct Connection {
+    channel: Channel,
+    server: usize,
+    /// A call has timed out or was unavailable, so the next keepalive fails over.
+    is_suspect: Cell<bool>,
+}
+
+impl Client {
+    pub fn new(settings: Rc<Settings>, report: Rc<Report>) -> Self {
+        Self {
+            settings,
+            report,
+            current: watch::Sender::new(None),
+            is_offline: watch::Sender::new(false),
+            local_ip: OnceCell::new(),
+            authorization: RefCell::new(None),
+            next_login: Mutex::new((Instant::now(), Backoff::long())),
+        }
+    }
+
+    fn servers(&self) -> &[Server] {
+        &self.settings.connection.servers
+    }
+
+    /// The address of the connected server.
+    pub fn server(&self) -> Option<String> {
+        self.current.borrow().as_ref().map(|it| self.servers()[it.server].endpoint.authority())
+    }
+
+    pub fn local_ip(&self, connection: &Connection) -> IpAddr {
+        *self.local_ip.get_or_init(|| connection.channel.local_ip)
+    }
+
+    /// Waits for a connection.
+    pub async fn connection(&self) -> Rc<Connection> {
+        let mut current = self.current.subscribe();
+        loop {
+            if let Some(connection) = current.borrow_and_update().clone() {
+                return connection;
+            }
+            let _ = current.changed().await;
+        }
+    }
+
+    /// Waits until this connection is no longer the current one.
+    pub async fn closed(&self, connection: &Rc<Connection>) {
+        let mut current = self.current.subscribe();
+        let _ =
+            current.wait_for(|it| it.as_ref().is_none_or(|it| !Rc::ptr_eq(it, connection))).await;
+    }
+
+    /// Keeps a connection open. Starts at a random server, to spread agents over the cluster.
+    pub async fn maintain(&self) {
+        let count = self.servers().len();
+        let (mut failures, mut backoff) = (0, Backoff::short());
+        for index in (0..count).cycle().skip(rand::random_range(0..count)) {
+            let started = Instant::now();
+            // A server that is not ready may still renew leases, so it is better than none.
+            let Err(error) = self.serve(index, failures + 1 >= count).await;
+            let was_connected = self.current.send_replace(None).is_some();
+            let server = &self.servers()[index];
+            let error = format!("gRPC port {}: {error}", server.grpc_port);
+            self.report.fail(Component::Server, &server.endpoint.authority(), error);
+            if was_connected && started.elapsed() >= KEEPALIVE_INTERVAL {
+                (failures, backoff) = (0, Backoff::short());
+            }
+            failures += 1;
+            if failures % count == 0 {
+                self.is_offline.send_replace(true);
+                sleep(backoff.next_delay()).await;
+            }
+        }
+    }
+
+    async fn serve(
+        &self,
+        server: usize,
+        accepts_unready: bool,
+    ) -> Result<std::convert::Infallible, CallError> {
+        let (channel, driver) = self.timed(Channel::connect(&self.servers()[server])).await?;
+        let connection = Rc::new(Connection { channel, server, is_suspect: Cell::new(false) });
+        let keepalive = async {
+            if !self.is_serving(&connection).await? && !accepts_unready {
+                return Err(CallError::NotServing);
+            }
+            self.current.send_replace(Some(connection.clone()));
+            self.is_offline.send_replace(false);
+            self.report.event(Event::Connected, &self.servers()[server].endpoint.authority());
+            for server in self.servers() {
+                self.report.clear(Component::Server, &server.endpoint.authority());
+            }
+            loop {
+                sleep(KEEPALIVE_INTERVAL).await;
+                let is_usable = self.is_serving(&connection).await? && !connection.is_suspect.get();
+                if !is_usable && self.servers().len() > 1 {
+                    return Err(CallError::NotServing);
+                }
+            }
+        };
+        tokio::select! {
+            result = keepalive => result,
+            result = driver => Err(result.err().map_or(CallError::Closed, CallError::from)),
+        }
+    }
+
+    async fn is_serving(&self, connection: &Connection) -> Result<bool, CallError> {
+        let request = HealthCheckRequest::default();
+        let call =
+            async { connection.channel.open(HEALTH_CHECK, &request, None).await?.single().await };
+        let response: HealthCheckResponse = self.timed(call).await?;
+        Ok(response.status() == ServingStatus::Serving)
+    }
+
+    async fn timed<T>(
+        &self,
+        call: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, CallError> {
+        timeout(self.settings.connection.timeout, call).await.unwrap_or(Err(CallError::Timeout))
+    }
+
+    /// Makes a unary call whose response is not needed.
+    pub async fn call(
+        &self,
+        connection: &Connection,
+        path: &str,
+        request: &impl Message,
+    ) -> Result<(), CallError> {
+        let attempt = async |authorization| {
+            let call = async {
+                connection.channel.open(path, request, authorization).await?.single().await
+            };
+            self.timed(call).await
+        };
+        self.authorized(connection, attempt).await
+    }
+
+    /// Passes the responses of a streaming call to `read` until the call fails.
+    pub async fn stream(
+        &self,
+        connection: &Connection,
+        path: &str,
+        request: &impl Message,
+        read: impl AsyncFn(Responses) -> Result<(), CallError>,
+    ) -> Result<(), CallError> {
+        let attempt = async |authorization| {
+            read(connection.channel.open(path, request, authorization).await?).await
+        };
+        self.authorized(connection, attempt).await
+    }
+
+    /// Repeats a call whenever a rejected token could be replaced. The server decides when a token
+    /// has expired, so the local clock does not matter.
+    async fn authorized(
+        &self,
+        connection: &Connection,
+        attempt: impl AsyncFn(Option<HeaderValue>) -> Result<(), CallError>,
+    ) -> Result<(), CallError> {
+        loop {
+            let used = self.authorization.borrow().clone();
+            let result = attempt(used.clone()).await;
+            match &result {
+                Err(CallError::Status(UNAUTHENTICATED, _)) => {
+                    if self.log_in(connection, used).await {
+                        continue;
+                    }
+                }
+                Err(CallError::Timeout | CallError::Status(UNAVAILABLE, _)) => {
+                    connection.is_suspect.set(true);
+                }
+                Err(CallError::TooLarge) => self.report.limit(Limit::MessageBytes),
+                _ => {}
+            }
+            return result;
+        }
+    }
+
+    /// Returns whether there is now another token than the rejected one.
+    async fn log_in(&self, connection: &Connection, rejected: Option<HeaderValue>) -> bool {
+        let mut guard = self.next_login.lock().await;
+        let (not_before, backoff) = &mut *guard;
+        if *self.authorization.borrow() == rejected && Instant::now() >= *not_before {
+            let (settings, server) =
+                (&self.settings.connection, &self.servers()[connection.server]);
+            let login = login::authorization(&settings.login, server, &self.report);
+            match timeout(settings.timeout, login).await.unwrap_or(Err(LoginError::Timeout)) {
+                Ok(value) if Some(&value) == rejected.as_ref() => {
+                    self.report.fail(Component::Login, "token", "the server rejects the token");
+                }
+                Ok(value) => {
+                    self.authorization.replace(Some(value));
+                    *backoff = Backoff::long();
+                    self.report.clear(Component::Login, "token");
+                    self.report.event(Event::LoggedIn, &server.endpoint.authority());
+                }
+                Err(error) => {
+                    // Only wrong credentials justify a delay that can outlast a lease.
+                    if !matches!(error, LoginError::Rejected(status) if status.is_client_error()) {
+                        *backoff = Backoff::long();
+                    }
+                    if matches!(error, LoginError::Http(_) | LoginError::Timeout) {
+                        connection.is_suspect.set(true);
+                    }
+                    self.report.fail(Component::Login, "token", error);
+                }
+            }
+            *not_before = Instant::now() + backoff.next_delay();
+        }
+        *self.authorization.borrow() != rejected
+    }
+}

@@ -1,0 +1,80 @@
+//! The state that the agent's tasks share. All of them run on one thread.
+
+use crate::client::Client;
+use crate::process::Processes;
+use crate::report::Report;
+use crate::settings::Settings;
+use crate::store::Store;
+use std::rc::Rc;
+use tokio::sync::{Mutex, watch};
+
+pub struct Context {
+    pub settings: Rc<Settings>,
+    pub report: Rc<Report>,
+    pub client: Client,
+    pub store: Store,
+    pub processes: Processes,
+    pub cache_lock: Mutex<()>,
+    /// Whether the application is expected to serve: false before the child starts, during its
+    /// restart and during shutdown.
+    pub is_active: watch::Sender<bool>,
+    /// Whether the servers have had their chance at startup, so that older data may be used.
+    pub may_fall_back: watch::Sender<bool>,
+    /// By index of `Settings::services`.
+    pub registrations: Vec<Registration>,
+    /// By index of `Settings::files`.
+    pub files: watch::Sender<Vec<FileState>>,
+    /// Signals that a file was replaced.
+    pub replacements: watch::Sender<()>,
+}
+
+#[derive(Default)]
+pub struct Registration {
+    /// Whether the instance should be registered; `None` until a threshold is reached.
+    pub desired: watch::Sender<Option<bool>>,
+    /// What a server has acknowledged; `None` at startup and while a change is in flight.
+    pub actual: watch::Sender<Option<bool>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FileState {
+    /// The file is missing, or is waiting for its first update.
+    Pending,
+    /// The file exists, and there is no newer data than the cache.
+    Cached,
+    /// The file exists, but could not be updated.
+    Stale,
+    Current,
+}
+
+impl Context {
+    pub fn new(settings: Settings) -> Self {
+        let (settings, report) = (Rc::new(settings), Rc::new(Report::default()));
+        Self {
+            client: Client::new(settings.clone(), report.clone()),
+            store: Store::new(settings.watched_configs(), settings.watched_services()),
+            processes: Processes::default(),
+            cache_lock: Mutex::new(()),
+            is_active: watch::Sender::new(settings.child.is_none()),
+            may_fall_back: watch::Sender::new(false),
+            registrations: settings.services.iter().map(|_| Registration::default()).collect(),
+            files: watch::Sender::new(vec![FileState::Pending; settings.files.len()]),
+            replacements: watch::Sender::new(()),
+            settings,
+            report,
+        }
+    }
+}
+
+/// Waits until a value of the context meets a condition.
+pub async fn until<T>(value: &watch::Sender<T>, condition: impl FnMut(&T) -> bool) {
+    // The sender is borrowed, so the channel cannot close.
+    let _ = value.subscribe().wait_for(condition).await;
+}
+
+/// Sets a value, and wakes its receivers only if it has changed.
+pub fn set<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+    if *sender.borrow() != value {
+        sender.send_replace(value);
+    }
+}

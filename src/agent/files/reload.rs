@@ -1,0 +1,98 @@
+//! Runs a reload command for all files that share it.
+//!
+//! A marker next to a file records from before its replacement until a successful reload that the
+//! reload is due. Otherwise an agent that is killed in between would find the file up to date, and
+//! the application would keep the old content.
+
+use crate::atomic;
+use crate::backoff::Backoff;
+use crate::context::{Context, until};
+use crate::report::{Component, Event};
+use crate::settings::value::CommandLine;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// How long a reload waits for the updates of other files that are under way.
+const GATHER_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub struct Reloader {
+    pub command: CommandLine,
+    /// The first file with this command. The command itself may contain a secret.
+    subject: String,
+    state: watch::Sender<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The files that were replaced since the last successful reload began.
+    due: BTreeSet<PathBuf>,
+    updates: usize,
+    is_running: bool,
+}
+
+pub fn marker(path: &Path) -> PathBuf {
+    atomic::sibling(path, ".nacre-reload.")
+}
+
+/// Delays the reload while a file is being updated.
+pub struct Update<'a>(&'a Reloader);
+
+impl Drop for Update<'_> {
+    fn drop(&mut self) {
+        self.0.state.send_modify(|state| state.updates -= 1);
+    }
+}
+
+impl Reloader {
+    pub fn new(command: CommandLine, subject: String) -> Self {
+        Self { command, subject, state: watch::Sender::default() }
+    }
+
+    pub fn begin_update(&self) -> Update<'_> {
+        self.state.send_modify(|state| state.updates += 1);
+        Update(self)
+    }
+
+    pub fn request(&self, path: &Path) {
+        self.state.send_if_modified(|state| state.due.insert(path.to_owned()));
+    }
+
+    pub async fn idle(&self) {
+        until(&self.state, |state| state.due.is_empty() && !state.is_running).await;
+    }
+
+    pub async fn maintain(self: Rc<Self>, context: Rc<Context>) {
+        let (report, mut backoff) = (&context.report, Backoff::long());
+        loop {
+            until(&self.state, |state| !state.due.is_empty()).await;
+            let _ = timeout(GATHER_TIMEOUT, until(&self.state, |state| state.updates == 0)).await;
+            let mut due = BTreeSet::new();
+            self.state.send_modify(|state| {
+                (due, state.is_running) = (std::mem::take(&mut state.due), true);
+            });
+            let limit = context.settings.command_timeout;
+            while let Err(error) =
+                context.processes.run(&mut self.command.command(), limit, report).await
+            {
+                report.fail(Component::Reload, &self.subject, error);
+                let replaced = until(&self.state, |state| !state.due.is_empty());
+                let _ = timeout(backoff.next_delay(), replaced).await;
+                self.state.send_modify(|state| due.append(&mut state.due));
+            }
+            report.clear(Component::Reload, &self.subject);
+            report.event(Event::Reloaded, &self.subject);
+            backoff = Backoff::long();
+            self.state.send_modify(|state| {
+                state.is_running = false;
+                for path in due.difference(&state.due) {
+                    let _ = fs::remove_file(marker(path));
+                }
+            });
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! `nacre agent`: registration, config files and local discovery for applications without an SDK.
+//! See README.md beside this file.
+
+#![warn(unused_crate_dependencies)]
+#![forbid(unsafe_code)]
+
+mod atomic;
+mod backoff;
+mod cache;
+mod check;
+mod child;
+mod client;
+mod context;
+mod error;
+mod files;
+mod http_client;
+mod limits;
+mod local;
+mod process;
+mod properties;
+mod registration;
+mod report;
+mod run;
+mod settings;
+mod signals;
+mod store;
+mod watch;
+
+pub use error::Error;
+pub use run::run;
+pub use settings::options::Options;
+
+/// The log target.
+const LOG: &str = "nacre::agent";

@@ -1,0 +1,31 @@
+//! Sizes and counts. The manual lists the response to each (`agent.md`, "Limits").
+
+/// Watched configs and services. A server connection carries 256 concurrent calls, which must also
+/// cover one call per registered service, and the keepalive.
+pub const WATCHES_MAX: usize = 200;
+pub const SERVICES_MAX: usize = 50;
+
+/// A settings, template, password, token or CA file.
+pub const INPUT_FILE_BYTES_MAX: usize = 1 << 20;
+
+/// A config or an instance list from the server.
+pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
+
+/// The response to a login or a health check.
+pub const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+/// The output of a template, and the instructions that it may execute.
+pub const TEMPLATE_BYTES_MAX: usize = 32 << 20;
+pub const TEMPLATE_FUEL: u64 = 5_000_000;
+
+/// Connections to all local ports together; well below the usual limit of 1,024 descriptors.
+pub const CONNECTIONS_MAX: usize = 512;
+
+/// One Redis command. This also bounds the recursion of the decoder.
+pub const REDIS_COMMAND_BYTES_MAX: usize = 2_048;
+
+/// Channels and patterns of one Redis connection.
+pub const REDIS_SUBSCRIPTIONS_MAX: usize = 256;
+
+/// The variables from a config. Linux accepts this much under any stack limit.
+pub const ENVIRONMENT_BYTES_MAX: usize = 128 << 10;

@@ -1,0 +1,98 @@
+//! The local ports. They only read, and only the configs and services that are listed for them.
+
+mod dns;
+mod http;
+mod redis;
+mod status;
+
+use crate::context::{Context, until};
+use crate::error::Error;
+use crate::limits::CONNECTIONS_MAX;
+use crate::report::{Component, Limit};
+use crate::store::{self, Slot};
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::sync::Semaphore;
+use tokio::task::spawn_local;
+use tokio::time::{sleep, timeout};
+
+/// The pause after a failed `accept`, which usually lacks a descriptor.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// For a client to send a request or to read a response.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub fn start(context: &Rc<Context>) -> Result<(), Error> {
+    let (local, permits) = (&context.settings.local, Arc::new(Semaphore::new(CONNECTIONS_MAX)));
+    if let Some(address) = local.http {
+        listen(context, address, &permits, |context, stream| http::serve(context, stream, true))?;
+    }
+    if let Some(address) = local.status {
+        // Remote clients can reach this port, and must not use up the others' connections.
+        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX / 8));
+        listen(context, address, &permits, |context, stream| http::serve(context, stream, false))?;
+    }
+    if let Some(address) = local.dns {
+        let socket = std::net::UdpSocket::bind(address)
+            .and_then(|socket| socket.set_nonblocking(true).and(UdpSocket::from_std(socket)))
+            .map_err(|error| Error::Listen(address, error))?;
+        spawn_local(dns::serve_udp(context.clone(), socket));
+        listen(context, address, &permits, dns::serve_tcp)?;
+    }
+    if let Some(address) = local.redis {
+        let keys = Rc::new(redis::Keys::new(context));
+        listen(context, address, &permits, move |context, stream| {
+            redis::serve(context, keys.clone(), stream)
+        })?;
+    }
+    Ok(())
+}
+
+fn listen<F: Future + 'static>(
+    context: &Rc<Context>,
+    address: SocketAddr,
+    permits: &Arc<Semaphore>,
+    serve: impl Fn(Rc<Context>, TcpStream) -> F + 'static,
+) -> Result<(), Error> {
+    let listener = std::net::TcpListener::bind(address)
+        .and_then(|socket| socket.set_nonblocking(true).and(TcpListener::from_std(socket)))
+        .map_err(|error| Error::Listen(address, error))?;
+    let (context, permits, subject) = (context.clone(), permits.clone(), address.to_string());
+    spawn_local(async move {
+        loop {
+            match (listener.accept().await, permits.clone().try_acquire_owned()) {
+                (Ok((stream, _)), Ok(permit)) => {
+                    context.report.clear(Component::Listener, &subject);
+                    let _ = stream.set_nodelay(true);
+                    let connection = serve(context.clone(), stream);
+                    spawn_local(async move {
+                        // An error of a connection concerns only its client.
+                        connection.await;
+                        drop(permit);
+                    });
+                }
+                (Ok(_), Err(_)) => context.report.limit(Limit::Connections),
+                (Err(error), _) => {
+                    context.report.fail(Component::Listener, &subject, error);
+                    sleep(ACCEPT_RETRY_DELAY).await;
+                }
+            }
+        }
+    });
+    Ok(())
+}
+
+/// A slot's value. Waits briefly for the first one, because a client may start with the agent.
+async fn load<T>(context: &Context, slot: &Slot<T>) -> Option<Rc<T>> {
+    let arrival = async {
+        tokio::select! {
+            () = until(slot, Option::is_some) => {}
+            () = until(&context.client.is_offline, |is_offline| *is_offline) => {}
+        }
+    };
+    let _ = timeout(context.settings.connection.timeout, arrival).await;
+    store::get(slot)
+}

@@ -1,0 +1,58 @@
+//! Status, readiness and metrics. None of them contains the content of a config.
+
+use crate::context::{Context, FileState};
+use serde_json::{Value, json};
+
+/// Whether the application has what it needs and is healthy. No server needs to be reachable.
+pub fn is_ready(context: &Context) -> bool {
+    let (local, store) = (&context.settings.local, &context.store);
+    *context.is_active.borrow()
+        && !context.files.borrow().contains(&FileState::Pending)
+        && context.registrations.iter().all(|it| *it.desired.borrow() == Some(true))
+        && local.configs.iter().all(|key| store.configs[key].borrow().is_some())
+        && local.services.iter().all(|key| store.services[key].borrow().is_some())
+}
+
+pub fn status(context: &Context) -> Value {
+    let settings = &context.settings;
+    let services = settings.services.iter().zip(&context.registrations).map(|(service, state)| {
+        json!({
+            "service": service.key.to_string(),
+            "port": service.instance.port,
+            "healthy": *state.desired.borrow() == Some(true),
+            "registered": *state.actual.borrow() == Some(true),
+        })
+    });
+    let files = settings.files.iter().zip(context.files.borrow().clone()).map(|(file, state)| {
+        let state = match state {
+            FileState::Pending => "pending",
+            FileState::Cached => "cached",
+            FileState::Stale => "stale",
+            FileState::Current => "current",
+        };
+        json!({"path": file.path.display().to_string(), "state": state})
+    });
+    let problems = context.report.problems().into_iter().map(|(component, subject, error)| {
+        json!({"component": component.name(), "subject": subject, "error": error})
+    });
+    json!({
+        "ready": is_ready(context),
+        "server": context.client.server(),
+        "live": context.store.is_live(),
+        "age_seconds": context.store.age_seconds(),
+        "services": Value::from_iter(services),
+        "files": Value::from_iter(files),
+        "problems": Value::from_iter(problems),
+    })
+}
+
+pub fn metrics(context: &Context) -> String {
+    let registered = context.registrations.iter().filter(|it| *it.actual.borrow() == Some(true));
+    let age = context.store.age_seconds().map_or(-1, |seconds| seconds as i64);
+    context.report.metrics(&[
+        ("ready", "Whether the agent is ready", is_ready(context).into()),
+        ("connected", "Whether a server is connected", context.client.server().is_some().into()),
+        ("registered_instances", "Registered instances", registered.count() as i64),
+        ("data_age_seconds", "Time since all watches were live; -1 if they never were", age),
+    ])
+}

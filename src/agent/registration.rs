@@ -1,0 +1,123 @@
+//! Registers instances with a lease, renews it, and deregisters them.
+
+use crate::LOG;
+use crate::backoff::Backoff;
+use crate::client::Connection;
+use crate::client::grpc::{CallError, NOT_FOUND};
+use crate::context::{Context, set, until};
+use crate::report::{Component, Event};
+use crate::watch;
+use nacre_proto::typed::naming::RegisterInstanceRequest;
+use std::rc::Rc;
+use tokio::time::{sleep, timeout};
+
+const REGISTER: &str = "/nacre.naming.v1.NamingService/RegisterInstance";
+const RENEW: &str = "/nacre.naming.v1.NamingService/RenewLease";
+const DEREGISTER: &str = "/nacre.naming.v1.NamingService/DeregisterInstance";
+
+/// The server marks an instance as unhealthy after half of its lease, so two renewals may be lost.
+const RENEWALS_PER_LEASE: u32 = 6;
+
+/// Request timeouts that a shutdown waits for the deregistration: enough for one failover.
+const WITHDRAWAL_TIMEOUTS: u32 = 3;
+
+/// Brings the server in line with the desired state of one instance.
+pub async fn maintain(context: Rc<Context>, index: usize) {
+    loop {
+        let connection = context.client.connection().await;
+        tokio::select! {
+            biased;
+            () = context.client.closed(&connection) => {}
+            () = maintain_on(&context, index, &connection) => {}
+        }
+    }
+}
+
+async fn maintain_on(context: &Context, index: usize, connection: &Connection) {
+    let (service, state) = (&context.settings.services[index], &context.registrations[index]);
+    let mut instance = service.instance.clone();
+    if instance.ip.is_empty() {
+        instance.ip = context.client.local_ip(connection).to_string();
+    }
+    // Renewals and deregistrations have the same fields, and the server ignores the lease in them.
+    let request = RegisterInstanceRequest {
+        service: Some(watch::service(context, &service.key)),
+        instance: Some(instance),
+        lease_ms: service.lease.as_millis() as u32,
+    };
+    let (label, interval) = (service.label(), service.lease / RENEWALS_PER_LEASE);
+    let (mut has_lease, mut backoff) = (false, Backoff::short());
+    loop {
+        let (desired, actual) = (*state.desired.borrow(), *state.actual.borrow());
+        let result = match desired {
+            Some(true) if has_lease => context.client.call(connection, RENEW, &request).await,
+            Some(true) => change(context, index, connection, &request, true).await,
+            Some(false) if actual != desired => {
+                change(context, index, connection, &request, false).await
+            }
+            _ => Ok(()),
+        };
+        let had_lease = std::mem::replace(&mut has_lease, result.is_ok() && desired == Some(true));
+        let delay = match result {
+            Ok(()) => {
+                context.report.clear(Component::Registration, &label);
+                backoff = Backoff::short();
+                interval
+            }
+            Err(CallError::Status(NOT_FOUND, _)) if had_lease => continue,
+            Err(error) => {
+                context.report.fail(Component::Registration, &label, error);
+                backoff.next_delay().min(interval)
+            }
+        };
+        let _ = timeout(delay, until(&state.desired, |now| *now != desired)).await;
+    }
+}
+
+async fn change(
+    context: &Context,
+    index: usize,
+    connection: &Connection,
+    request: &RegisterInstanceRequest,
+    registers: bool,
+) -> Result<(), CallError> {
+    let actual = &context.registrations[index].actual;
+    let (path, event) =
+        if registers { (REGISTER, Event::Registered) } else { (DEREGISTER, Event::Deregistered) };
+    // Registering again does not put a registered instance in doubt.
+    if *actual.borrow() != Some(registers) {
+        set(actual, None);
+    }
+    context.client.call(connection, path, request).await?;
+    set(actual, Some(registers));
+    context.report.event(event, &context.settings.services[index].label());
+    Ok(())
+}
+
+/// Stops the checks and deregisters all instances. Returns whether clients may still use any.
+pub async fn withdraw(context: &Context) -> bool {
+    set(&context.is_active, false);
+    let mut was_listed = false;
+    for state in &context.registrations {
+        let desired = state.desired.send_replace(Some(false));
+        was_listed |=
+            desired == Some(true) || desired.is_some() && *state.actual.borrow() != desired;
+    }
+    let deregistered = async {
+        for state in &context.registrations {
+            until(&state.actual, |actual| *actual == Some(false)).await;
+        }
+    };
+    let limit = context.settings.connection.timeout * WITHDRAWAL_TIMEOUTS;
+    if timeout(limit, deregistered).await.is_err() {
+        tracing::warn!(target: LOG, "failed to deregister; the instances expire with their leases");
+    }
+    was_listed
+}
+
+/// Deregisters all instances, and gives their clients time to notice.
+pub async fn drain(context: &Context) {
+    if withdraw(context).await {
+        sleep(context.settings.drain).await;
+    }
+}

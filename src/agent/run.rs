@@ -1,0 +1,145 @@
+//! Startup, the three modes (continuous, once, dry run), and shutdown.
+
+use crate::context::{Context, FileState, until};
+use crate::error::Error;
+use crate::files::render::{self, FileError};
+use crate::settings::Settings;
+use crate::settings::connection::Login;
+use crate::settings::options::Options;
+use crate::signals::Signals;
+use crate::{LOG, atomic, cache, check, child, files, local, registration, watch};
+use std::io::{self, Write};
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::{LocalSet, spawn_local};
+use tokio::time::{sleep, timeout};
+
+/// Request timeouts that the startup waits for a server that is reachable but sends nothing.
+const STARTUP_TIMEOUTS: u32 = 3;
+
+/// Runs the agent on the calling thread. Returns its exit code.
+///
+/// # Errors
+/// A setting is invalid, a port or the child cannot be started, or `--once` has timed out.
+pub fn run(options: Options) -> Result<u8, Error> {
+    let settings = Settings::load(options).map_err(Error::Settings)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let result = LocalSet::new().block_on(&runtime, run_tasks(settings));
+    // Does not wait for a name lookup or a disk that hangs.
+    runtime.shutdown_background();
+    result
+}
+
+async fn run_tasks(mut settings: Settings) -> Result<u8, Error> {
+    if settings.once.is_some() {
+        // An init container can share its settings with the application's container.
+        (settings.child, settings.services) = (None, Vec::new());
+    }
+    let (context, signals) = (Rc::new(Context::new(settings)), Signals::install()?);
+    let has_changed = context.store.changes.subscribe();
+    start_client(&context)?;
+    let settings = &context.settings;
+    if let Some(path) = settings.cache.as_ref().filter(|_| !settings.is_dry_run) {
+        atomic::remove_leftovers(path);
+        spawn_local(cache::maintain(context.clone()));
+    }
+    let result = match settings.once {
+        Some(limit) => run_once(&context, limit, &signals).await.map(|()| 0),
+        None => run_until_stopped(&context, &signals).await,
+    };
+    if !settings.is_dry_run && has_changed.has_changed().is_ok_and(|has| has) {
+        let _ = timeout(settings.command_timeout, cache::save(&context)).await;
+    }
+    result
+}
+
+/// Starts the tasks that every mode needs.
+fn start_client(context: &Rc<Context>) -> io::Result<()> {
+    let connection = &context.settings.connection;
+    let mut plain = connection.servers.iter().filter(|server| server.trust.is_none());
+    if !matches!(connection.login, Login::None) && plain.any(|it| !it.endpoint.is_loopback()) {
+        tracing::warn!(target: LOG, "credentials are sent without TLS");
+    }
+    // Orphans come to this process, so that a process group does not stay alive through zombies.
+    rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
+    let (sigchld, shared) = (signal(SignalKind::child())?, context.clone());
+    let startup_timeout = connection.timeout * STARTUP_TIMEOUTS;
+    cache::load(context);
+    watch::start(context);
+    spawn_local(async move {
+        let fall_back = async {
+            let _ = timeout(startup_timeout, until(&shared.client.is_offline, |is| *is)).await;
+            shared.may_fall_back.send_replace(true);
+        };
+        tokio::join!(shared.processes.reap(sigchld), shared.client.maintain(), fall_back);
+    });
+    Ok(())
+}
+
+async fn run_until_stopped(context: &Rc<Context>, signals: &Signals) -> Result<u8, Error> {
+    local::start(context)?;
+    files::start(context);
+    for index in 0..context.settings.services.len() {
+        spawn_local(check::maintain(context.clone(), index));
+        spawn_local(registration::maintain(context.clone(), index));
+    }
+    if let Some(child) = &context.settings.child {
+        return child::supervise(context, child, signals).await;
+    }
+    signals.stop(1).await;
+    if !context.settings.keeps_registered {
+        tokio::select! {
+            () = registration::drain(context) => {}
+            () = signals.stop(2) => {}
+        }
+    }
+    Ok(0)
+}
+
+async fn run_once(context: &Rc<Context>, limit: Duration, signals: &Signals) -> Result<(), Error> {
+    let work = async {
+        if context.settings.is_dry_run {
+            return print_files(context).await;
+        }
+        let reloaders = files::start(context);
+        let is_done = |state: &FileState| matches!(state, FileState::Current | FileState::Cached);
+        until(&context.files, |states| states.iter().all(is_done)).await;
+        for reloader in reloaders {
+            reloader.idle().await;
+        }
+        Ok(())
+    };
+    let mut text = tokio::select! {
+        result = work => return result,
+        () = sleep(limit) => format!("the files are not complete after {limit:?}"),
+        () = signals.stop(1) => "stopped before the files were complete".to_owned(),
+    };
+    for (component, subject, error) in context.report.problems() {
+        text.push_str(&format!("\n  {} {subject}: {error}", component.name()));
+    }
+    Err(Error::Incomplete(text))
+}
+
+async fn print_files(context: &Context) -> Result<(), Error> {
+    let (files, mut changes) = (&context.settings.files, context.store.changes.subscribe());
+    for file in files {
+        let content = loop {
+            if !render::uses_cache(context, file) {
+                match render::content(context, file).await {
+                    Err(FileError::Unknown(_)) => {}
+                    result => break result,
+                }
+            }
+            let _ = changes.changed().await;
+        };
+        let path = file.path.display();
+        let heading = if files.len() > 1 { format!("==> {path} <==\n") } else { String::new() };
+        let print = |content: Vec<u8>| {
+            io::stdout().write_all(&[heading.as_bytes(), &content].concat())?;
+            Ok(io::stdout().flush()?)
+        };
+        content.and_then(print).map_err(|error| Error::Incomplete(format!("{path}: {error}")))?;
+    }
+    Ok(())
+}

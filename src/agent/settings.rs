@@ -1,0 +1,228 @@
+//! Validates the flags, the environment and the settings file, and applies the defaults.
+
+pub mod connection;
+pub mod file;
+mod input;
+pub mod options;
+pub mod service;
+pub mod value;
+
+use crate::limits::{SERVICES_MAX, WATCHES_MAX};
+use crate::store::Key;
+use connection::Connection;
+use file::File;
+use options::{FileOptions, Options, ServiceOptions};
+use rustix::process::Signal;
+use service::Service;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use value::{Name, OnChange};
+
+const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub struct Settings {
+    pub connection: Connection,
+    /// The timeout of `--once` and `--dry-run`.
+    pub once: Option<Duration>,
+    pub is_dry_run: bool,
+    pub cache: Option<PathBuf>,
+    pub services: Vec<Service>,
+    pub drain: Duration,
+    pub keeps_registered: bool,
+    pub files: Vec<File>,
+    pub debounce: Duration,
+    pub debounce_max: Duration,
+    pub command_timeout: Duration,
+    pub local: Local,
+    pub child: Option<Child>,
+}
+
+/// The local ports, and the only data that they serve.
+pub struct Local {
+    pub configs: BTreeSet<Key>,
+    pub services: BTreeSet<Key>,
+    pub http: Option<SocketAddr>,
+    pub status: Option<SocketAddr>,
+    pub dns: Option<SocketAddr>,
+    pub dns_zone: String,
+    pub redis: Option<SocketAddr>,
+}
+
+pub struct Child {
+    pub command: Vec<String>,
+    pub env: Option<Key>,
+    pub env_prefix: String,
+    pub on_change: OnChange,
+    pub restart_jitter: Duration,
+    pub stop_signal: Signal,
+    pub stop_timeout: Duration,
+}
+
+impl Settings {
+    /// The error names the invalid setting and the remedy.
+    pub fn load(mut options: Options) -> Result<Self, String> {
+        connection::apply_environment(&mut options);
+        if let Some(path) = options.settings.clone() {
+            options.merge(parse(&path)?);
+        }
+        let group = options.group.as_deref().unwrap_or("DEFAULT_GROUP");
+        let debounce = options.debounce.map_or(Duration::from_millis(200), |it| it.0);
+        let settings = Self {
+            connection: Connection::new(&options)?,
+            once: options.once.map(|it| it.0).or(options.dry_run.then_some(ONCE_TIMEOUT)),
+            is_dry_run: options.dry_run,
+            cache: options.cache.clone(),
+            services: services(&options, group)?,
+            drain: options.drain.map_or(Duration::from_secs(5), |it| it.0),
+            keeps_registered: options.keep_registered,
+            files: files(&options, group)?,
+            debounce,
+            debounce_max: options.debounce_max.map_or(debounce * 10, |it| it.0),
+            command_timeout: options.command_timeout.map_or(Duration::from_secs(30), |it| it.0),
+            local: local(&options, group)?,
+            child: child(&options, group)?,
+        };
+        settings.validate()?;
+        Ok(settings)
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        let watches = self.watched_configs().len() + self.watched_services().len();
+        if watches > WATCHES_MAX || self.services.len() > SERVICES_MAX {
+            return Err(format!(
+                "an agent watches at most {WATCHES_MAX} configs and services, and registers at \
+                 most {SERVICES_MAX} instances; run several agents"
+            ));
+        }
+        if self.once.is_some() && self.files.is_empty() {
+            return Err("--once and --dry-run need a file; add --file or --template".into());
+        }
+        if watches == 0 && self.services.is_empty() {
+            return Err("nothing to do; add --service, --file, --config or --watch".into());
+        }
+        if self.keeps_registered && self.child.is_some() {
+            return Err("the child stops with the agent; remove `keep-registered`".into());
+        }
+        if self.files.iter().any(|file| self.cache.as_ref() == Some(&file.path)) {
+            return Err("the cache is also the path of a file; choose another".into());
+        }
+        Ok(())
+    }
+
+    pub fn watched_configs(&self) -> BTreeSet<&Key> {
+        let files = self.files.iter().flat_map(|file| &file.configs).map(|(_, key)| key);
+        let env = self.child.iter().flat_map(|child| &child.env);
+        files.chain(env).chain(&self.local.configs).collect()
+    }
+
+    pub fn watched_services(&self) -> BTreeSet<&Key> {
+        let files = self.files.iter().flat_map(|file| &file.services).map(|(_, key)| key);
+        files.chain(&self.local.services).collect()
+    }
+}
+
+fn parse(path: &Path) -> Result<Options, String> {
+    let options = serde_saphyr::options! { with_snippet: false };
+    serde_saphyr::from_str_with_options(&input::text(path)?, options).map_err(|error| {
+        let (line, text) = (error.location().map_or(1, |it| it.line()), error.to_string());
+        let reason = text.split(" at line ").next().unwrap_or_default();
+        format!("{}:{line}: {reason}", path.display())
+    })
+}
+
+/// Prefixes an error with a line of the settings file.
+fn locate(options: &Options, line: Option<u64>, reason: String) -> String {
+    match (&options.settings, line) {
+        (Some(path), Some(line)) => format!("{}:{line}: {reason}", path.display()),
+        _ => reason,
+    }
+}
+
+fn services(options: &Options, group: &str) -> Result<Vec<Service>, String> {
+    let flags = Some((None, &options.service)).filter(|(_, it)| **it != ServiceOptions::default());
+    let listed = options.services.iter().map(|item| (Some(item.line), &item.value));
+    let mut services: Vec<Service> = Vec::new();
+    for (line, item) in flags.into_iter().chain(listed) {
+        let service = Service::new(item.clone(), group).map_err(|it| locate(options, line, it))?;
+        let label = service.label();
+        if services.iter().any(|it| it.label() == label && it.instance.ip == service.instance.ip) {
+            return Err(locate(options, line, format!("{label} is listed twice; remove one")));
+        }
+        services.push(service);
+    }
+    Ok(services)
+}
+
+fn files(options: &Options, group: &str) -> Result<Vec<File>, String> {
+    let has_files = !options.file.is_empty() || !options.template.is_empty();
+    if !has_files && options.file_options != FileOptions::default() {
+        return Err("flags such as --reload apply to --file and --template; add one".into());
+    }
+    let at =
+        |path: &PathBuf| FileOptions { path: Some(path.clone()), ..options.file_options.clone() };
+    let plain = options.file.iter();
+    let plain = plain.map(|(name, path)| FileOptions { config: Some(name.clone()), ..at(path) });
+    let rendered = options.template.iter().map(|(template, path)| FileOptions {
+        template: Some(template.clone()),
+        configs: options.config.clone(),
+        services: options.watch.clone(),
+        ..at(path)
+    });
+    let listed = options.files.iter().map(|item| (Some(item.line), item.value.clone()));
+    let mut files: Vec<File> = Vec::new();
+    for (line, item) in plain.chain(rendered).map(|item| (None, item)).chain(listed) {
+        let file = File::new(item, group).map_err(|reason| locate(options, line, reason))?;
+        if files.iter().any(|other| other.path == file.path) {
+            let reason = format!("{} is listed twice; remove one", file.path.display());
+            return Err(locate(options, line, reason));
+        }
+        files.push(file);
+    }
+    Ok(files)
+}
+
+fn local(options: &Options, group: &str) -> Result<Local, String> {
+    let keys = |names: &[Name]| names.iter().map(|it| it.key(group)).collect::<BTreeSet<_>>();
+    let configs = keys(&options.config);
+    let data_ids: BTreeSet<_> = configs.iter().map(|key| &key.name).collect();
+    if options.redis.is_some() && data_ids.len() < configs.len() {
+        return Err("Redis keys are data IDs; list each data ID in only one group".into());
+    }
+    let zone = options.dns_zone.as_deref().unwrap_or("nacos").trim_matches('.');
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+    };
+    if zone.len() > 126 || !zone.split('.').all(is_label) {
+        return Err("invalid `dns-zone`: expected a domain, such as nacos.example.com".into());
+    }
+    Ok(Local {
+        configs,
+        services: keys(&options.watch),
+        http: options.http.map(|it| it.0),
+        status: options.status,
+        dns: options.dns.map(|it| it.0),
+        dns_zone: zone.to_ascii_lowercase(),
+        redis: options.redis.map(|it| it.0),
+    })
+}
+
+fn child(options: &Options, group: &str) -> Result<Option<Child>, String> {
+    if options.command.is_empty() {
+        return match options.env.is_some() || options.on_change.is_some() {
+            true => Err("`env` and `on-change` need a child; add a command after --".into()),
+            false => Ok(None),
+        };
+    }
+    Ok(Some(Child {
+        command: options.command.clone(),
+        env: options.env.as_ref().map(|name| name.key(group)),
+        env_prefix: options.env_prefix.clone().unwrap_or_else(|| "APP_".to_owned()),
+        on_change: options.on_change.unwrap_or(OnChange::None),
+        restart_jitter: options.restart_jitter.map_or(Duration::from_secs(30), |it| it.0),
+        stop_signal: options.stop_signal.map_or(Signal::TERM, |it| it.0),
+        stop_timeout: options.stop_timeout.map_or(Duration::from_secs(15), |it| it.0),
+    }))
+}

@@ -1,0 +1,138 @@
+//! Server addresses, TLS and credentials.
+
+use super::input;
+use super::options::Options;
+use nacre_transport::outbound::{Endpoint, Trust};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const DEFAULT_PORT: u16 = 8848;
+const GRPC_PORT_OFFSET: u16 = 1000;
+
+/// Allows two failovers before an instance with the default lease becomes unhealthy.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The variables with credentials, which commands and the child do not inherit.
+pub const SECRET_VARIABLES: [&str; 2] = ["NACRE_PASSWORD", "NACRE_TOKEN"];
+
+pub struct Connection {
+    pub servers: Vec<Server>,
+    pub login: Login,
+    pub timeout: Duration,
+    pub namespace: String,
+}
+
+pub struct Server {
+    /// With the HTTP port. The target is the context path, without a trailing slash.
+    pub endpoint: Endpoint,
+    pub grpc_port: u16,
+    /// `None` without TLS.
+    pub trust: Option<Trust>,
+}
+
+pub enum Login {
+    None,
+    Token(Secret),
+    Password { user: String, password: Secret },
+}
+
+/// A file is read for each login, so that its secret can be rotated.
+pub enum Secret {
+    Value(String),
+    File(PathBuf),
+}
+
+impl Secret {
+    pub fn read(&self) -> Result<String, String> {
+        match self {
+            Self::Value(value) => Ok(value.clone()),
+            Self::File(path) => input::secret(path),
+        }
+    }
+}
+
+/// Fills the options that no flag has set.
+pub fn apply_environment(options: &mut Options) {
+    fn fill<T: From<String>>(option: &mut Option<T>, name: &str) {
+        *option = option.take().or_else(|| variable(name).map(T::from));
+    }
+    fill(&mut options.server, "NACRE_SERVER");
+    fill(&mut options.context_path, "NACRE_CONTEXT_PATH");
+    fill(&mut options.ca_file, "NACRE_CA_FILE");
+    fill(&mut options.namespace, "NACRE_NAMESPACE");
+    if options.token_file.is_none() {
+        fill(&mut options.user, "NACRE_USER");
+    }
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+impl Connection {
+    pub fn new(options: &Options) -> Result<Self, String> {
+        let addresses = options.server.as_deref().unwrap_or("127.0.0.1").split(',');
+        let servers = addresses.map(|address| server(address.trim(), options));
+        let servers = servers.collect::<Result<_, _>>();
+        Ok(Self {
+            servers: servers.map_err(|reason| format!("invalid server address: {reason}"))?,
+            login: login(options)?,
+            timeout: options.timeout.map_or(DEFAULT_TIMEOUT, |timeout| timeout.0),
+            namespace: options.namespace.clone().unwrap_or_else(|| "public".to_owned()),
+        })
+    }
+}
+
+fn server(address: &str, options: &Options) -> Result<Server, String> {
+    let ca_file = options.ca_file.as_deref();
+    let scheme = if ca_file.is_some() { "https" } else { "http" };
+    let is_url = address.contains("://");
+    let url = if is_url { address.to_owned() } else { format!("{scheme}://{address}") };
+    let mut endpoint = Endpoint::parse(&url).map_err(|error| error.to_string())?;
+    let (name, is_tls) = (endpoint.authority(), endpoint.scheme == "https");
+    if endpoint.has_credentials {
+        return Err(format!("{name}: a URL must not contain credentials; use --user"));
+    }
+    if !endpoint.is_http() || ca_file.is_some() && !is_tls {
+        return Err(format!("{name}: expected https, or http without a CA file"));
+    }
+    let path = match &*endpoint.target {
+        "/" => options.context_path.as_deref().unwrap_or("nacos"),
+        path => path,
+    };
+    endpoint.target = format!("/{}", path.trim_matches('/')).trim_end_matches('/').to_owned();
+    let port = *endpoint.port.get_or_insert(match (is_url, is_tls) {
+        (false, _) => DEFAULT_PORT,
+        (true, false) => 80,
+        (true, true) => 443,
+    });
+    let grpc_port = port.checked_add(GRPC_PORT_OFFSET);
+    let grpc_port = grpc_port.ok_or(format!("{name}: expected the HTTP port, at most 64535"))?;
+    Ok(Server { endpoint, grpc_port, trust: is_tls.then(|| trust(ca_file)).transpose()? })
+}
+
+fn trust(ca_file: Option<&Path>) -> Result<Trust, String> {
+    let Some(path) = ca_file else {
+        return Trust::system().map_err(|error| format!("system trust store: {error}"));
+    };
+    Trust::from_file_content(&input::bytes(path)?)
+        .map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn login(options: &Options) -> Result<Login, String> {
+    let file = |path: &PathBuf| input::secret(path).map(|_| Secret::File(path.clone()));
+    if let Some(path) = &options.token_file {
+        return Ok(Login::Token(file(path)?));
+    }
+    let [password, token] = SECRET_VARIABLES.map(|name| variable(name).map(Secret::Value));
+    let password = options.password_file.as_ref().map(file).transpose()?.or(password);
+    match (options.user.clone(), password, token) {
+        (Some(user), Some(password), _) => Ok(Login::Password { user, password }),
+        (_, _, Some(token)) => Ok(Login::Token(token)),
+        (Some(user), None, None) => {
+            Err(format!("no password for {user}: use --password-file or NACRE_PASSWORD"))
+        }
+        (None, Some(_), None) => Err("a password needs a user: use --user or NACRE_USER".into()),
+        (None, None, None) => Ok(Login::None),
+    }
+}

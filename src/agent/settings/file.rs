@@ -1,0 +1,60 @@
+//! A file to write, and its sources.
+
+use super::input;
+use super::options::FileOptions;
+use super::value::{CommandLine, Name};
+use crate::atomic::Attributes;
+use crate::files::template::Template;
+use crate::store::Key;
+use std::path::{self, PathBuf};
+use std::sync::Arc;
+
+pub struct File {
+    pub path: PathBuf,
+    /// Without a template, the content is that of the only config.
+    pub template: Option<Arc<Template>>,
+    /// The sources, with the names under which the template finds them.
+    pub configs: Vec<(String, Key)>,
+    pub services: Vec<(String, Key)>,
+    pub min_instances: usize,
+    pub attributes: Attributes,
+    pub validate: Option<CommandLine>,
+    pub reload: Option<CommandLine>,
+}
+
+impl File {
+    pub fn new(options: FileOptions, group: &str) -> Result<Self, String> {
+        let path = options.path.and_then(|path| path::absolute(path).ok());
+        let path = path.filter(|path| path.file_name().is_some() && !path.is_dir());
+        let path = path.ok_or("expected the `path` of a file")?;
+        let has_inputs = !options.configs.is_empty() || !options.services.is_empty();
+        let (template, configs) = match (options.config, options.template) {
+            (Some(config), None) if !has_inputs => (None, vec![config]),
+            (None, Some(template)) if has_inputs => {
+                let source = input::text(&template)?;
+                let template = Template::new(template.display().to_string(), source);
+                (Some(Arc::new(template.map_err(|error| error.to_string())?)), options.configs)
+            }
+            (None, Some(_)) => {
+                let remedy = "add `configs` or `services` (--config or --watch)";
+                return Err(format!("the template has no inputs; {remedy}"));
+            }
+            _ => return Err("set either `config`, or `template` with its inputs".into()),
+        };
+        let keys =
+            |names: &[Name]| names.iter().map(|it| (it.to_string(), it.key(group))).collect();
+        Ok(Self {
+            path,
+            template,
+            configs: keys(&configs),
+            services: keys(&options.services),
+            min_instances: options.min_instances.unwrap_or(1),
+            attributes: Attributes {
+                mode: options.mode.map(|mode| mode.0),
+                owner: options.owner.map(|owner| (owner.0, owner.1)),
+            },
+            validate: options.validate,
+            reload: options.reload,
+        })
+    }
+}

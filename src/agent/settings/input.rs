@@ -1,0 +1,37 @@
+//! Reads local input files.
+
+use crate::limits::INPUT_FILE_BYTES_MAX;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+pub fn bytes(path: &Path) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(INPUT_FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| format!("{}: {error}", path.display()))?;
+    if bytes.len() > INPUT_FILE_BYTES_MAX {
+        return Err(format!("{}: the file exceeds {INPUT_FILE_BYTES_MAX} bytes", path.display()));
+    }
+    Ok(bytes)
+}
+
+/// UTF-8 text, without a byte order mark.
+pub fn text(path: &Path) -> Result<String, String> {
+    let text = String::from_utf8(bytes(path)?).map_err(|error| {
+        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+        let line = valid.split(|byte| *byte == b'\n').count();
+        format!("{}:{line}: invalid UTF-8; save the file as UTF-8", path.display())
+    })?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+/// A password or a token.
+pub fn secret(path: &Path) -> Result<String, String> {
+    let text = text(path)?;
+    let line = text.trim_end_matches(['\r', '\n']);
+    if line.is_empty() || line.contains(['\r', '\n']) {
+        return Err(format!("{}: expected a single line", path.display()));
+    }
+    Ok(line.to_owned())
+}

@@ -1,0 +1,268 @@
+//! The flags, and the keys of the settings file, which have the same names.
+
+use super::value::{
+    CommandLine, Delay, Lease, Loopback, Mode, Name, OnChange, Owner, Period, Probe, SignalName,
+    Weight, mapping, pair,
+};
+use clap::Args;
+use serde::{Deserialize, Deserializer};
+use serde_saphyr::Spanned;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::num::{NonZeroU16, NonZeroU32};
+use std::path::PathBuf;
+
+/// The command line of `nacre agent`, or the content of its settings file.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Options {
+    /// YAML file with these options as keys, and lists of services and files
+    #[arg(long, value_name = "FILE")]
+    #[serde(skip)]
+    pub(super) settings: Option<PathBuf>,
+    /// Write the files and exit; exit code 1 if they are not complete within the timeout
+    #[arg(long, value_name = "TIMEOUT", num_args = 0..=1, default_missing_value = "30s")]
+    #[serde(skip)]
+    pub(super) once: Option<Period>,
+    /// Print the files instead of writing them, and exit
+    #[arg(long)]
+    #[serde(skip)]
+    pub(super) dry_run: bool,
+    /// Keep the last configs and instance lists in this file, to start without a server
+    #[arg(long, value_name = "FILE")]
+    pub(super) cache: Option<PathBuf>,
+
+    /// HOST, HOST:PORT or URL with the HTTP port; separate the nodes of one cluster by commas
+    /// (NACRE_SERVER; default 127.0.0.1:8848)
+    #[arg(long, short, value_name = "ADDRESS", help_heading = "Connection")]
+    pub(super) server: Option<String>,
+    /// Path prefix for addresses without a path; / for none (NACRE_CONTEXT_PATH; default /nacos)
+    #[arg(long, value_name = "PATH", help_heading = "Connection")]
+    pub(super) context_path: Option<String>,
+    /// Use TLS and trust these CAs instead of the system trust store (NACRE_CA_FILE)
+    #[arg(long, value_name = "FILE", help_heading = "Connection")]
+    pub(super) ca_file: Option<PathBuf>,
+    /// User name (NACRE_USER)
+    #[arg(long, short, value_name = "NAME", help_heading = "Connection")]
+    pub(super) user: Option<String>,
+    /// File with the password; otherwise NACRE_PASSWORD
+    #[arg(long, value_name = "FILE", help_heading = "Connection")]
+    pub(super) password_file: Option<PathBuf>,
+    /// File with an access token, instead of a user; otherwise NACRE_TOKEN
+    #[arg(long, value_name = "FILE", help_heading = "Connection")]
+    #[arg(conflicts_with_all = ["user", "password_file"])]
+    pub(super) token_file: Option<PathBuf>,
+    /// Timeout of each request to a server (default 3s)
+    #[arg(long, value_name = "DURATION", help_heading = "Connection")]
+    pub(super) timeout: Option<Period>,
+    /// Namespace ID (NACRE_NAMESPACE; default public)
+    #[arg(long, short, value_name = "ID", help_heading = "Connection")]
+    pub(super) namespace: Option<String>,
+    /// Group of all names that are not written as GROUP@@NAME (default DEFAULT_GROUP)
+    #[arg(long, short, value_name = "GROUP", help_heading = "Connection")]
+    pub(super) group: Option<String>,
+
+    #[command(flatten)]
+    #[serde(skip)]
+    pub(super) service: ServiceOptions,
+    #[arg(skip)]
+    pub(super) services: Vec<Located<ServiceOptions>>,
+    /// Time between the deregistration and the stop of the child or the agent (default 5s)
+    #[arg(long, value_name = "DURATION", help_heading = "Registration")]
+    pub(super) drain: Option<Delay>,
+    /// Leave the instances to their leases on SIGTERM, so that the agent can be restarted alone
+    #[arg(long, help_heading = "Registration")]
+    pub(super) keep_registered: bool,
+
+    /// Keep a config in a file; may be repeated
+    #[arg(long, value_name = "DATA_ID=PATH", value_parser = mapping::<Name>)]
+    #[arg(help_heading = "Files")]
+    #[serde(skip)]
+    pub(super) file: Vec<(Name, PathBuf)>,
+    /// Render a template over all of --config and --watch into a file; may be repeated
+    #[arg(long, value_name = "TEMPLATE=PATH", value_parser = mapping::<PathBuf>)]
+    #[arg(help_heading = "Files")]
+    #[serde(skip)]
+    pub(super) template: Vec<(PathBuf, PathBuf)>,
+    #[command(flatten)]
+    #[serde(skip)]
+    pub(super) file_options: FileOptions,
+    #[arg(skip)]
+    pub(super) files: Vec<Located<FileOptions>>,
+    /// Quiet period before a change is written; 0 disables debouncing (default 200ms)
+    #[arg(long, value_name = "DURATION", help_heading = "Files")]
+    pub(super) debounce: Option<Delay>,
+    /// Longest wait for a quiet period (default 10 times --debounce)
+    #[arg(long, value_name = "DURATION", help_heading = "Files")]
+    pub(super) debounce_max: Option<Delay>,
+    /// Timeout of validation and reload commands (default 30s)
+    #[arg(long, value_name = "DURATION", help_heading = "Files")]
+    pub(super) command_timeout: Option<Period>,
+
+    /// Serve this config on the local ports; may be repeated
+    #[arg(long, value_name = "DATA_ID", help_heading = "Local ports")]
+    pub(super) config: Vec<Name>,
+    /// Serve the instances of this service on the local ports; may be repeated
+    #[arg(long, value_name = "SERVICE", help_heading = "Local ports")]
+    pub(super) watch: Vec<Name>,
+    /// Loopback address for Nacos' read-only HTTP paths and the paths of --status
+    #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
+    pub(super) http: Option<Loopback>,
+    /// Loopback address for DNS
+    #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
+    pub(super) dns: Option<Loopback>,
+    /// DNS zone (default nacos)
+    #[arg(long, value_name = "ZONE", help_heading = "Local ports")]
+    pub(super) dns_zone: Option<String>,
+    /// Loopback address for Dapr's Redis configuration store
+    #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
+    pub(super) redis: Option<Loopback>,
+    /// Address for /status, /ready and /metrics
+    #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
+    pub(super) status: Option<SocketAddr>,
+
+    /// Add the keys of this properties config to the child's environment
+    #[arg(long, value_name = "DATA_ID", help_heading = "Child process")]
+    pub(super) env: Option<Name>,
+    /// Prefix of the variables from --env (default APP_)
+    #[arg(long, value_name = "PREFIX", help_heading = "Child process")]
+    pub(super) env_prefix: Option<String>,
+    /// When a file or the environment changes: none, restart, or a signal such as SIGHUP (default
+    /// none)
+    #[arg(long, value_name = "ACTION", help_heading = "Child process")]
+    pub(super) on_change: Option<OnChange>,
+    /// Longest random delay before a restart (default 30s)
+    #[arg(long, value_name = "DURATION", help_heading = "Child process")]
+    pub(super) restart_jitter: Option<Delay>,
+    /// Signal that stops the child (default SIGTERM)
+    #[arg(long, value_name = "SIGNAL", help_heading = "Child process")]
+    pub(super) stop_signal: Option<SignalName>,
+    /// Time between the stop signal and SIGKILL (default 15s)
+    #[arg(long, value_name = "DURATION", help_heading = "Child process")]
+    pub(super) stop_timeout: Option<Delay>,
+    /// The application to run, once all files exist
+    #[arg(last = true, value_name = "COMMAND")]
+    pub(super) command: Vec<String>,
+}
+
+/// One instance to register.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[command(next_help_heading = "Registration")]
+pub struct ServiceOptions {
+    /// Register an instance of this service while its health check passes
+    #[arg(long = "service", value_name = "SERVICE")]
+    pub name: Option<Name>,
+    /// Port of the instance
+    #[arg(long)]
+    pub port: Option<NonZeroU16>,
+    /// Address of the instance (default: the one from which the server is reached)
+    #[arg(long, value_name = "ADDRESS")]
+    pub ip: Option<String>,
+    /// Cluster of the instance (default DEFAULT)
+    #[arg(long)]
+    pub cluster: Option<String>,
+    /// Weight of the instance (default 1)
+    #[arg(long)]
+    pub weight: Option<Weight>,
+    /// Metadata of the instance; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    #[serde(deserialize_with = "pairs")]
+    pub metadata: Vec<(String, String)>,
+    /// Time that the instance outlives the agent; it is unhealthy after half of it (default 30s)
+    #[arg(long, value_name = "DURATION")]
+    pub lease: Option<Lease>,
+    /// Health check: a URL with the scheme http, tcp or grpc, or none (default: TCP to the port)
+    #[arg(long, value_name = "URL")]
+    pub check: Option<Probe>,
+    /// Health check by a shell command, which must exit with 0
+    #[arg(long, value_name = "COMMAND")]
+    pub check_command: Option<CommandLine>,
+    /// Time between checks (default 2s)
+    #[arg(long, value_name = "DURATION")]
+    pub check_interval: Option<Period>,
+    /// Timeout of a check (default 2s)
+    #[arg(long, value_name = "DURATION")]
+    pub check_timeout: Option<Period>,
+    /// Consecutive failures that deregister the instance (default 3)
+    #[arg(long, value_name = "COUNT")]
+    pub check_failures: Option<NonZeroU32>,
+    /// Consecutive successes that register the instance (default 1)
+    #[arg(long, value_name = "COUNT")]
+    pub check_successes: Option<NonZeroU32>,
+    /// Deregister the instance while this file exists
+    #[arg(long, value_name = "FILE")]
+    pub maintenance_file: Option<PathBuf>,
+}
+
+/// One file to write. As flags, these apply to every `--file` and `--template`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[command(next_help_heading = "Files")]
+pub struct FileOptions {
+    #[arg(skip)]
+    pub path: Option<PathBuf>,
+    #[arg(skip)]
+    pub config: Option<Name>,
+    #[arg(skip)]
+    pub template: Option<PathBuf>,
+    #[arg(skip)]
+    pub configs: Vec<Name>,
+    #[arg(skip)]
+    pub services: Vec<Name>,
+    /// Keep the file while a service of its template has fewer instances (default 1)
+    #[arg(long, value_name = "COUNT")]
+    pub min_instances: Option<usize>,
+    /// Shell command that must accept the candidate file, $NACRE_FILE, before it replaces the file
+    #[arg(long, value_name = "COMMAND")]
+    pub validate: Option<CommandLine>,
+    /// Shell command to run after a file was replaced
+    #[arg(long, value_name = "COMMAND")]
+    pub reload: Option<CommandLine>,
+    /// Permissions (default: those of the replaced file, or 0640)
+    #[arg(long)]
+    pub mode: Option<Mode>,
+    /// Owner (default: that of the replaced file, if permitted)
+    #[arg(long, value_name = "UID:GID")]
+    pub owner: Option<Owner>,
+}
+
+/// A list item of the settings file, with its line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Located<T> {
+    pub line: u64,
+    pub value: T,
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Located<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let spanned = Spanned::<T>::deserialize(deserializer)?;
+        Ok(Self { line: spanned.referenced.line(), value: spanned.value })
+    }
+}
+
+fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, String)>, D::Error> {
+    Ok(BTreeMap::deserialize(deserializer)?.into_iter().collect())
+}
+
+impl Options {
+    /// Completes the flags with the settings file.
+    pub(super) fn merge(&mut self, file: Self) {
+        macro_rules! fill {
+            ($($field:ident)*) => { $(self.$field = self.$field.take().or(file.$field);)* };
+        }
+        if self.user.is_none() {
+            fill!(token_file);
+        }
+        fill!(cache server context_path ca_file user password_file timeout namespace group drain);
+        fill!(debounce debounce_max command_timeout http dns dns_zone redis status);
+        fill!(env env_prefix on_change restart_jitter stop_signal stop_timeout);
+        self.keep_registered |= file.keep_registered;
+        self.config.extend(file.config);
+        self.watch.extend(file.watch);
+        (self.services, self.files) = (file.services, file.files);
+        if self.command.is_empty() {
+            self.command = file.command;
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! An instance to register, and its health check.
+
+use super::options::ServiceOptions;
+use super::value::{CommandLine, Probe};
+use crate::store::Key;
+use nacre_proto::typed::naming::Instance;
+use nacre_transport::outbound::{Endpoint, authority};
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::time::Duration;
+
+pub struct Service {
+    pub key: Key,
+    /// An empty `ip` stands for the address from which the server is reached.
+    pub instance: Instance,
+    pub lease: Duration,
+    pub check: Check,
+    pub interval: Duration,
+    pub timeout: Duration,
+    pub failures: u32,
+    pub successes: u32,
+    pub maintenance_file: Option<PathBuf>,
+}
+
+pub enum Check {
+    Probe(Probe),
+    Command(CommandLine),
+}
+
+impl Service {
+    pub fn new(options: ServiceOptions, group: &str) -> Result<Self, String> {
+        let name = options.name.ok_or("the service has no name; add `name` or --service")?;
+        let port = options.port.ok_or(format!("{name} has no port; add `port` or --port"))?.get();
+        let check = match (options.check, options.check_command) {
+            (Some(_), Some(_)) => return Err("set either `check` or `check-command`".into()),
+            (Some(probe), None) => Check::Probe(probe),
+            (None, Some(command)) => Check::Command(command),
+            (None, None) => {
+                let address = authority(options.ip.as_deref().unwrap_or("127.0.0.1"), Some(port));
+                let endpoint = Endpoint::parse(&format!("tcp://{address}"));
+                Check::Probe(Probe::Tcp(endpoint.or(Err("`ip` is not an address or host name"))?))
+            }
+        };
+        let instance = Instance {
+            ip: options.ip.unwrap_or_default(),
+            port: port.into(),
+            cluster: options.cluster.unwrap_or_default(),
+            weight: options.weight.map(|weight| weight.0),
+            metadata: options.metadata.into_iter().collect(),
+            ..Instance::default()
+        };
+        Ok(Self {
+            key: name.key(group),
+            instance,
+            lease: options.lease.map_or(Duration::from_secs(30), |it| it.0),
+            check,
+            interval: options.check_interval.map_or(Duration::from_secs(2), |it| it.0),
+            timeout: options.check_timeout.map_or(Duration::from_secs(2), |it| it.0),
+            failures: options.check_failures.map_or(3, NonZeroU32::get),
+            successes: options.check_successes.map_or(1, NonZeroU32::get),
+            maintenance_file: options.maintenance_file,
+        })
+    }
+
+    /// The name in logs and in the status.
+    pub fn label(&self) -> String {
+        format!("{}:{}", self.key, self.instance.port)
+    }
+}

@@ -1,0 +1,58 @@
+//! The signals that the agent receives.
+
+use crate::context::until;
+use crate::process::Process;
+use rustix::process::Signal;
+use std::io;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::{broadcast, watch};
+use tokio::task::spawn_local;
+
+const STOPPING: [Signal; 2] = [Signal::TERM, Signal::INT];
+const FORWARDED: [Signal; 5] =
+    [Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::WINCH];
+
+pub struct Signals {
+    /// The number of stop signals so far.
+    stops: watch::Sender<u32>,
+    others: broadcast::Sender<Signal>,
+}
+
+impl Signals {
+    /// Installs the handlers. PID 1 receives no signal without one.
+    pub fn install() -> io::Result<Self> {
+        let (stops, others) = (watch::Sender::new(0_u32), broadcast::Sender::new(FORWARDED.len()));
+        for kind in STOPPING.into_iter().chain(FORWARDED) {
+            let mut received = signal(SignalKind::from_raw(kind.as_raw()))?;
+            let (stops, others) = (stops.clone(), others.clone());
+            spawn_local(async move {
+                while received.recv().await.is_some() {
+                    match STOPPING.contains(&kind) {
+                        true => stops.send_modify(|count| *count = count.saturating_add(1)),
+                        false => drop(others.send(kind)),
+                    }
+                }
+            });
+        }
+        Ok(Self { stops, others })
+    }
+
+    /// Waits until SIGTERM or SIGINT has been received this many times.
+    pub async fn stop(&self, count: u32) {
+        until(&self.stops, |stops| *stops >= count).await;
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        *self.stops.borrow() > 0
+    }
+
+    /// Passes the other signals on. Never completes.
+    pub async fn forward(&self, process: &Process) {
+        let mut signals = self.others.subscribe();
+        loop {
+            if let Ok(signal) = signals.recv().await {
+                process.signal(signal);
+            }
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The last received state of each watched config and service.
+
+use nacre_proto::typed::naming;
+use serde::{Deserialize, Serialize};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+use std::time::{SystemTime, UNIX_EPOCH};
+use tokio::sync::watch;
+
+/// A config or a service in the agent's namespace.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    pub group: String,
+    pub name: String,
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@@{}", self.group, self.name)
+    }
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+pub struct Config {
+    pub content: String,
+    pub r#type: String,
+    pub md5: String,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Instance {
+    pub ip: String,
+    pub port: u16,
+    pub cluster: String,
+    pub weight: f64,
+    pub healthy: bool,
+    pub persistent: bool,
+    pub metadata: BTreeMap<String, String>,
+}
+
+/// The enabled instances, in a stable order.
+pub fn instances(received: Vec<naming::Instance>) -> Vec<Instance> {
+    let convert = |it: naming::Instance| {
+        Some(Instance {
+            port: it.port.try_into().ok().filter(|_| it.enabled != Some(false))?,
+            ip: it.ip,
+            cluster: it.cluster,
+            weight: it.weight.filter(|weight| weight.is_finite()).unwrap_or(1.0),
+            healthy: it.healthy.unwrap_or(true),
+            persistent: it.persistent,
+            metadata: it.metadata,
+        })
+    };
+    let mut instances: Vec<_> = received.into_iter().filter_map(convert).collect();
+    instances.sort_by(|a, b| {
+        let order = (&a.ip, a.port, &a.cluster, &a.metadata);
+        order.cmp(&(&b.ip, b.port, &b.cluster, &b.metadata)).then(a.weight.total_cmp(&b.weight))
+    });
+    instances
+}
+
+/// The instances that may receive traffic, one per address.
+pub fn routable(instances: &[Instance]) -> Vec<&Instance> {
+    let mut routable: Vec<_> =
+        instances.iter().filter(|it| it.healthy && it.weight > 0.0).collect();
+    routable.dedup_by(|a, b| (&a.ip, a.port) == (&b.ip, b.port));
+    routable
+}
+
+pub struct Entry<T> {
+    pub value: Rc<T>,
+    /// The value comes from the disk cache, and no server has confirmed it.
+    pub is_cached: bool,
+}
+
+/// `None` until a server or the cache has provided a value. A failure never resets it.
+pub type Slot<T> = watch::Sender<Option<Entry<T>>>;
+
+pub fn get<T>(slot: &Slot<T>) -> Option<Rc<T>> {
+    slot.borrow().as_ref().map(|entry| entry.value.clone())
+}
+
+pub fn is_cached<T>(slot: &Slot<T>) -> bool {
+    slot.borrow().as_ref().is_some_and(|entry| entry.is_cached)
+}
+
+pub struct Store {
+    /// A config that does not exist is `None`.
+    pub configs: BTreeMap<Key, Slot<Option<Config>>>,
+    pub services: BTreeMap<Key, Slot<Vec<Instance>>>,
+    /// Signals a change of any slot.
+    pub changes: watch::Sender<()>,
+    /// Watches that have received the current state on a stream that is still open.
+    pub live_watches: Cell<usize>,
+    /// When all watches were last live. Only used to report the age.
+    current_at_unix_ms: Cell<Option<u64>>,
+}
+
+impl Store {
+    pub fn new<'a>(
+        configs: impl IntoIterator<Item = &'a Key>,
+        services: impl IntoIterator<Item = &'a Key>,
+    ) -> Self {
+        Self {
+            configs: configs.into_iter().map(|key| (key.clone(), Slot::new(None))).collect(),
+            services: services.into_iter().map(|key| (key.clone(), Slot::new(None))).collect(),
+            changes: watch::Sender::new(()),
+            live_watches: Cell::new(0),
+            current_at_unix_ms: Cell::new(None),
+        }
+    }
+
+    /// Stores a value from a server.
+    pub fn update<T: PartialEq>(&self, slot: &Slot<T>, value: T) {
+        if is_cached(slot) || get(slot).as_deref() != Some(&value) {
+            slot.send_replace(Some(Entry { value: Rc::new(value), is_cached: false }));
+            self.changes.send_replace(());
+        }
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.live_watches.get() == self.configs.len() + self.services.len()
+    }
+
+    pub fn current_at_unix_ms(&self) -> Option<u64> {
+        if self.is_live() {
+            self.current_at_unix_ms.set(Some(unix_ms()));
+        }
+        self.current_at_unix_ms.get()
+    }
+
+    pub fn set_current_at_unix_ms(&self, time: Option<u64>) {
+        self.current_at_unix_ms.set(time);
+    }
+
+    /// Seconds since the data was last current; 0 while it is.
+    pub fn age_seconds(&self) -> Option<u64> {
+        self.current_at_unix_ms().map(|time| unix_ms().saturating_sub(time) / 1_000)
+    }
+}
+
+// The agent has no event loop that reads the clock for it.
+#[allow(clippy::disallowed_methods)]
+fn unix_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
+}

@@ -1,0 +1,122 @@
+//! The child process.
+
+use crate::agent::{APPLICATION, send_signal};
+use crate::server::free_port;
+use crate::skip::has_programs;
+use crate::support::{
+    assert_contains, children, delete, is_root, listed, publish, start, wait_listed,
+};
+use crate::wait::until;
+use rustix::process::Signal;
+use std::fs;
+use std::os::unix::fs::symlink;
+
+const IDLE: &str = "while :; do sleep 0.1; done";
+
+#[test]
+fn the_command_line_of_the_manual() {
+    if !has_programs(&["python3"]) {
+        return;
+    }
+    let ((server, mut home), port) = (start(), free_port());
+    home.environment.retain(|(name, _)| *name != "NACRE_SERVER");
+    home.write("app.py", APPLICATION);
+    // A link, because a file that this process has just written may be busy for exec.
+    symlink("/bin/sh", home.path("orders")).unwrap();
+    let agent = home.start(&format!(
+        "--server {} --service orders --port {port} --check http://127.0.0.1:{port}/health \
+         --file orders.yaml=./app.yaml -- ./orders -c 'cp app.yaml seen; python3 app.py {port}'",
+        server.address()
+    ));
+    agent.wait_problem("orders.yaml does not exist");
+    assert_eq!((agent.events("child_started"), listed(&server)), (0, vec![]));
+    publish(&server, "orders.yaml", "a: 1");
+    wait_listed(&server, &[port]);
+    assert_eq!(home.read("seen"), "a: 1");
+}
+
+#[test]
+fn the_childs_exit_ends_the_agent_and_the_registration() {
+    let (server, home) = start();
+    let line = "--service orders --port 1 --check none --timeout 30s --";
+    let mut agent = home.start(&format!("{line} sh -c 'trap \"exit 7\" USR1; touch up; {IDLE}'"));
+    wait_listed(&server, &[1]);
+    until("the child has started", || home.path("up").exists());
+    agent.signal(Signal::USR1);
+    assert_contains(&agent.exits(7), "deregistered");
+    wait_listed(&server, &[]);
+    home.start(&format!("{line} sh -c 'kill -9 $$'")).exits(137);
+    assert_contains(&home.start(&format!("{line} ./missing")).exits(127), "./missing");
+}
+
+#[test]
+fn a_forked_process_that_ignores_the_stop_signal_is_killed() {
+    let (_server, home) = start();
+    home.write("stubborn", format!("trap '' TERM; echo $$ > pid; {IDLE}"));
+    let mut agent = home.start("--config a --stop-timeout 200ms -- sh -c 'sh stubborn & wait'");
+    until("the process has started", || home.read("pid").ends_with('\n'));
+    agent.signal(Signal::TERM);
+    assert_contains(&agent.exits(0), "killing the child");
+    let stat = format!("/proc/{}/stat", home.read("pid").trim());
+    until("the process has ended", || {
+        fs::read_to_string(&stat).map_or(true, |it| it.contains(") Z"))
+    });
+}
+
+#[test]
+fn as_pid_1_it_reaps_orphans_and_stops_on_sigterm() {
+    if !is_root() {
+        return;
+    }
+    let (_server, mut home) = start();
+    home.wrapper = vec!["unshare", "--pid", "--kill-child", "--mount-proc"];
+    let mut agent = home.start("--config a -- sh -c '(true &); touch up; exec sleep 600'");
+    until("the child has started", || home.path("up").exists());
+    let init = children(agent.pid())[0];
+    until("the orphan is reaped", || children(init).len() == 1);
+    send_signal(init, Signal::TERM);
+    agent.exits(0);
+}
+
+#[test]
+fn a_changed_environment_restarts_the_child() {
+    let (server, mut home) = start();
+    home.environment.push(("NACRE_TOKEN", "secret".to_owned()));
+    publish(&server, "env", "db.url=1\nPATH=/nowhere");
+    let script = "echo $APP_DB_URL $APP_PATH $NACRE_TOKEN >> seen; exec sleep 600";
+    let agent = home.start(&format!(
+        "--service orders --port 1 --check none --drain 0 --env env --on-change restart \
+         --restart-jitter 10ms -- sh -c '{script}'"
+    ));
+    home.wait_for("seen", "1 /nowhere\n");
+    wait_listed(&server, &[1]);
+    delete(&server, "env");
+    agent.wait_problem("the config does not exist");
+    publish(&server, "env", &format!("db.url={}", "x".repeat(128 << 10)));
+    agent.wait_problem("exceed 128 KiB");
+    assert_eq!((agent.limit_hits("environment_bytes"), agent.events("child_started")), (1, 1));
+    publish(&server, "env", "db.url=2");
+    home.wait_for("seen", "1 /nowhere\n2\n");
+    assert_contains(&agent.log(), "deregistered");
+    agent.wait_status("/services/0/registered", true);
+}
+
+#[test]
+fn the_change_signal_waits_for_the_childs_handler() {
+    if !has_programs(&["python3"]) {
+        return;
+    }
+    let (server, home) = start();
+    publish(&server, "a", "1");
+    let script = "import os, signal, time
+while not os.path.exists('go'): time.sleep(0.02)
+signal.signal(signal.SIGUSR2, lambda *_: os.rename('go', 'signalled'))
+while True: time.sleep(0.02)";
+    home.write("app.py", format!("open('up', 'w')\n{script}"));
+    let agent = home.start("--file a=a --on-change SIGUSR2 -- python3 app.py");
+    until("the child has started", || home.path("up").exists());
+    publish(&server, "a", "2");
+    until("the file is replaced", || agent.events("file_written") == 2);
+    home.write("go", "");
+    until("the child has handled the signal", || home.path("signalled").exists());
+}

@@ -1,0 +1,141 @@
+//! Failover, authentication and TLS.
+
+use crate::agent::{Home, send_signal};
+use crate::certificates::{Certificates, borrowed};
+use crate::grpc_server::{GrpcServer, Reply};
+use crate::nodes::Nodes;
+use crate::server::{Server, binary, free_port};
+use crate::support::{publish, start, wait_listed};
+use crate::wait::until;
+use rustix::process::Signal;
+use std::fs::File;
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+
+const PASSWORD: &str = "correct-horse-battery";
+const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
+
+/// Runs another command of `nacre` with a file as its input.
+fn nacre(home: &Home, arguments: &[&str], input: &str) -> Option<String> {
+    let mut command = Command::new(binary());
+    command.args(arguments).env_clear().envs(home.environment.clone()).stderr(Stdio::inherit());
+    let output = command.stdin(File::open(home.path(input)).unwrap()).output().unwrap();
+    output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+}
+
+/// Returns a home whose commands log in as the new administrator.
+fn create_admin(server: &Server) -> Home {
+    let mut home = Home::new(&server.address());
+    home.write("password", PASSWORD);
+    let data = server.home().join("data");
+    nacre(&home, &["user", "admin", "--data", data.to_str().unwrap()], "password").unwrap();
+    home.environment.extend([("NACRE_USER", "nacos".into()), ("NACRE_PASSWORD", PASSWORD.into())]);
+    home
+}
+
+fn put(home: &Home, content: &str) -> Option<String> {
+    home.write("input", content);
+    nacre(home, &["config", "put", "a", "-"], "input")
+}
+
+#[test]
+fn it_fails_over_from_a_frozen_server() {
+    let cluster = Nodes::start(3);
+    let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
+    let home = Home::new(&format!("127.0.0.1:{},{}", free_port(), addresses.join(",")));
+    let mut agent = home.start(
+        "--service orders --port 1 --check none --group g --file a=a --timeout 1s --drain 0",
+    );
+    until("the cluster has a leader", || cluster.publish(0, "a", "1"));
+    home.wait_for("a", "1");
+    let mut connected = None;
+    until("the agent is connected", || {
+        let server = agent.status()["server"].take();
+        connected = addresses.iter().position(|address| server == **address);
+        connected.is_some()
+    });
+    let (frozen, registrations) = (connected.unwrap(), agent.events("registered"));
+    send_signal(cluster.nodes[frozen].pid(), Signal::STOP);
+    until("another server is connected", || {
+        agent.status()["server"].as_str().is_some_and(|server| server != addresses[frozen])
+    });
+    until("the others have a leader", || cluster.publish((frozen + 1) % 3, "a", "2"));
+    home.wait_for("a", "2");
+    until("the instance is registered again", || agent.events("registered") > registrations);
+    agent.signal(Signal::TERM);
+    agent.exits(0);
+}
+
+#[test]
+fn it_logs_in_again_when_its_token_expires() {
+    let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=3"];
+    let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());
+    let home = create_admin(&server);
+    home.write("password", "wrong");
+    let agent = home.start(
+        "--password-file password --service orders --port 1 --check none --lease 2s --file a=a",
+    );
+    agent.wait_problem("check the user, the password");
+    home.write("password", format!("{PASSWORD}\r\n"));
+    agent.wait_status("/services/0/registered", true);
+    until("a second login", || agent.events("logged_in") > 1);
+    for content in ["1", "2"] {
+        until("the config is published", || put(&home, content).is_some());
+        home.wait_for("a", content);
+    }
+    assert!(!agent.log().contains(PASSWORD));
+    let anonymous = Home::new(&server.address());
+    anonymous.start("--config a").wait_problem("the server requires authentication");
+}
+
+#[test]
+fn tls_with_a_context_path_and_a_rotated_token() {
+    let certificates = Certificates::make();
+    let mut server = Server::start_with(&AUTHENTICATION);
+    let mut home = create_admin(&server);
+    server.kill();
+    server.add_arguments(&borrowed(&[certificates.http(), certificates.grpc()].concat()));
+    server.add_arguments(&["-D", "nacos.server.contextPath=/registry"]);
+    server.begin_again();
+    until("the server listens", || TcpStream::connect(server.grpc_address()).is_ok());
+    home.environment.push(("NACRE_CA_FILE", certificates.path("authority")));
+    home.environment.push(("NACRE_CONTEXT_PATH", "/registry".to_owned()));
+    until("the config is published", || put(&home, "1").is_some());
+    home.start("--file a=a --once 90s --timeout 30s").exits(0);
+    assert_eq!(home.read("a"), "1");
+
+    home.write("token", "invalid");
+    let agent = home.start("--file a=b --token-file token");
+    agent.wait_problem("the server rejects the token");
+    home.write("token", nacre(&home, &["login"], "password").unwrap());
+    home.wait_for("b", "1");
+
+    let other = Certificates::make();
+    home.start(&format!("--config a --ca-file {}", other.path("authority")))
+        .wait_problem("certificate");
+}
+
+#[test]
+fn the_most_watches_and_instances_fit_on_one_connection() {
+    let (server, home) = start();
+    let services = (1..=50).map(|port| format!("{{name: orders, port: {port}, check: none}},"));
+    home.write("agent.yaml", format!("services: [{}]", services.collect::<String>()));
+    let configs: String = (1..200).map(|number| format!("--config {number} ")).collect();
+    let agent = home.start(&format!("--settings agent.yaml {configs} --file a=a"));
+    agent.wait_status("/live", true);
+    wait_listed(&server, &Vec::from_iter(1..=50));
+    publish(&server, "a", "1");
+    home.wait_for("a", "1");
+}
+
+#[test]
+fn an_oversized_message_is_rejected() {
+    let port = free_port();
+    let _server = GrpcServer::on_port(port + 1_000, |path, _| match path.ends_with("/Check") {
+        true => Reply::Message(vec![8, 1]),
+        false => Reply::Message(vec![0; (32 << 20) + 1]),
+    });
+    let agent = Home::new(&format!("127.0.0.1:{port}")).start("--config a");
+    agent.wait_problem("the message exceeds");
+    assert!(agent.limit_hits("message_bytes") > 0);
+}

@@ -1,0 +1,216 @@
+//! Config files, templates, validation and reloads.
+
+use crate::server::Server;
+use crate::support::{
+    Load, assert_contains, delete, instance, is_root, publish, start, wait_listed,
+};
+use crate::wait::until;
+use std::fs;
+use std::os::unix::fs::{MetadataExt, symlink};
+use std::time::Instant;
+
+/// Runs until the test removes the file `hold`, or its directory.
+const HANG: &str = "touch began; while [ -e hold ]; do sleep 0.1; done";
+
+fn names(home: &crate::agent::Home) -> Vec<String> {
+    let entries = fs::read_dir(home.path("")).unwrap().map(Result::unwrap);
+    let mut names: Vec<_> = entries.map(|it| it.file_name().into_string().unwrap()).collect();
+    names.sort();
+    names
+}
+
+#[test]
+fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
+    let (server, home) = start();
+    let content = |round: u8| char::from(b'a' + round).to_string().repeat(300_000);
+    let line = "--file a=a --debounce 0";
+    publish(&server, "a", &content(0));
+    home.start(&format!("{line} --once")).exits(0);
+    let path = home.path("a");
+    let reader = Load::start(move || {
+        let bytes = fs::read(&path).unwrap();
+        assert!(bytes == vec![bytes[0]; 300_000], "a partial file");
+    });
+    for round in 1..6 {
+        let mut agent = home.start(line);
+        agent.wait_status("/live", true);
+        publish(&server, "a", &content(round));
+        until("a write begins", || names(&home).len() > 1 || home.read("a") == content(round));
+        agent.kill();
+    }
+    // Killed while a complete candidate exists.
+    home.write("hold", "");
+    publish(&server, "a", &content(9));
+    let mut agent = home.start(&format!("{line} --validate '{HANG}'"));
+    until("the validation begins", || home.path("began").exists());
+    agent.kill();
+    assert_ne!(home.read("a"), content(9));
+    home.start(&format!("{line} --once")).exits(0);
+    reader.finish();
+    assert_eq!(home.read("a"), content(9));
+    assert_eq!(names(&home), ["a", "began", "hold"]);
+}
+
+#[test]
+fn a_full_disk_keeps_the_file_until_there_is_space() {
+    if !is_root() {
+        return;
+    }
+    let (server, mut home) = start();
+    let script = "mkdir disk && mount -t tmpfs -o size=64k disk disk && exec \"$0\" \"$@\"";
+    home.wrapper = vec!["unshare", "--mount", "sh", "-c", script];
+    publish(&server, "a", "old");
+    let agent = home.start("--file a=disk/a --cache disk/cache");
+    agent.wait_status("/files/0/state", "current");
+    let path = |name: &str| format!("/proc/{}/cwd/disk/{name}", agent.pid());
+    until("the cache exists", || fs::exists(path("cache")).unwrap());
+    fs::write(path("ballast"), vec![0; 1 << 20]).expect_err("the disk fills up");
+    let new = "new".repeat(4_000);
+    publish(&server, "a", &new);
+    agent.wait_status("/files/0/state", "stale");
+    agent.wait_problem(r#""component":"cache","error":"No space left"#);
+    assert_eq!(home.read(&path("a")), "old");
+    home.remove(&path("ballast"));
+    home.wait_for(&path("a"), &new);
+    agent.wait_status("/problems", serde_json::json!([]));
+}
+
+#[test]
+fn quick_changes_cause_few_reloads_and_the_last_content_wins() {
+    let (server, home) = start();
+    publish(&server, "a", "0");
+    let reload = "--reload 'cat a b > seen'";
+    let agent = home.start(&format!("--file a=a --file a=b --debounce 500ms {reload}"));
+    let never_quiet = home.start("--file a=c --debounce 1h --debounce-max 100ms");
+    home.wait_for("seen", "00");
+    never_quiet.wait_status("/files/0/state", "current");
+    let (began, before) = (Instant::now(), agent.events("reloaded"));
+    for number in 1..=100 {
+        publish(&server, "a", &number.to_string());
+    }
+    home.wait_for("seen", "100100");
+    let reloads = u128::from(agent.events("reloaded") - before);
+    assert!(reloads <= 2 + began.elapsed().as_millis() / 500, "{reloads} reloads");
+    home.wait_for("c", "100");
+}
+
+#[test]
+fn a_hanging_command_delays_neither_checks_nor_other_files() {
+    let (server, home) = start();
+    home.write("hold", "");
+    let settings = format!(
+        "command-timeout: 1h\nfiles:\n- {{path: a, config: a, reload: '{HANG}'}}\n\
+         - {{path: b, config: a, validate: '{HANG}'}}\n\
+         - {{path: c, config: a, reload: 'cp c seen'}}\nservices:\n\
+         - {{name: orders, port: 1, check-command: '{HANG}', check-timeout: 1h}}\n\
+         - {{name: orders, port: 2, check-command: test -e up, check-interval: 100ms}}\n"
+    );
+    home.write("agent.yaml", settings);
+    let _agent = home.start("--settings agent.yaml");
+    for content in ["1", "2"] {
+        publish(&server, "a", content);
+        home.wait_for("a", content);
+        home.wait_for("seen", content);
+    }
+    home.write("up", "");
+    wait_listed(&server, &[2]);
+    assert!(!home.path("b").exists());
+    home.remove("hold");
+    home.wait_for("b", "2");
+}
+
+#[test]
+fn a_reload_is_repeated_after_a_timeout_and_after_a_crash() {
+    let (server, home) = start();
+    publish(&server, "a", "1");
+    home.write("hold", "");
+    let line = format!("--file a=a --reload '{HANG}; cp a seen'");
+    let agent = home.start(&format!("{line} --command-timeout 500ms"));
+    agent.wait_problem("killed after 500ms");
+    assert!(agent.limit_hits("command_timeout") > 0);
+    home.remove("hold");
+    until("a reload succeeds", || agent.events("reloaded") == 1);
+    assert_eq!(home.read("seen"), "1");
+    drop(agent);
+
+    publish(&server, "a", "2");
+    let mut agent = home.start("--file a=a --reload false");
+    agent.wait_problem("exit status: 1");
+    agent.kill();
+    home.start(&format!("{line} --once")).exits(0);
+    assert_eq!(home.read("seen"), "2");
+    // Equal content: nothing happens.
+    home.start("--file a=a --once --validate false --reload false").exits(0);
+}
+
+#[test]
+fn the_last_good_file_survives_a_deletion_and_a_server_without_data() {
+    let (mut server, home) = start();
+    publish(&server, "a", "\u{feff}secret: 1\r\n");
+    instance(&server, "POST", "127.0.0.1", 1);
+    home.write("t", "{{ services.orders | map(attribute='address') | join }}");
+    let agent = home.start("--file a=a --watch orders --template t=b");
+    home.wait_for("a", "\u{feff}secret: 1\r\n");
+    home.wait_for("b", "127.0.0.1:1");
+    delete(&server, "a");
+    agent.wait_problem("config DEFAULT_GROUP@@a does not exist");
+
+    server.kill();
+    agent.wait_status("/live", false);
+    let mut empty = Server::begin_on(server.http_port(), &[]);
+    empty.wait();
+    agent.wait_problem("has 0 healthy instances");
+    assert_eq!([home.read("a"), home.read("b")], ["\u{feff}secret: 1\r\n", "127.0.0.1:1"]);
+    publish(&empty, "a", "2");
+    home.wait_for("a", "2");
+    assert!(!agent.log().contains("secret"));
+}
+
+#[test]
+fn once_and_dry_run() {
+    let (server, home) = start();
+    publish(&server, "p", "# comment\nmax\\ size : 1\\\n  0\r\nname=\\u00e4 $(touch x)\n");
+    for (ip, port) in [("127.0.0.2", 1), ("::1", 2), ("127.0.0.1", 3)] {
+        instance(&server, "POST", ip, port);
+    }
+    wait_listed(&server, &[1, 2, 3]);
+    let template = "{% set p = configs.p | from_properties %}{{ p['max size'] }} {{ p.name }}\
+                    {% for it in services.orders %} {{ it.address }}{% endfor %}\n";
+    home.write("t.html", template);
+    let expected = "10 \u{e4} $(touch x) 127.0.0.1:3 127.0.0.2:1 [::1]:2\n";
+    let line = "--config p --watch orders --template t.html=link";
+    let mut dry = home.start(&format!("{line} --dry-run"));
+    dry.exits(0);
+    assert_eq!((&*dry.stdout(), names(&home)), (expected, vec!["t.html".to_owned()]));
+
+    home.write("real", "old");
+    symlink("real", home.path("link")).unwrap();
+    home.start(&format!("{line} --once --mode 0604 --validate 'grep -q ::1 $NACRE_FILE'")).exits(0);
+    assert_eq!(home.read("real"), expected);
+    assert_eq!(fs::metadata(home.path("real")).unwrap().mode() & 0o777, 0o604);
+    assert_eq!(names(&home), ["link", "real", "t.html"]);
+
+    let log = home.start(&format!("{line} --dry-run --min-instances 4")).exits(1);
+    assert_contains(&log, "has 3 healthy instances, fewer than the minimum of 4");
+    assert_contains(&home.start("--file missing=m --once 300ms").exits(1), "not complete after");
+}
+
+#[test]
+fn template_errors_and_limits_are_reported() {
+    let (server, home) = start();
+    publish(&server, "a", &"x".repeat(100_000));
+    home.write("undefined", "\n{{ configs.b }}");
+    home.write("large", "{% for _ in range(400) %}{{ configs.a }}{% endfor %}");
+    home.write(
+        "slow",
+        "{% for _ in range(9999) %}{% for _ in range(9999) %}{% endfor %}{% endfor %}",
+    );
+    let agent =
+        home.start("--config a --template undefined=u --template large=l --template slow=s");
+    for text in ["undefined:2: undefined value", "output exceeds", "more than 5000000 instructions"]
+    {
+        agent.wait_problem(text);
+    }
+    assert!(agent.limit_hits("template") >= 2);
+    assert_eq!(names(&home), ["large", "slow", "undefined"]);
+}

@@ -1,0 +1,197 @@
+//! DNS, HTTP and the disk cache.
+
+use crate::agent::Home;
+use crate::nodes::ask;
+use crate::server::free_port;
+use crate::skip::has_programs;
+use crate::support::{assert_contains, body, hosts, http_get, instance, publish, start};
+use crate::wait::until;
+use rustix::process::Signal;
+use serde_json::Value;
+use std::fs::{self, Permissions};
+use std::io::{Read, Write};
+use std::net::{TcpStream, UdpSocket};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::process::Command;
+
+const CONFIG: &str = "/nacos/v1/cs/configs?group=DEFAULT_GROUP&dataId=";
+
+fn dig(port: u16, query: &str) -> String {
+    let mut dig = Command::new("dig");
+    dig.args(["-r", "@127.0.0.1", "+time=90", "-p", &port.to_string()]).args(query.split(' '));
+    String::from_utf8(dig.output().expect("run dig").stdout).unwrap()
+}
+
+#[test]
+fn a_restart_without_a_server_serves_the_cache_and_catches_up() {
+    if !has_programs(&["dig"]) {
+        return;
+    }
+    let ((mut server, home), http, dns) = (start(), free_port(), free_port());
+    publish(&server, "a", "1");
+    instance(&server, "POST", "127.0.0.2", 80);
+    let line = format!(
+        "--cache cache --file a=a --config a --watch orders --http 127.0.0.1:{http} \
+         --dns 127.0.0.1:{dns}"
+    );
+    let mut agent = home.start(&line);
+    until("the cache is complete", || {
+        let cache = home.read("cache");
+        cache.contains("127.0.0.2") && cache.contains(r#""content":"1""#)
+    });
+    assert_eq!(fs::metadata(home.path("cache")).unwrap().mode() & 0o777, 0o600);
+    home.wait_for("a", "1");
+    agent.kill();
+    server.kill();
+    home.remove("a");
+
+    let agent = home.start(&format!("{line} --config new -- sh -c 'cp a seen; exec sleep 600'"));
+    home.wait_for("seen", "1");
+    agent.wait_status("/files/0/state", "cached");
+    assert_eq!(body(http, &format!("{CONFIG}a")).unwrap(), "1");
+    assert_contains(&http_get(http, &format!("{CONFIG}a")).unwrap(), "\r\nage: ");
+    assert_contains(&http_get(http, &format!("{CONFIG}new")).unwrap(), "HTTP/1.0 503");
+    assert_eq!(hosts(http)[0]["ip"], "127.0.0.2");
+    assert_eq!(dig(dns, "+short orders.nacos"), "127.0.0.2\n");
+    assert_eq!(agent.status()["live"], false);
+
+    server.start_again();
+    publish(&server, "a", "2");
+    instance(&server, "DELETE", "127.0.0.2", 80);
+    instance(&server, "POST", "127.0.0.3", 80);
+    home.wait_for("a", "2");
+    until("DNS catches up", || dig(dns, "+short orders.nacos") == "127.0.0.3\n");
+    agent.wait_status("/live", true);
+}
+
+#[test]
+fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
+    const FIXTURE: &str = include_str!("../../src/agent/cache-1.fixture");
+    let (port, http) = (free_port(), free_port());
+    // One server in common with the cache suffices.
+    let home = Home::new(&format!("127.0.0.1:{},127.0.0.1:{port}", free_port()));
+    let relocate = |fixture: &str| {
+        let body = fixture.split_once('\n').unwrap().1.replace(":8848", &format!(":{port}"));
+        format!("nacre-agent-cache 1 {:08x}\n{body}", crc32c::crc32c(body.as_bytes()))
+    };
+    let (header, content) = FIXTURE.split_once('\n').unwrap();
+    assert!(header.ends_with(&format!("{:08x}", crc32c::crc32c(content.as_bytes()))));
+    let write = |content: &str, mode| {
+        home.write("cache", content);
+        fs::set_permissions(home.path("cache"), Permissions::from_mode(mode)).unwrap();
+    };
+    let (line, cache) = ("--cache cache --file a=a", relocate(FIXTURE));
+    write(&cache, 0o600);
+    home.start(&format!("{line} --once")).exits(0);
+    assert_eq!(home.read("a"), "size: 1\n");
+
+    home.write("a", "newer than the cache");
+    let mut agent = home.start(&format!("{line} --watch orders --http 127.0.0.1:{http}"));
+    agent.wait_status("/ready", true);
+    // The fixture's time is in the future, as after a correction of the clock.
+    assert_eq!(agent.status()["age_seconds"], 0);
+    assert_eq!(hosts(http)[0]["metadata"]["zone"], "a");
+    agent.signal(Signal::TERM);
+    agent.exits(0);
+    assert_eq!([home.read("a"), home.read("cache")], ["newer than the cache", &cache]);
+
+    home.remove("a");
+    for (content, mode, flags, problem) in [
+        (&*cache.replace("size: 1", "size: 2"), 0o600, "", "checksum mismatch"),
+        (&cache[..10], 0o600, "", "checksum mismatch"),
+        (&cache, 0o666, "", "may write to it"),
+        (&cache, 0o600, "--namespace dev", "another namespace"),
+        (&cache, 0o600, &format!("--server 127.0.0.1:{}", free_port()), "other servers"),
+    ] {
+        write(content, mode);
+        let agent = home.start(&format!("{line} {flags}"));
+        agent.wait_problem(problem);
+        agent.wait_problem("no server has sent DEFAULT_GROUP@@a yet");
+        assert!(!home.path("a").exists());
+    }
+}
+
+#[test]
+fn http_only_reads_and_only_what_is_listed() {
+    let ((server, home), http) = (start(), free_port());
+    publish(&server, "a", "1");
+    publish(&server, "private", "secret");
+    instance(&server, "POST", "127.0.0.2", 80);
+    let line = "--config a --config missing --watch orders --file private=p";
+    let agent = home.start(&format!("{line} --http 127.0.0.1:{http}"));
+    agent.wait_status("/ready", true);
+    until("the instance arrives", || hosts(http).len() == 1);
+    for (path, pointers) in [
+        ("v3/client/cs/config?dataId=a&groupName=DEFAULT_GROUP", ["/data/content", "/data/md5"]),
+        ("v3/client/ns/instance/list?serviceName=orders", ["/data/0/ip", "/data/0/serviceName"]),
+        ("v2/cs/config?dataId=a&group=DEFAULT_GROUP", ["/data", "/code"]),
+        ("v2/ns/instance/list?serviceName=orders", ["/data/name", "/data/hosts/0/metadata"]),
+    ] {
+        let get =
+            |port| body(port, &format!("/nacos/{path}")).expect(path).parse::<Value>().unwrap();
+        let (local, remote) = (get(http), get(server.http_port()));
+        for pointer in pointers {
+            assert_eq!(local.pointer(pointer).expect(pointer), remote.pointer(pointer).unwrap());
+        }
+    }
+    for (port, data_id, status) in [
+        (http, "missing", 404),
+        (http, "private", 403),
+        (http, "a&tenant=dev", 403),
+        (http, "", 400),
+        (agent.status_port(), "a", 404),
+    ] {
+        let response = http_get(port, &format!("{CONFIG}{data_id}")).unwrap();
+        assert_contains(&response, &format!("HTTP/1.0 {status}"));
+    }
+    assert_contains(&ask(http, "DELETE", &format!("{CONFIG}a"), "").unwrap(), "HTTP/1.1 405");
+    let (mut stream, mut response) =
+        (TcpStream::connect(("127.0.0.1", http)).unwrap(), String::new());
+    stream
+        .write_all(format!("GET {CONFIG}a HTTP/1.1\r\nhost: example.com\r\n\r\n").as_bytes())
+        .unwrap();
+    stream.read_to_string(&mut response).unwrap();
+    assert_contains(&response, "HTTP/1.1 403");
+
+    let connect = |_| TcpStream::connect(("127.0.0.1", agent.status_port())).unwrap();
+    let mut idle: Vec<_> = (0..65).map(connect).collect();
+    assert_eq!(idle[64].read(&mut [0]).unwrap(), 0);
+    assert!(body(http, "/ready").is_some());
+    idle.clear();
+    assert!(agent.limit_hits("connections") > 0);
+}
+
+#[test]
+fn dns_names_errors_and_truncation() {
+    if !has_programs(&["dig"]) {
+        return;
+    }
+    let ((server, home), http, dns) = (start(), free_port(), free_port());
+    instance(&server, "POST", "::1", 81);
+    for last in 1..=40 {
+        instance(&server, "POST", &format!("127.0.0.{last}"), 80);
+    }
+    let line = "--watch orders --watch shop@@com.Empty --watch a.b --watch a_b";
+    let agent = home.start(&format!("{line} --http 127.0.0.1:{http} --dns 127.0.0.1:{dns}"));
+    agent.wait_status("/ready", true);
+    until("all instances arrive", || hosts(http).len() == 41);
+    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&[1; 13], ("127.0.0.1", dns)).unwrap();
+    let ipv6 = "00000000.00000000.00000000.00000001.nacos";
+    for (query, expected) in [
+        ("ORDERS.default-group.public.nacos", "ANSWER: 40,"),
+        ("+short orders.nacos AAAA", "::1\n"),
+        ("+short +tcp _http._tcp.orders.nacos SRV", "0 100 80 127.0.0.7.nacos.\n"),
+        ("+short orders.nacos SRV", &format!("0 100 81 {ipv6}.\n")),
+        (&format!("+short {ipv6} AAAA"), "::1\n"),
+        ("+short 127.0.0.7.nacos", "127.0.0.7\n"),
+        ("+noedns +ignore orders.nacos", " tc "),
+        ("orders.nacos TXT", "ANSWER: 0,"),
+        ("com-empty.shop.nacos", "NXDOMAIN"),
+        ("a-b.nacos", "SERVFAIL"),
+        ("unlisted.nacos", "REFUSED"),
+        ("example.com", "REFUSED"),
+    ] {
+        assert_contains(&dig(dns, query), expected);
+    }
+    assert!(agent.limit_hits("dns_response_bytes") > 0);
+}

@@ -1,0 +1,113 @@
+//! A real nginx, run and configured by an agent, in front of applications that agents run.
+
+use crate::agent::{Agent, Home};
+use crate::nodes::Nodes;
+use crate::server::{Server, free_port};
+use crate::skip::has_programs;
+use crate::support::{Load, body, children, publish};
+use crate::wait::until;
+use rustix::process::Signal;
+
+/// nginx does not retry, so a dead upstream is a failed request.
+const TEMPLATE: &str = "
+daemon off;
+pid nginx.pid;
+events {}
+http {
+    access_log off;
+    {% for kind in ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'] %}
+    {{ kind }}_temp_path temp;
+    {% endfor %}
+    {{ configs.extra }}
+    upstream orders {
+        {% for it in services.orders %}server {{ it.address }} max_fails=0;{% endfor %}
+    }
+    server {
+        listen 127.0.0.1:PORT;
+        location / { proxy_pass http://orders; proxy_next_upstream off; }
+        location /state {
+            return 200 \"$pid {{ services.orders | map(attribute='port') | join(' ') }}\";
+        }
+    }
+}
+";
+
+struct Nginx {
+    agent: Agent,
+    port: u16,
+}
+
+impl Nginx {
+    fn start(home: &Home) -> Self {
+        let port = free_port();
+        home.write("nginx.j2", TEMPLATE.replace("PORT", &port.to_string()));
+        let nginx = "nginx -e stderr -p .";
+        let agent = home.start(&format!(
+            "--config extra --watch orders --template nginx.j2=nginx.conf --on-change SIGHUP \
+             --validate '{nginx} -qt -c $NACRE_FILE' --stop-signal SIGQUIT -- {nginx} -c nginx.conf"
+        ));
+        Self { agent, port }
+    }
+
+    /// Waits until the only worker has exactly these upstreams.
+    fn wait_for(&self, ports: &[u16]) {
+        let ports = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(" ");
+        until(&format!("nginx uses {ports}"), || {
+            let workers = children(self.agent.pid()).into_iter().flat_map(children);
+            let expected: Vec<_> = workers.map(|pid| format!("{pid} {ports}")).collect();
+            body(self.port, "/state").is_some_and(|state| expected == [state])
+        });
+    }
+
+    /// Replaces the only upstream. The second signal ends the drain, so no timing is involved.
+    fn redeploy(&self, home: &Home, (mut old, old_port): (Agent, u16)) -> (Agent, u16) {
+        let (new, port) = home.start_application("--drain 1h");
+        self.wait_for(&[old_port.min(port), old_port.max(port)]);
+        old.signal(Signal::TERM);
+        self.wait_for(&[port]);
+        old.signal(Signal::TERM);
+        old.exits(0);
+        (new, port)
+    }
+}
+
+#[test]
+fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
+    if !has_programs(&["nginx", "python3"]) {
+        return;
+    }
+    let mut cluster = Nodes::start(3);
+    until("the cluster has a leader", || cluster.publish(0, "probe", "1"));
+    publish(&cluster.nodes[0], "extra", "# nothing");
+    let home = Home::new(&cluster.nodes.iter().map(Server::address).collect::<Vec<_>>().join(","));
+    let (nginx, mut upstream) = (Nginx::start(&home), home.start_application("--drain 1h"));
+    nginx.wait_for(&[upstream.1]);
+    let port = nginx.port;
+    let load = Load::start(move || assert!(body(port, "/").is_some(), "a request has failed"));
+
+    for node in &mut cluster.nodes {
+        assert!(node.terminate().success());
+        node.start_again();
+        load.progress();
+    }
+    upstream = nginx.redeploy(&home, upstream);
+    cluster.nodes.iter().for_each(Server::ask_to_stop);
+    for node in &mut cluster.nodes {
+        node.wait_ended(crate::wait::WAIT).expect("the node stops");
+    }
+    nginx.agent.wait_status("/live", false);
+    load.progress();
+    cluster.nodes.iter_mut().for_each(Server::begin_again);
+    cluster.nodes.iter_mut().for_each(Server::wait);
+    upstream = nginx.redeploy(&home, upstream);
+
+    let good = home.read("nginx.conf");
+    until("the cluster has a leader", || cluster.publish(0, "probe", "2"));
+    publish(&cluster.nodes[0], "extra", "no such directive;");
+    nginx.agent.wait_problem("validation failed");
+    upstream.0.signal(Signal::TERM);
+    nginx.agent.wait_problem("has 0 healthy instances");
+    load.finish();
+    assert_eq!(home.read("nginx.conf"), good);
+    assert_eq!(nginx.agent.events("child_started"), 1);
+}

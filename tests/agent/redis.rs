@@ -1,0 +1,118 @@
+//! The Redis subset, byte for byte.
+
+use crate::agent::Home;
+use crate::server::free_port;
+use crate::support::{delete, publish, start};
+use crate::wait::{WAIT, until};
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
+
+struct Client(TcpStream);
+
+/// An array of the words.
+fn array(words: &str) -> String {
+    let items = words.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len()));
+    format!("*{}\r\n{}", words.split(' ').count(), items.collect::<String>())
+}
+
+impl Client {
+    fn connect(port: u16) -> Self {
+        let stream = TcpStream::connect(("127.0.0.1", port)).expect("connect");
+        stream.set_read_timeout(Some(WAIT)).unwrap();
+        Self(stream)
+    }
+
+    fn send(&mut self, bytes: &str) -> &mut Self {
+        self.0.write_all(bytes.as_bytes()).unwrap();
+        self
+    }
+
+    fn call(&mut self, command: &str) -> &mut Self {
+        self.send(&array(command))
+    }
+
+    #[track_caller]
+    fn expect(&mut self, expected: &str) -> &mut Self {
+        let mut bytes = vec![0; expected.len()];
+        self.0.read_exact(&mut bytes).expect(expected);
+        assert_eq!(String::from_utf8_lossy(&bytes), expected);
+        self
+    }
+
+    /// Expects text that ends with `end`, and skips what precedes it.
+    #[track_caller]
+    fn skip_to(&mut self, end: &str) -> &mut Self {
+        let (mut bytes, mut byte) = (Vec::new(), [0]);
+        while !bytes.ends_with(end.as_bytes()) {
+            self.0.read_exact(&mut byte).expect(end);
+            bytes.push(byte[0]);
+        }
+        self
+    }
+}
+
+#[test]
+fn get_and_subscribe() {
+    let ((server, home), port) = (start(), free_port());
+    for (data_id, content) in [("a", "1"), ("cut", "a||b"), ("bar", "a|"), ("private", "1")] {
+        publish(&server, data_id, content);
+    }
+    let configs = "--config a --config cut --config bar --config missing --file private=p";
+    let agent = home.start(&format!("{configs} --redis 127.0.0.1:{port}"));
+    agent.wait_status("/ready", true);
+    let mut client = Client::connect(port);
+    client.call("INFO server").skip_to("redis_version:6").skip_to("connected_slaves:0\r\n\r\n");
+    client.send(&[array("ping"), array("SELECT 0")].concat()).expect("+PONG\r\n+OK\r\n");
+    client.call("CONFIG SET notify-keyspace-events Kg$xe").expect("+OK\r\n");
+    client.call("GET a").expect(&format!("$35\r\n1||{MD5_OF_1}\r\n"));
+    client.call("GET bar").expect("$2\r\na|\r\n");
+    client.call("GET cut").expect("-ERR the config contains ||").skip_to("\r\n");
+    client.call("GET missing").call("GET private").expect("$-1\r\n$-1\r\n");
+    client.call("KEYS *").expect(&array("a bar cut"));
+    for command in ["SET a 2", "HELLO 3", "CONFIG SET dir /", "GET", "SELECT 1"] {
+        client.call(command).expect("-ERR ").skip_to("\r\n");
+    }
+
+    let (channel, pattern) = ("__keyspace@0__:a", "__keyspace@0__:*");
+    let (mut one, mut all) = (Client::connect(port), Client::connect(port));
+    one.call(&format!("SUBSCRIBE {channel}")).skip_to(":1\r\n");
+    all.call(&format!("PSUBSCRIBE {pattern}")).skip_to(":1\r\n");
+    publish(&server, "private", "2");
+    publish(&server, "a", "2");
+    one.expect(&array(&format!("message {channel} set")));
+    all.expect(&array(&format!("pmessage {pattern} {channel} set")));
+    delete(&server, "a");
+    one.expect(&array(&format!("message {channel} del")));
+    one.call("PING").expect(&array("pong "));
+    one.call("UNSUBSCRIBE").skip_to(":0\r\n").call("PING").expect("+PONG\r\n");
+
+    // No client has read the change, so a subscriber that reconnects is told of it.
+    let mut late = Client::connect(port);
+    late.call(&format!("SUBSCRIBE {channel}")).skip_to(":1\r\n");
+    late.expect(&array(&format!("message {channel} del")));
+}
+
+#[test]
+fn no_data_bad_input_and_limits() {
+    let (home, port) = (Home::new(&format!("127.0.0.1:{}", free_port())), free_port());
+    let agent = home.start(&format!("--config a --redis 127.0.0.1:{port}"));
+    agent.wait_status("/ready", false);
+    let mut client = Client::connect(port);
+    for command in ["GET a", "KEYS *"] {
+        client.call(command).expect("-LOADING").skip_to("\r\n");
+    }
+    for number in 1..=256 {
+        client.call(&format!("SUBSCRIBE {number}")).skip_to(&format!(":{number}\r\n"));
+    }
+    client.call("SUBSCRIBE more").expect("-ERR too many subscriptions");
+    assert_eq!(agent.limit_hits("redis_subscriptions"), 1);
+    let nested = "*1\r\n".repeat(512);
+    for input in ["PING\r\n", "*0\r\n", "*1\r\n:1\r\n", "*-7\r\n", &nested] {
+        Client::connect(port).send(input).expect("-ERR Protocol error");
+    }
+    Client::connect(port).send("*999999999999\r\n$9223372036854775807\r\n");
+    until("the limit is counted", || agent.limit_hits("redis_command_bytes") == 1);
+    Client::connect(port).call("PING").expect("+PONG\r\n");
+}

@@ -1,0 +1,162 @@
+//! Health checks, leases and draining.
+
+use crate::grpc_server::{GrpcServer, Reply};
+use crate::port::Port;
+use crate::server::free_port;
+use crate::skip::has_programs;
+use crate::support::{Load, body, hosts, listed, request, start, wait_listed};
+use crate::wait::{WAIT, until};
+use rustix::process::Signal;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+
+const FAST: &str = "--service orders --check-interval 20ms --check-timeout 90s --drain 0";
+
+/// Waits for a check's request. Its arrival shows that the previous result was processed.
+fn next_check(listener: &TcpListener) -> TcpStream {
+    let mut accepted = None;
+    until("the next check", || {
+        accepted = listener.accept().ok();
+        accepted.is_some()
+    });
+    let (stream, _) = accepted.unwrap();
+    stream.set_read_timeout(Some(WAIT)).unwrap();
+    BufReader::new(&stream).lines().map(Result::unwrap).find(String::is_empty).expect("a head");
+    stream
+}
+
+#[test]
+fn only_the_set_number_of_results_changes_the_registration() {
+    let ((server, home), application) = (start(), Port::open());
+    let (listener, port) = (application.listener().unwrap(), application.number());
+    listener.set_nonblocking(true).unwrap();
+    let check = format!("--check http://127.0.0.1:{port}/ --check-failures 3 --check-successes 2");
+    let agent = home.start(&format!("{FAST} --port {port} {check}"));
+    let (up, down, huge) =
+        (r#"{"status":"UP"}"#, r#"{"status":"DOWN"}"#, "x".repeat((1 << 20) + 1));
+    let mut pending = next_check(&listener);
+    for (status, body, is_healthy) in [
+        (200, up, false),
+        (200, "", true),
+        (500, "", true),
+        (200, down, true),
+        (200, up, true),
+        (302, "", true),
+        (200, &huge, true),
+        (200, down, false),
+        (200, up, false),
+        (200, up, true),
+    ] {
+        let response =
+            format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        pending.write_all(response.as_bytes()).unwrap();
+        pending = next_check(&listener);
+        assert_eq!(agent.status()["services"][0]["healthy"], is_healthy, "{status} {body:.20}");
+        wait_listed(&server, &[port][..usize::from(is_healthy)]);
+    }
+    assert_eq!(agent.limit_hits("response_bytes"), 1);
+}
+
+#[test]
+fn tcp_grpc_and_command_checks() {
+    let ((server, home), mut tcp, grpc) = (start(), Port::closed(), free_port());
+    let health = Arc::new(AtomicU8::new(1));
+    let shared = health.clone();
+    let _grpc = GrpcServer::on_port(grpc, move |_, request| match request.ends_with(b"shop") {
+        true => Reply::Message(vec![8, shared.load(SeqCst)]),
+        false => Reply::Status(5),
+    });
+    let (port, fast) = (tcp.number(), "name: orders, check-interval: 100ms");
+    let settings = format!(
+        "services:\n- {{{fast}, port: {port}}}\n\
+         - {{{fast}, port: 1, check: 'grpc://127.0.0.1:{grpc}/shop', metadata: {{v: 2}}}}\n\
+         - {{{fast}, port: 2, check-command: [test, -e, up]}}\n"
+    );
+    home.write("agent.yaml", settings);
+    let agent = home.start("--settings agent.yaml");
+    wait_listed(&server, &[1]);
+    assert_eq!(hosts(server.http_port())[0]["metadata"]["v"], "2");
+    assert_eq!(body(agent.status_port(), "/ready"), None);
+    tcp.set_open(true);
+    home.write("up", "");
+    wait_listed(&server, &[1, 2, port]);
+    until("the agent is ready", || body(agent.status_port(), "/ready").is_some());
+    tcp.set_open(false);
+    health.store(2, SeqCst);
+    home.remove("up");
+    wait_listed(&server, &[]);
+}
+
+#[test]
+fn a_stop_under_load_loses_no_request() {
+    if !has_programs(&["python3"]) {
+        return;
+    }
+    let (server, home) = start();
+    let (mut agent, port) = home.start_application("--drain 1h");
+    wait_listed(&server, &[port]);
+    // A client that has not noticed the deregistration yet.
+    let load = Load::start(move || assert_eq!(body(port, "/"), Some(port.to_string())));
+    load.progress();
+    agent.signal(Signal::TERM);
+    wait_listed(&server, &[]);
+    assert_eq!(agent.status()["ready"], false);
+    load.finish();
+    agent.signal(Signal::TERM);
+    agent.exits(0);
+    assert_eq!(body(port, "/"), None);
+
+    let mut agent = home.start("--service orders --port 1 --check none --drain 300ms");
+    wait_listed(&server, &[1]);
+    let began = Instant::now();
+    agent.signal(Signal::TERM);
+    agent.exits(0);
+    assert!(began.elapsed() >= Duration::from_millis(300));
+}
+
+#[test]
+fn an_instance_outlives_its_agent_and_keeps_an_operators_changes() {
+    let (server, home) = start();
+    let line = format!("{FAST} --port 1 --check none --lease 10m --maintenance-file out");
+    let mut agent = home.start(&format!("{line} --keep-registered --weight 2"));
+    wait_listed(&server, &[1]);
+    assert_eq!(hosts(server.http_port())[0]["weight"], 2.0);
+    let instance = "ns/instance?serviceName=orders&ip=127.0.0.1&port=1";
+    request(&server, "PUT", &format!("{instance}&weight=7"));
+    until("the weight changes", || hosts(server.http_port())[0]["weight"] == 7.0);
+    agent.signal(Signal::TERM);
+    agent.exits(0);
+    assert_eq!(listed(&server), [1]);
+
+    let mut agent = home.start(&line);
+    agent.wait_status("/services/0/registered", true);
+    home.write("out", "");
+    wait_listed(&server, &[]);
+    home.remove("out");
+    wait_listed(&server, &[1]);
+    assert_eq!(hosts(server.http_port())[0]["weight"], 7.0);
+    agent.kill();
+    assert_eq!(listed(&server), [1]);
+
+    request(&server, "PUT", &format!("{instance}&enabled=false"));
+    wait_listed(&server, &[]);
+    let agent = home.start(&line);
+    agent.wait_status("/services/0/registered", true);
+    let _marker = home.start(&format!("{FAST} --port 2 --check none"));
+    wait_listed(&server, &[2]);
+}
+
+#[test]
+fn a_lost_instance_is_registered_again_and_a_dead_agents_lease_expires() {
+    let (server, home) = start();
+    let mut agent = home.start(&format!("{FAST} --port 1 --check none --lease 1s"));
+    agent.wait_status("/services/0/registered", true);
+    request(&server, "DELETE", "ns/instance?serviceName=orders&ip=127.0.0.1&port=1");
+    until("a second registration", || agent.events("registered") > 1);
+    wait_listed(&server, &[1]);
+    agent.kill();
+    wait_listed(&server, &[]);
+}

@@ -1,0 +1,96 @@
+//! Invalid settings, and the examples.
+
+use crate::agent::Home;
+use crate::port::Port;
+use crate::server::{binary, free_port};
+use crate::skip::has_programs;
+use crate::support::{assert_contains, instance, publish, start};
+use std::process::Command;
+
+fn offline() -> Home {
+    Home::new(&format!("127.0.0.1:{}", free_port()))
+}
+
+#[test]
+fn errors_in_a_file_name_the_line_and_the_remedy() {
+    let home = offline();
+    home.write("bad.j2", "\n{% for %}");
+    for (settings, line, remedy) in [
+        ("drain: 1s\ndrian: 1s", 2, "drain"),
+        ("\u{feff}# comment\r\n\r\ndrain: soon\r\n", 3, "such as 0, 500ms"),
+        ("\nredis: 0.0.0.0:6379", 2, "expected a loopback address"),
+        ("services:\n- name: a\n  port: 1\n  check: ftp://a", 4, "expected http://"),
+        ("services:\n- name: a\n  port: 1\n- name: b", 4, "add `port`"),
+        ("services:\n- {name: a, port: 1}\n- {name: a, port: 1}", 3, "listed twice"),
+        ("files:\n- path: a\n  config: a\n  mode: 999", 4, "octal"),
+        ("files:\n- path: a\n  config: a\n  reload: []", 4, "a shell command"),
+        ("files:\n- {path: a, config: a}\n- {path: ./a, config: b}", 3, "listed twice"),
+        ("files:\n- path: a", 2, "set either `config`"),
+        ("files:\n- {path: a, template: bad.j2, configs: [a]}", 2, "bad.j2:2: syntax error"),
+        ("files:\n- {path: a, template: missing, configs: [a]}", 2, "missing: No such file"),
+    ] {
+        home.write("agent.yaml", settings);
+        let log = home.start("--settings agent.yaml").exits(3);
+        assert_contains(&log, &format!("agent.yaml:{line}: "));
+        assert_contains(&log, remedy);
+    }
+    home.write("agent.yaml", b"\n\xff");
+    assert_contains(&home.start("--settings agent.yaml").exits(3), "agent.yaml:2: invalid UTF-8");
+    home.write("agent.yaml", "#".repeat((1 << 20) + 1));
+    assert_contains(&home.start("--settings agent.yaml").exits(3), "exceeds 1048576 bytes");
+}
+
+#[test]
+fn invalid_flags() {
+    let (home, taken) = (offline(), Port::open());
+    let watches: String = (0..=200).map(|number| format!("--config {number} ")).collect();
+    let services = (1..=51).map(|port| format!("{{name: a, port: {port}}},"));
+    home.write("many.yaml", format!("services: [{}]", services.collect::<String>()));
+    for (line, code, message) in [
+        ("", 3, "nothing to do"),
+        ("--service a", 3, "--port"),
+        ("--file a", 2, "SOURCE=PATH"),
+        ("--config a --reload true", 3, "apply to --file"),
+        ("--config a --once", 3, "need a file"),
+        ("--config a --user u", 3, "NACRE_PASSWORD"),
+        ("--config a --server u:secret@127.0.0.1", 3, "must not contain credentials"),
+        ("--config a --config g@@a --redis 127.0.0.1:1", 3, "only one group"),
+        ("--config a --keep-registered -- true", 3, "keep-registered"),
+        (&watches, 3, "at most 200"),
+        ("--settings many.yaml", 3, "at most 50"),
+        (&format!("--config a --http 127.0.0.1:{}", taken.number()), 6, "failed to listen"),
+    ] {
+        let log = home.start(line).exits(code);
+        assert_contains(&log, message);
+        assert!(!log.contains("secret"), "{log}");
+    }
+}
+
+#[test]
+fn the_example_settings_render_their_files() {
+    let (server, home) = start();
+    publish(&server, "orders.yaml", "size: 1\n");
+    instance(&server, "POST", "127.0.0.1", 80);
+    crate::support::wait_listed(&server, &[80]);
+    home.write("upstreams.j2", include_str!("../../tuning/agent/upstreams.j2"));
+    let settings = include_str!("../../tuning/agent/agent.yaml").replace("/etc/nacre/", "");
+    home.write("agent.yaml", settings.replace("/var/lib/nacre-agent/", "").replace('\n', "\r\n"));
+    home.write("agent.password", "unused");
+    let mut agent = home.start("--settings agent.yaml --dry-run");
+    agent.exits(0);
+    assert_contains(&agent.stdout(), "size: 1\n");
+    assert_contains(&agent.stdout(), "    server 127.0.0.1:80 weight=100;\n");
+}
+
+#[test]
+fn systemd_accepts_the_example_unit() {
+    if !has_programs(&["systemd-analyze"]) {
+        return;
+    }
+    let (home, unit) = (offline(), include_str!("../../tuning/agent/orders.service"));
+    home.write("orders.service", unit.replace("/usr/bin/nacre", binary().to_str().unwrap()));
+    let mut verify = Command::new("systemd-analyze");
+    let output = verify.arg("verify").arg(home.path("orders.service")).output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && !errors.contains("orders.service"), "{errors}");
+}

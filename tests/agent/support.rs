@@ -1,0 +1,144 @@
+//! The server's HTTP API, processes, and a client that keeps sending requests.
+
+use crate::agent::Home;
+use crate::server::Server;
+use crate::skip::skipped;
+use crate::wait::{LOOK_AGAIN, WAIT, until};
+use serde_json::Value;
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::thread::{self, JoinHandle};
+
+pub fn start() -> (Server, Home) {
+    let server = Server::start();
+    let home = Home::new(&server.address());
+    (server, home)
+}
+
+pub fn publish(server: &Server, data_id: &str, content: &str) {
+    let client: ureq::Agent = ureq::Agent::config_builder().proxy(None).build().into();
+    let form = [("dataId", data_id), ("group", "DEFAULT_GROUP"), ("content", content)];
+    let url = format!("http://{}/nacos/v1/cs/configs", server.address());
+    client.post(url).send_form(form).expect("publish");
+}
+
+pub fn delete(server: &Server, data_id: &str) {
+    request(server, "DELETE", &format!("cs/configs?dataId={data_id}&group=DEFAULT_GROUP"));
+}
+
+/// Registers or deregisters an instance of `orders` that outlives the test.
+pub fn instance(server: &Server, method: &str, ip: &str, port: u16) {
+    let metadata = "preserved.heart.beat.timeout%3D900000,preserved.ip.delete.timeout%3D900000";
+    let target = format!("ns/instance?serviceName=orders&ip={ip}&port={port}&metadata={metadata}");
+    request(server, method, &target);
+}
+
+#[track_caller]
+pub fn request(server: &Server, method: &str, target: &str) {
+    let response =
+        crate::nodes::ask(server.http_port(), method, &format!("/nacos/v1/{target}"), "");
+    assert_contains(&response.expect("a response"), "HTTP/1.1 200");
+}
+
+/// The whole response. With HTTP/1.0, its body is not chunked.
+pub fn http_get(port: u16, path: &str) -> Option<String> {
+    let (mut stream, mut response) = (TcpStream::connect(("127.0.0.1", port)).ok()?, String::new());
+    stream.set_read_timeout(Some(WAIT)).ok()?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: 127.0.0.1\r\n\r\n").as_bytes()).ok()?;
+    stream.read_to_string(&mut response).ok()?;
+    Some(response)
+}
+
+/// The body of a response with status 200.
+pub fn body(port: u16, path: &str) -> Option<String> {
+    let response = http_get(port, path)?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    (head.split(' ').nth(1) == Some("200")).then(|| body.to_owned())
+}
+
+/// The healthy instances of `orders`, from a server or an agent.
+pub fn hosts(port: u16) -> Vec<Value> {
+    let list = body(port, "/nacos/v1/ns/instance/list?serviceName=orders&healthyOnly=true");
+    let list: Value = serde_json::from_str(&list.expect("a list")).expect("JSON");
+    list["hosts"].as_array().expect("hosts").clone()
+}
+
+pub fn listed(server: &Server) -> Vec<u16> {
+    let port = |host: &Value| host["port"].as_u64().expect("a port") as u16;
+    let mut ports: Vec<_> = hosts(server.http_port()).iter().map(port).collect();
+    ports.sort_unstable();
+    ports
+}
+
+pub fn wait_listed(server: &Server, ports: &[u16]) {
+    until(&format!("the server lists {ports:?}"), || listed(server) == ports);
+}
+
+/// The children of a process, including zombies.
+pub fn children(parent: u32) -> Vec<u32> {
+    let child = |entry: fs::DirEntry| {
+        let pid = entry.file_name().to_str()?.parse().ok()?;
+        let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
+        (stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse() == Ok(parent)).then_some(pid)
+    };
+    fs::read_dir("/proc").expect("Linux").flatten().filter_map(child).collect()
+}
+
+pub fn is_root() -> bool {
+    let is_root = rustix::process::geteuid().is_root();
+    if !is_root {
+        skipped("namespaces require root");
+    }
+    is_root
+}
+
+#[track_caller]
+pub fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "expected {part:?} in:\n{text}");
+}
+
+/// Repeats a request on another thread. The request panics if it fails.
+pub struct Load {
+    is_over: Arc<AtomicBool>,
+    count: Arc<AtomicUsize>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Load {
+    pub fn start(request: impl Fn() + Send + 'static) -> Self {
+        let (is_over, count) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
+        let shared = (is_over.clone(), count.clone());
+        let thread = thread::spawn(move || {
+            while !shared.0.load(SeqCst) {
+                request();
+                shared.1.fetch_add(1, SeqCst);
+                thread::sleep(LOOK_AGAIN);
+            }
+        });
+        Self { is_over, count, thread: Some(thread) }
+    }
+
+    /// Waits until further requests have begun and succeeded.
+    pub fn progress(&self) {
+        let target = self.count.load(SeqCst) + 5;
+        until("further requests", || {
+            assert!(!self.thread.as_ref().unwrap().is_finished(), "a request has failed");
+            self.count.load(SeqCst) >= target
+        });
+    }
+
+    pub fn finish(mut self) {
+        self.progress();
+        self.is_over.store(true, SeqCst);
+        self.thread.take().unwrap().join().expect("no request fails");
+    }
+}
+
+impl Drop for Load {
+    fn drop(&mut self) {
+        self.is_over.store(true, SeqCst);
+    }
+}
