@@ -52,7 +52,7 @@ pub async fn supervise(context: &Context, child: &Child, signals: &Signals) -> R
             () = leave => {}
             () = signals.stop(2) => {}
         }
-        let stopped = stop(context, child, &process).await;
+        let stopped = stop(child, &process).await;
         if status.is_some() || signals.is_stopping() {
             tracing::info!(target: LOG, status = %stopped, "the child has exited");
             let was_stopped =
@@ -152,7 +152,7 @@ fn restart_due(
                     return sleep(child.restart_jitter.mul_f64(rand::random())).await;
                 }
                 OnChange::Signal(signal) if is_file => {
-                    // A child that is still starting has no handler yet, and the signal would end it.
+                    // The signal would end a child that has not installed its handler yet.
                     let handler = async {
                         while !process.handles(signal) {
                             sleep(POLL_INTERVAL).await;
@@ -168,7 +168,7 @@ fn restart_due(
 }
 
 /// Stops the child's whole process group, also if the child itself has exited.
-async fn stop(context: &Context, child: &Child, process: &Process) -> ExitStatus {
+async fn stop(child: &Child, process: &Process) -> ExitStatus {
     process.signal_group(child.stop_signal);
     let ended = async {
         process.wait().await;

@@ -124,9 +124,7 @@ impl Client {
             self.current.send_replace(Some(connection.clone()));
             self.is_offline.send_replace(false);
             self.report.event(Event::Connected, &self.servers()[server].endpoint.authority());
-            for server in self.servers() {
-                self.report.clear(Component::Server, &server.endpoint.authority());
-            }
+            self.report.forget(Component::Server);
             loop {
                 sleep(KEEPALIVE_INTERVAL).await;
                 let is_usable = self.is_serving(&connection).await? && !connection.is_suspect.get();
@@ -197,10 +195,10 @@ impl Client {
             let used = self.authorization.borrow().clone();
             let result = attempt(used.clone()).await;
             match &result {
-                Err(CallError::Status(UNAUTHENTICATED, _)) => {
-                    if self.log_in(connection, used).await {
-                        continue;
-                    }
+                Err(CallError::Status(UNAUTHENTICATED, _))
+                    if self.log_in(connection, used).await =>
+                {
+                    continue;
                 }
                 Err(CallError::Timeout | CallError::Status(UNAVAILABLE, _)) => {
                     connection.is_suspect.set(true);

@@ -102,7 +102,7 @@ impl Process {
         }
     }
 
-    /// Whether the process has a handler for a signal, or blocks it selectively, as `signalfd` needs.
+    /// Whether the process has a handler for a signal, or blocks it, as `signalfd` needs.
     /// True if that cannot be determined.
     pub fn handles(&self, signal: Signal) -> bool {
         let path = format!("/proc/{}/status", self.pid.as_raw_nonzero());

@@ -97,14 +97,15 @@ async fn change(
 /// Stops the checks and deregisters all instances. Returns whether clients may still use any.
 pub async fn withdraw(context: &Context) -> bool {
     set(&context.is_active, false);
+    // An address that this run has never checked may belong to another process.
+    let states = || context.registrations.iter().filter(|it| it.desired.borrow().is_some());
     let mut was_listed = false;
-    for state in &context.registrations {
+    for state in states() {
         let desired = state.desired.send_replace(Some(false));
-        was_listed |=
-            desired == Some(true) || desired.is_some() && *state.actual.borrow() != desired;
+        was_listed |= desired == Some(true) || *state.actual.borrow() != desired;
     }
     let deregistered = async {
-        for state in &context.registrations {
+        for state in states() {
             until(&state.actual, |actual| *actual == Some(false)).await;
         }
     };

@@ -96,6 +96,11 @@ impl Report {
         }
     }
 
+    /// Drops the problems of a component that no longer matter.
+    pub fn forget(&self, component: Component) {
+        self.problems.borrow_mut().retain(|(other, _), _| *other != component);
+    }
+
     pub fn event(&self, event: Event, subject: &str) {
         self.events.get_or_create(&vec![("event", event.name())]).inc();
         tracing::info!(target: LOG, subject, "{}", event.name().replace('_', " "));

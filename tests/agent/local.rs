@@ -93,7 +93,7 @@ fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
     assert_eq!(hosts(http)[0]["metadata"]["zone"], "a");
     agent.signal(Signal::TERM);
     agent.exits(0);
-    assert_eq!([home.read("a"), home.read("cache")], ["newer than the cache", &cache]);
+    assert_eq!([home.read("a"), home.read("cache")], ["newer than the cache", &*cache]);
 
     home.remove("a");
     for (content, mode, flags, problem) in [

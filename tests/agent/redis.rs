@@ -88,7 +88,7 @@ fn get_and_subscribe() {
     one.call("PING").expect(&array("pong "));
     one.call("UNSUBSCRIBE").skip_to(":0\r\n").call("PING").expect("+PONG\r\n");
 
-    // No client has read the change, so a subscriber that reconnects is told of it.
+    // No client has read the change, so a subscriber that reconnects is notified.
     let mut late = Client::connect(port);
     late.call(&format!("SUBSCRIBE {channel}")).skip_to(":1\r\n");
     late.expect(&array(&format!("message {channel} del")));

@@ -45,7 +45,7 @@ fn only_the_set_number_of_results_changes_the_registration() {
         (200, down, true),
         (200, up, true),
         (302, "", true),
-        (200, &huge, true),
+        (200, &*huge, true),
         (200, down, false),
         (200, up, false),
         (200, up, true),

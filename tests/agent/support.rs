@@ -80,9 +80,9 @@ pub fn wait_listed(server: &Server, ports: &[u16]) {
 /// The children of a process, including zombies.
 pub fn children(parent: u32) -> Vec<u32> {
     let child = |entry: fs::DirEntry| {
-        let pid = entry.file_name().to_str()?.parse().ok()?;
+        let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
         let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
-        (stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse() == Ok(parent)).then_some(pid)
+        (stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse::<u32>() == Ok(parent)).then_some(pid)
     };
     fs::read_dir("/proc").expect("Linux").flatten().filter_map(child).collect()
 }

@@ -276,5 +276,6 @@ fn shells_complete_and_manual_pages_are_read() {
     run(Command::new(server::binary()).arg("man").arg(folder.path()));
     let page = fs::read_to_string(folder.path().join("nacre.1")).expect("the page");
     assert!(page.contains(".SH \"EXIT CODES\"") && page.contains("nacos.server.main.port"));
+    assert!(folder.path().join("nacre-agent.1").exists());
     assert!(folder.path().join("nacre-inspect-services.1").exists());
 }

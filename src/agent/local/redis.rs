@@ -60,9 +60,8 @@ pub async fn serve(context: Rc<Context>, keys: Rc<Keys>, mut stream: TcpStream) 
     let mut changes = context.store.changes.subscribe();
     let (mut buffer, mut length) = ([0; REDIS_COMMAND_BYTES_MAX], 0);
     loop {
-        let frames = match decode(&buffer[..length])
-            .map(|it| it.map(|(it, used)| (words(it), used)))
-        {
+        let decoded = decode(&buffer[..length]);
+        let frames = match decoded.map(|it| it.map(|(frame, used)| (words(frame), used))) {
             Ok(Some((Some(words), used))) => {
                 buffer.copy_within(used..length, 0);
                 length -= used;
@@ -82,7 +81,7 @@ pub async fn serve(context: Rc<Context>, keys: Rc<Keys>, mut stream: TcpStream) 
                         continue;
                     }
                 },
-                _ = changes.changed(), if !session.subscriptions.is_empty() => session.notifications(),
+                _ = changes.changed() => session.notifications(),
             },
             Ok(None) => {
                 context.report.limit(Limit::RedisCommandBytes);

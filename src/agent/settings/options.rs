@@ -141,7 +141,7 @@ pub struct Options {
     #[arg(long, value_name = "DURATION", help_heading = "Child process")]
     pub(super) stop_timeout: Option<Delay>,
     /// The application to run, once all files exist
-    #[arg(last = true, value_name = "COMMAND")]
+    #[arg(last = true, value_name = "COMMAND", help_heading = "Child process")]
     pub(super) command: Vec<String>,
 }
 

@@ -26,7 +26,7 @@ macro_rules! parsed {
 
         impl<'de> Deserialize<'de> for $type {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                deserializer.deserialize_str(Parser(std::marker::PhantomData))
+                deserializer.deserialize_string(Parser(std::marker::PhantomData))
             }
         }
     };
