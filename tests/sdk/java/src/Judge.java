@@ -180,7 +180,7 @@ public final class Judge {
     private static JsonNode call(Instance instance) throws Exception {
         URI uri = URI.create("http://" + instance.toInetAddr() + "/");
         try (InputStream body = uri.toURL().openConnection(Proxy.NO_PROXY).getInputStream()) {
-            return JSON.textNode(new String(body.readAllBytes(), StandardCharsets.UTF_8));
+            return JSON.valueToTree(new String(body.readAllBytes(), StandardCharsets.UTF_8));
         }
     }
 
