@@ -139,6 +139,13 @@ fn rendered(tools: &Path, arguments: &[&str]) -> String {
 }
 
 #[test]
+fn the_agents_pod_is_valid() {
+    let Some(tools) = tools() else { return };
+    let mut validate = Command::new(tools.join("python/bin/kubernetes-validate"));
+    run(validate.args(["--strict", "-k", "1.25"]).arg(repository("tuning/agent/pod.yaml")));
+}
+
+#[test]
 fn the_manifests_are_valid_and_form_a_cluster() {
     if !has(&["unshare", "ip"]) {
         return;
@@ -269,5 +276,6 @@ fn shells_complete_and_manual_pages_are_read() {
     run(Command::new(server::binary()).arg("man").arg(folder.path()));
     let page = fs::read_to_string(folder.path().join("nacre.1")).expect("the page");
     assert!(page.contains(".SH \"EXIT CODES\"") && page.contains("nacos.server.main.port"));
+    assert!(folder.path().join("nacre-agent.1").exists());
     assert!(folder.path().join("nacre-inspect-services.1").exists());
 }
