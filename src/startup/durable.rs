@@ -150,7 +150,7 @@ pub async fn open(
         return Ok(());
     }
     durable.tables.set_ready();
-    executor::spawn(remembered.keep(shows_earlier)).detach();
+    executor::spawn(remembered.keep(shows_earlier, stop.clone())).detach();
     Ok(())
 }
 

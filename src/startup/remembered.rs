@@ -11,7 +11,8 @@ pub use file::encrypt;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::metrics;
-use nacre_runtime::executor::{now, run_blocking, sleep, spawn};
+use nacre_runtime::executor::{now, run_blocking, sleep, spawn, within};
+use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Items;
 use nacre_shards::distro::{Part, Peer, Reply, Request};
 use nacre_shards::key::{Core, Map};
@@ -20,6 +21,7 @@ use nacre_shards::message::answer::Answer;
 use nacre_shards::message::call::Call;
 use nacre_storage::at_rest::SmallFileCipher;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -138,7 +140,7 @@ impl Remembered {
 
     /// Writes the file as long as the node runs. If it shows instances of the last run, drops them
     /// when their clients had time to register again, however long the writing takes.
-    pub async fn keep(self, shows_earlier: bool) {
+    pub async fn keep(self, shows_earlier: bool, stop: Stop) {
         if shows_earlier {
             let earlier = self.clone();
             spawn(async move {
@@ -147,12 +149,15 @@ impl Remembered {
             })
             .detach();
         }
-        self.save().await;
+        self.save(&stop).await;
     }
 
-    /// Appends the changes every [`WRITE_EVERY`]. Writes a snapshot instead when the appended
-    /// changes outgrow the last one, or when some are missing from the file.
-    async fn save(&self) {
+    /// Appends the changes every [`WRITE_EVERY`], and when a stop is requested. Writes a snapshot
+    /// instead when the appended changes outgrow the last one, or when some are missing from the
+    /// file.
+    async fn save(&self, stop: &Stop) {
+        let (mut hold, mut is_stopping) = (Some(stop.hold()), false);
+        let mut asked = pin!(stop.asked(usize::from(self.map.cores) - 1));
         // Bytes that may be appended before the next snapshot.
         let mut capacity = 0u64;
         let mut snapshot_at = now();
@@ -167,7 +172,12 @@ impl Remembered {
                 capacity = written.map_or(0, |bytes| bytes.max(APPENDED_BYTES_MIN));
                 snapshot_at = now() + (now() - began) * SHARE;
             }
-            sleep(WRITE_EVERY).await;
+            if is_stopping {
+                drop(hold.take());
+                sleep(WRITE_EVERY).await;
+            } else {
+                is_stopping = within(WRITE_EVERY, asked.as_mut()).await.is_some();
+            }
         }
     }
 

@@ -90,6 +90,7 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
         node.start_again();
         load.progress();
     }
+    upstream = nginx.redeploy(&home, upstream);
     cluster.nodes.iter().for_each(Server::ask_to_stop);
     for node in &mut cluster.nodes {
         node.wait_ended(crate::wait::WAIT).expect("the node stops");
@@ -98,9 +99,6 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
     load.progress();
     cluster.nodes.iter_mut().for_each(Server::begin_again);
     cluster.nodes.iter_mut().for_each(Server::wait);
-    // After the restart: a cluster that stops within a second of a deregistration lists that
-    // instance again from its `instances` files.
-    upstream = nginx.redeploy(&home, upstream);
     upstream = nginx.redeploy(&home, upstream);
 
     let good = home.read("nginx.conf");

@@ -1,4 +1,4 @@
-//! The file of ephemeral instances is damaged from outside.
+//! The file of ephemeral instances at shutdown, and when it is damaged from outside.
 
 use crate::configs::{metric, until};
 use crate::server::Server;
@@ -54,4 +54,17 @@ fn a_file_that_is_emptied_while_the_node_runs_is_rewritten() {
     server.kill();
     server.start_again();
     assert!(is_listed(&server, "first-service") && is_listed(&server, "second-service"));
+}
+
+#[test]
+fn changes_just_before_a_shutdown_are_saved() {
+    let mut server = Server::start();
+    let provider = connect(&server);
+    save(&server, &provider, "first-service");
+    let own = instance("127.0.0.2", 80, &[]);
+    provider.deregister(&ServiceName::public("first-service"), &own).expect("deregister");
+    drop(provider);
+    assert!(server.terminate().success());
+    server.start_again();
+    assert!(!is_listed(&server, "first-service"));
 }

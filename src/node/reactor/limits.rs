@@ -116,3 +116,9 @@ pub const READS_WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 const _: () = assert!(RELIEVED_BYTES < CONGESTED_BYTES, "or congestion would flap");
 const _: () = assert!(CONGESTED_BYTES <= PUSH_WINDOW.large_bytes, "relief confirms a large config");
+
+/// Time for which a stopping core without clients waits for the last write of the `instances` file.
+pub const STOP_HOLD_MS_MAX: u64 = 5_000;
+
+/// Interval at which a stopping core checks whether it may end.
+pub const STOP_POLL_MS: u64 = 5;

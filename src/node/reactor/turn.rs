@@ -3,7 +3,8 @@
 use super::core_state::CoreState;
 use super::limits::{
     CALLS_PER_TURN_MAX, CROWDED_PUSHES_PER_TURN, MESH_PER_TURN_MAX, OUTSTANDING_BYTES_MAX,
-    PUSHES_BESIDE_CROWD, PUSHES_BESIDE_INPUT, PUSHES_IN_A_ROW, PUSHES_PER_SUBMIT,
+    PUSHES_BESIDE_CROWD, PUSHES_BESIDE_INPUT, PUSHES_IN_A_ROW, PUSHES_PER_SUBMIT, STOP_HOLD_MS_MAX,
+    STOP_POLL_MS,
 };
 use super::parker::Parker;
 use super::replica::Durable;
@@ -66,11 +67,14 @@ impl Turn {
             let now_ms = self.core_state.now.tick_ms;
             let wake_at_ms = self.core_state.next_due().unwrap_or(u64::MAX);
             let wake_at_ms = wake_at_ms.min(self.report.wake_at_ms(self.engine.sends()));
+            let stopping = self.stopping_since_ms.is_some();
+            // The end of a hold wakes no core.
+            let wake_at_ms =
+                if stopping { wake_at_ms.min(now_ms + STOP_POLL_MS) } else { wake_at_ms };
             let (port, stop, shard_client) =
                 (&self.port, &self.stop, &self.core_state.shard_client);
             let (authenticator, held) = (&self.core_state.authenticator, &self.core_state.held);
             let (prober, tasks) = (&self.core_state.prober, &self.core_state.task_calls);
-            let stopping = self.stopping_since_ms.is_some();
             let durable = &self.durable;
             let is_idle = || {
                 let runs_on = stopping || stop.phase() == Phase::Running;
@@ -279,6 +283,9 @@ impl Turn {
         let over = waited_ms >= self.drain_ms || self.stop.phase() == Phase::Now;
         if over {
             self.core_state.close_all(self.engine.sends());
+        }
+        if !over && waited_ms < STOP_HOLD_MS_MAX && self.stop.is_held() {
+            return false;
         }
         // The remaining turns send the last bytes to the closed connections.
         self.core_state.links.len() == 0 || waited_ms >= self.drain_ms + 1_000

@@ -33,6 +33,8 @@ struct Shared {
     phase: AtomicU8,
     /// The number of cores that have not ended.
     running: AtomicUsize,
+    /// The number of [`Hold`]s.
+    holds: AtomicUsize,
     /// One eventfd for each core. Readable from the request to stop on, because it is never
     /// cleared.
     asked: Box<[OwnedFd]>,
@@ -50,6 +52,7 @@ impl Stop {
         let shared = Shared {
             phase: AtomicU8::new(Phase::Running as u8),
             running: AtomicUsize::new(cores),
+            holds: AtomicUsize::new(0),
             asked,
             ended: event_fd()?,
         };
@@ -85,6 +88,18 @@ impl Stop {
             pollable.readable().await?;
         }
         Ok(())
+    }
+
+    /// A guard for a task that needs all cores once more after a stop was requested. They wait for
+    /// it for a limited time.
+    pub fn hold(&self) -> Hold {
+        self.shared.holds.fetch_add(1, Ordering::AcqRel);
+        Hold { stop: self.clone() }
+    }
+
+    /// Whether a [`Hold`] exists.
+    pub fn is_held(&self) -> bool {
+        self.shared.holds.load(Ordering::Acquire) > 0
     }
 
     /// A guard that a core holds while it runs. Dropping it notifies the main thread.
@@ -133,6 +148,18 @@ pub enum Ending {
     Asked,
     /// A core ended by itself; its own error says why.
     CoreLost,
+}
+
+/// See [`Stop::hold`].
+#[derive(Debug)]
+pub struct Hold {
+    stop: Stop,
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        self.stop.shared.holds.fetch_sub(1, Ordering::AcqRel);
+    }
 }
 
 /// See [`Stop::running`].
