@@ -66,7 +66,7 @@ use nacre_shards::durable::naming::Mode;
 use nacre_shards::key::Core;
 use nacre_shards::limits::REFUSED_DELAY_MS;
 use nacre_shards::message::answer::{Answer, Reason, Refused};
-use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::http1::body::{self, BodyRefusal, Room};
@@ -74,7 +74,6 @@ use nacre_transport::http1::form::{self, Form};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::{Ends, Incoming, Method, Request, StatusCode, header, limits, pause};
 use route::{Found, Label, Route, Routes};
-use service_detail::ServiceForm;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::rc::Rc;
@@ -574,14 +573,6 @@ impl Api {
     async fn view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), Refused> {
         match self.ask(call).await? {
             Answer::Instances { view, filter } => Ok((view, filter)),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    /// A service in one of its forms.
-    async fn service(&self, name: Name, form: ServiceForm) -> Result<Vec<u8>, Refused> {
-        match self.ask(Call::Service { name, with_instances: form.has_hosts() }).await? {
-            Answer::Service(service) => Ok(form.write(&service)),
             other => Err(unexpected(&other)),
         }
     }

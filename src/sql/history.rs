@@ -2,7 +2,7 @@
 
 use super::entry;
 use super::limits::HISTORY_SEARCHED_MAX;
-use super::rows::{COPIER, Tenants, read_extras};
+use super::rows::{COPIER, Tenants, read_comment, read_extras};
 use super::session::{Failure, Row, Session};
 use super::statements as sql;
 use nacre_shards::config::details::{self, Details, Packed};
@@ -110,6 +110,7 @@ fn read(mut row: Row, tenants: Tenants, with_content: bool) -> Option<HistoryRow
         details: Packed::of(&details),
         source_user: source_user.into(),
         source_ip: source_ip.into(),
+        comment: read_comment(&extras).into(),
         lies: ContentLocation::Here,
         content: with_content.then(|| row.text()),
     })

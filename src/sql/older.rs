@@ -4,6 +4,7 @@
 //! as empty, and left out when it would be written empty. What such tables have no place for is
 //! refused, never dropped. Gray releases are read from the two tables that held them before.
 
+use super::rows::read_comment;
 use super::session::{Failure, Row, Session, Value};
 use super::statements as sql;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -25,6 +26,7 @@ const fn later(table: &'static str, column: &'static str, lost: &'static str) ->
 
 const KEYS: &str = "keys of encrypted configs (Nacos 2.1)";
 const HISTORY: &str = "types, tags and descriptions in the history (Nacos 2.5)";
+const COMMENTS: &str = "comments on publishes (Nacos 2.5)";
 
 const LATER: &[Later] = &[
     later("permissions", "", "permissions of roles (Nacos 1.2)"),
@@ -176,6 +178,10 @@ impl Session for Older {
             let is_empty = matches!(&value, Value::Null) || value == Value::Text(String::new());
             if let Some(lost) = lost.filter(|_| !is_empty) {
                 return no_place(lost);
+            }
+            // `ext_info` may be omitted, unless it has a comment.
+            if matches!(&value, Value::Text(text) if !read_comment(text).is_empty()) {
+                return no_place(COMMENTS);
             }
         }
         self.inner.write(&text, &values)

@@ -247,9 +247,15 @@ pub fn rule_text(rule: Rule<'_>) -> String {
 const EXTRAS: [&str; 7] =
     ["type", "config_tags", "src_user", "c_desc", "c_use", "effect", "c_schema"];
 
+/// The member of `ext_info` with the comment on a publish. Nacos does not use it.
+const COMMENT: &str = "comment";
+
 /// The column `ext_info` of a row of history.
-pub fn extras(details: &Details<'_>, gray: Option<(&str, Rule<'_>)>) -> String {
+pub fn extras(details: &Details<'_>, gray: Option<(&str, Rule<'_>)>, comment: &str) -> String {
     let mut json = Map::new();
+    if !comment.is_empty() {
+        json.insert(COMMENT.to_owned(), comment.into());
+    }
     let Details { config_type, tags, source_user, description, usage, effect, schema, .. } =
         *details;
     match gray {
@@ -284,6 +290,12 @@ pub fn read_extras(text: &str) -> ([String; 7], Option<(RuleKind, String, i32)>)
     (texts, rule)
 }
 
+/// The comment in an `ext_info`; empty if there is none.
+pub fn read_comment(text: &str) -> String {
+    let json: Json = serde_json::from_str(text).unwrap_or_default();
+    json[COMMENT].as_str().unwrap_or_default().to_owned()
+}
+
 /// NULL if the text is empty, as Nacos leaves what was not given.
 pub fn or_null(text: &str) -> Value {
     if text.is_empty() { Value::Null } else { text.into() }
@@ -302,13 +314,13 @@ mod tests {
     fn rules_and_extras_are_read_as_written() {
         let rule = Rule { kind: RuleKind::Tag, expression: "a\"b", priority: 7 };
         let details = Details { tags: "x,y", source_user: "me", ..Details::default() };
-        let (texts, none) = read_extras(&extras(&details, None));
+        let (texts, none) = read_extras(&extras(&details, None, ""));
         assert_eq!((&*texts[1], &*texts[2], none), ("x,y", "me", None));
-        let (_, read) = read_extras(&extras(&details, Some(("tag_a", rule))));
+        let (_, read) = read_extras(&extras(&details, Some(("tag_a", rule)), ""));
         assert_eq!(read, Some((RuleKind::Tag, "a\"b".to_owned(), 7)));
         assert_eq!(read_extras("not json").1, None);
         let rule = Rule { kind: RuleKind::MultiLabel, expression: "a=1&&b=2", priority: -3 };
-        let (_, read) = read_extras(&extras(&details, Some(("named", rule))));
+        let (_, read) = read_extras(&extras(&details, Some(("named", rule)), ""));
         assert_eq!(read, Some((RuleKind::MultiLabel, "a=1&&b=2".to_owned(), -3)));
     }
 

@@ -84,6 +84,18 @@ fn a_store_of_cluster_version_2_is_loaded() {
     assert!(tool(&home, &["status", "--json"]).replace(' ', "").contains("\"cluster_version\":2"));
 }
 
+/// One comment is in the checkpoint, and one only in the log.
+#[test]
+fn a_store_with_comments_is_loaded() {
+    let home = unpacked("cluster-version-3");
+    tool(&home, &["verify"]);
+    let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
+    let history = "/nacos/v1/cs/history?search=accurate&dataId=d&group=g&pageNo=1&pageSize=9";
+    let comments = [r#""comment":"in the checkpoint""#, r#""comment":"in the log""#];
+    shows(&server, history, &comments);
+    shows(&server, history, &["\"totalCount\":3"]);
+}
+
 /// Whoever subscribes before the clients have registered again is told the instances they had.
 #[test]
 fn instances_of_the_last_run_are_shown_after_a_start() {

@@ -196,10 +196,14 @@ pub fn history_is_that_of_the_table(engine: &mut Engine) {
     published(&node, "c", "one");
     nacos::update(engine, "public", "c", "two");
     sees(&node, "c", Some("two"));
-    published(&node, "c", "three");
+    assert_eq!(publish(&node, "c", "three", "&comment=why").text(), "true");
     let page = "/nacos/v1/cs/history?search=accurate&dataId=c&group=g&pageNo=1&pageSize=10";
     let page = call(&node, "GET", page, "").json();
     assert_eq!(page["totalCount"], 3, "{page}");
+    let comments = [0, 1, 2].map(|at| page["pageItems"][at]["comment"].as_str());
+    assert_eq!(comments, [Some("why"), None, None]);
+    let stored = r#"SELECT content FROM his_config_info WHERE ext_info LIKE '%"comment":"why"%'"#;
+    assert_eq!(engine.sql(stored), ["two"]);
     let rows = page["pageItems"].as_array().expect("rows");
     let users: Vec<_> = rows.iter().map(|row| row["srcUser"].as_str().unwrap_or("")).collect();
     assert_eq!(users[1], "java", "{page}");

@@ -62,6 +62,9 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     let key = "dataId=old&groupName=g&content=sealed&encryptedDataKey=k";
     let refused = call(&first, "POST", "/nacos/v3/admin/cs/config", key);
     assert!(refused.text().contains("cannot store keys"), "{}", refused.text());
+    let comment = "dataId=old&groupName=g&content=commented&comment=why";
+    let refused = call(&first, "POST", "/nacos/v3/admin/cs/config", comment);
+    assert!(refused.text().contains("cannot store comments"), "{}", refused.text());
     assert_eq!(content(&first, "old").as_deref(), Some("later"));
     let release = |node: &crate::server::Server| {
         let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";

@@ -219,3 +219,71 @@ fn a_review_takes_a_mebibyte() {
         assert!(said.contains("has 1048577 bytes; the limit for a review is 1048576"), "{said}");
     }
 }
+
+#[test]
+fn filters_ignore_case_only_on_request() {
+    let server = Server::start();
+    let config = [("groupName", "Shop"), ("dataId", "OrderQuery.yaml"), ("content", "Pool: 1")];
+    let values = [&config[..], &[("appName", "Orders"), ("configTags", "EU,hot")]].concat();
+    told(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
+    publish(&server, "public", "other", "x", "");
+    for filter in [
+        &[("dataId", "*orderquery*")][..],
+        &[("dataId", "ORDER*")],
+        &[("dataId", "orderquery.YAML"), ("groupName", "Shop")],
+        &[("groupName", "shop")],
+        &[("appName", "orders")],
+        &[("configTags", "eu")],
+        &[("configDetail", "POOL")],
+    ] {
+        let found = |ignore_case| {
+            let values = [filter, &[("search", "blur"), ("ignoreCase", ignore_case)]].concat();
+            names(
+                &told(&server, "GET", "/nacos/v3/console/cs/config/list", &values, "")["pageItems"],
+            )
+        };
+        assert_eq!(found("true"), ["public/OrderQuery.yaml"], "{filter:?}");
+        assert_eq!(found("false"), [""; 0], "{filter:?}");
+    }
+}
+
+#[test]
+fn gray_releases_of_deleted_configs_are_listed() {
+    const CONFIG: &str = "/nacos/v3/console/cs/config";
+    let (town, reader) = two_namespaces();
+    for name in ["here&dataId=same", "here&dataId=pay.yaml", "there&dataId=same"] {
+        town.must("POST", CONFIG, &format!("namespaceId={name}&groupName=G&content=x&tag=t"));
+    }
+    for name in ["here&dataId=same", "there&dataId=same"] {
+        town.must("DELETE", &format!("{CONFIG}?namespaceId={name}&groupName=G"), "");
+    }
+    let list = format!("{CONFIG}/list");
+    let found = |more: &[(&str, &str)]| {
+        let values = [&[("namespaceId", "here"), ("orphanedGrays", "true")], more].concat();
+        told(&town.server, "GET", &list, &values, &reader)["pageItems"].take()
+    };
+    let expected = json!([{ "groupName": "G", "dataId": "same", "grayNames": ["tag_t"] }]);
+    assert_eq!(found(&[]), expected);
+    assert_eq!(found(&[("groupName", "G"), ("dataId", "same")]), expected);
+    assert_eq!(found(&[("groupName", "G"), ("dataId", "pay.yaml")]), json!([]));
+    let other = format!("{list}?namespaceId=there&orphanedGrays=true");
+    assert_eq!(town.send("GET", &other, "", &reader).status, 403);
+}
+
+#[test]
+fn ignoring_case_does_not_widen_a_permission() {
+    let town = Town::guarded();
+    for (group, data_id) in [("dev", "own"), ("DEV", "foreign")] {
+        let config = format!("groupName={group}&dataId={data_id}&content=x");
+        town.must("POST", "/nacos/v3/console/cs/config", &config);
+    }
+    let reader = town.user("reader", "public:dev:*", "r");
+    for route in ["list", "export2"] {
+        let target = format!("/nacos/v3/console/cs/config/{route}?groupName=dev&ignoreCase=true");
+        let found = |token| {
+            let body = town.send("GET", &target, "", token).body;
+            ["own", "foreign"].map(|name| String::from_utf8_lossy(&body).contains(name))
+        };
+        assert_eq!((found(&reader), found(&town.admin)), ([true, false], [true, true]), "{route}");
+    }
+}

@@ -251,3 +251,44 @@ fn everybody_learns_what_he_may_do() {
     let path = format!("/v3/console/nacre/instances?{forced}");
     assert_eq!(town.send("PUT", &path, "", &reader).status, 403);
 }
+
+#[test]
+fn only_writers_see_the_password_of_a_health_check() {
+    let town = Town::guarded();
+    let (reader, writer) = (town.user("r", "public:*:*", "r"), town.user("w", "public:*:*", "rw"));
+    // The service detail lists only clusters that have an instance.
+    let provider = "/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port=1";
+    assert_eq!(town.send("POST", provider, "", &writer).text(), "ok");
+    let set = |password: &str| {
+        let checker = format!(r#"{{"type":"MYSQL","user":"u",{password}"cmd":"select+1"}}"#);
+        let cluster = "serviceName=db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
+        let form = format!("{cluster}&healthChecker={checker}");
+        town.must("PUT", "/nacos/v3/console/ns/service/cluster", &form);
+    };
+    let read = |path: &str, token: &str| {
+        let target = format!("/nacos/{path}serviceName=db&pageNo=1&pageSize=9&withInstances=true");
+        let answer = town.send("GET", &target, "", token);
+        assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+        answer.text().to_owned()
+    };
+    set(r#""pwd":"hunter2","#);
+    for path in [
+        "v1/ns/service?",
+        "v2/ns/service?",
+        "v1/ns/catalog/service?",
+        "v1/ns/catalog/services?",
+        "v3/admin/ns/service?",
+        "v3/admin/ns/service/list?",
+        "v3/console/ns/service?",
+        "v3/console/ns/service/list?",
+    ] {
+        assert!(read(path, &writer).contains(r#""pwd":"hunter2""#), "{path}");
+        let hidden = read(path, &reader);
+        assert!(hidden.contains(r#""pwd":null"#) && !hidden.contains("hunter2"), "{hidden}");
+    }
+    for (sent, stored) in [(r#""pwd":null,"#, "hunter2"), ("", "hunter2"), (r#""pwd":"","#, "")] {
+        set(sent);
+        let service = read("v1/ns/service?", &writer);
+        assert!(service.contains(&format!(r#""pwd":"{stored}""#)), "{sent}: {service}");
+    }
+}

@@ -2,7 +2,7 @@
 //! the encrypted text, HTTP the readable one. With a Java client: `tests/sdk/encryption.rs`.
 
 use crate::config_files::{ADMIN, CONFIGS, import, published, report, space};
-use crate::http_client::{Answer, ask, must};
+use crate::http_client::{Answer, Http, ask, must};
 use crate::server::Server;
 use crate::support::*;
 use nacre_client::{Client, Profile};
@@ -147,4 +147,37 @@ fn it_can_be_switched_off_for_writers() {
     assert_eq!(stored(&client, "cipher-aes-off")["content"], "plain");
     publish_over_grpc(&client, "cipher-aes-off", TEXT, KEY);
     assert_eq!(must(&server, "GET", &v1("cipher-aes-off", "")).text(), "nacos");
+}
+
+#[test]
+fn clones_and_imports_keep_the_key_of_ciphertext() {
+    let server = Server::start();
+    let client = config_client(&server);
+    let id = "cipher-kms-db";
+    publish_over_grpc(&client, id, "first", "key-1");
+    let detail = must(&server, "GET", &format!("{ADMIN}?dataId={id}&groupName=G")).json();
+    assert_eq!(detail["data"]["isCiphertext"], true);
+    let state = |data_id| {
+        let found = stored(&client, data_id);
+        json!([found["content"], found["encryptedDataKey"]])
+    };
+
+    let body = json!([{ "cfgId": detail["data"]["id"], "dataId": "cipher-kms-copy" }]).to_string();
+    let (target, lines) =
+        (format!("{ADMIN}/clone?namespaceId=public"), "content-type: application/json\r\n");
+    let cloned = Http::connect(&server).ask_with("POST", &target, lines, body.as_bytes());
+    assert_eq!(report(&cloned).1["succCount"], 1);
+    assert_eq!(state("cipher-kms-copy"), json!(["first", "key-1"]));
+
+    // An archive has no keys.
+    let archive = must(&server, "GET", &format!("{ADMIN}/export?namespaceId=public")).body;
+    publish_over_grpc(&client, id, "second", "key-2");
+    let target = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");
+    let (_, imported) = report(&import(&server, &target, &archive));
+    assert_eq!(
+        (&imported["succCount"], &imported["failData"][0]["dataId"]),
+        (&json!(1), &json!(id))
+    );
+    assert_eq!(state("cipher-kms-copy"), json!(["first", "key-1"]));
+    assert_eq!(state(id), json!(["second", "key-2"]));
 }

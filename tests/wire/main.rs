@@ -30,6 +30,7 @@ mod closed_connections;
 mod command;
 mod config;
 mod config_admin;
+mod config_comments;
 mod config_files;
 mod config_http;
 mod conformance;

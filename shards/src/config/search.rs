@@ -26,7 +26,7 @@ pub struct Filter {
     pub namespace: String,
     pub data_id: Pattern,
     pub group: Pattern,
-    pub app_name: String,
+    pub app_name: Pattern,
     /// At least one of them must match.
     pub tags: Vec<Pattern>,
     /// At least one of them must match.
@@ -37,10 +37,23 @@ pub struct Filter {
 }
 
 impl Filter {
+    /// The same filter, with patterns that match in any ASCII case.
+    #[must_use]
+    pub fn ignoring_case(self) -> Self {
+        Self {
+            data_id: self.data_id.ignoring_case(),
+            group: self.group.ignoring_case(),
+            app_name: self.app_name.ignoring_case(),
+            tags: self.tags.iter().map(Pattern::ignoring_case).collect(),
+            content: self.content.ignoring_case(),
+            ..self
+        }
+    }
+
     /// Whether the filter compares only the parts of the name.
     fn is_of_names(&self) -> bool {
         let Self { app_name, tags, types, content, ids, .. } = self;
-        let by_details = !app_name.is_empty() || !tags.is_empty() || !types.is_empty();
+        let by_details = !app_name.is_any() || !tags.is_empty() || !types.is_empty();
         !by_details && content.is_any() && ids.is_empty()
     }
 
@@ -56,7 +69,7 @@ impl Filter {
         }
         let details = formal.details();
         let tagged = |tag: &Pattern| details.tags.split(',').any(|known| tag.matches(known.trim()));
-        (self.app_name.is_empty() || self.app_name == details.app_name)
+        self.app_name.matches(details.app_name)
             && (self.types.is_empty() || self.types.iter().any(|of| of == details.config_type))
             && (self.tags.is_empty() || self.tags.iter().any(tagged))
             && (self.content.is_any() || self.content.matches(&formal.content()))

@@ -26,6 +26,8 @@ pub(super) mod opcode {
     pub const DELETE_NAMESPACE: u8 = 5;
     pub const SWEEP_HISTORY: u8 = 6;
     pub const SET_CAPACITY: u8 = 7;
+    /// The fields of [`PUBLISH`], then the comment.
+    pub const PUBLISH_WITH_COMMENT: u8 = 8;
     pub const IDENTITY: u8 = 16;
     pub const NAMING: u8 = 17;
     pub const SET_SWITCH: u8 = 32;
@@ -86,6 +88,8 @@ pub struct Publish<'a> {
     pub md5: Md5,
     pub details: Details<'a>,
     pub content: &'a str,
+    /// Stored only in the history row of this publish. Empty if there is none.
+    pub comment: &'a str,
 }
 
 /// The gray variant, and the rule that selects its clients.
@@ -129,7 +133,8 @@ pub struct CapacityDraft<'a> {
 impl<'a> Command<'a> {
     pub(super) const fn opcode(&self) -> u8 {
         match self {
-            Command::Publish(_) => opcode::PUBLISH,
+            Command::Publish(publish) if publish.comment.is_empty() => opcode::PUBLISH,
+            Command::Publish(_) => opcode::PUBLISH_WITH_COMMENT,
             Command::Remove(_) => opcode::REMOVE,
             Command::CreateNamespace(_) => opcode::CREATE_NAMESPACE,
             Command::UpdateNamespace(_) => opcode::UPDATE_NAMESPACE,
@@ -157,7 +162,9 @@ impl<'a> Command<'a> {
     /// The bytes for the log. Copies the content once.
     pub fn encode(&self) -> Bytes {
         let content = match self {
-            Command::Publish(publish) => publish.content.len() + publish.details.schema.len(),
+            Command::Publish(Publish { content, details, comment, .. }) => {
+                content.len() + details.schema.len() + comment.len()
+            }
             _ => 0,
         };
         let mut writer = Writer::with_capacity(content + OVERHEAD_BYTES);
@@ -194,6 +201,10 @@ impl<'a> Command<'a> {
         let reader = &mut reader;
         let command = match opcode {
             opcode::PUBLISH => Command::Publish(Publish::read(reader)?),
+            opcode::PUBLISH_WITH_COMMENT => {
+                let publish = Publish::read(reader)?;
+                Command::Publish(Publish { comment: reader.text()?, ..publish })
+            }
             opcode::REMOVE => Command::Remove(Remove::read(reader)?),
             opcode::CREATE_NAMESPACE => Command::CreateNamespace(NamespaceDraft::read(reader)?),
             opcode::UPDATE_NAMESPACE => Command::UpdateNamespace(NamespaceDraft::read(reader)?),
@@ -245,6 +256,9 @@ impl<'a> Publish<'a> {
         writer.raw(&self.md5.0);
         self.details.write(writer);
         writer.text(self.content);
+        if !self.comment.is_empty() {
+            writer.text(self.comment);
+        }
     }
 
     fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
@@ -261,6 +275,7 @@ impl<'a> Publish<'a> {
             md5: Md5(reader.array()?),
             details: Details::read(reader)?,
             content: reader.text()?,
+            comment: "",
         })
     }
 }

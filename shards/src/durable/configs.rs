@@ -14,7 +14,7 @@ use crate::durable::capacity::Capacities;
 use crate::durable::command::{Command, Publish, opcode};
 use crate::durable::history::{History, Weight};
 use crate::durable::kind::{self, Context, Part, ResourceKind};
-use crate::durable::{Table, footprint, record};
+use crate::durable::{Table, footprint, record, version};
 use crate::key::{ConfigKey, SLOTS};
 use crate::naming::fuzzy::NameChange;
 use std::collections::BTreeMap;
@@ -113,13 +113,19 @@ pub(super) struct Configs {
 impl ResourceKind for Configs {
     const TABLES: &[Table] =
         &[Table::Config, Table::Gray, Table::History, Table::Capacity, Table::HistoryRow];
-    const OPCODES: &[u8] =
-        &[opcode::PUBLISH, opcode::REMOVE, opcode::SWEEP_HISTORY, opcode::SET_CAPACITY];
+    const OPCODES: &[u8] = &[
+        opcode::PUBLISH,
+        opcode::PUBLISH_WITH_COMMENT,
+        opcode::REMOVE,
+        opcode::SWEEP_HISTORY,
+        opcode::SET_CAPACITY,
+    ];
     const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = true;
 
     fn required_version(command: &Command<'_>) -> u16 {
         match command {
+            Command::Publish(publish) if !publish.comment.is_empty() => version::COMMENTS,
             Command::Publish(Publish { gray: Some(gray), .. }) => gray.rule.kind.cluster_version(),
             _ => Self::MIN_VERSION,
         }

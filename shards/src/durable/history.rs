@@ -70,6 +70,8 @@ pub struct Row<'a> {
     pub name: ConfigName<'a>,
     pub source_user: &'a str,
     pub source_ip: &'a str,
+    /// The comment on this change, not on the content that it replaced. Empty if there is none.
+    pub comment: &'a str,
     /// Name and rule of a gray variant.
     pub gray: Option<(&'a str, Rule<'a>)>,
     /// Its `id` is 0 in the row of an insert.

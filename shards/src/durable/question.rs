@@ -79,6 +79,8 @@ pub struct HistoryRow {
     pub key: ConfigKey,
     pub source_user: Box<str>,
     pub source_ip: Box<str>,
+    /// The comment on this change. Empty if there is none.
+    pub comment: Box<str>,
     pub gray: Option<HistoryGray>,
     pub id: u64,
     pub md5: Md5,
@@ -124,6 +126,7 @@ impl HistoryRow {
             key: ConfigKey::from_valid(row.name),
             source_user: row.source_user.into(),
             source_ip: row.source_ip.into(),
+            comment: row.comment.into(),
             gray: row.gray.map(gray),
             id: row.draft.id,
             md5: row.draft.md5,

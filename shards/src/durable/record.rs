@@ -18,6 +18,9 @@ const VERSION: u8 = 1;
 /// First byte of a history row without its content. Rows with [`VERSION`] contain it.
 const HISTORY_VERSION: u8 = 2;
 
+/// First byte of a history row that ends with a comment; otherwise like [`HISTORY_VERSION`].
+const COMMENTED_HISTORY_VERSION: u8 = 3;
+
 /// The key of the revision in [`Table::Global`], which also contains the switches.
 pub const REVISION_KEY: &[u8] = b"revision";
 
@@ -158,8 +161,8 @@ pub fn read_history_key(key: &[u8]) -> Result<u64, DecodeError> {
 /// Also returns its weight.
 pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, Weight) {
     let draft = &row.draft;
-    let mut writer = Writer::with_capacity(draft.details.schema.len() + 256);
-    writer.u8(HISTORY_VERSION);
+    let mut writer = Writer::with_capacity(draft.details.schema.len() + row.comment.len() + 256);
+    writer.u8(if row.comment.is_empty() { HISTORY_VERSION } else { COMMENTED_HISTORY_VERSION });
     writer.u8(row.operation as u8);
     writer.u64(row.at_ms);
     write_name(row.name, &mut writer);
@@ -188,6 +191,9 @@ pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, Weight) {
             Some(there(Table::HistoryRow, key.clone(), content))
         }
     };
+    if !row.comment.is_empty() {
+        writer.text(row.comment);
+    }
     let content_bytes = past.as_ref().map(|_| draft.content.len());
     let row = there(Table::History, key, writer);
     let weight = row_size(row.value.as_deref().unwrap_or_default(), content_bytes);
@@ -206,7 +212,7 @@ fn row_size(row: &[u8], content_bytes: Option<usize>) -> Weight {
 pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), DecodeError> {
     let mut reader = Reader::new(value);
     let version = reader.u8()?;
-    if !matches!(version, VERSION | HISTORY_VERSION) {
+    if !matches!(version, VERSION | HISTORY_VERSION | COMMENTED_HISTORY_VERSION) {
         return Err("unsupported record version");
     }
     let mut row = Row {
@@ -215,6 +221,7 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), 
         name: read_name(&mut reader)?,
         source_user: reader.text()?,
         source_ip: reader.text()?,
+        comment: "",
         gray: match reader.u8()? {
             0 => None,
             1 => Some((reader.text()?, Rule::read(&mut reader)?)),
@@ -236,6 +243,9 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, Weight), 
             _ => return Err("an invalid flag for the content of a history row"),
         }
     };
+    if version == COMMENTED_HISTORY_VERSION {
+        row.comment = reader.text()?;
+    }
     reader.finish()?;
     Ok((row, lies, row_size(value, content_bytes)))
 }

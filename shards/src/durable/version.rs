@@ -19,6 +19,9 @@ pub const INITIAL: u16 = 1;
 /// The highest cluster version that this binary supports.
 pub const SUPPORTED: u16 = 3;
 
+/// The first cluster version with comments on publishes.
+pub const COMMENTS: u16 = 3;
+
 /// The key of the record in [`Table::Cluster`].
 const KEY: &[u8] = b"version";
 

@@ -168,7 +168,7 @@ impl Name {
         Ok(ServiceKey::from_valid(&namespace, &group, &self.service))
     }
 
-    pub(crate) fn key_of_named(&self) -> Result<ServiceKey, Refused> {
+    pub fn key_of_named(&self) -> Result<ServiceKey, Refused> {
         if is_blank(&self.service) {
             return Err(Refused::new(
                 Reason::Invalid,

@@ -37,8 +37,9 @@ const TAGS_MAX: usize = 5;
 const ONE_TAG_UNITS_MAX: usize = 64;
 
 /// Maximal length of members of `additionMap`, in UTF-16 units. The last three are the column sizes
-/// in Nacos, where longer values fail in the database.
-const MEMBER_UNITS_MAX: [(&str, usize); 8] = [
+/// in Nacos, where longer values fail in the database. Nacos has no `comment`.
+const MEMBER_UNITS_MAX: [(&str, usize); 9] = [
+    ("comment", 512),
     ("desc", 128),
     ("use", 32),
     ("effect", 32),
@@ -181,6 +182,7 @@ pub fn publish(
             source_ip: asker.client_ip,
         },
         content,
+        comment: text("comment"),
     };
     Ok(Command::Publish(publish).encode())
 }

@@ -5,6 +5,7 @@
 
 use super::input::Input;
 use super::route::Version;
+use super::service::{fetch, hide_passwords};
 use super::service_detail::ServiceForm;
 use super::{Api, Outcome, Refused};
 use super::{memory, response};
@@ -55,7 +56,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         (true, Version::V3) => ServiceForm::Whole,
         (true, _) => ServiceForm::Hosts,
     };
-    let shown = shown(api, &services, form).await?;
+    let shown = shown(api, input, &services, form).await?;
     let bytes = shown.iter().map(|line| line.len() + 1).sum::<usize>() + 2;
     let _room = memory::reserve(bytes)?;
     let mut lines = Vec::with_capacity(bytes);
@@ -123,6 +124,7 @@ const ASKED_AT_ONCE: usize = 64;
 /// The data of each service. Services that were removed meanwhile are left out.
 async fn shown(
     api: &Api,
+    input: &Input<'_>,
     services: &[ServiceKey],
     form: ServiceForm,
 ) -> Result<Vec<Vec<u8>>, Refused> {
@@ -142,7 +144,8 @@ async fn shown(
         let asked: Vec<_> = services.iter().map(ask).collect();
         for call in asked {
             match call.await {
-                Ok(Answer::Service(service)) => {
+                Ok(Answer::Service(mut service)) => {
+                    hide_passwords(api, input, &mut service);
                     let line = form.write(&service);
                     bytes += line.len();
                     lines.push(line);
@@ -166,7 +169,7 @@ fn counted(version: Version, count: usize, key: &str, list: &[u8]) -> super::Rep
 
 /// `/catalog/service`.
 pub(super) async fn service(api: &Api, input: &Input<'_>) -> Outcome {
-    let json = api.service(input.name()?, ServiceForm::Catalog).await?;
+    let json = fetch(api, input, ServiceForm::Catalog).await?;
     Ok(response::json_of(input.version, json.into()))
 }
 

@@ -86,14 +86,22 @@ fn state(api: &Api) -> &'static str {
 
 /// The addresses of all members. A node that runs alone has the one that the client connected to.
 pub(super) fn addresses(api: &Api, input: &Input<'_>) -> Vec<String> {
-    members(api, input).into_iter().map(|(address, ..)| address).collect()
+    members(api, input).into_iter().map(|node| node.address).collect()
 }
 
-/// Address and state of each member, and whether it leads the Raft group.
-fn members(api: &Api, input: &Input<'_>) -> Vec<(String, &'static str, bool)> {
+/// A member, with its state in Nacos' terms.
+struct Node {
+    address: String,
+    state: &'static str,
+    is_leader: bool,
+    is_voter: bool,
+}
+
+fn members(api: &Api, input: &Input<'_>) -> Vec<Node> {
     let members = api.facts.members.now();
     if members.is_empty() {
-        return vec![(input.local.to_string(), state(api), true)];
+        let address = input.local.to_string();
+        return vec![Node { address, state: state(api), is_leader: true, is_voter: true }];
     }
     let of = |member: &Member| {
         let state = match member.standing {
@@ -101,7 +109,8 @@ fn members(api: &Api, input: &Input<'_>) -> Vec<(String, &'static str, bool)> {
             Standing::Up => "UP",
             Standing::Down => "DOWN",
         };
-        (member.address.clone(), state, member.leads)
+        let address = member.address.clone();
+        Node { address, state, is_leader: member.leads, is_voter: member.is_voter }
     };
     members.iter().map(of).collect()
 }
@@ -126,11 +135,11 @@ pub(super) fn raft_address(address: &str) -> String {
 }
 
 /// A member in Nacos' format.
-fn described(all: &[(String, &'static str, bool)], at: usize) -> Value {
-    let (address, state, _) = &all[at];
+fn described(all: &[Node], at: usize) -> Value {
+    let Node { address, state, is_voter, .. } = &all[at];
     let (ip, port) = host_and_port(address);
-    let leader = all.iter().find(|(.., leads)| *leads).map(|(address, ..)| raft_address(address));
-    let peers: Vec<String> = all.iter().map(|(address, ..)| raft_address(address)).collect();
+    let leader = all.iter().find(|node| node.is_leader).map(|node| raft_address(&node.address));
+    let peers: Vec<String> = all.iter().map(|node| raft_address(&node.address)).collect();
     let group = json!({ "leader": leader, "raftGroupMember": peers });
     let groups: serde_json::Map<String, Value> =
         GROUPS.iter().map(|name| ((*name).to_owned(), group.clone())).collect();
@@ -141,6 +150,8 @@ fn described(all: &[(String, &'static str, bool)], at: usize) -> Value {
         "extendInfo": {
             "raftMetaData": { "metaDataMap": groups },
             "raftPort": port.saturating_sub(RAFT_PORT_OFFSET).to_string(),
+            // Not in Nacos.
+            "raftVoter": is_voter,
             "readyToUpgrade": true,
             "supportGrayModel": true,
             "version": env!("CARGO_PKG_VERSION"),
@@ -168,7 +179,7 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
     let start = input.either("address", "keyword").unwrap_or_default().trim();
     let all = members(api, input);
     let is_wanted = |at: &usize| {
-        let (address, state, _) = &all[*at];
+        let Node { address, state, .. } = &all[*at];
         address.starts_with(start) && wanted.as_ref().is_none_or(|wanted| wanted == state)
     };
     let found: Vec<Value> =
@@ -181,11 +192,11 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
 fn servers(api: &Api, input: &Input<'_>) -> Outcome {
     let only_healthy = input.flag("healthy")?.unwrap_or_default();
     let all = members(api, input);
-    let found = (0..all.len()).filter(|at| !only_healthy || all[*at].1 == "UP").map(|at| {
+    let found = (0..all.len()).filter(|at| !only_healthy || all[*at].state == "UP").map(|at| {
         let mut server = described(&all, at);
         server["servePort"] = server["port"].clone();
         server["key"] = server["address"].clone();
-        server["alive"] = (all[at].1 == "UP").into();
+        server["alive"] = (all[at].state == "UP").into();
         server["site"] = "unknown".into();
         server["weight"] = 1.into();
         server
@@ -197,9 +208,10 @@ fn servers(api: &Api, input: &Input<'_>) -> Outcome {
 /// JSON in a text, as 1.x had it; `null` in it if no leader is known.
 fn leader(api: &Api, input: &Input<'_>) -> Reply {
     let all = members(api, input);
-    let leader = all.iter().find(|(.., leads)| *leads);
-    let leader =
-        leader.map(|(address, ..)| json!({ "ip": address, "state": "LEADER", "voteFor": address }));
+    let leader = all.iter().find(|node| node.is_leader);
+    let leader = leader.map(
+        |Node { address, .. }| json!({ "ip": address, "state": "LEADER", "voteFor": address }),
+    );
     let text = leader.unwrap_or_default().to_string();
     reply::json(StatusCode::OK, json!({ "leader": text }).to_string())
 }

@@ -29,7 +29,7 @@ const INSTANCE: &str = "weight:n healthy:b enabled:b ephemeral:b metadata";
 const CONFIG_V1: &str = "dataId! group! tenant";
 const CONFIG_V2: &str = "dataId! group! namespaceId";
 const CONFIG_V3: &str = "dataId! groupName! namespaceId";
-const DETAILS: &str = "tag appName type desc use effect schema encryptedDataKey";
+const DETAILS: &str = "tag appName type desc use effect schema encryptedDataKey comment";
 
 /// The OpenAPI document, generated once per process, because the settings do not change.
 pub(super) fn answer(api: &Api) -> Reply {
@@ -216,7 +216,7 @@ fn of_config(op: config::Op, version: Version) -> Words {
         Op::Post => (
             name,
             "&content! tag appName src_user config_tags type desc use effect schema \
-                            encryptedDataKey import:b clone:b policy @betaIps @casMd5",
+                            encryptedDataKey comment import:b clone:b policy @betaIps @casMd5",
         ),
         Op::Publish => match version {
             Version::V3 => (CONFIG_V3_PUBLISH, DETAILS),
@@ -233,10 +233,8 @@ fn of_config(op: config::Op, version: Version) -> Words {
             "dataId! group! pageNo:i pageSize:i",
             "config_detail appName tenant config_tags search",
         ),
-        Op::List => {
-            ("dataId groupName namespaceId appName configTags type configDetail search", PAGES)
-        }
-        Op::Export => ("dataId groupName namespaceId appName ids", ""),
+        Op::List => (CONFIG_FILTERS, PAGES),
+        Op::Export => ("dataId groupName namespaceId appName ids ignoreCase:b", ""),
         Op::Import => ("%file namespaceId policy src_user", ""),
         Op::Clone => ("{} namespaceId targetNamespaceId policy src_user", ""),
         Op::Poll => {
@@ -276,8 +274,11 @@ const CONFIG_V2_PUBLISH: &str =
     "dataId! group! namespaceId &content! srcUser configTags @betaIps @casMd5";
 const CONFIG_V3_PUBLISH: &str =
     "dataId! groupName! namespaceId &content! srcUser configTags @betaIps @casMd5";
+const CONFIG_FILTERS: &str = "dataId groupName namespaceId appName configTags type configDetail \
+                              search ignoreCase:b orphanedGrays:b";
 const GRAY_PUBLISH: &str = "&content! grayName! grayRuleExp! grayVersion! grayMatchRuleExp \
-                            grayType grayPriority:i type appName srcUser encryptedDataKey @casMd5";
+                            grayType grayPriority:i type appName srcUser encryptedDataKey comment \
+                            @casMd5";
 
 fn of_plugin(op: plugin::Op) -> Words {
     const PLUGIN: &str = "pluginType! pluginName!";

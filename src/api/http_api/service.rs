@@ -8,10 +8,13 @@ use super::{Api, Reply};
 use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_proto::json;
-use nacre_proto::open_api::Selector;
+use nacre_proto::open_api::{HealthChecker, Selector};
+use nacre_shards::auth::Action;
+use nacre_shards::auth::resource::of_service;
 use nacre_shards::message::answer::{Answer, Reason, Refused};
 use nacre_shards::message::call::{Call, Cluster, Name, Settings};
-use nacre_shards::naming::replicated::pairs_json;
+use nacre_shards::naming::detail::ServiceDetail;
+use nacre_shards::naming::replicated::{Checker, pairs_json};
 
 type Outcome = Result<Reply, Refused>;
 
@@ -47,8 +50,49 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V3 if input.flag("withInstances")? == Some(false) => ServiceForm::Map,
         Version::V3 => ServiceForm::Whole,
     };
-    let json = api.service(input.name()?, form).await?;
+    let json = fetch(api, input, form).await?;
     Ok(response::json_of(input.version, json.into()))
+}
+
+/// The JSON of the service that the request names.
+pub(super) async fn fetch(
+    api: &Api,
+    input: &Input<'_>,
+    form: ServiceForm,
+) -> Result<Vec<u8>, Refused> {
+    let call = Call::Service { name: input.name()?, with_instances: form.has_hosts() };
+    match api.ask(call).await? {
+        Answer::Service(mut service) => {
+            hide_passwords(api, input, &mut service);
+            Ok(form.write(&service))
+        }
+        other => Err(super::unexpected(&other)),
+    }
+}
+
+/// Replaces the passwords of MySQL health checks with null, unless the user may write the service.
+pub(super) fn hide_passwords(api: &Api, input: &Input<'_>, service: &mut ServiceDetail) {
+    for cluster in &mut service.clusters {
+        if let Some(Checker::Mysql { user, command, .. }) = Checker::parse(&cluster.checker)
+            && !api.may(input, Action::Write, &of_service(&service.key))
+        {
+            let hidden =
+                serde_json::json!({ "type": "MYSQL", "user": user, "pwd": null, "cmd": command });
+            cluster.checker = hidden.to_string().into();
+        }
+    }
+}
+
+/// A MySQL checker whose `pwd` is null or absent keeps the stored password, so that a response
+/// with a hidden one can be sent back.
+fn with_stored_password(api: &Api, name: &Name, cluster: &str, checker: &str) -> Option<String> {
+    let Checker::Mysql { user, command, .. } = Checker::parse(checker)? else { return None };
+    if HealthChecker::parse(checker).ok()??.password.is_some() {
+        return None;
+    }
+    let entry = api.tables.services().get(&name.key_of_named().ok()?)?;
+    let Checker::Mysql { password, .. } = entry.checker(cluster).0 else { return None };
+    Some(Checker::Mysql { user, password, command }.json())
 }
 
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
@@ -126,7 +170,7 @@ pub(super) fn selector_types(input: &Input<'_>) -> Reply {
 /// Sets the health check and metadata of a cluster (`http-api.md` 3.2, 7.3).
 pub(super) async fn cluster(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
-    let cluster = Cluster {
+    let mut cluster = Cluster {
         name: input.required("clusterName")?.to_owned(),
         check_port: input.required_whole("checkPort")?,
         use_instance_port: {
@@ -136,6 +180,9 @@ pub(super) async fn cluster(api: &Api, input: &Input<'_>) -> Outcome {
         checker: input.required("healthChecker")?.to_owned(),
         metadata: metadata(input)?,
     };
+    if let Some(checker) = with_stored_password(api, &name, &cluster.name, &cluster.checker) {
+        cluster.checker = checker;
+    }
     api.decide(Call::SetCluster { name, cluster }).await?;
     Ok(response::done(input.version))
 }

@@ -64,6 +64,19 @@ pub fn decrypted<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a,
     aes::decrypt(key, &content).map_or(content, Cow::Owned)
 }
 
+/// Whether a stored content is ciphertext that this server cannot decrypt. Clients can read it only
+/// with its data key.
+pub fn is_opaque(data_id: &str, key: &str, content: &str) -> bool {
+    !key.trim().is_empty() && (!is_meant(data_id) || aes::decrypt(key, content).is_none())
+}
+
+/// [`is_opaque`] for the content of a variant.
+pub fn is_opaque_variant(data_id: &str, variant: &Variant) -> bool {
+    let key = variant.details().encrypted_data_key;
+    // Most configs have no key, and their content need not be unescaped.
+    !key.is_empty() && is_opaque(data_id, key, &variant.content())
+}
+
 /// The MD5 under which the store knows the copy of a reader.
 ///
 /// The MD5 of an encrypted config is that of the stored text, as in Nacos. A reader over HTTP has

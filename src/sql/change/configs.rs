@@ -217,6 +217,7 @@ impl<'a> Writer<'a> {
                 md5: row.md5,
                 details: row.details.get(),
                 by: [&row.source_ip, author(&row.source_user)],
+                comment: &row.comment,
                 operation: row.operation,
                 gray,
             })?;
@@ -247,13 +248,15 @@ impl<'a> Writer<'a> {
             md5: old.md5,
             details: old.details(),
             by: ["", COPIER],
+            comment: "",
             operation,
             gray: gray.map(|gray| (&*gray.name, gray.rule())),
         })
     }
 
     fn add_history(&mut self, revision: &Revision<'_>) -> Result<(), Failure> {
-        let Revision { id, tenant, content, md5, details, by, operation, gray } = *revision;
+        let Revision { id, tenant, content, md5, details, by, comment, operation, gray } =
+            *revision;
         let values = [
             id.into(),
             self.name.data_id.into(),
@@ -267,7 +270,7 @@ impl<'a> Writer<'a> {
             operation.letter().into(),
             if gray.is_some() { "gray" } else { "formal" }.into(),
             gray.map_or("", |(name, _)| name).into(),
-            extras(&details, gray).as_str().into(),
+            extras(&details, gray, comment).as_str().into(),
             details.encrypted_data_key.into(),
         ];
         self.history.push(self.session.write(sql::ADD_HISTORY, &values)?);
@@ -284,6 +287,7 @@ struct Revision<'a> {
     details: Details<'a>,
     /// `src_ip` and `src_user`.
     by: [&'a str; 2],
+    comment: &'a str,
     operation: Operation,
     gray: Option<(&'a str, Rule<'a>)>,
 }

@@ -8,6 +8,8 @@ pub struct Pattern {
     text: String,
     /// The text between the wildcards; `None`: no wildcards.
     pieces: Option<Pieces>,
+    /// If set, `text` and `pieces` are in ASCII lower case.
+    ignores_case: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -20,7 +22,8 @@ struct Pieces {
 
 impl PartialEq for Pattern {
     fn eq(&self, other: &Self) -> bool {
-        (&self.text, self.pieces.is_some()) == (&other.text, other.pieces.is_some())
+        (&self.text, self.pieces.is_some(), self.ignores_case)
+            == (&other.text, other.pieces.is_some(), other.ignores_case)
     }
 }
 
@@ -29,7 +32,7 @@ impl Eq for Pattern {}
 impl Pattern {
     /// Matches equal text.
     pub fn exact(text: &str) -> Self {
-        Self { text: text.to_owned(), pieces: None }
+        Self { text: text.to_owned(), pieces: None, ignores_case: false }
     }
 
     /// Parses text with wildcards.
@@ -42,7 +45,7 @@ impl Pattern {
             let first = first.unwrap_or_default();
             Pieces { first: first.into(), between, last: last.into() }
         });
-        Self { text: text.to_owned(), pieces }
+        Self { text: text.to_owned(), pieces, ignores_case: false }
     }
 
     /// Matches text that contains `text`, unless `text` has wildcards of its own.
@@ -53,12 +56,22 @@ impl Pattern {
         }
     }
 
+    /// The same pattern, for texts in any ASCII case.
+    pub(super) fn ignoring_case(&self) -> Self {
+        let text = self.text.to_ascii_lowercase();
+        let lower = if self.pieces.is_some() { Self::of(&text) } else { Self::exact(&text) };
+        Self { ignores_case: text.bytes().any(|byte| byte.is_ascii_alphabetic()), ..lower }
+    }
+
     pub fn is_any(&self) -> bool {
         self.text.is_empty()
     }
 
     /// The contiguous part of sorted texts that matches; `None`: the matches are not contiguous.
     pub(super) fn stretch(&self) -> Option<NameRange<'_>> {
+        if self.ignores_case {
+            return None;
+        }
         if self.pieces.is_none() && !self.is_any() {
             return Some(NameRange::One(&self.text));
         }
@@ -74,6 +87,7 @@ impl Pattern {
     /// The prefix that all matching texts have.
     pub(super) fn beginning(&self) -> &str {
         match self.pieces {
+            _ if self.ignores_case => "",
             Some(_) => self.text.split('*').next().unwrap_or_default(),
             None => &self.text,
         }
@@ -87,6 +101,13 @@ impl Pattern {
 
     /// As [`Pattern::matches`], for the bytes of a text.
     pub(super) fn matches_bytes(&self, text: &[u8]) -> bool {
+        match self.ignores_case && text.iter().any(u8::is_ascii_uppercase) {
+            true => self.matches_verbatim(&text.to_ascii_lowercase()),
+            false => self.matches_verbatim(text),
+        }
+    }
+
+    fn matches_verbatim(&self, text: &[u8]) -> bool {
         let Some(Pieces { first, between, last }) = &self.pieces else {
             return self.is_any() || self.text.as_bytes() == text;
         };

@@ -51,7 +51,7 @@ fn a_walk_finds_what_is_meant() {
     assert_eq!(found(Filter { content: Pattern::part("3"), ..any() }), ["d3", "d13", "plain"]);
     assert_eq!(found(Filter { tags: vec![Pattern::exact("t7")], ..any() }), ["d7"]);
     assert_eq!(found(Filter { types: vec!["text".into()], ..any() }), ["plain"]);
-    assert_eq!(found(Filter { app_name: "shop".into(), ..any() }).len(), 20);
+    assert_eq!(found(Filter { app_name: Pattern::exact("shop"), ..any() }).len(), 20);
     assert_eq!(found(Filter { group: Pattern::of("h*"), ..any() }), [""; 0]);
     assert_eq!(found(Filter { ids: vec![2, 3, 999], ..any() }), ["d1", "d2"]);
 }
@@ -142,6 +142,6 @@ fn places_are_of_what_a_walk_finds() {
     }
     let of = |filter: Filter| NameRanges::of(&filter, tables).is_some();
     assert!(!of(Filter { data_id: Pattern::of("*x"), ..Filter::default() }));
-    assert!(!of(Filter { app_name: "x".into(), ..Filter::default() }));
+    assert!(!of(Filter { app_name: Pattern::exact("x"), ..Filter::default() }));
     assert!(!of(Filter { content: Pattern::part("x"), ..Filter::default() }));
 }

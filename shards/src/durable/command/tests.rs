@@ -64,6 +64,7 @@ fn of_configs() -> Vec<Command<'static>> {
         md5: Md5::of("x"),
         details,
         content: "x",
+        comment: "",
     };
     let namespace = NamespaceDraft { at_ms: 1, id: "dev", name: "Dev", description: "é" };
     let sizes = Sizes { quota: 7, content_bytes: u32::MAX, ..Sizes::default() };
@@ -169,6 +170,20 @@ fn the_form_is_the_released_one() {
         b"\x01\x02\x02\x0a\xe8\x07\x80\x80\x80\x80\x04\x01\xa0\x8d\x06\xc8\x01\x80\xa0\x06\
           \x06a.yaml\x01G\x06public\x04beta\x05nacos\x0810.0.0.1"
     );
+}
+
+/// A publish without a comment must stay readable for members of cluster version 1.
+#[test]
+fn only_a_publish_with_a_comment_has_the_new_opcode() {
+    let Command::Publish(publish) = examples()[0] else { panic!("not a publish") };
+    let plain = Command::Publish(publish);
+    let commented = Command::Publish(Publish { comment: "why", ..publish });
+    let (plain_bytes, bytes) = (plain.encode(), commented.encode());
+    assert!(plain_bytes.starts_with(b"\x01\x01") && plain_bytes.ends_with(b"\x03::1\x01x"));
+    assert_eq!(bytes, [&b"\x01\x08"[..], &plain_bytes[2..], b"\x03why"].concat());
+    assert_eq!(Command::decode(&bytes), Ok(commented));
+    assert!(Command::decode(&bytes[..plain_bytes.len()]).is_err());
+    assert_eq!((plain.required_version(), commented.required_version()), (1, 3));
 }
 
 /// The same for services and persistent instances.

@@ -21,6 +21,7 @@ struct By<'a> {
     at_ms: u64,
     user: &'a str,
     ip: &'a str,
+    comment: &'a str,
     limits: &'a Limits,
 }
 
@@ -33,7 +34,13 @@ impl Configs {
         }
         cx.revision += 1;
         let Details { source_user: user, source_ip: ip, .. } = publish.details;
-        let by = By { at_ms: publish.at_ms, user, ip, limits: &publish.limits };
+        let by = By {
+            at_ms: publish.at_ms,
+            user,
+            ip,
+            comment: publish.comment,
+            limits: &publish.limits,
+        };
         match &publish.gray {
             None => self.publish_formal(publish, there, by, cx),
             Some(gray) => self.publish_gray(publish, gray, there, by, cx),
@@ -92,6 +99,7 @@ impl Configs {
                     name: publish.name,
                     source_user: by.user,
                     source_ip: by.ip,
+                    comment: by.comment,
                     gray: None,
                     draft: Draft { id: 0, ..draft },
                 };
@@ -131,6 +139,7 @@ impl Configs {
                     name: publish.name,
                     source_user: by.user,
                     source_ip: by.ip,
+                    comment: by.comment,
                     gray: Some((gray.name, gray.rule)),
                     draft: Draft { id: 0, ..draft },
                 };
@@ -154,6 +163,7 @@ impl Configs {
             at_ms: remove.at_ms,
             user: remove.source_user,
             ip: remove.source_ip,
+            comment: "",
             limits: &remove.limits,
         };
         let mut removed = "";
@@ -204,6 +214,7 @@ impl Configs {
             name: key.name(),
             source_user: by.user,
             source_ip: by.ip,
+            comment: by.comment,
             gray: gray.map(|gray| (&*gray.name, gray.rule())),
             draft: Draft {
                 content: &content,

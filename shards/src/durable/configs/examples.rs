@@ -13,10 +13,11 @@ pub const NAME: ConfigName<'static> = ConfigName { data_id: "a", group: "g", nam
 pub fn commands() -> Vec<Bytes> {
     let limits =
         Limits { grays_max: 2, history_entries_max: 10, history_bytes_max: 1 << 20, quotas: None };
-    let publish = |at_ms, name, gray, content| {
+    let draft = |at_ms, name, gray, content| {
         let (md5, details) = (Md5::of(content), Details::default());
-        Command::Publish(Publish { at_ms, limits, name, gray, cas_md5: "", md5, details, content })
+        Publish { at_ms, limits, name, gray, cas_md5: "", md5, details, content, comment: "" }
     };
+    let publish = |at_ms, name, gray, content| Command::Publish(draft(at_ms, name, gray, content));
     let rule = Rule { kind: RuleKind::Tag, expression: "canary", priority: 1 };
     let labels = Rule { kind: RuleKind::MultiLabel, expression: "a=1&&b=2", priority: -1 };
     let name = ConfigName { data_id: "removed", ..NAME };
@@ -37,6 +38,7 @@ pub fn commands() -> Vec<Bytes> {
         Command::SweepHistory { before_ms: 2 },
         Command::SetCapacity(CapacityDraft { at_ms: 6, scope: Scope::Group, id: "g", sizes }),
         publish(7, NAME, Some(GrayDraft { name: "named", rule: labels }), "labelled"),
+        Command::Publish(Publish { comment: "why", ..draft(8, NAME, None, "third") }),
     ];
     commands.iter().map(Command::encode).collect()
 }

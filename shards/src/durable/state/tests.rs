@@ -60,6 +60,7 @@ impl Fixture {
             md5: Md5::of(content),
             details: Details { config_type: "text", ..Details::default() },
             content,
+            comment: "",
         }
     }
 
@@ -593,4 +594,26 @@ proptest! {
             prop_assert_eq!(&one.disk, &other.disk);
         }
     }
+}
+
+#[test]
+fn a_comment_counts_against_the_size_of_the_history() {
+    let history_bytes = |comment: &str| {
+        let mut state = State::new(Arc::default());
+        let publish = Publish {
+            at_ms: 1,
+            limits: LIMITS,
+            name: name("a"),
+            gray: None,
+            cas_md5: "",
+            md5: Md5::of("x"),
+            details: Details::default(),
+            content: "x",
+            comment,
+        };
+        state.apply(1, &Command::Publish(publish).encode(), &mut Vec::new());
+        state.history().bytes()
+    };
+    // The text and one byte for its length.
+    assert_eq!(history_bytes("why"), history_bytes("") + 4);
 }

@@ -27,6 +27,7 @@ fn publish(content: &str) -> Publish<'_> {
         md5: Md5::of(content),
         details: Details { source_user: "me", ..Details::default() },
         content,
+        comment: "",
     }
 }
 

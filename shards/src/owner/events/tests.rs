@@ -202,6 +202,7 @@ fn configs_are_told_with_their_author() {
             md5: Md5::of(content),
             details: Details { source_user, ..Details::default() },
             content,
+            comment: "",
         })
         .encode()
     };

@@ -1,6 +1,6 @@
 //! Named gray releases, the beta variant, which `betaIps` creates, and details of a config.
 
-use super::write::{publish_request, remove_this};
+use super::write::{explain_comment, publish_request, remove_this};
 use super::{Answered, Fail, Parts, absent, by, decided, done, shown};
 use crate::http_api::input::{self, Input};
 use crate::http_api::route::Version;
@@ -40,8 +40,7 @@ pub fn detail(api: &Api, input: &Input<'_>) -> Answered {
         Version::V3 => {
             // Not in Nacos, whose console asks for the beta of each config.
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
-            let grays = entry.iter().flat_map(|entry| entry.grays.iter());
-            let names: Vec<&str> = grays.map(|gray| &*gray.name).collect();
+            let names = entry.as_deref().map(shown::gray_names);
             let more = json!({ "hasBeta": has_beta, "grayNames": names });
             shown::joined(shown::detail(name, formal), more)
         }
@@ -125,7 +124,8 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
     });
     api.facts.plugins.prepare(&api.tables, &mut request).await?;
     let call = ConfigCall::PublishGray { request: Box::new(request), gray, by: by(input) };
-    decided(api.ask(Call::Config(call)).await?)?;
+    let outcome = decided(api.ask(Call::Config(call)).await?);
+    outcome.map_err(|refused| explain_comment(input, refused))?;
     Ok(done(input.version))
 }
 

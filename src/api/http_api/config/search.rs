@@ -18,11 +18,11 @@ use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, Reply, identity, response};
 use nacre_node::jobs::{self, Deadline};
 use nacre_shards::auth::resource::of_config;
-use nacre_shards::auth::{Action, Denial};
+use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern, ScanResult};
 use nacre_shards::key::{ConfigKey, PUBLIC};
-use nacre_shards::validate::read::serving;
+use nacre_shards::validate::read::{self, serving};
 use nacre_transport::http1::{StatusCode, pause, reply};
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -147,7 +147,17 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
     }
     let (number, size) = paging(input)?;
     let from = (number - 1).saturating_mul(size);
-    let (total, page) = page(api, filter(input, exact), from, size).await?;
+    if input.version == Version::V3 && input.flag("orphanedGrays")? == Some(true) {
+        let all = with_orphaned_grays(api, input).await?;
+        let item = |entry: &Arc<Entry>| {
+            let name = entry.key.name();
+            let grays = shown::gray_names(entry);
+            json!({ "groupName": name.group, "dataId": name.data_id, "grayNames": grays })
+        };
+        let items = all.iter().skip(from).take(size).map(item).collect();
+        return Ok(bare_before_v3(input, paged(all.len(), number, size, items)));
+    }
+    let (total, page) = page(api, filter(api, input, exact)?, from, size).await?;
     let in_full = input.version != Version::V3;
     let bytes = |entry: &Arc<Entry>| entry.formal.as_ref().map_or(0, |f| f.escaped.len());
     if in_full && page.iter().map(bytes).sum::<usize>() > PAGE_BYTES_MAX {
@@ -167,6 +177,24 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> Answered {
     };
     let items = page.iter().filter_map(item).collect();
     Ok(bare_before_v3(input, paged(total, number, size, items)))
+}
+
+/// The readable configs that have gray releases but no formal content, sorted by name: the one that
+/// the request names, or else all of the namespace.
+async fn with_orphaned_grays(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>, Fail> {
+    let (reader, wanted) = (Reader::of(api, input), namespace(input).to_owned());
+    let is_listed = move |entry: &Entry| {
+        entry.formal.is_none()
+            && entry.key.name().namespace == wanted
+            && reader.may_read_config(&entry.key)
+    };
+    if input.get("dataId").is_some() {
+        let entry = read::entry(&api.tables, &api.facts.config, Parts::of(input)?.given())?;
+        return Ok(entry.into_iter().filter(|entry| is_listed(entry)).collect());
+    }
+    let mut all = walk(api, is_listed).await?;
+    all.sort_by(|one, other| one.key.cmp(&other.key));
+    Ok(all)
 }
 
 /// v2's searches have no envelope, either.
@@ -204,28 +232,39 @@ pub fn paging(input: &Input<'_>) -> Result<(usize, usize), Fail> {
     Ok((number as usize, size.min(PAGE_SIZE_MAX) as usize))
 }
 
-fn filter(input: &Input<'_>, exact: bool) -> Filter {
+fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> {
     let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::of(text) };
     let list = |name: &str, alias: &str| {
         let given = input.either(name, alias).unwrap_or_default();
         given.split(',').map(str::trim).filter(|item| !item.is_empty())
     };
     let content = input.either("configDetail", "config_detail").unwrap_or_default();
-    Filter {
+    let filter = Filter {
         namespace: namespace(input).to_owned(),
         data_id: pattern(input.get("dataId").unwrap_or_default().trim()),
         group: pattern(input.either("groupName", "group").unwrap_or_default().trim()),
-        app_name: input.get("appName").unwrap_or_default().trim().to_owned(),
+        app_name: Pattern::exact(input.get("appName").unwrap_or_default().trim()),
         tags: list("configTags", "config_tags").map(pattern).collect(),
         types: list("type", "types").map(str::to_owned).collect(),
         content: Pattern::part(content),
         ids: Vec::new(),
+    };
+    if input.flag("ignoreCase")? != Some(true) {
+        return Ok(filter);
     }
+    let all =
+        Resource::Item { namespace: namespace(input), group: "", kind: Kind::Config, name: "" };
+    if api.may(input, Action::Read, &all) {
+        return Ok(filter.ignoring_case());
+    }
+    // The request was authorized by these names, and permissions are case-sensitive.
+    let (data_id, group) = (filter.data_id.clone(), filter.group.clone());
+    Ok(Filter { data_id, group, ..filter.ignoring_case() })
 }
 
 /// The filter of an export: like that of a list, limited to the given ids if there are any.
-pub fn export_filter(input: &Input<'_>) -> Result<Filter, Refused> {
-    let mut filter = Filter { content: Pattern::default(), ..filter(input, false) };
+pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, Refused> {
+    let mut filter = Filter { content: Pattern::default(), ..filter(api, input, false)? };
     if let Some(text) = input.get("ids") {
         filter.ids = ids(text)?;
     }

@@ -85,7 +85,16 @@ pub fn detail(name: ConfigName<'_>, variant: &Variant) -> Value {
         "effect": details.effect,
         "schema": details.schema,
     });
-    joined(basic(name, variant), more)
+    let mut detail = joined(basic(name, variant), more);
+    if encryption::is_opaque_variant(name.data_id, variant) {
+        detail["isCiphertext"] = true.into();
+    }
+    detail
+}
+
+/// The names of a config's gray releases.
+pub fn gray_names(entry: &Entry) -> Vec<&str> {
+    entry.grays.iter().map(|gray| &*gray.name).collect()
 }
 
 /// v3 `ConfigGrayInfo`.
@@ -120,6 +129,27 @@ fn hex(variant: &Variant) -> String {
 
 /// A history row, with its content if that was read.
 pub fn past(input: &Input<'_>, past: &HistoryRow) -> Value {
+    let mut row = past_as_in_nacos(input, past);
+    if is_ciphertext(past) {
+        row["isCiphertext"] = true.into();
+    }
+    with_comment(row, past)
+}
+
+/// Nacos has no comments, so the field is absent unless there is one.
+fn with_comment(mut json: Value, past: &HistoryRow) -> Value {
+    if !past.comment.is_empty() {
+        json["comment"] = (*past.comment).into();
+    }
+    json
+}
+
+fn is_ciphertext(past: &HistoryRow) -> bool {
+    let (data_id, key) = (past.key.name().data_id, past.details.get().encrypted_data_key);
+    past.content.as_deref().is_some_and(|content| encryption::is_opaque(data_id, key, content))
+}
+
+fn past_as_in_nacos(input: &Input<'_>, past: &HistoryRow) -> Value {
     let name = past.key.name();
     let details = past.details.get();
     let (md5, operation) = (past.md5.hex(), operation(past.operation));
@@ -178,6 +208,7 @@ pub struct Side {
     md5: String,
     content: Option<String>,
     key: String,
+    is_ciphertext: bool,
     extra: String,
 }
 
@@ -188,6 +219,7 @@ pub fn side(past: &HistoryRow) -> Side {
         md5: String::from_utf8_lossy(&past.md5.hex()).into_owned(),
         content: content(past).map(Cow::into_owned),
         key: past.details.get().encrypted_data_key.to_owned(),
+        is_ciphertext: is_ciphertext(past),
         extra: extra(past),
     }
 }
@@ -207,6 +239,7 @@ pub fn side_of(data_id: &str, variant: &Variant) -> Side {
         md5: hex(variant),
         content: Some(encryption::readable(data_id, variant).into_owned()),
         key: details.encrypted_data_key.to_owned(),
+        is_ciphertext: encryption::is_opaque_variant(data_id, variant),
         extra: extra_of(&details),
     }
 }
@@ -246,8 +279,10 @@ pub fn change(
         // Not in Nacos: who restores a state needs the whole of it.
         change["originalAppName"] = before.map(|side| &*side.app).into();
         change["updatedAppName"] = after.map(|side| &*side.app).into();
+        change["originalIsCiphertext"] = before.map(|side| side.is_ciphertext).into();
+        change["updatedIsCiphertext"] = after.map(|side| side.is_ciphertext).into();
     }
-    change
+    with_comment(change, past)
 }
 
 fn operation(operation: Operation) -> String {

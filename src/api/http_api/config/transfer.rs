@@ -64,7 +64,7 @@ impl Policy {
 /// Exports configs as a zip file, which the core's helper thread generates while it is sent. The
 /// export limit applies until the client has read it, the search limit only during the search.
 pub async fn export(api: &Api, input: &Input<'_>, form: Form) -> Answered {
-    let filter = export_filter(input)?;
+    let filter = export_filter(api, input)?;
     let seat = api.exports.enter()?;
     let found = walk(api, move |entry| filter.matches(entry)).await?;
     let items = Items { found: found.into(), next: 0 };
@@ -216,7 +216,8 @@ pub async fn import(api: &Api, input: &Input<'_>) -> Answered {
         return Ok(failed_with(input, Failure::Empty, &why, report));
     }
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
-    let mut report = put_all(api, input, &target, (names, items.into_iter()), policy).await?;
+    let items = items.into_iter().map(|item| (item, None));
+    let mut report = put_all(api, input, &target, (names, items), policy).await?;
     add(input, &mut report, unrecognized);
     Ok(told(input, &report))
 }
@@ -300,10 +301,10 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> Answered {
     }
     let names = items.iter().map(|(data_id, group, _)| ((*data_id).into(), (*group).into()));
     // The same large config may be named many times, so each is copied only when it is published.
-    let copies = items.iter().map(|(data_id, group, source)| Item {
-        data_id: (*data_id).to_owned(),
-        group: (*group).to_owned(),
-        ..item(*source)
+    let copies = items.iter().map(|&(data_id, group, (name, formal))| {
+        let copy =
+            Item { data_id: data_id.to_owned(), group: group.to_owned(), ..item((name, formal)) };
+        (copy, data_key(name, formal))
     });
     Ok(told(input, &put_all(api, input, &target, (names.collect(), copies), policy).await?))
 }
@@ -339,12 +340,13 @@ fn may(api: &Api, input: &Input<'_>, action: Action, name: ConfigName<'_>) -> Re
 }
 
 /// Publishes the configs one after the other. If the user may not write all of them, none is
-/// published. `names` has the data ID and group of each item.
+/// published. `names` has the data ID and group of each item. An item that is ciphertext comes
+/// with its data key.
 async fn put_all(
     api: &Api,
     input: &Input<'_>,
     target: &str,
-    (names, items): (Vec<(String, String)>, impl Iterator<Item = Item>),
+    (names, items): (Vec<(String, String)>, impl Iterator<Item = (Item, Option<String>)>),
     policy: Policy,
 ) -> Result<Value, Fail> {
     for (data_id, group) in &names {
@@ -355,7 +357,7 @@ async fn put_all(
     }
     let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
     let mut names = names.iter();
-    for (item, _) in items.zip(names.by_ref()) {
+    for ((item, key), _) in items.zip(names.by_ref()) {
         // Skipping awaits nothing, and copying the content may take milliseconds.
         nacre_runtime::executor::yield_now().await;
         let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
@@ -366,7 +368,7 @@ async fn put_all(
             continue;
         }
         if !there || policy != Policy::Abort {
-            match put(api, input, target, item).await {
+            match put(api, input, target, item, key).await {
                 Ok(()) => {
                     done += 1;
                     continue;
@@ -390,8 +392,39 @@ async fn put_all(
     Ok(report)
 }
 
-async fn put(api: &Api, input: &Input<'_>, target: &str, item: Item) -> Result<(), Refused> {
+/// The data key of a content that only clients can decrypt.
+fn data_key(name: ConfigName<'_>, formal: &Variant) -> Option<String> {
+    encryption::is_opaque_variant(name.data_id, formal)
+        .then(|| formal.details().encrypted_data_key.to_owned())
+}
+
+/// The data key to keep when `content`, which has none, replaces a config. Archives have no keys,
+/// so other ciphertext would be unreadable.
+fn retained_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String, Refused> {
+    let entry = name.fits().then(|| api.tables.get(name)).flatten();
+    let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
+    match formal.and_then(|formal| Some((formal, data_key(name, formal)?))) {
+        None => Ok(String::new()),
+        Some((formal, key)) if formal.content() == content => Ok(key),
+        Some(_) => Err(Refused::invalid(
+            "the existing config is encrypted by a client plugin, and the new content has no data \
+             key; publish it with that client",
+        )),
+    }
+}
+
+async fn put(
+    api: &Api,
+    input: &Input<'_>,
+    target: &str,
+    item: Item,
+    key: Option<String>,
+) -> Result<(), Refused> {
     let (data_id, group) = (&*item.data_id, &*item.group);
+    let key = match key {
+        Some(key) => key,
+        None => retained_key(api, ConfigName { data_id, group, namespace: target }, &item.content)?,
+    };
     let parts = Parts { data_id, group, tenant: Some(target) };
     let mut request = parts.publish(item.content.clone());
     let source = input.either("srcUser", "src_user").unwrap_or_default();
@@ -401,6 +434,7 @@ async fn put(api: &Api, input: &Input<'_>, target: &str, item: Item) -> Result<(
         ("desc", item.description),
         ("config_tags", item.tags),
         ("src_user", source.to_owned()),
+        ("encryptedDataKey", key),
     ];
     let pairs = members.into_iter().filter(|(_, value)| !value.trim().is_empty());
     request.addition = Pairs(pairs.map(|(key, value)| (Text::from(key), value.into())).collect());

@@ -6,6 +6,8 @@ use crate::http_api::route::Version;
 use crate::http_api::{Api, Refused, encoding, response};
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
+use nacre_shards::durable::answer::Uncommitted;
+use nacre_shards::durable::version::COMMENTS;
 use nacre_shards::key::{ConfigName, PUBLIC};
 use nacre_shards::message;
 use nacre_shards::message::answer::Reason;
@@ -14,7 +16,7 @@ use nacre_shards::validate;
 use nacre_transport::http1::reply;
 
 /// Fields other than the content: the name in the command, and the accepted parameter names.
-const MEMBERS: [(&str, &[&str]); 10] = [
+const MEMBERS: [(&str, &[&str]); 11] = [
     ("tag", &["tag"]),
     ("appName", &["appName"]),
     ("type", &["type"]),
@@ -25,6 +27,7 @@ const MEMBERS: [(&str, &[&str]); 10] = [
     ("use", &["use"]),
     ("effect", &["effect"]),
     ("schema", &["schema"]),
+    ("comment", &["comment"]),
 ];
 
 /// Publishes the formal config, or a gray variant if the header `betaIps` or the parameter `tag` is
@@ -45,8 +48,20 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> Answered {
         Err(refused) if input.version == Version::V1 && refused.reason != Reason::Busy => {
             Ok(reply::json(response::status_of(refused.reason), "false"))
         }
-        Err(refused) => Err(refused.into()),
+        Err(refused) => Err(explain_comment(input, refused).into()),
     }
+}
+
+/// Names the comment as the reason if the cluster version is too low for it. A retry cannot
+/// succeed, so the status is not 503.
+pub fn explain_comment(input: &Input<'_>, refused: Refused) -> Refused {
+    if input.get("comment").is_none() || refused.text != Uncommitted::ClusterVersion.sentence() {
+        return refused;
+    }
+    Refused::invalid(format!(
+        "A comment needs cluster version {COMMENTS}: publish without one, or upgrade all \
+         members and check nacre.cluster.max-version."
+    ))
 }
 
 /// The request that the parameters and headers describe.

@@ -30,6 +30,7 @@ fn publish(content: &str) -> Vec<u8> {
         md5: Md5::of(content),
         details,
         content,
+        comment: "",
     };
     Command::Publish(publish).encode().to_vec()
 }

@@ -1,0 +1,80 @@
+//! Comments on publishes.
+
+use crate::http_client::{ask, must};
+use crate::server::{Directory, Server};
+use crate::tool::{data, scratch, tool};
+use nacre_shards::config::entry::encoded;
+use serde_json::{Value, json};
+
+const CONFIG: &str = "/nacos/v3/admin/cs/config?groupName=g&dataId=d";
+const GRAY: &str = "/nacos/v3/admin/cs/config/gray?groupName=g&dataId=d&grayName=beta&content=gray\
+                    &grayType=beta&grayVersion=1.0.0&grayRuleExp=::1";
+
+fn publish(server: &Server, content: &str, comment: &str) {
+    must(server, "POST", &format!("{CONFIG}&content={content}&comment={}", encoded(comment)));
+}
+
+fn history(server: &Server) -> Vec<Value> {
+    let path = "/nacos/v3/admin/cs/history/list?groupName=g&dataId=d&pageNo=1&pageSize=9";
+    must(server, "GET", path).json()["data"]["pageItems"].as_array().expect("rows").clone()
+}
+
+/// Newest first.
+fn comments(server: &Server) -> Value {
+    history(server).iter().map(|row| row["comment"].clone()).collect()
+}
+
+fn cluster_version(server: &Server) -> Value {
+    tool(&data(server), &["status", "--json"]).json()["cluster_version"].take()
+}
+
+#[test]
+fn comments_survive_trimming_a_restart_and_a_restore() {
+    let mut server = Server::start_with(&["-D", "nacre.config.history.max-entries=4"]);
+    let text = "扩容 \"pool\"\n😀";
+    publish(&server, "1", "trimmed");
+    publish(&server, "2", text);
+    publish(&server, "3", "");
+    must(&server, "POST", &format!("{GRAY}&comment=canary"));
+    let directory = scratch("comments");
+    must(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=4&comment=v1");
+    let backup = directory.path().join("backup");
+    tool(&data(&server), &["backup", backup.to_str().unwrap()]).fine();
+    server.kill();
+    server.start_again();
+    let home = Directory::new("comments-restored");
+    tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).fine();
+    for server in [server, Server::start_in(home, &[], &[])] {
+        assert_eq!(comments(&server), json!(["v1", "canary", null, text]));
+        let id = history(&server)[3]["id"].as_str().unwrap().to_owned();
+        let path = format!("/nacos/v3/console/cs/history/detail?groupName=g&dataId=d&nid={id}");
+        let change = must(&server, "GET", &path).json()["data"].take();
+        assert_eq!((&change["comment"], &change["updatedContent"]), (&json!(text), &json!("2")));
+    }
+}
+
+#[test]
+fn only_an_accepted_comment_raises_the_cluster_version() {
+    let server = Server::start();
+    publish(&server, "1", " ");
+    let rejected = ask(&server, "POST", &format!("{CONFIG}&content=2&comment={}", "x".repeat(513)));
+    assert_eq!(rejected.status, 400);
+    assert!(rejected.text().contains("too long comment, over 512"), "{rejected:?}");
+    assert_eq!((comments(&server), cluster_version(&server)), (json!([null]), json!(1)));
+    let longest = "配".repeat(512);
+    publish(&server, "2", &longest);
+    assert_eq!((comments(&server), cluster_version(&server)), (json!([longest, null]), json!(3)));
+}
+
+#[test]
+fn below_cluster_version_3_a_publish_with_a_comment_is_rejected() {
+    let server = Server::start_with(&["-D", "nacre.cluster.max-version=2"]);
+    publish(&server, "1", "");
+    let v1 = "/nacos/v1/cs/configs?group=g&dataId=d&content=2";
+    for target in [&*format!("{CONFIG}&content=2"), GRAY, v1] {
+        let rejected = ask(&server, "POST", &format!("{target}&comment=why"));
+        assert_eq!(rejected.status, 400, "{target}");
+        assert!(rejected.text().contains("A comment needs cluster version 3"), "{rejected:?}");
+    }
+    assert_eq!((comments(&server), cluster_version(&server)), (json!([null]), json!(1)));
+}
