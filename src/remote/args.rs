@@ -132,6 +132,9 @@ pub enum ConfigCommand {
         /// The history entry with the content [default: the previous content]
         #[arg(long, value_name = "ID")]
         to: Option<u64>,
+        /// Comment for the history
+        #[arg(long, short = 'm', value_name = "TEXT", value_parser = comment)]
+        comment: Option<String>,
         #[command(flatten)]
         write: ConditionalWrite,
     },
@@ -191,6 +194,9 @@ pub struct Put {
     /// Application name
     #[arg(long, value_name = "NAME")]
     pub app: Option<String>,
+    /// Comment for the history
+    #[arg(long, short = 'm', value_name = "TEXT", value_parser = comment)]
+    pub comment: Option<String>,
     /// Fail if the config exists
     #[arg(long, conflicts_with = "if_md5")]
     pub if_absent: bool,
@@ -267,6 +273,9 @@ pub struct Apply {
     /// Number of configs that --prune may delete [default: half of those on the server]
     #[arg(long, value_name = "COUNT", requires = "prune")]
     pub max_deletions: Option<usize>,
+    /// Comment for the history of each published config
+    #[arg(long, short = 'm', value_name = "TEXT", value_parser = comment)]
+    pub comment: Option<String>,
     /// Overwrite configs that have changed since the last pull or diff
     #[arg(long)]
     pub force: bool,
@@ -337,4 +346,13 @@ fn address(text: &str) -> Result<(String, u16), &'static str> {
     parts
         .and_then(|(ip, port)| Some((ip.trim_matches(['[', ']']).to_owned(), port.parse().ok()?)))
         .ok_or("expected IP:PORT, such as 10.0.0.1:8080")
+}
+
+fn comment(text: &str) -> Result<String, String> {
+    /// The server's limit, in UTF-16 units.
+    const UNITS_MAX: usize = 512;
+    match text.trim().encode_utf16().count() {
+        1..=UNITS_MAX => Ok(text.trim().to_owned()),
+        length => Err(format!("expected 1 to {UNITS_MAX} characters, not {length}")),
+    }
 }

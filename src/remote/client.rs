@@ -55,6 +55,8 @@ pub struct Client {
     current: AtomicUsize,
     cluster_id: OnceLock<String>,
     has_credentials: bool,
+    /// `None` without a password login.
+    user: Option<String>,
 }
 
 struct Node {
@@ -93,7 +95,11 @@ impl Client {
             Node { http, is_connected: false.into() }
         };
         let nodes = endpoints.iter().map(node).collect();
-        Ok(Self { nodes, current: 0.into(), cluster_id: OnceLock::new(), has_credentials })
+        let user = match login {
+            Login::Password { user, .. } => Some(user.clone()),
+            Login::None | Login::Token(_) => None,
+        };
+        Ok(Self { nodes, current: 0.into(), cluster_id: OnceLock::new(), has_credentials, user })
     }
 
     /// The configured servers.
@@ -142,10 +148,13 @@ impl Client {
             return Err(Error::Unavailable(format!("{base}: not a nacre server, or starting")));
         };
         // Standalone servers can share a database.
-        if self.cluster_id.get_or_init(|| id.to_owned()) != id
-            && state["external_database"] != "true"
-        {
-            return Err(Error::Input(format!("{base} belongs to another cluster")));
+        let expected = self.cluster_id.get_or_init(|| id.to_owned());
+        if expected != id && state["external_database"] != "true" {
+            let (id, expected) = (escape::line(id), escape::line(expected));
+            return Err(Error::Input(format!(
+                "{base} belongs to another cluster: its ID is {id}, not {expected}; check the \
+                 addresses, or run the command again if the server was restored from a backup"
+            )));
         }
         if state["auth_enabled"] != "false" || state["login_page_enabled"] != "false" {
             http.log_in_at("/v3/auth/user/login").map_err(|fault| self.error(http, &fault))?;
@@ -154,8 +163,35 @@ impl Client {
         Ok(())
     }
 
+    /// Replaces Nacos' denials and the error pages of proxies with a reason and a remedy.
+    fn describe(&self, fault: &Fault) -> String {
+        let Fault { status, text, .. } = fault;
+        if let Some(detail) = text.strip_prefix("Code: 403, Message: authorization failed!") {
+            let user =
+                self.user.as_ref().map_or("the token's user".into(), |it| format!("user {it}"));
+            let detail = detail.trim_end_matches('.');
+            return format!("{user} does not have the required permission.{detail}");
+        }
+        if let Some(detail) = text.strip_prefix("Code: 401, Message: ")
+            && self.user.is_none()
+        {
+            let detail = detail.trim_end_matches(['.', '!']);
+            return format!("the token was rejected ({detail}); get a new one with nacre login");
+        }
+        match status {
+            413 if text.starts_with('<') => {
+                "HTTP 413: the request exceeds the body size limit of a proxy".to_owned()
+            }
+            _ if text.starts_with('<') => format!("HTTP {status} from a proxy or another server"),
+            0 if text.contains("InvalidContentType") => {
+                format!("{text}; the port may not use TLS")
+            }
+            _ => fault.to_string(),
+        }
+    }
+
     fn error(&self, http: &Http, fault: &Fault) -> Error {
-        let text = escape::line(&fault.to_string()).into_owned();
+        let text = escape::line(&self.describe(fault)).into_owned();
         match fault.status {
             0 if fault.is_too_large() => Error::Request(text),
             0 => Error::Unavailable(text),

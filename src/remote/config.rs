@@ -7,7 +7,7 @@ pub mod delivery;
 use crate::args::{ConditionalWrite, ConfigName, Filter, Put, WriteMode};
 use crate::client::Session;
 use crate::error::Error;
-use crate::output::{table, time};
+use crate::output::{note, table, time};
 use api::{Config, HistoryEntry, Key, Metadata};
 use content::{FormatCheck, Validator};
 use delivery::{Expected, Pollers};
@@ -43,11 +43,19 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
         false => File::open(&put.file).map_err(|error| error.to_string()).and_then(content::read),
     };
     let content = content.map_err(|reason| Error::file(&put.file, reason))?;
-    let current = read_if(session, &key, &put.write)?;
+    let mut validator = Validator::new(check_format, put.no_validate);
+    // The server rejects an illegal name even for a read.
+    let current = match read_if(session, &key, &put.write) {
+        Err(error @ Error::Request(_)) => {
+            validator.check(&key, true, "text", &content);
+            return validator.finish().and(Err(error));
+        }
+        result => result?,
+    };
     let mut metadata = match &current {
         Some(_) if put.if_absent => return Err(Error::Conflict(format!("{key} already exists"))),
         Some(current) => {
-            check_decrypted(&key, &current.encrypted_data_key)?;
+            check_decrypted(&key, &current.encrypted_data_key, current.is_ciphertext)?;
             current.metadata.clone()
         }
         None => {
@@ -68,16 +76,22 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
             field.clone_from(given);
         }
     }
-    let mut validator = Validator::new(check_format, put.no_validate);
     validator.check(&key, current.is_none(), &metadata.config_type, &content);
     validator.finish()?;
-    change(session, key, current, Some((&content, &metadata)), &put.write.mode)
+    change(
+        session,
+        key,
+        current,
+        Some((&content, &metadata)),
+        put.comment.as_deref(),
+        &put.write.mode,
+    )
 }
 
 pub fn delete(session: &Session, name: &ConfigName, write: &ConditionalWrite) -> Result<(), Error> {
     let key = Key::from(name);
     let current = read_if(session, &key, write)?.ok_or_else(|| not_found(session, &key))?;
-    change(session, key, Some(current), None, &write.mode)
+    change(session, key, Some(current), None, None, &write.mode)
 }
 
 pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), Error> {
@@ -97,9 +111,20 @@ pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), E
                 it.src_user,
                 it.src_ip,
                 it.md5,
+                it.comment,
             ]
         });
-        table(["ID", "TIME (UTC)", "OPERATION", "RELEASE", "USER", "ADDRESS", "STORED MD5"], rows)
+        let header = [
+            "ID",
+            "TIME (UTC)",
+            "OPERATION",
+            "RELEASE",
+            "USER",
+            "ADDRESS",
+            "STORED MD5",
+            "COMMENT",
+        ];
+        table(header, rows)
     })
 }
 
@@ -113,6 +138,7 @@ pub fn rollback(
     session: &Session,
     name: &ConfigName,
     to: Option<u64>,
+    comment: Option<&str>,
     write: &ConditionalWrite,
 ) -> Result<(), Error> {
     let key = Key::from(name);
@@ -131,7 +157,8 @@ pub fn rollback(
         let text = format!("history entry {id} is a gray release, which is not for all clients");
         return Err(Error::Input(text));
     }
-    check_decrypted(&key, entry.encrypted_data_key.as_deref().unwrap_or_default())?;
+    let data_key = entry.encrypted_data_key.as_deref().unwrap_or_default();
+    check_decrypted(&key, data_key, entry.is_ciphertext)?;
     let stored = entry.ext_info.and_then(|json| serde_json::from_str::<Metadata>(&json).ok());
     let stored = Metadata { app: entry.app_name, ..stored.unwrap_or_default() };
     // The type describes the content, so it is restored along with it.
@@ -141,7 +168,7 @@ pub fn rollback(
         None => stored,
     };
     let content = entry.content.unwrap_or_default();
-    change(session, key, current, Some((&content, &metadata)), &write.mode)
+    change(session, key, current, Some((&content, &metadata)), comment, &write.mode)
 }
 
 pub fn new_metadata(key: &Key) -> Metadata {
@@ -154,6 +181,7 @@ fn change(
     key: Key,
     current: Option<Config>,
     new: Option<(&str, &Metadata)>,
+    comment: Option<&str>,
     mode: &WriteMode,
 ) -> Result<(), Error> {
     let old = current.as_ref().map(|now| (&*now.content, &now.metadata));
@@ -163,14 +191,20 @@ fn change(
         (_, None) => "delete",
         _ => "update",
     };
+    current.iter().filter(|_| old != new).for_each(Config::warn_about_grays);
     let replaces = current.as_ref().map(|now| &*now.md5);
     let pollers = mode.wait.then(|| Pollers::read(session, &key, replaces)).transpose()?;
     let mut md5 = new.map(|(content, _)| content::md5(content));
     if !mode.dry_run && old != new {
         match new {
-            Some((content, metadata)) => api::publish(session, &key, content, metadata, replaces)?,
+            Some((content, metadata)) => {
+                api::publish(session, &key, content, metadata, replaces, comment)?
+            }
             None => api::delete(session, &key)?,
         }
+    }
+    if old == new && comment.is_some() {
+        note(&format!("{key} is unchanged, so the comment is not stored"));
     }
     if key.is_encrypted() && new.is_some() && !mode.dry_run {
         // Listeners compare the MD5 of the ciphertext.
@@ -209,8 +243,9 @@ fn read_if(
 }
 
 /// Rejects a config that only its clients can encrypt: a publish would drop its data key.
-fn check_decrypted(key: &Key, encrypted_data_key: &str) -> Result<(), Error> {
-    if encrypted_data_key.trim().is_empty() || key.data_id.starts_with("cipher-aes-") {
+fn check_decrypted(key: &Key, data_key: &str, is_ciphertext: bool) -> Result<(), Error> {
+    // Earlier server releases do not report `is_ciphertext`.
+    if data_key.trim().is_empty() || key.data_id.starts_with("cipher-aes-") && !is_ciphertext {
         return Ok(());
     }
     Err(Error::Input(format!("{key} is encrypted by a client plugin; publish it with that client")))
@@ -238,6 +273,7 @@ fn entry_json(entry: &HistoryEntry) -> Value {
         "user": entry.src_user,
         "address": entry.src_ip,
         "md5": entry.md5,
+        "comment": entry.comment,
     });
     if let Some(content) = &entry.content {
         json["content"] = content.as_str().into();

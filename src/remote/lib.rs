@@ -88,7 +88,9 @@ fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) ->
         ConfigCommand::List(filter) => config::list(session, filter)?,
         ConfigCommand::History { name, id: Some(id), .. } => config::version(session, name, *id)?,
         ConfigCommand::History { name, id: None, limit } => config::history(session, name, *limit)?,
-        ConfigCommand::Rollback { name, to, write } => config::rollback(session, name, *to, write)?,
+        ConfigCommand::Rollback { name, to, comment, write } => {
+            config::rollback(session, name, *to, comment.as_deref(), write)?;
+        }
         ConfigCommand::Watch { name, count } => watch::config(session, name, *count)?,
         ConfigCommand::Pull(pull) => sync::pull(session, pull)?,
         ConfigCommand::Diff(diff) => return sync::diff(session, diff, check),

@@ -58,8 +58,10 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
         ("groupNameParam", group.unwrap_or_default()),
         ("serviceNameParam", name.unwrap_or_default()),
     ];
-    let mut all: Vec<Service> =
-        session.client.pages("/v3/console/ns/service/list", &pairs, usize::MAX)?;
+    let all = session.client.pages("/v3/console/ns/service/list", &pairs, usize::MAX);
+    let mut all: Vec<Service> = all.map_err(|error| {
+        error.during(format_args!("failed to list the services of namespace {}", session.namespace))
+    })?;
     // The server also matches a part of the group.
     all.retain(|service| group.is_none_or(|group| group == service.group));
     session.output.print(&json!(all), || {
@@ -78,7 +80,7 @@ pub fn instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>,
             "service {}/{} does not exist in namespace {}",
             name.group, name.service, session.namespace
         )),
-        error => error,
+        error => error.during(format_args!("failed to read service {}", name.service)),
     })?;
     all.sort_by_cached_key(|it| (it.ip.clone(), it.port, it.cluster.clone()));
     Ok(all)
@@ -121,7 +123,10 @@ pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), E
     let pairs = [&pairs(session, &wanted.name)[..], &change].concat();
     session
         .client
-        .call(|http| http.json(Method::Put, "/v3/console/nacre/instances", &pairs, &[]))?;
+        .call(|http| http.json(Method::Put, "/v3/console/nacre/instances", &pairs, &[]))
+        .map_err(|error| {
+            error.during(format_args!("failed to update instances of {}", wanted.name.service))
+        })?;
     let result = |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "cluster": it.cluster, "enabled": enabled });
     session.output.print(&selected.iter().map(result).collect(), || {
         let state = if enabled { "enabled" } else { "disabled" };

@@ -115,6 +115,9 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
     let remedy =
         "Run config pull to fetch these changes, or config diff to review and overwrite them.";
     let mut report = Report::start(session.output, &workspace.items, mode.dry_run, remedy)?;
+    if apply.comment.is_some() {
+        note_unused_comment(&workspace.items);
+    }
     if !mode.dry_run {
         // Fails before the first publish if the directory is read-only.
         workspace.save()?;
@@ -134,7 +137,7 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
             if mode.wait {
                 pollers = Pollers::read(session, &item.key, item.versions.server.as_deref())?;
             }
-            upload(session, item)?;
+            upload(session, item, apply.comment.as_deref())?;
             item.set_synchronized(item.versions.file.clone());
             report.add(item);
         }
@@ -150,6 +153,14 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         false => Vec::new(),
     };
     report.finish(result.and(delivery::result(&pending)), &pending)
+}
+
+fn note_unused_comment(items: &[Item]) {
+    if items.iter().any(|item| item.action == Action::Delete) {
+        note("the comment is stored only with publishes, not with deletions");
+    } else if !items.iter().any(|item| item.action.is_write()) {
+        note("nothing has changed, so the comment is not stored");
+    }
 }
 
 fn existing(path: &Path) -> Result<Directory, Error> {
@@ -221,11 +232,12 @@ fn read_planned(session: &Session, item: &Item) -> Result<Option<api::Config>, E
     }
 }
 
-fn upload(session: &Session, item: &Item) -> Result<(), Error> {
+fn upload(session: &Session, item: &Item, comment: Option<&str>) -> Result<(), Error> {
     // Provides the metadata. It is also the only check before a deletion, which has no
     // compare-and-set.
     let current = read_planned(session, item)?;
+    current.iter().for_each(api::Config::warn_about_grays);
     let Some(content) = &item.content else { return api::delete(session, &item.key) };
     let metadata = current.map_or_else(|| new_metadata(&item.key), |config| config.metadata);
-    api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref())
+    api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
 }

@@ -47,6 +47,41 @@ fn a_publish_keeps_the_metadata_and_can_be_rolled_back() {
 }
 
 #[test]
+fn comments_are_shown_in_the_history() {
+    let (_server, cli) = start();
+    let put = cli.start("config put app - --comment created", "1").exits(0);
+    assert_eq!(put.stderr, "");
+    cli.ok("config pull d");
+    cli.write("d/DEFAULT_GROUP/app", "2");
+    cli.ok("config apply d -m two\nlines");
+    cli.fails(0, "config apply d -m unused", "the comment is not stored");
+    cli.fails(0, "config put app d/DEFAULT_GROUP/app -m unused", "the comment is not stored");
+    cli.fails(2, &format!("config rollback app -m {}", "x".repeat(513)), "1 to 512 characters");
+    cli.ok("config rollback app --comment reverted");
+    cli.put("app", "3");
+    let history = cli.json("config history app");
+    let comments: Value =
+        history.as_array().unwrap().iter().map(|it| it["comment"].clone()).collect();
+    assert_eq!(comments, json!(["", "reverted", "two\nlines", "created"]));
+    let table = cli.ok("config history app");
+    assert_contains(&table, "reverted");
+    assert_eq!(table.lines().count(), 5, "{table}");
+}
+
+#[test]
+fn changes_warn_about_gray_releases() {
+    let (server, cli) = start();
+    cli.put("g", "1");
+    let gray = "dataId=g&groupName=DEFAULT_GROUP&content=x&tag=canary";
+    request(&server, "POST", &format!("/v3/console/cs/config?{gray}"));
+    cli.ok("config pull d");
+    cli.write("d/DEFAULT_GROUP/g", "2");
+    for line in ["config apply d", "config rollback g", "config delete g --dry-run"] {
+        cli.fails(0, line, "has gray releases, which are still served: tag_canary");
+    }
+}
+
+#[test]
 fn bad_input_and_failed_conditions_write_nothing() {
     let (_server, cli) = start();
     cli.put("a.json", "{}");
@@ -64,7 +99,7 @@ fn bad_input_and_failed_conditions_write_nothing() {
     }
     cli.write("file", "[]");
     cli.fails(2, "config put a.json absent", "absent: No such file");
-    cli.fails(2, "config put a/b file", "dataId");
+    cli.fails(2, "config put a/b file", "validation failed:\n  DEFAULT_GROUP/a/b: Param 'dataId'");
     cli.fails(2, "config put a.json file -n typo", "namespace typo does not exist");
     cli.fails(2, "config put a.json file --namespace=", "namespace is empty");
     cli.fails(2, "config put a.json file --data .", "--data");
@@ -94,6 +129,9 @@ fn encrypted_configs_stay_out_of_directories() {
     request(&server, "POST", &format!("/v3/console/cs/config?{config}"));
     cli.write("file", "plain");
     cli.fails(2, "config put cipher-kms-db file -g G", "encrypted by a client plugin");
+    let config = "dataId=cipher-aes-other&groupName=G&content=x&encryptedDataKey=key";
+    request(&server, "POST", &format!("/v3/console/cs/config?{config}"));
+    cli.fails(2, "config put cipher-aes-other file -g G", "encrypted by a client plugin");
 }
 
 #[test]
@@ -127,7 +165,8 @@ fn wait_expects_long_polling_clients_to_return() {
     cli.put("p", "first");
     let watch = cli.start("config watch p", "");
     until("the watch polls", is_polling);
-    cli.put("p --wait", "second");
+    let output = cli.start("config put p - --wait", "second").exits(0);
+    assert_contains(&output.stderr, "listeners that are up to date: 1;");
     assert_contains(&watch.output().stdout, "second");
     drop(watch);
     until("the poll has ended", || !is_polling());
@@ -142,4 +181,6 @@ fn wait_expects_long_polling_clients_to_return() {
     let output = cli.start("config put p - --wait --wait-timeout 1", "third").exits(6);
     assert_contains(&output.stderr, "listener 127.0.0.1");
     once.join().unwrap().expect("a response");
+    let output = cli.start("config put p - --wait", "third").exits(0);
+    assert_contains(&output.stderr, "listeners that are up to date: 0;");
 }

@@ -4,7 +4,8 @@ use crate::certificates::{Certificates, borrowed};
 use crate::server::{Directory, Server, free_port};
 use crate::support::{Cli, assert_contains};
 use crate::wait::until;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
 
 const PASSWORD: &str = "correct-horse-battery";
 const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
@@ -39,6 +40,9 @@ fn login_over_tls_with_a_context_path() {
     anonymous.fails(0, "status", "members were not checked");
     admin.with("NACRE_PASSWORD", "wrong").fails(4, "config get a", "login as nacos");
     admin.fails(4, "config get a --user guest", "failed to read DEFAULT_GROUP/a");
+    let denied = "services of namespace public: user guest does not have the required permission";
+    admin.fails(4, "service list --user guest", denied);
+    anonymous.with("NACRE_TOKEN", "bad").fails(4, "config list", "new one with nacre login");
 
     anonymous.write("password", format!("{PASSWORD}\r\n"));
     let token = anonymous.ok("login --user nacos --password-file password");
@@ -53,6 +57,26 @@ fn login_over_tls_with_a_context_path() {
     admin.fails(2, "config get a --ca-file password", "password: ");
     let other = Certificates::make();
     admin.with("NACRE_CA_FILE", &other.path("authority")).fails(2, "config get a", "certificate");
+}
+
+#[test]
+fn proxy_pages_and_plaintext_ports_are_explained() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let page = "HTTP/1.1 413 Too Large\r\ncontent-length: 13\r\n\r\n<html></html>";
+    for (scheme, message) in [("http", "body size limit of a proxy"), ("https", "may not use TLS")]
+    {
+        let certificates = Certificates::make();
+        let mut cli = Cli::new(&format!("{scheme}://{address}"));
+        if scheme == "https" {
+            cli = cli.with("NACRE_CA_FILE", &certificates.path("authority"));
+        }
+        let command = cli.start("config get a", "");
+        let (mut stream, _) = listener.accept().unwrap();
+        assert!(stream.read(&mut [0; 4096]).unwrap() > 0);
+        stream.write_all(page.as_bytes()).unwrap();
+        assert_contains(&command.exits(2).stderr, message);
+    }
 }
 
 #[test]

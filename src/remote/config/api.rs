@@ -4,6 +4,7 @@ use crate::args::ConfigName;
 use crate::client::Session;
 use crate::error::Error;
 use crate::http::{Method, NO_CONTENT_MD5, Pair};
+use crate::output::note;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;
@@ -78,6 +79,21 @@ pub struct Config {
     pub metadata: Metadata,
     #[serde(default, skip_serializing)]
     pub encrypted_data_key: String,
+    #[serde(default, skip_serializing)]
+    pub gray_names: Vec<String>,
+    /// The server could not decrypt `content`.
+    #[serde(default, skip_serializing)]
+    pub is_ciphertext: bool,
+}
+
+impl Config {
+    /// Warns that a publish or a deletion does not reach the clients of gray releases.
+    pub fn warn_about_grays(&self) {
+        if !self.gray_names.is_empty() {
+            let (key, names) = (&self.key, self.gray_names.join(", "));
+            note(&format!("warning: {key} has gray releases, which are still served: {names}"));
+        }
+    }
 }
 
 /// A config in a list.
@@ -106,9 +122,13 @@ pub struct HistoryEntry {
     pub src_user: String,
     pub src_ip: String,
     pub app_name: String,
+    #[serde(default)]
+    pub comment: String,
     pub content: Option<String>,
     pub ext_info: Option<String>,
     pub encrypted_data_key: Option<String>,
+    #[serde(default)]
+    pub is_ciphertext: bool,
 }
 
 pub fn read(session: &Session, key: &Key) -> Result<Option<Config>, Error> {
@@ -141,6 +161,7 @@ pub fn publish(
     content: &str,
     metadata: &Metadata,
     replaces: Option<&str>,
+    comment: Option<&str>,
 ) -> Result<(), Error> {
     let fields = [
         ("content", content),
@@ -152,7 +173,8 @@ pub fn publish(
         ("effect", &metadata.effect),
         ("schema", &metadata.schema),
     ];
-    let pairs = [&key.pairs(session)[..], &fields].concat();
+    let mut pairs = [&key.pairs(session)[..], &fields].concat();
+    pairs.extend(comment.map(|comment| ("comment", comment)));
     let headers = [("casMd5", replaces.unwrap_or(NO_CONTENT_MD5))];
     match session.client.call(|http| http.json(Method::Post, CONFIG, &pairs, &headers)) {
         // An attempt whose response was lost may have succeeded.
@@ -161,6 +183,24 @@ pub fn publish(
             _ => Err(changed_concurrently(key)),
         },
         result => written(result, "publish", key),
+    }?;
+    if let Some(comment) = comment {
+        verify_comment(session, key, comment);
+    }
+    Ok(())
+}
+
+/// Warns if a comment was not stored: earlier releases ignore the parameter.
+fn verify_comment(session: &Session, key: &Key, comment: &str) {
+    /// Allows for concurrent publishes.
+    const ENTRIES: usize = 20;
+    match history(session, key, ENTRIES) {
+        Ok(entries) if entries.iter().any(|entry| entry.comment == comment) => {}
+        Ok(_) => note(&format!(
+            "warning: {key} was published, but the comment is not in its history; earlier server \
+             releases do not store comments"
+        )),
+        Err(error) => note(&format!("warning: failed to verify the comment on {key}: {error}")),
     }
 }
 

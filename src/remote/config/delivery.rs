@@ -3,10 +3,12 @@
 use super::api::Key;
 use crate::client::{JOBS, Session};
 use crate::error::{Error, listing};
+use crate::output::note;
 use crate::parallel;
 use nacre_runtime::executor::now;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
@@ -121,12 +123,14 @@ fn outdated(report: &Report, md5: &str) -> Vec<String> {
     found
 }
 
-fn pending(session: &Session, expected: &Expected) -> Result<Vec<String>, Error> {
+/// What does not have the version yet, and the number of visible listeners.
+fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64), Error> {
     let Expected { key, md5, pollers } = expected;
     let report = report(session, key)?;
     let mut found = outdated(&report, md5);
+    let listeners = report.clients as u64 + report.long_polls;
     if pollers.count == 0 || pollers.replaced_md5 == *md5 {
-        return Ok(found);
+        return Ok((found, listeners));
     }
     let current = addresses(session, key)?;
     let missing = pollers.count.saturating_sub(report.long_polls);
@@ -142,7 +146,7 @@ fn pending(session: &Session, expected: &Expected) -> Result<Vec<String>, Error>
             found.push(format!("listener {address}"));
         }
     }
-    Ok(found)
+    Ok((found, listeners))
 }
 
 /// Returns what is still pending after the timeout; nothing if all versions were delivered.
@@ -150,13 +154,18 @@ pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) ->
     let deadline = now() + Duration::from_secs(timeout_seconds);
     let mut waiting: Vec<_> =
         expected.iter().map(|it| (it, vec!["not checked in time".to_owned()])).collect();
-    let mut interval = INTERVAL_MIN;
+    let (mut interval, confirmed) = (INTERVAL_MIN, AtomicU64::new(0));
     loop {
         waiting = parallel::each(&waiting, JOBS, |(expected, before)| {
-            let found = match now() < deadline {
-                true => pending(session, expected).unwrap_or_else(|error| vec![error.to_string()]),
-                false => before.clone(),
+            let (found, listeners) = match now() < deadline {
+                true => {
+                    pending(session, expected).unwrap_or_else(|error| (vec![error.to_string()], 0))
+                }
+                false => (before.clone(), 0),
             };
+            if found.is_empty() {
+                confirmed.fetch_add(listeners, Ordering::Relaxed);
+            }
             (*expected, found)
         });
         waiting.retain(|(_, found)| !found.is_empty());
@@ -166,6 +175,12 @@ pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) ->
         }
         std::thread::sleep(interval.min(left));
         interval = (interval * 2).min(INTERVAL_MAX);
+    }
+    if waiting.is_empty() {
+        note(&format!(
+            "listeners that are up to date: {}; long-polling clients count only while they poll",
+            confirmed.into_inner()
+        ));
     }
     let mut lines = Vec::new();
     for (expected, found) in waiting {
