@@ -537,6 +537,143 @@ async function grayByTagAndLabel({
   assert.match(await readAs("rules.yaml", "127.0.0.2", "canary"), /not exist/);
 }
 
+async function orphanedGray({
+  page,
+  server,
+  open,
+  see,
+  click,
+  publish,
+  readAs,
+  submit,
+  checkPage,
+}) {
+  await publish("orphan.yaml", "v: all");
+  await publish("orphan.yaml", "v: canary", { tag: "canary" });
+  await server.api("DELETE", "v1/cs/configs", { dataId: "orphan.yaml", group: GROUP });
+  await open("#/ns/public/configs");
+  await checkPage("Gray releases are still served for 1 configuration that does not exist");
+  await click(`${GROUP}/orphan.yaml`, "link");
+  await see("matching clients still receive these releases");
+  await click("Stop tag_canary");
+  await submit("Stop gray release");
+  await page.getByText("matching clients still receive").waitFor({ state: "detached" });
+  assert.match(await readAs("orphan.yaml", "127.0.0.2", "canary"), /not exist/);
+}
+
+async function comments({
+  page,
+  server,
+  open,
+  see,
+  click,
+  fill,
+  press,
+  dialog,
+  publish,
+  edit,
+  write,
+  content,
+  url,
+  review,
+  submit,
+  checkPage,
+  MARKUP,
+}) {
+  await publish("why.yaml", "a: 1");
+  await edit("why.yaml");
+  await write("a: 2");
+  await review();
+  await fill("Comment", "x".repeat(513));
+  await see("Use at most 512 characters.");
+  assert.ok(await dialog.getByRole("button", { name: "Publish", exact: true }).isDisabled());
+  await fill("Comment", MARKUP);
+  await press("Enter");
+  await submit("Cancel");
+  assert.equal(await content("why.yaml"), "a: 1");
+  await review();
+  await submit("Publish");
+  await see(MARKUP);
+  await click("Undo");
+  await see("1 line added, 1 removed");
+  await fill("Comment", "Too many retries");
+  await submit("Roll back");
+  await open(`${url("why.yaml")}/versions`);
+  await checkPage("Too many retries");
+  assert.deepEqual(await page.locator(".config-comment-line").allTextContents(), [
+    "Too many retries",
+    MARKUP,
+  ]);
+
+  // A node of an earlier release ignores the parameter.
+  await page.route(
+    `${server.url}/v3/console/cs/config`,
+    (route) =>
+      route.continue({ postData: route.request().postData().replace("comment=", "ignored=") }),
+    { times: 1 },
+  );
+  await edit("why.yaml");
+  await write("a: 3");
+  await review();
+  await fill("Comment", "Lost");
+  await submit("Publish");
+  await see("The comment is not in the history.");
+}
+
+async function ciphertext({
+  open,
+  see,
+  click,
+  fill,
+  select,
+  publish,
+  edit,
+  write,
+  lines,
+  config,
+  url,
+  submit,
+  reviewAndPublish,
+}) {
+  const name = "cipher-kms-db.json";
+  const stored = async (dataId = name) => {
+    const { content, encryptedDataKey } = await config(dataId);
+    return [content, encryptedDataKey];
+  };
+  await publish(name, "first", { type: "json", encryptedDataKey: "key-1" });
+  await publish(name, "second", { type: "json", encryptedDataKey: "key-2" });
+  await edit(name);
+  await see("only that client can change it");
+  await write("damage");
+  assert.deepEqual(await lines(), ["second"]);
+  await fill("Description", "Database");
+  await reviewAndPublish();
+  assert.deepEqual(await stored(), ["second", "key-2"]);
+
+  await edit(name, "?newGray=true");
+  await select("Publish to", "Clients by tag");
+  await fill("Client tag", "canary");
+  await reviewAndPublish("Publish gray release");
+  await publish(name, "third", { type: "json", encryptedDataKey: "key-3" });
+  await open(url(name));
+  await click("Promote tag_canary");
+  await see("1 line added, 1 removed");
+  await submit("Publish to all clients");
+  assert.deepEqual(await stored(), ["second", "key-2"]);
+  await click("Undo");
+  await see("1 line added, 1 removed");
+  await submit("Roll back");
+  assert.deepEqual(await stored(), ["third", "key-3"]);
+
+  // The server decrypts this one, and encrypts it again.
+  await publish("cipher-aes-db", "a: 1");
+  await edit("cipher-aes-db");
+  await write("a: 2");
+  await reviewAndPublish();
+  const [content, key] = await stored("cipher-aes-db");
+  assert.deepEqual([content, key !== ""], ["a: 2", true]);
+}
+
 async function rollBack({
   page,
   open,
@@ -651,11 +788,11 @@ async function filterAndExport({ page, open, see, click, select, publish, listed
   await filter("Tag", "eu");
   await listed(["cache.yaml", "mail.yaml"]);
   assert.deepEqual(await exported("Export results"), ["cache.yaml", "mail.yaml"]);
-  await filter("Application", "shop");
+  await filter("Application", "SHOP");
   await listed(["cache.yaml"]);
   await select("Format", "json");
   await click("Clear filters");
-  await filter("Content", "redis");
+  await filter("Content", "Redis");
   await listed(["cache.yaml"]);
   assert.deepEqual(await exported("Export results"), ["cache.yaml"]);
   await open("#/ns/public/configs");
@@ -802,6 +939,43 @@ async function readOnly({ page, server, logIn, open, see, url }) {
   }
 }
 
+async function oneGroup({ page, server, logIn, open, see, click, listed, checkPage }) {
+  await server.addUser("scoped");
+  await server.api("POST", "v3/auth/role", { role: "one-group", username: "scoped" });
+  const permission = { role: "one-group", resource: `public:${GROUP}:*`, action: "rw" };
+  await server.api("POST", "v3/auth/permission", permission);
+  await logIn("scoped");
+  await open("#/ns/public/configs");
+  await checkPage("Filter by an exact group.");
+  await click(GROUP, "link");
+  await page.getByRole("searchbox", { name: "Data ID" }).fill("cache");
+  await listed(["cache.yaml"]);
+  await open("#/ns/public/services");
+  await see("A search finds the services that you may read.");
+  await open();
+  await see("You cannot view all services of this namespace");
+}
+
+async function slowClock({ page, open, listed }) {
+  await page.clock.setFixedTime(Date.now() - 24 * 3600 * 1000);
+  await open(`#/ns/public/configs?group=${GROUP}&name=cache`);
+  await listed(["cache.yaml"]);
+  const time = page.locator("tbody time");
+  assert.equal(await time.innerText(), await time.getAttribute("title"));
+}
+
+async function promoteChanged({ open, see, click, publish, url, readAs, submit }) {
+  await publish("moving.yaml", "v: 1");
+  await publish("moving.yaml", "v: 2", { tag: "canary" });
+  await open(url("moving.yaml"));
+  await click("Promote tag_canary");
+  await see("1 line added, 1 removed");
+  await publish("moving.yaml", "v: 3", { tag: "canary" });
+  await submit("Publish to all clients");
+  await see("Gray release tag_canary was not stopped");
+  assert.equal(await readAs("moving.yaml", "127.0.0.2", "canary"), "v: 3");
+}
+
 async function inChinese({ page, see, click, publish, edit, editor, dialog, content, submit }) {
   await publish("zh.yaml", "a: 1");
   await edit("zh.yaml");
@@ -818,7 +992,8 @@ async function inChinese({ page, see, click, publish, edit, editor, dialog, cont
 module.exports = {
   editing: journey([publishWithKeyboard, editorCommands, lineEndings, drafts, create]),
   "conflicts and interruptions": journey([merge, failedPublish, expiredSession]),
-  "gray releases": journey([grayByAddress, grayByTagAndLabel]),
+  "gray releases": journey([grayByAddress, grayByTagAndLabel, orphanedGray, promoteChanged]),
+  "comments and encryption": journey([ciphertext, comments]),
   "history on a cluster": journey([rollBack, undo, deleteAndRestore], { cluster: true }),
   "lists and transfers": journey([
     filterAndExport,
@@ -826,6 +1001,8 @@ module.exports = {
     cloneAndDelete,
     paging,
     readOnly,
+    oneGroup,
+    slowClock,
   ]),
   Chinese: journey([inChinese], { locale: "zh-CN" }),
 };

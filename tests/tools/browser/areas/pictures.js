@@ -94,7 +94,10 @@ module.exports = {
       await open(`${config}/versions`);
       await save("versions");
       await open(`${config}/edit`);
-      await page.locator(".cm-content").fill(PAYMENTS.replace("db1", "db2"));
+      // `fill` can type before CodeMirror has seen its selection. Chromium then replaces the text
+      // itself, with inline styles that violate the content security policy.
+      await page.locator(".cm-content").press("Control+a");
+      await page.keyboard.insertText(PAYMENTS.replace("db1", "db2"));
       await page.keyboard.press("Control+s");
       await dialog.getByText("db2").first().waitFor();
       await save("review");

@@ -222,6 +222,23 @@ module.exports = {
       await until(async () => (await page.getByText("Up", { exact: true }).count()) === 3);
       await see("Leader");
       await see("Free disk space");
+      // A learner is promoted too quickly to be observed, so the response gets three of them.
+      const nodes = `${server.url}/v3/console/core/cluster/nodes*`;
+      await page.route(nodes, async (route) => {
+        const json = await (await route.fetch()).json();
+        assert.ok(json.data.every((node) => node.extendInfo.raftVoter));
+        for (const ip of ["127.0.0.4", "127.0.0.5", "127.0.0.6"])
+          json.data.push({
+            address: `${ip}:1`,
+            ip,
+            state: "DOWN",
+            extendInfo: { raftVoter: false },
+          });
+        await route.fulfill({ json });
+      });
+      await see("Learner");
+      await see("3 of 6 nodes are down. The cluster still has a quorum.");
+      await page.unrouteAll({ behavior: "wait" });
       await server.nodes[2].kill();
       await see("1 of 3 nodes is down. The cluster still has a quorum.");
       await tab.shot("cluster");

@@ -34,6 +34,16 @@ function withHelpers(me: MeResponse) {
     ...me,
     isEnabled,
     namespaceName: (id: string) => find(id)?.name || id,
+    /** Whether the user may read only some groups or names of a namespace. */
+    readsPartly(namespace: string, kind: Module): boolean {
+      const access = find(namespace);
+      return !me.administrator && !!access && !access[kind].includes("r") && access.some.length > 0;
+    },
+    /** The groups that the user's partial permissions name. */
+    groupsIn(namespace: string): string[] {
+      const groups = find(namespace)?.some.map(({ resource }) => resource.split(":")[1] ?? "");
+      return [...new Set(groups)].filter((group) => group && group !== "*");
+    },
     /** Also true with write permission for only a part of the namespace. */
     canWrite(namespace: string, kind: Module): boolean {
       if (!isEnabled(kind)) return false;

@@ -4,6 +4,7 @@ import { common } from "@/lib/texts";
 import { classes } from "./classes";
 import type { Tone } from "./types";
 
+const NOW_MS = 5000;
 const DAY_MS = 86_400_000;
 
 export function Badge({
@@ -34,15 +35,15 @@ export function Name({ children }: { children: string }) {
   );
 }
 
-/** Relative within the last day, with the exact time as a tooltip. */
+/** Relative within the last day, with the exact time as a tooltip. A future time means clock skew. */
 export function Time({ value }: { value: number | string }) {
   const at = new Date(Number(value) || value);
   if (!value || Number.isNaN(at.getTime())) return <>—</>;
   const [age, exact] = [Date.now() - at.getTime(), formatTime(at.getTime())];
-  const relative = age < 5000 ? common.justNow : common.ago(formatDuration(age));
+  const relative = age < NOW_MS ? common.justNow : common.ago(formatDuration(age));
   return (
     <time class="nowrap" dateTime={at.toISOString()} title={exact}>
-      {age < DAY_MS ? relative : exact}
+      {age > -NOW_MS && age < DAY_MS ? relative : exact}
     </time>
   );
 }

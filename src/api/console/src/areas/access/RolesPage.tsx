@@ -1,28 +1,20 @@
 import { useRef, useState } from "preact/hooks";
-import Plus from "~icons/plus";
 import Trash from "~icons/trash";
-import { refreshAll, useQuery } from "@/lib/query";
-import { type PageProps, setQuery, usePaging } from "@/lib/router";
+import { refreshAll } from "@/lib/query";
+import type { PageProps } from "@/lib/router";
 import { serverState } from "@/lib/server";
 import { common } from "@/lib/texts";
 import {
   Alert,
-  Async,
   Button,
-  Card,
-  Empty,
+  type Column,
   FormDialog,
-  NoResults,
-  Page,
-  Pagination,
-  SearchField,
-  Table,
   TextField,
-  Toolbar,
   confirm,
   openDialog,
   toast,
 } from "@/ui";
+import { AccessPage } from "./AccessPage";
 import {
   ADMIN_ROLE,
   type Access,
@@ -32,7 +24,7 @@ import {
   loadAccess,
   saveRole,
 } from "./model";
-import { AuthOffWarning, Choices, PermissionEditor, PermissionList, memberName } from "./parts";
+import { Choices, PermissionEditor, PermissionList, memberName } from "./parts";
 import { t } from "./texts";
 
 const SHOWN_MEMBERS = 6;
@@ -126,85 +118,57 @@ async function remove(role: Role) {
   }
 }
 
-export function RolesPage({ query }: PageProps) {
-  const access = useQuery(loadAccess, []);
-  const { page, pageSize } = usePaging(query);
-  const filter = query.get("name") ?? "";
-  const setFilter = (name: string) => setQuery({ name, page: null }, { replace: true });
-  const matches = (role: Role) =>
-    [role.name, ...role.members].some((text) => text.toLowerCase().includes(filter.toLowerCase()));
-  const list = (all: Access) => {
-    const roles = all.roles.filter(matches);
-    const actions = (role: Role) =>
-      role.name !== ADMIN_ROLE && (
-        <>
-          <Button small label={`${common.edit} ${role.name}`} onClick={() => edit(all, role)}>
-            {common.edit}
-          </Button>
-          <Button
-            small
-            variant="ghost"
-            icon={Trash}
-            label={`${common.delete} ${role.name}`}
-            onClick={() => remove(role)}
-          />
-        </>
-      );
-    return (
+function columns(all: Access): Column<Role>[] {
+  const actions = (role: Role) =>
+    role.name !== ADMIN_ROLE && (
       <>
-        <Table
-          label={t.roles}
-          rows={roles.slice((page - 1) * pageSize, page * pageSize)}
-          rowKey={(role) => role.name}
-          empty={filter ? <NoResults onClear={() => setFilter("")} /> : <Empty title={t.noRoles} />}
-          columns={[
-            {
-              header: t.role,
-              kind: "name",
-              cell: (role) => (
-                <>
-                  {role.name}
-                  {isPersonal(role) && <div class="muted small">{t.personal}</div>}
-                </>
-              ),
-            },
-            { header: t.members, cell: (role) => <Members role={role} /> },
-            {
-              header: t.permissions,
-              cell: (role) =>
-                role.name === ADMIN_ROLE ? (
-                  t.everything
-                ) : (
-                  <PermissionList permissions={role.permissions} />
-                ),
-            },
-            { header: common.actions, kind: "actions", cell: actions },
-          ]}
+        <Button small label={`${common.edit} ${role.name}`} onClick={() => edit(all, role)}>
+          {common.edit}
+        </Button>
+        <Button
+          small
+          variant="ghost"
+          icon={Trash}
+          label={`${common.delete} ${role.name}`}
+          onClick={() => remove(role)}
         />
-        <Pagination total={roles.length} query={query} />
       </>
     );
-  };
-  const { data } = access;
+  return [
+    {
+      header: t.role,
+      kind: "name",
+      cell: (role) => (
+        <>
+          {role.name}
+          {isPersonal(role) && <div class="muted small">{t.personal}</div>}
+        </>
+      ),
+    },
+    { header: t.members, cell: (role) => <Members role={role} /> },
+    {
+      header: t.permissions,
+      cell: (role) =>
+        role.name === ADMIN_ROLE ? t.everything : <PermissionList permissions={role.permissions} />,
+    },
+    { header: common.actions, kind: "actions", cell: actions },
+  ];
+}
+
+export function RolesPage({ query }: PageProps) {
   return (
-    <Page
+    <AccessPage
+      query={query}
       title={t.roles}
       subtitle={t.rolesSubtitle}
-      actions={
-        data && (
-          <Button variant="primary" icon={Plus} onClick={() => edit(data)}>
-            {t.createRole}
-          </Button>
-        )
+      emptyTitle={t.noRoles}
+      createLabel={t.createRole}
+      onCreate={edit}
+      rows={(all, matches) =>
+        all.roles.filter((role) => [role.name, ...role.members].some(matches))
       }
-    >
-      <AuthOffWarning />
-      <Card flush>
-        <Toolbar>
-          <SearchField label={t.filterUsers} value={filter} onChange={setFilter} />
-        </Toolbar>
-        <Async query={access}>{list}</Async>
-      </Card>
-    </Page>
+      rowKey={(role) => role.name}
+      columns={columns}
+    />
   );
 }

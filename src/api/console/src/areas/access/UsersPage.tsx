@@ -1,38 +1,14 @@
 import Eye from "~icons/eye";
 import KeyRound from "~icons/key-round";
-import Plus from "~icons/plus";
 import Trash from "~icons/trash";
-import { refreshAll, useQuery } from "@/lib/query";
-import { type PageProps, navigate, setQuery, usePaging } from "@/lib/router";
+import { refreshAll } from "@/lib/query";
+import { type PageProps, navigate } from "@/lib/router";
 import { hasLocalPassword, reloadMe, useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import {
-  Async,
-  Badge,
-  Button,
-  Card,
-  Empty,
-  Menu,
-  NoResults,
-  Page,
-  Pagination,
-  SearchField,
-  Table,
-  Toolbar,
-  confirm,
-  openDialog,
-  toast,
-} from "@/ui";
-import {
-  ADMIN_ROLE,
-  type Access,
-  type Role,
-  deleteUser,
-  isPersonal,
-  loadAccess,
-  rolesOf,
-} from "./model";
-import { AuthOffWarning, PermissionList } from "./parts";
+import { Badge, Button, type Column, Menu, confirm, openDialog, toast } from "@/ui";
+import { AccessPage } from "./AccessPage";
+import { ADMIN_ROLE, type Access, type Role, deleteUser, isPersonal, rolesOf } from "./model";
+import { PermissionList } from "./parts";
 import { t } from "./texts";
 import { ResetPassword, UserDialog } from "./UserDialogs";
 
@@ -112,79 +88,53 @@ function RoleBadges({ roles }: { roles: Role[] }) {
   );
 }
 
+function findUsers(all: Access, matches: (name: string) => boolean) {
+  const members = new Set(
+    all.roles.filter((role) => matches(role.name)).flatMap((role) => role.members),
+  );
+  return all.users.filter((name) => matches(name) || members.has(name));
+}
+
 export function UsersPage({ query }: PageProps) {
   const me = useMe();
-  const access = useQuery(loadAccess, []);
-  const { page, pageSize } = usePaging(query);
-  const filter = query.get("name") ?? "";
-  const setFilter = (name: string) => setQuery({ name, page: null }, { replace: true });
-  const matches = (text: string) => text.toLowerCase().includes(filter.toLowerCase());
-  const list = (all: Access) => {
-    const members = new Set(
-      all.roles.filter((role) => matches(role.name)).flatMap((role) => role.members),
-    );
-    const names = all.users.filter((name) => matches(name) || members.has(name));
-    const rows = names
-      .slice((page - 1) * pageSize, page * pageSize)
-      .map((name) => ({ name, roles: rolesOf(all, name) }));
-    return (
-      <>
-        <Table
-          label={t.users}
-          rows={rows}
-          rowKey={(user) => user.name}
-          empty={filter ? <NoResults onClear={() => setFilter("")} /> : <Empty title={t.noUsers} />}
-          columns={[
-            {
-              header: t.username,
-              kind: "name",
-              cell: ({ name }) => (
-                <span class="row">
-                  {name} {name === me.username && <Badge tone="success">{t.you}</Badge>}
-                </span>
-              ),
-            },
-            { header: t.role, cell: (user) => <RoleBadges roles={user.roles} /> },
-            {
-              header: t.permissions,
-              cell: (user) =>
-                isAdmin(user) ? (
-                  t.everything
-                ) : (
-                  <PermissionList permissions={user.roles.flatMap((role) => role.permissions)} />
-                ),
-            },
-            {
-              header: common.actions,
-              kind: "actions",
-              cell: (user) => <Actions user={user} access={all} />,
-            },
-          ]}
-        />
-        <Pagination total={names.length} query={query} />
-      </>
-    );
+  const columns = (all: Access): Column<string>[] => {
+    const userOf = (name: string): User => ({ name, roles: rolesOf(all, name) });
+    const permissions = (user: User) =>
+      isAdmin(user) ? (
+        t.everything
+      ) : (
+        <PermissionList permissions={user.roles.flatMap((role) => role.permissions)} />
+      );
+    return [
+      {
+        header: t.username,
+        kind: "name",
+        cell: (name) => (
+          <span class="row">
+            {name} {name === me.username && <Badge tone="success">{t.you}</Badge>}
+          </span>
+        ),
+      },
+      { header: t.role, cell: (name) => <RoleBadges roles={rolesOf(all, name)} /> },
+      { header: t.permissions, cell: (name) => permissions(userOf(name)) },
+      {
+        header: common.actions,
+        kind: "actions",
+        cell: (name) => <Actions user={userOf(name)} access={all} />,
+      },
+    ];
   };
-  const { data } = access;
   return (
-    <Page
+    <AccessPage
+      query={query}
       title={t.users}
       subtitle={t.usersSubtitle}
-      actions={
-        data && (
-          <Button variant="primary" icon={Plus} onClick={() => edit(data)}>
-            {t.addUser}
-          </Button>
-        )
-      }
-    >
-      <AuthOffWarning />
-      <Card flush>
-        <Toolbar>
-          <SearchField label={t.filterUsers} value={filter} onChange={setFilter} />
-        </Toolbar>
-        <Async query={access}>{list}</Async>
-      </Card>
-    </Page>
+      emptyTitle={t.noUsers}
+      createLabel={t.addUser}
+      onCreate={edit}
+      rows={findUsers}
+      rowKey={(name) => name}
+      columns={columns}
+    />
   );
 }

@@ -4,11 +4,9 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import Plus from "~icons/plus";
 import X from "~icons/x";
-import { serverState } from "@/lib/server";
 import { useMe } from "@/lib/session";
-import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
-import { Alert, Badge, Button, Checkbox, SearchField, SelectField, TextField } from "@/ui";
+import { Badge, Button, Checkbox, SearchField, SelectField, TextField } from "@/ui";
 import { type Action, PROVIDER_MEMBER, type Permission, distinct, permissionKey } from "./model";
 import { t } from "./texts";
 
@@ -21,12 +19,6 @@ const wholeNamespace = (id: string) => `${id}:*:*`;
 
 export const memberName = (username: string) =>
   username === PROVIDER_MEMBER ? t.providerGroups : username;
-
-export function AuthOffWarning() {
-  return useStore(serverState).auth_enabled === "false" ? (
-    <Alert tone="warning">{t.authOff}</Alert>
-  ) : null;
-}
 
 export function PermissionList({ permissions }: { permissions: Permission[] }) {
   const me = useMe();

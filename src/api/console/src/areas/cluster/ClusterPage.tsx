@@ -30,9 +30,16 @@ function State({ node }: { node: Node }) {
   );
 }
 
+function Role({ node }: { node: Node }) {
+  if (!node.isVoter) return <Badge title={t.learnerHint}>{t.learner}</Badge>;
+  if (!node.isUp) return null;
+  return node.isLeader ? <Badge tone="info">{t.leader}</Badge> : <Badge>{t.follower}</Badge>;
+}
+
 function Nodes({ nodes }: { nodes: Node[] }) {
   const down = nodes.filter((node) => !node.isUp).length;
-  const hasQuorum = down * 2 < nodes.length;
+  const voters = nodes.filter((node) => node.isVoter);
+  const hasQuorum = voters.filter((node) => node.isUp).length * 2 > voters.length;
   return (
     <>
       {down > 0 && (
@@ -53,9 +60,7 @@ function Nodes({ nodes }: { nodes: Node[] }) {
           { header: common.status, cell: (node) => <State node={node} /> },
           nodes.length > 1 && {
             header: t.role,
-            cell: (node) =>
-              node.isUp &&
-              (node.isLeader ? <Badge tone="info">{t.leader}</Badge> : <Badge>{t.follower}</Badge>),
+            cell: (node) => <Role node={node} />,
           },
           { header: t.version, cell: (node) => node.version || "—" },
         ]}

@@ -9,6 +9,7 @@ interface Member {
   extendInfo?: {
     version?: string;
     raftPort?: string;
+    raftVoter?: boolean;
     raftMetaData?: { metaDataMap?: Record<string, { leader?: string } | undefined> };
   };
 }
@@ -21,7 +22,15 @@ export async function loadNodes(signal: AbortSignal) {
   return members.map(({ address, ip, state, extendInfo }) => {
     const raftAddress = `${ip}:${extendInfo?.raftPort ?? ""}`;
     const isLeader = raft?.leader === raftAddress;
-    return { address, state, isLeader, isUp: state === "UP", version: extendInfo?.version ?? "" };
+    const isVoter = extendInfo?.raftVoter !== false;
+    return {
+      address,
+      state,
+      isLeader,
+      isVoter,
+      isUp: state === "UP",
+      version: extendInfo?.version ?? "",
+    };
   });
 }
 

@@ -13,6 +13,8 @@ export const t = defineTexts(
     suspicious: "Suspect",
     leader: "Leader",
     follower: "Follower",
+    learner: "Learner",
+    learnerHint: "Replicates the log, but does not vote",
     quorum: (down: number, all: number) =>
       `${down} of ${all} nodes ${down === 1 ? "is" : "are"} down. The cluster still has a quorum.`,
     noQuorum: (down: number, all: number) =>
@@ -60,6 +62,8 @@ export const t = defineTexts(
     suspicious: "可疑",
     leader: "Leader",
     follower: "Follower",
+    learner: "Learner",
+    learnerHint: "复制日志，但不参与投票",
     quorum: (down, all) => `${all} 个节点中有 ${down} 个离线，集群仍满足多数派。`,
     noQuorum: (down, all) =>
       `${all} 个节点中有 ${down} 个离线。集群失去多数派，配置、用户和持久化实例的写入会被拒绝。`,

@@ -87,7 +87,7 @@ async function showDifference(title: string, here: ResourceKey, there: ResourceK
 async function copy(source: ResourceKey, target: ResourceKey, targetName: string) {
   const config = await getConfig(source);
   if (!config) throw new Error(t.notFound);
-  const { content, type } = config;
+  const { content, type, dataKey } = config;
   const editFirst = (current: Config) => {
     if (
       !saveDraft(draftKey(target, { kind: "edit" }), {
@@ -105,9 +105,11 @@ async function copy(source: ResourceKey, target: ResourceKey, targetName: string
     success: t.published,
     target,
     // An existing configuration keeps its description, application and tags.
-    version: (current) => ({ ...detailsOf(current ?? config), content, type }),
+    version: (current) => ({ ...detailsOf(current ?? config), content, type, dataKey }),
     footer: (current) =>
-      current && <Button onClick={async () => editFirst(current)}>{t.editFirst}</Button>,
+      current &&
+      !current.dataKey &&
+      !dataKey && <Button onClick={async () => editFirst(current)}>{t.editFirst}</Button>,
   });
 }
 

@@ -53,7 +53,7 @@ function DeleteDialog({
 
   async function remove() {
     try {
-      // Releases outlive their configuration and would still be served, with no page to show them.
+      // Releases outlive their configuration and would still be served.
       for (const { key, grayNames } of items)
         for (const name of grayNames) await stopGray(key, name);
       const ids = rows.map((row) => row.id).join(",");

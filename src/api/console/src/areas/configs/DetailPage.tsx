@@ -122,6 +122,9 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
               )}
             </span>,
           ],
+          change?.comment
+            ? [t.comment, <span class="config-comment">{change.comment}</span>]
+            : undefined,
         ]}
       />
     </div>
@@ -203,6 +206,7 @@ export function DetailPage(props: PageProps) {
   const badges = (
     <>
       {query.data && config && <DeliveryBadge delivery={query.data.delivery} />}
+      {config?.dataKey && <Badge tone="info">{t.encrypted}</Badge>}
       {!canWrite && <Badge>{t.readOnly}</Badge>}
     </>
   );
@@ -219,18 +223,16 @@ export function DetailPage(props: PageProps) {
         {({ config, delivery, change, grays }) => (
           <>
             {config ? (
-              <>
-                <Summary configKey={key} config={config} change={change} canWrite={canWrite} />
-                {grays.length > 0 && (
-                  <GrayReleases configKey={key} config={config} grays={grays} canWrite={canWrite} />
-                )}
-                <Content config={config} />
-              </>
+              <Summary configKey={key} config={config} change={change} canWrite={canWrite} />
             ) : (
               <Card>
                 <Missing configKey={key} change={change} canWrite={canWrite} />
               </Card>
             )}
+            {grays.length > 0 && (
+              <GrayReleases configKey={key} config={config} grays={grays} canWrite={canWrite} />
+            )}
+            {config && <Content config={config} />}
             <Listeners delivery={delivery} />
           </>
         )}

@@ -3,6 +3,7 @@ import { refreshAll } from "@/lib/query";
 import { type ResourceKey, configUrl } from "@/lib/router";
 import { common } from "@/lib/texts";
 import {
+  Alert,
   Badge,
   Button,
   Card,
@@ -23,10 +24,10 @@ import { t } from "./texts";
 export const grayEditUrl = (key: ResourceKey, gray: string) =>
   `${configUrl(key)}/edit?${new URLSearchParams({ gray })}`;
 
-const showChanges = (key: ResourceKey, config: Config, gray: Gray) =>
+const showChanges = (key: ResourceKey, config: Config | null, gray: Gray) =>
   openDialog((close) => (
     <Dialog wide title={t.grayChanges(gray.grayName)} onClose={close}>
-      <ContentDiff config={key} before={config.content} after={gray.content} />
+      <ContentDiff config={key} before={config?.content ?? ""} after={gray.content} />
     </Dialog>
   ));
 
@@ -39,19 +40,25 @@ const promote = (key: ResourceKey, gray: Gray) =>
     target: key,
     promotes: gray.grayName,
     // A release that was published through the API has no details of its own.
-    version: (current) => ({ ...detailsOf(current ?? gray), content: gray.content }),
+    version: (current) => ({
+      ...detailsOf(current ?? gray),
+      content: gray.content,
+      dataKey: gray.dataKey,
+    }),
     async after() {
       // A release that was edited meanwhile has content that was not promoted.
-      if ((await getGray(key, gray.grayName))?.md5 === gray.md5) await stopGray(key, gray.grayName);
+      const latest = await getGray(key, gray.grayName);
+      if (latest?.md5 === gray.md5) await stopGray(key, gray.grayName);
+      else if (latest) toast.error(new Error(t.grayNotStopped(gray.grayName)));
     },
   });
 
-async function stop(key: ResourceKey, { grayName, rule }: Gray) {
+async function stop(key: ResourceKey, { grayName, rule }: Gray, isOrphaned: boolean) {
   const isStopped = await confirm({
     title: t.stopTitle(grayName),
     reach: (
       <>
-        <p>{t.stopReach}</p>
+        <p>{isOrphaned ? t.stopOrphanReach : t.stopReach}</p>
         <p class="code-block mono">{rule.expr}</p>
       </>
     ),
@@ -66,7 +73,7 @@ async function stop(key: ResourceKey, { grayName, rule }: Gray) {
 
 interface Props {
   configKey: ResourceKey;
-  config: Config;
+  config: Config | null;
   grays: Gray[];
   canWrite: boolean;
 }
@@ -85,7 +92,11 @@ export function GrayReleases({ configKey: key, config, grays, canWrite }: Props)
           <>
             <Button {...named(common.edit)} href={grayEditUrl(key, gray.grayName)} />
             <Button {...named(t.promote)} onClick={() => void promote(key, gray)} />
-            <Button {...named(t.stop)} variant="danger" onClick={() => void stop(key, gray)} />
+            <Button
+              {...named(t.stop)}
+              variant="danger"
+              onClick={() => void stop(key, gray, !config)}
+            />
           </>
         )}
       </>
@@ -106,6 +117,7 @@ export function GrayReleases({ configKey: key, config, grays, canWrite }: Props)
   ];
   return (
     <Card flush title={t.grayReleases} actions={<span class="muted small">{t.grayOrder}</span>}>
+      {!config && <Alert tone="warning">{t.graysStillServed}</Alert>}
       <Table
         label={t.grayReleases}
         columns={columns}

@@ -106,6 +106,7 @@ function VersionCard({ configKey: key, id, current, tab }: VersionProps) {
       ) : (
         <div class="card-body stack">
           <p class="muted">{t.changedBy(change.srcUser, change.srcIp)}</p>
+          {change.comment && <p class="config-comment">{change.comment}</p>}
           {!isGray && after && <FieldChanges changes={changedDetails(before, after)} />}
           <ContentDiff
             key={tab}
@@ -155,13 +156,17 @@ export function HistoryPage(props: PageProps) {
       header: t.time,
       kind: "name",
       cell: (row) => (
-        <a
-          class="nowrap"
-          href={versionUrl(row.id)}
-          aria-current={row.id === selected ? "true" : undefined}
-        >
-          {formatTime(row.modifyTime)}
-        </a>
+        <>
+          {" "}
+          <a
+            class="nowrap"
+            href={versionUrl(row.id)}
+            aria-current={row.id === selected ? "true" : undefined}
+          >
+            {formatTime(row.modifyTime)}
+          </a>
+          {row.comment && <div class="config-comment-line muted small">{row.comment}</div>}
+        </>
       ),
     },
     { header: t.operation, cell: (row) => <Operation row={row} /> },

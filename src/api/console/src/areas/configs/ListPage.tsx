@@ -11,12 +11,14 @@ import { type PageProps, configUrl, listUrl, navigate, setQuery, usePaging } fro
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
+  Alert,
   Async,
   Badge,
   Button,
   Card,
   type Column,
   Empty,
+  ErrorAlert,
   Menu,
   Name,
   NoResults,
@@ -30,6 +32,7 @@ import {
 } from "@/ui";
 import { confirmDelete } from "./DeleteDialog";
 import { type ConfigRow, FORMATS, keyOfRow } from "./api";
+import { getOrphans } from "./gray";
 import { t } from "./texts";
 import { TransferReport } from "./transfer/Report";
 import { openClone, openImport } from "./transfer/dialogs";
@@ -48,16 +51,20 @@ const FILTERS = [...Object.keys(TEXT_FILTERS), "type"];
 const EXPORT_IDS_MAX = 500;
 const EXPORT_TIMEOUT_MS = 600_000;
 
+const ORPHANS_SHOWN = 10;
+
 type Filter = ReturnType<typeof filterOf>;
 
-function filterOf(namespaceId: string, query: URLSearchParams) {
+/** The server authorizes a list by its group, so with a partial permission that must be exact. */
+function filterOf(namespaceId: string, query: URLSearchParams, isGroupExact: boolean) {
   const value = (name: string) => query.get(name)?.trim() || undefined;
   const containing = (name: string) => value(name) && `*${value(name)}*`;
   return {
     namespaceId,
     search: "blur",
+    ignoreCase: true,
     dataId: containing("name"),
-    groupName: containing("group"),
+    groupName: isGroupExact ? value("group") : containing("group"),
     configDetail: containing("text"),
     appName: value("app"),
     configTags: value("tag"),
@@ -105,6 +112,26 @@ function Filters({ query }: { query: URLSearchParams }) {
   );
 }
 
+function OwnGroups({ namespace }: { namespace: string }) {
+  return (
+    <Alert title={t.enterGroup}>
+      <span class="row">
+        {useMe()
+          .groupsIn(namespace)
+          .map((group) => (
+            <a
+              key={group}
+              class="config-link"
+              href={`${listUrl(namespace, "configs")}?${new URLSearchParams({ group })}`}
+            >
+              <Name>{group}</Name>
+            </a>
+          ))}
+      </span>
+    </Alert>
+  );
+}
+
 function NoMatches({ namespace, query }: Omit<PageProps, "params">) {
   const text = query.get("name");
   return (
@@ -118,12 +145,38 @@ function NoMatches({ namespace, query }: Omit<PageProps, "params">) {
   );
 }
 
+/** Finding them reads every configuration, so the query is not repeated. */
+function Orphans({ namespace }: { namespace: string }) {
+  const { data, error } = useQuery(
+    (signal) => getOrphans({ namespaceId: namespace, pageSize: ORPHANS_SHOWN }, signal),
+    [namespace],
+  );
+  if (!data?.rows.length) return error ? <ErrorAlert error={error} /> : null;
+  return (
+    <Alert tone="warning" title={t.orphans(data.totalCount)}>
+      <span class="row">
+        {data.rows.map((row) => (
+          <a
+            key={`${row.groupName}/${row.dataId}`}
+            class="config-link"
+            href={configUrl(keyOfRow(namespace, row))}
+          >
+            <Name>{`${row.groupName}/${row.dataId}`}</Name>
+          </a>
+        ))}
+        {data.totalCount > data.rows.length && t.showing(data.rows.length, data.totalCount)}
+      </span>
+    </Alert>
+  );
+}
+
 export function ListPage({ namespace, query }: PageProps) {
   const me = useMe();
   const canWrite = me.canWrite(namespace, "configs");
   const canClone = me.namespaces.some((each) => me.canWrite(each.namespace, "configs"));
   const { page, pageSize } = usePaging(query);
-  const filter = filterOf(namespace, query);
+  const readsPartly = me.readsPartly(namespace, "configs");
+  const filter = filterOf(namespace, query, readsPartly);
   const view = JSON.stringify([filter, page, pageSize]);
   // A content filter reads every configuration, which is too expensive to repeat.
   const list = useQuery((signal) => listConfigs(filter, page, pageSize, signal), [view], {
@@ -208,6 +261,7 @@ export function ListPage({ namespace, query }: PageProps) {
       <TransferReport />
       <Card flush>
         <Filters query={query} />
+        {readsPartly && <OwnGroups namespace={namespace} />}
         <Async query={list}>
           {({ totalCount, pageItems }) => (
             <>
@@ -228,6 +282,8 @@ export function ListPage({ namespace, query }: PageProps) {
           )}
         </Async>
       </Card>
+      {/* Below the list, so that its rows do not move when this arrives. */}
+      {!list.error && !readsPartly && <Orphans namespace={namespace} />}
       {rows.length > 0 && (
         <div class="config-selection">
           <Toolbar>

@@ -13,12 +13,14 @@ import {
   type Config,
   EMPTY_MD5,
   type Version,
+  formatToCheck,
   getConfig,
   getDelivery,
   isConflict,
   publishConfig,
   review,
 } from "./api";
+import { CommentField, isCommentTooLong, verifyComment } from "./comment";
 import { t } from "./texts";
 
 /** Submits the enclosing form on Ctrl+Enter. */
@@ -49,13 +51,15 @@ interface Publication {
 
 function PublishDialog({ target, close, ...props }: Publication & { close: () => void }) {
   const [hasConflict, setHasConflict] = useState(false);
+  const [comment, setComment] = useState("");
   const query = useQuery(async (signal) => {
     const [current, delivery] = await Promise.all([
       getConfig(target, signal),
       getDelivery(target, signal),
     ]);
     const version = props.version(current);
-    const { content, type } = version;
+    const { content } = version;
+    const type = formatToCheck(version.type, version.dataKey);
     return {
       current,
       delivery,
@@ -70,13 +74,19 @@ function PublishDialog({ target, close, ...props }: Publication & { close: () =>
     try {
       // The compare-and-swap covers only the content, so details are taken from the latest state.
       const latest = await getConfig(target);
-      await publishConfig(target, props.version(latest ?? current), current?.md5 ?? EMPTY_MD5);
+      await publishConfig(
+        target,
+        props.version(latest ?? current),
+        current?.md5 ?? EMPTY_MD5,
+        comment,
+      );
     } catch (error) {
       if (!isConflict(error)) throw error;
       setHasConflict(true);
       query.reload();
       return false;
     }
+    verifyComment(target, comment);
     await props.after?.();
     toast.success(props.success);
     refreshAll();
@@ -93,13 +103,14 @@ function PublishDialog({ target, close, ...props }: Publication & { close: () =>
       wide
       title={props.title}
       submitLabel={props.action}
-      submitDisabled={!query.data}
+      submitDisabled={!query.data || isCommentTooLong(comment)}
       onSubmit={publish}
       onClose={close}
       footer={footer}
     >
       {hasConflict && <Alert tone="danger">{t.changedMeanwhile}</Alert>}
       {props.note && <p>{props.note}</p>}
+      <CommentField value={comment} onChange={setComment} />
       <Async query={query}>
         {({ current, delivery, version, changes, problems }) => (
           <>
@@ -107,6 +118,9 @@ function PublishDialog({ target, close, ...props }: Publication & { close: () =>
               delivery={delivery}
               grayCount={current?.grayNames?.filter((name) => name !== props.promotes).length}
             />
+            {current?.dataKey && !version.dataKey && (
+              <Alert tone="danger">{t.replacesCiphertext}</Alert>
+            )}
             {problems[0] && (
               <Alert tone="danger" title={t.formatErrors(problems.length)}>
                 {t.problem(problems[0])}

@@ -36,7 +36,20 @@ export interface Details {
 
 export interface Version extends Details {
   content: string;
+  /** Set if `content` is ciphertext that only clients can decrypt. They need this key for it. */
+  dataKey?: string;
 }
+
+/** The server's fields from which `dataKey` is derived. */
+export interface Encryption {
+  encryptedDataKey: string;
+  isCiphertext?: boolean;
+}
+
+export const withDataKey = <T extends Encryption>(config: T) => ({
+  ...config,
+  dataKey: config.isCiphertext ? config.encryptedDataKey : undefined,
+});
 
 export interface Config extends ConfigRow, Version {
   md5: string;
@@ -58,6 +71,7 @@ export interface HistoryRow extends Author {
   /** "I", "U" or "D", padded with spaces. */
   opType: string;
   publishType: "formal" | "gray";
+  comment?: string;
   modifyTime: number;
 }
 
@@ -156,20 +170,34 @@ export function nullIfNotFound(error: unknown): null {
 }
 
 export const getConfig = (key: ResourceKey, signal?: AbortSignal) =>
-  api.get<Config>("console/cs/config", paramsOf(key), { signal }).catch(nullIfNotFound);
+  api
+    .get<Config & Encryption>("console/cs/config", paramsOf(key), { signal })
+    .then<Config, null>(withDataKey, nullIfNotFound);
 
 export const getDelivery = (key: ResourceKey, signal?: AbortSignal) =>
   api.get<Delivery>("console/cs/config/delivery", paramsOf(key), { signal });
 
 export const listenerCount = ({ clients, longPolls }: Delivery) => clients + longPolls;
 
+/** The parameters of every publish. */
+export const publishParams = (key: ResourceKey, version: Version, comment: string) => ({
+  ...paramsOf(key),
+  ...detailsOf(version),
+  content: version.content,
+  encryptedDataKey: version.dataKey,
+  comment: comment.trim() || undefined,
+});
+
 /** Publishes to all clients, unless the content's MD5 is no longer `casMd5`. */
-export const publishConfig = (key: ResourceKey, version: Version, casMd5: string) =>
-  api.post(
-    "console/cs/config",
-    { ...paramsOf(key), ...detailsOf(version), content: version.content },
-    { headers: { casMd5 } },
-  );
+export const publishConfig = (
+  key: ResourceKey,
+  version: Version,
+  casMd5: string,
+  comment: string,
+) => api.post("console/cs/config", publishParams(key, version, comment), { headers: { casMd5 } });
+
+/** The format to check a content against. Ciphertext has none. */
+export const formatToCheck = (type: string, dataKey?: string) => (dataKey ? "text" : type);
 
 /** Checks `content` and compares it with `before`. With `baseMd5`, also merges the two. */
 export async function review(
@@ -200,9 +228,10 @@ export type Change = Awaited<ReturnType<typeof getChange>>;
 
 /** One history entry, with the versions before and after it. */
 export async function getChange(key: ResourceKey, id: string, signal?: AbortSignal) {
-  type Response = Pick<HistoryRow, "opType" | "publishType" | "srcUser" | "srcIp"> &
+  type Response = Pick<HistoryRow, "opType" | "publishType" | "srcUser" | "srcIp" | "comment"> &
+    Partial<Record<`${"original" | "updated"}IsCiphertext`, boolean | null>> &
     Record<
-      | `${"original" | "updated"}${"Content" | "AppName"}`
+      | `${"original" | "updated"}${"Content" | "AppName" | "EncryptedDataKey"}`
       | "originalExtInfo"
       | "updateExtInfo"
       | "grayName",
@@ -215,8 +244,18 @@ export async function getChange(key: ResourceKey, id: string, signal?: AbortSign
   );
   return {
     ...change,
-    before: versionOf(change.originalContent, change.originalAppName, change.originalExtInfo),
-    after: versionOf(change.updatedContent, change.updatedAppName, change.updateExtInfo),
+    before: versionOf(
+      change.originalContent,
+      change.originalAppName,
+      change.originalExtInfo,
+      change.originalIsCiphertext ? change.originalEncryptedDataKey : null,
+    ),
+    after: versionOf(
+      change.updatedContent,
+      change.updatedAppName,
+      change.updateExtInfo,
+      change.updatedIsCiphertext ? change.updatedEncryptedDataKey : null,
+    ),
   };
 }
 
@@ -224,6 +263,7 @@ function versionOf(
   content: string | null,
   appName: string | null,
   extInfo: string | null,
+  dataKey: string | null,
 ): Version | null {
   if (content === null) return null;
   const info = JSON.parse(extInfo || "{}") as Record<string, string | undefined>;
@@ -237,6 +277,7 @@ function versionOf(
   } = info;
   return {
     content,
+    dataKey: dataKey ?? undefined,
     ...detailsOf({ type, desc, appName: appName ?? "", configTags, use, effect, schema }),
   };
 }

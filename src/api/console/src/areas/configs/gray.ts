@@ -1,9 +1,17 @@
 // Gray releases. All of them use one route that requires a rule, so none can reach every client
 // by mistake.
 
-import { api } from "@/lib/api";
+import { type Paged, api } from "@/lib/api";
 import type { ResourceKey } from "@/lib/router";
-import { type Config, type Version, detailsOf, nullIfNotFound, paramsOf } from "./api";
+import {
+  type Config,
+  type Encryption,
+  type Version,
+  nullIfNotFound,
+  paramsOf,
+  publishParams,
+  withDataKey,
+} from "./api";
 
 const PATH = "console/cs/config/gray";
 
@@ -30,9 +38,33 @@ export async function getGray(
   signal?: AbortSignal,
 ): Promise<Gray | null> {
   const gray = await api
-    .get<Config & { grayRule: string }>(PATH, { ...paramsOf(key), grayName }, { signal })
+    .get<Config & Encryption & { grayRule: string }>(
+      PATH,
+      { ...paramsOf(key), grayName },
+      { signal },
+    )
     .catch(nullIfNotFound);
-  return gray && { ...gray, grayName, rule: JSON.parse(gray.grayRule) as Rule };
+  return gray && { ...withDataKey(gray), grayName, rule: JSON.parse(gray.grayRule) as Rule };
+}
+
+/** A configuration that does not exist, but whose releases are still served. */
+export interface Orphan {
+  groupName: string;
+  dataId: string;
+  grayNames: string[];
+}
+
+export async function getOrphans(
+  query: { namespaceId: string; groupName?: string; dataId?: string; pageSize?: number },
+  signal?: AbortSignal,
+) {
+  const { totalCount, pageItems } = await api.get<Paged<Orphan>>(
+    "console/cs/config/list",
+    { ...query, orphanedGrays: true },
+    { signal },
+  );
+  // Nodes of an earlier release ignore the filter.
+  return { totalCount, rows: pageItems.filter((row) => Object.hasOwn(row, "grayNames")) };
 }
 
 /** In the order in which the server tries them. */
@@ -41,8 +73,9 @@ export async function getGrays(
   config: Config | null,
   signal?: AbortSignal,
 ): Promise<Gray[]> {
+  const source = config ?? (await getOrphans(paramsOf(key), signal)).rows[0];
   const grays = await Promise.all(
-    (config?.grayNames ?? []).map((name) => getGray(key, name, signal)),
+    (source?.grayNames ?? []).map((name) => getGray(key, name, signal)),
   );
   return grays.filter((gray) => gray !== null).sort((a, b) => b.rule.priority - a.rule.priority);
 }
@@ -53,13 +86,12 @@ export const publishGray = (
   rule: Rule,
   version: Version,
   casMd5: string,
+  comment: string,
 ) =>
   api.post(
     PATH,
     {
-      ...paramsOf(key),
-      ...detailsOf(version),
-      content: version.content,
+      ...publishParams(key, version, comment),
       grayName,
       grayType: rule.type,
       grayVersion: rule.type === "tagv2" ? "1.1.0" : "1.0.0",

@@ -18,7 +18,8 @@ export const t = defineTexts(
     create: "Create configuration",
     noConfigs: "No configurations",
     noConfigsHint: "Create one, or import a ZIP file.",
-    filterHint: "Filters are case-sensitive; application and tag must match exactly.",
+    filterHint: "Application and tag must match in full.",
+    enterGroup: "Your permissions cover only a part of this namespace. Filter by an exact group.",
     searchEverywhere: "Search all namespaces",
     actionsFor: (name: string) => `Actions for ${name}`,
     moreActions: "More actions",
@@ -108,6 +109,17 @@ export const t = defineTexts(
     publishAnyway: "Publish with errors",
     publishTitle: (name: string, namespace: string) => `Publish ${name} to ${namespace}?`,
     published: "Configuration published.",
+    comment: "Comment",
+    commentPlaceholder: "Optional; shown in the history",
+    commentNotStored:
+      "The comment is not in the history. Nodes of an earlier release do not store comments.",
+    encrypted: "Encrypted",
+    ciphertextReadOnly:
+      "The content is encrypted by a client plugin, so only that client can change it. You can change the other fields.",
+    ciphertextChanged:
+      "Nothing was published: the content is encrypted by a client plugin, and only that client can change it.",
+    replacesCiphertext:
+      "The current content is encrypted by a client plugin. This version is not, and replaces it.",
     changes: "Changes",
     linesChanged: (added: number, removed: number) =>
       `${plural(added, "line")} added, ${removed} removed`,
@@ -165,6 +177,13 @@ export const t = defineTexts(
     grayChanges: (name: string) => `Gray release ${name} compared with the configuration`,
     promote: "Promote",
     promoteTitle: (name: string) => `Publish gray release ${name} to all clients?`,
+    orphans: (n: number) =>
+      `Gray releases are still served for ${plural(n, "configuration")} that ${n === 1 ? "does" : "do"} not exist`,
+    graysStillServed:
+      "The configuration does not exist, but matching clients still receive these releases.",
+    stopOrphanReach: "Clients that match this rule immediately lose its content:",
+    grayNotStopped: (name: string) =>
+      `Gray release ${name} was not stopped, because it changed after your review.`,
     promoteNote: "Its content replaces that of the configuration, and the gray release ends.",
     publishToAll: "Publish to all clients",
     stop: "Stop",
@@ -285,7 +304,8 @@ export const t = defineTexts(
     create: "创建配置",
     noConfigs: "暂无配置",
     noConfigsHint: "可以创建配置，或导入 ZIP 文件。",
-    filterHint: "筛选区分大小写；归属应用和标签需完全匹配。",
+    filterHint: "归属应用和标签需完整匹配。",
+    enterGroup: "你的权限仅覆盖此命名空间的一部分，请按完整的分组名筛选。",
     searchEverywhere: "在所有命名空间中搜索",
     actionsFor: (name) => `${name} 的操作`,
     moreActions: "更多操作",
@@ -381,6 +401,14 @@ export const t = defineTexts(
     publishAnyway: "忽略错误并发布",
     publishTitle: (name, namespace) => `将 ${name} 发布到 ${namespace}？`,
     published: "配置已发布。",
+    comment: "发布说明",
+    commentPlaceholder: "选填，显示在历史版本中",
+    commentNotStored: "历史版本中没有此发布说明。旧版本的节点不保存发布说明。",
+    encrypted: "已加密",
+    ciphertextReadOnly: "配置内容由客户端插件加密，只能通过该客户端修改。其他字段可以修改。",
+    ciphertextChanged: "未发布：配置内容由客户端插件加密，只能通过该客户端修改。",
+    replacesCiphertext:
+      "当前配置内容由客户端插件加密。此版本未经该插件加密，发布后将替换当前内容。",
     changes: "变更内容",
     linesChanged: (added, removed) => `新增 ${added} 行，删除 ${removed} 行`,
     noNewline: "文件末尾没有换行符",
@@ -433,6 +461,10 @@ export const t = defineTexts(
     grayChanges: (name) => `灰度版本 ${name} 与正式配置的差异`,
     promote: "全量发布",
     promoteTitle: (name) => `将灰度版本 ${name} 全量发布？`,
+    orphans: (n) => `${n} 个配置已不存在，但其灰度版本仍在生效`,
+    graysStillServed: "正式配置不存在，但命中规则的客户端仍会收到以下灰度版本。",
+    stopOrphanReach: "命中此规则的客户端将立即失去灰度内容：",
+    grayNotStopped: (name) => `灰度版本 ${name} 在预览后发生了变更，因此未停止。`,
     promoteNote: "灰度内容将替换正式配置的内容，随后灰度结束。",
     publishToAll: "发布到所有客户端",
     stop: "停止",

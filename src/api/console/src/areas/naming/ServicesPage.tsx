@@ -9,6 +9,7 @@ import { navigate, type PageProps, serviceUrl, setQuery, usePaging } from "@/lib
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
+  Alert,
   Async,
   Button,
   Card,
@@ -153,6 +154,17 @@ export function ServicesPage({ namespace, query }: PageProps) {
   );
   return (
     <Page title={t.services} subtitle={t.servicesIn(me.namespaceName(namespace))} actions={create}>
+      {me.readsPartly(namespace, "services") && (
+        <Alert
+          action={
+            <Button small href="#/find">
+              {common.search}
+            </Button>
+          }
+        >
+          {t.listNeedsNamespace}
+        </Alert>
+      )}
       <Card flush>
         <Toolbar>
           <SearchField label={t.serviceName} value={name} onChange={(name) => filter({ name })} />

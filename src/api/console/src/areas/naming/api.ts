@@ -34,7 +34,8 @@ export interface HealthChecker {
   path?: string;
   headers?: string;
   user?: string;
-  pwd?: string;
+  /** `null` if it is hidden. Sending that back keeps the password. */
+  pwd?: string | null;
   cmd?: string;
 }
 

@@ -31,6 +31,8 @@ export const t = defineTexts(
     allDisabled: "All disabled",
     partlyDisabled: "Partly disabled",
     noInstances: "No instances",
+    listNeedsNamespace:
+      "The list needs read permission for the whole namespace. A search finds the services that you may read.",
     availableInstances: "Available instances",
     availableHint: "Healthy and enabled",
     unhealthyHint: "Failed check or no heartbeat",
@@ -241,6 +243,7 @@ export const t = defineTexts(
     allDisabled: "全部下线",
     partlyDisabled: "部分下线",
     noInstances: "无实例",
+    listNeedsNamespace: "查看列表需要整个命名空间的读权限。可通过搜索查找你有权读取的服务。",
     availableInstances: "可用实例",
     availableHint: "健康且已上线",
     unhealthyHint: "检查失败或心跳超时",

@@ -1,4 +1,5 @@
 import CircleCheck from "~icons/circle-check";
+import Lock from "~icons/lock";
 import { formatNumber } from "@/lib/format";
 import { listUrl, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -19,7 +20,7 @@ function TroubleBadge({ trouble, healthy, instances }: Trouble) {
 }
 
 export function Attention({
-  data: { troubles, nodes },
+  data: { services, troubles, nodes },
   namespace,
 }: {
   data: Overview;
@@ -37,11 +38,16 @@ export function Attention({
       {t.needsAttention} {total > 0 && <Badge tone="danger">{formatNumber(total)}</Badge>}
     </>
   );
-  const allWell = total + silent.length === 0 && (
-    <Empty icon={CircleCheck} tone="success" title={t.allHealthy}>
-      {t.allHealthyHint}
-    </Empty>
-  );
+  const isPartial = services === null && me.isEnabled("services");
+  const allWell =
+    total + silent.length === 0 &&
+    (isPartial ? (
+      <Empty icon={Lock} title={t.partialView} />
+    ) : (
+      <Empty icon={CircleCheck} tone="success" title={t.allHealthy}>
+        {t.allHealthyHint}
+      </Empty>
+    ));
   return (
     <Card
       flush

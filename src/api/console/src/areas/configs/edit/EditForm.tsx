@@ -5,7 +5,8 @@ import { useShortcut } from "@/lib/shortcuts";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Button, Card, Page, confirm, toast } from "@/ui";
 import { grayEditUrl } from "../GrayReleases";
-import { EMPTY_MD5, type Review, authorOf, review } from "../api";
+import { EMPTY_MD5, type Review, authorOf, formatToCheck, review } from "../api";
+import { verifyComment } from "../comment";
 import { useCrumbs } from "../crumbs";
 import { CodeEditor, type EditorHandle } from "../editor/CodeEditor";
 import { t } from "../texts";
@@ -72,7 +73,12 @@ export function EditForm({ session }: { session: Session }) {
   });
   const fields = fieldsOf(key, mode, opened, draft.edits);
   const target = targetOf(key.namespace, fields);
-  const [check, setCheck] = useFormatCheck(target, draft.content, fields.type);
+  const [check, setCheck] = useFormatCheck(
+    target,
+    draft.content,
+    formatToCheck(fields.type, source?.dataKey),
+  );
+  const [comment, setComment] = useState("");
   const [step, setStep] = useState<{ plan: Plan; note?: string }>();
   const [isValidated, setIsValidated] = useState(false);
   const [isBusy, setIsBusy] = useState(false);
@@ -115,11 +121,12 @@ export function EditForm({ session }: { session: Session }) {
 
   async function publish(plan: Plan) {
     const page = currentHash.get();
-    if (!(await execute(session, plan))) {
+    if (!(await execute(session, plan, comment))) {
       await prepare(latest.current, t.changedMeanwhile);
       return false;
     }
     drafts.end();
+    verifyComment(plan.target, comment);
     toast.success(plan.release ? t.grayPublished : t.published);
     if (currentHash.get() === page) navigate(configUrl(plan.target));
     return true;
@@ -186,6 +193,7 @@ export function EditForm({ session }: { session: Session }) {
         </Alert>
       )}
       {drafts.isTooLarge && <Alert tone="warning">{t.draftTooLarge}</Alert>}
+      {source?.dataKey && <Alert>{t.ciphertextReadOnly}</Alert>}
       {step?.plan.isTaken && <Taken plan={step.plan} />}
       <FieldsCard
         mode={mode}
@@ -200,7 +208,11 @@ export function EditForm({ session }: { session: Session }) {
           problems={problems}
           autofocus={mode.kind !== "create"}
           handle={editor}
-          onChange={(content) => content !== latest.current.content && update({ content })}
+          onChange={
+            source?.dataKey
+              ? undefined
+              : (content) => content !== latest.current.content && update({ content })
+          }
         />
         <div class="config-status" aria-live="polite">
           {shownErrors.content && <span class="field-error">{shownErrors.content}</span>}
@@ -235,6 +247,8 @@ export function EditForm({ session }: { session: Session }) {
           <ReviewDialog
             mode={mode}
             {...step}
+            comment={comment}
+            onComment={setComment}
             onPublish={() => publish(step.plan)}
             onClose={close}
           />

@@ -4,6 +4,7 @@ import { Diff, type FieldChange, FieldChanges, changedDetails } from "../Diff";
 import { Reach } from "../Listeners";
 import { SubmitShortcut } from "../PublishDialog";
 import type { Config } from "../api";
+import { CommentField, isCommentTooLong } from "../comment";
 import { t } from "../texts";
 import type { Mode } from "./form";
 import type { Plan } from "./plan";
@@ -24,11 +25,13 @@ interface Props {
   mode: Mode;
   plan: Plan;
   note?: string;
+  comment: string;
+  onComment: (comment: string) => void;
   onPublish: () => Promise<boolean>;
   onClose: () => void;
 }
 
-export function ReviewDialog({ mode, plan, note, onPublish, onClose }: Props) {
+export function ReviewDialog({ mode, plan, note, comment, onComment, onPublish, onClose }: Props) {
   const { target, release, base, problems } = plan;
   const namespace = useMe().namespaceName(target.namespace);
   const fields = changedFields(plan);
@@ -43,7 +46,7 @@ export function ReviewDialog({ mode, plan, note, onPublish, onClose }: Props) {
           : t.publishTitle(target.name, namespace)
       }
       submitLabel={problems.length > 0 ? t.publishAnyway : action}
-      submitDisabled={isUnchanged}
+      submitDisabled={isUnchanged || isCommentTooLong(comment)}
       danger={problems.length > 0 || plan.isOutdated}
       footer={problems.length === 0 && !plan.isOutdated && <SubmitShortcut />}
       onSubmit={onPublish}
@@ -68,6 +71,7 @@ export function ReviewDialog({ mode, plan, note, onPublish, onClose }: Props) {
           {t.problem(problems[0])}
         </Alert>
       )}
+      <CommentField value={comment} onChange={onComment} />
       <FieldChanges changes={fields} />
       <Diff changes={plan.changes} />
     </FormDialog>

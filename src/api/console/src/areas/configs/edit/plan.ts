@@ -5,6 +5,7 @@ import {
   type Delivery,
   EMPTY_MD5,
   type Review,
+  formatToCheck,
   getConfig,
   getDelivery,
   isConflict,
@@ -12,6 +13,7 @@ import {
   review,
 } from "../api";
 import { getGray, publishGray } from "../gray";
+import { t } from "../texts";
 import type { Draft } from "./draft";
 import { type Fields, type Mode, type Stored, fieldsOf, releaseOf, targetOf } from "./form";
 
@@ -38,6 +40,17 @@ export interface Plan extends Review {
   delivery: Delivery;
 }
 
+/**
+ * The data key of `content`, if it is the ciphertext of a stored version. Any other content has
+ * none, so it must not replace ciphertext.
+ */
+function dataKeyOf(content: string, { config, gray }: Stored): string | undefined {
+  const encrypted = [gray, config].filter((version) => version?.dataKey);
+  const same = encrypted.find((version) => version?.content === content);
+  if (!same && (gray ?? config)?.dataKey) throw new Error(t.ciphertextChanged);
+  return same?.dataKey;
+}
+
 async function loadState({ key, mode, opened }: Session, { edits }: Draft) {
   const intended = fieldsOf(key, mode, opened, edits);
   const target = targetOf(key.namespace, intended);
@@ -51,19 +64,19 @@ async function loadState({ key, mode, opened }: Session, { edits }: Draft) {
   const fields = fieldsOf(key, mode, latest, edits);
   const release = releaseOf(mode, fields);
   const casMd5 = (release ? gray : config)?.md5 ?? EMPTY_MD5;
-  return { target, fields, release, stored: { config, gray }, casMd5 };
+  return { target, fields, release, stored: { config, gray }, latest, casMd5 };
 }
 
 export async function makePlan(session: Session, draft: Draft): Promise<Plan> {
   const state = await loadState(session, draft);
-  const { target, fields, stored } = state;
+  const { target, fields, stored, latest } = state;
   const { kind } = session.mode;
   const base = kind === "gray" ? stored.gray : stored.config;
   // The server finds the base of a merge only in the history of the formal configuration.
   const baseMd5 = kind === "gray" ? undefined : draft.baseMd5;
   const request = {
     content: draft.content,
-    type: fields.type,
+    type: formatToCheck(fields.type, (latest.gray ?? latest.config)?.dataKey),
     before: base?.content ?? "",
     baseMd5,
   };
@@ -82,14 +95,15 @@ export async function makePlan(session: Session, draft: Draft): Promise<Plan> {
 }
 
 /** Returns false if the content on the server is no longer the one that was reviewed. */
-export async function execute(session: Session, plan: Plan): Promise<boolean> {
+export async function execute(session: Session, plan: Plan, comment: string): Promise<boolean> {
   // The compare-and-swap covers only the content, so the other fields are read again.
-  const { target, fields, release, casMd5 } = await loadState(session, plan.draft);
+  const { target, fields, release, latest, casMd5 } = await loadState(session, plan.draft);
   if (casMd5 !== plan.casMd5) return false;
-  const version = { ...fields, content: plan.draft.content };
+  const { content } = plan.draft;
+  const version = { ...fields, content, dataKey: dataKeyOf(content, latest) };
   try {
-    if (release) await publishGray(target, release.name, release.rule, version, casMd5);
-    else await publishConfig(target, version, casMd5);
+    if (release) await publishGray(target, release.name, release.rule, version, casMd5, comment);
+    else await publishConfig(target, version, casMd5, comment);
     return true;
   } catch (error) {
     if (isConflict(error)) return false;
