@@ -353,13 +353,15 @@ impl Layers {
     }
 }
 
-/// Variables of the project's tests and load generator. Servers that they start inherit them.
-const OF_TESTS: [&str; 21] = [
+/// Variables of the project's build, tests and load generator. Servers that they start inherit
+/// them.
+const OF_TESTS: [&str; 22] = [
     "NACRE_AVAILABILITY",
     "NACRE_BIN",
     "NACRE_BOUNDARY_ALL",
     "NACRE_BOUNDARY_SEED",
     "NACRE_COMMIT",
+    "NACRE_CONSOLE",
     "NACRE_EXPLORER_JOBS",
     "NACRE_EXPLORER_OPERATIONS",
     "NACRE_EXPLORER_SEEDS",
@@ -476,6 +478,7 @@ mod tests {
                 ("NACRE_CORS", "0"),
                 ("NACRE_SERVICE_HOST", "x"),
                 ("NACRE_BIN", "target/debug/nacre"),
+                ("NACRE_CONSOLE", "required"),
                 ("NACOS_AUTH_ENABLED", "true"),
                 ("NACOS_CONFIG_RETENTION_DAY", "3"),
                 ("NACOS_AUTH_IDENTITY_KEY", "known"),
