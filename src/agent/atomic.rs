@@ -30,9 +30,20 @@ pub fn sibling(target: &Path, prefix: &str) -> PathBuf {
     target.with_file_name(name)
 }
 
-/// Follows symbolic links, so that the file is replaced and not the link.
-fn resolve(path: &Path) -> io::Result<PathBuf> {
-    fs::canonicalize(path).or_else(|_| std::path::absolute(path))
+/// Follows symbolic links, also to a missing file, so that the file is replaced and not the link.
+pub fn resolve(path: &Path) -> io::Result<PathBuf> {
+    match fs::canonicalize(path) {
+        // A loop of links is another error, so the recursion ends.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let path = std::path::absolute(path)?;
+            match (fs::read_link(&path), path.file_name()) {
+                (Ok(target), _) => resolve(&directory(&path).join(target)),
+                (_, Some(name)) => Ok(resolve(directory(&path))?.join(name)),
+                _ => Ok(path),
+            }
+        }
+        result => result,
+    }
 }
 
 fn directory(path: &Path) -> &Path {
@@ -81,7 +92,12 @@ impl Candidate {
     /// Replaces the target. Returns the directory, whose sync makes the replacement durable.
     pub fn commit(self) -> io::Result<File> {
         let directory = File::open(directory(&self.target))?;
-        fs::rename(&self.path, &self.target)?;
+        fs::rename(&self.path, &self.target).map_err(|error| match error.kind() {
+            io::ErrorKind::ResourceBusy => {
+                io::Error::other("the file is a mount point; mount its directory instead")
+            }
+            _ => error,
+        })?;
         Ok(directory)
     }
 }

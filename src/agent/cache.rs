@@ -6,7 +6,7 @@ use crate::backoff::Backoff;
 use crate::context::Context;
 use crate::report::Component;
 use crate::settings::connection::{Connection, Login};
-use crate::store::{self, Config, Entry, Instance, Key, Slot};
+use crate::store::{Config, Entry, Instance, Key, Slot, Values};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -74,6 +74,13 @@ fn header(body: &[u8]) -> String {
     format!("{MAGIC} {:08x}\n", crc32c::crc32c(body))
 }
 
+/// Whether the file has other content than a cache of any version, or the start of one.
+pub fn is_other_file(path: &Path) -> bool {
+    let (name, mut start) = (MAGIC.trim_end_matches(char::is_numeric).as_bytes(), Vec::new());
+    let read = File::open(path).and_then(|it| it.take(name.len() as u64).read_to_end(&mut start));
+    read.is_ok() && !name.starts_with(&start)
+}
+
 /// Fills the store from the cache. An unusable cache is reported and ignored.
 pub fn load(context: &Context) {
     let Some(path) = &context.settings.cache else { return };
@@ -82,6 +89,7 @@ pub fn load(context: &Context) {
         Ok(snapshot) => {
             restore(&store.configs, snapshot.configs);
             restore(&store.services, snapshot.services);
+            store.accepted.replace(store.values(store.configs.keys(), store.services.keys()));
             store.set_current_at_unix_ms(snapshot.current_at_unix_ms);
             let age_seconds = store.age_seconds();
             tracing::info!(target: LOG, subject, age_seconds, "loaded the cache");
@@ -151,15 +159,26 @@ pub async fn save(context: &Context) -> bool {
     result.is_ok()
 }
 
+/// The inputs of files and of the environment are stored as they were last accepted, so that the
+/// application can start without a server although they have become invalid or were deleted.
 fn encode(context: &Context) -> serde_json::Result<Vec<u8>> {
-    fn values<T>(slots: &BTreeMap<Key, Slot<T>>) -> Vec<(String, Rc<T>)> {
-        slots.iter().filter_map(|(key, slot)| Some((key.to_string(), store::get(slot)?))).collect()
+    let (settings, store) = (&context.settings, &context.store);
+    let (config_inputs, service_inputs) = (settings.config_inputs(), settings.service_inputs());
+    let Values { mut configs, mut services } = store.values(
+        store.configs.keys().filter(|key| !config_inputs.contains(key)),
+        store.services.keys().filter(|key| !service_inputs.contains(key)),
+    );
+    let accepted = store.accepted.borrow();
+    for (key, value) in &accepted.configs {
+        configs.entry(key.clone()).or_insert_with(|| value.clone());
     }
-    let (configs, services) = (values(&context.store.configs), values(&context.store.services));
+    for (key, value) in &accepted.services {
+        services.entry(key.clone()).or_insert_with(|| value.clone());
+    }
     serde_json::to_vec(&Snapshot {
         origin: Origin::new(&context.settings.connection),
         current_at_unix_ms: context.store.current_at_unix_ms(),
-        configs: configs.iter().map(|(key, value)| (key.clone(), &**value)).collect(),
-        services: services.iter().map(|(key, value)| (key.clone(), &**value)).collect(),
+        configs: configs.iter().map(|(key, value)| (key.to_string(), &**value)).collect(),
+        services: services.iter().map(|(key, value)| (key.to_string(), &**value)).collect(),
     })
 }

@@ -86,7 +86,12 @@ fn current_environment(context: &Context, child: &Child) -> Option<Environment> 
     let Some(key) = &child.env else { return Some(Environment::new()) };
     let result = variables(context, key, &child.env_prefix);
     match &result {
-        Ok(_) => context.report.clear(Component::Environment, &key.to_string()),
+        Ok(_) => {
+            context.report.clear(Component::Environment, &key.to_string());
+            if !store::is_cached(&context.store.configs[key]) {
+                context.store.accept(context.store.values([key], []));
+            }
+        }
         Err(error) => context.report.fail(Component::Environment, &key.to_string(), error),
     }
     result.ok()

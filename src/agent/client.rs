@@ -14,6 +14,7 @@ use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::net::IpAddr;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
@@ -22,6 +23,9 @@ use tokio::time::{Instant, sleep, timeout};
 pub const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A call that times out while this much other data arrives does not cause a failover.
+const CONGESTED_BYTES: u64 = 1_024;
 
 pub struct Client {
     settings: Rc<Settings>,
@@ -139,11 +143,20 @@ impl Client {
         }
     }
 
+    /// On a slow link the response waits behind a large message, so it may take any time while
+    /// other data arrives.
     async fn is_serving(&self, connection: &Connection) -> Result<bool, CallError> {
         let request = HealthCheckRequest::default();
-        let call =
-            async { connection.channel.open(HEALTH_CHECK, &request, None).await?.single().await };
-        let response: HealthCheckResponse = self.timed(call).await?;
+        let channel = &connection.channel;
+        let mut call =
+            pin!(async { channel.open(HEALTH_CHECK, &request, None).await?.single().await });
+        let response: HealthCheckResponse = loop {
+            let before = channel.received_bytes();
+            match self.timed(call.as_mut()).await {
+                Err(CallError::Timeout) if channel.received_bytes() > before => {}
+                result => break result?,
+            }
+        };
         Ok(response.status() == ServingStatus::Serving)
     }
 
@@ -193,8 +206,12 @@ impl Client {
     ) -> Result<(), CallError> {
         loop {
             let used = self.authorization.borrow().clone();
+            let before = connection.channel.received_bytes();
             let result = attempt(used.clone()).await;
+            // The responses to keepalives are too small to explain a timeout.
+            let is_congested = connection.channel.received_bytes() - before >= CONGESTED_BYTES;
             match &result {
+                Err(CallError::Timeout) if is_congested => {}
                 Err(CallError::Status(UNAUTHENTICATED, _))
                     if self.log_in(connection, used).await =>
                 {

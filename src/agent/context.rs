@@ -5,8 +5,10 @@ use crate::process::Processes;
 use crate::report::Report;
 use crate::settings::Settings;
 use crate::store::Store;
+use std::cell::Cell;
 use std::rc::Rc;
 use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
 
 pub struct Context {
     pub settings: Rc<Settings>,
@@ -34,6 +36,8 @@ pub struct Registration {
     pub desired: watch::Sender<Option<bool>>,
     /// What a server has acknowledged; `None` at startup and while a change is in flight.
     pub actual: watch::Sender<Option<bool>>,
+    /// When a server last acknowledged the lease.
+    pub renewed_at: Cell<Option<Instant>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -123,6 +123,8 @@ async fn update(
     if uses_cache && file.path.exists() {
         return Ok(FileState::Cached);
     }
+    let (configs, services) = (file.configs.iter(), file.services.iter());
+    let inputs = context.store.values(configs.map(|it| &it.1), services.map(|it| &it.1));
     let content = render::content(context, file).await?;
     let (path, attributes) = (file.path.clone(), file.attributes);
     let candidate = atomic::unblock(move || Candidate::write(&path, &content, attributes)).await?;
@@ -143,7 +145,11 @@ async fn update(
         context.report.event(Event::FileWritten, &file.path.display().to_string());
         atomic::unblock(move || directory.sync_all()).await?;
     }
-    Ok(if uses_cache { FileState::Cached } else { FileState::Current })
+    if uses_cache {
+        return Ok(FileState::Cached);
+    }
+    context.store.accept(inputs);
+    Ok(FileState::Current)
 }
 
 async fn validate(context: &Context, file: &File, candidate: &Candidate) -> Result<(), FileError> {

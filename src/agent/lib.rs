@@ -16,6 +16,7 @@ mod files;
 mod http_client;
 mod limits;
 mod local;
+mod log;
 mod process;
 mod properties;
 mod registration;
@@ -27,6 +28,7 @@ mod store;
 mod watch;
 
 pub use error::Error;
+pub use log::LogWriter;
 pub use run::run;
 pub use settings::options::Options;
 

@@ -29,3 +29,6 @@ pub const REDIS_SUBSCRIPTIONS_MAX: usize = 256;
 
 /// The variables from a config. Linux accepts this much under any stack limit.
 pub const ENVIRONMENT_BYTES_MAX: usize = 128 << 10;
+
+/// Log lines that wait for standard error.
+pub const LOG_LINES_MAX: usize = 256;

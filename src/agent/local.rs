@@ -43,7 +43,7 @@ pub fn start(context: &Rc<Context>) -> Result<(), Error> {
         listen(context, address, &permits, dns::serve_tcp)?;
     }
     if let Some(address) = local.redis {
-        let keys = Rc::new(redis::Keys::new(context));
+        let keys = Rc::new(redis::Keys::default());
         listen(context, address, &permits, move |context, stream| {
             redis::serve(context, keys.clone(), stream)
         })?;

@@ -5,11 +5,18 @@ use crate::backoff::Backoff;
 use crate::client::Connection;
 use crate::client::grpc::{CallError, NOT_FOUND};
 use crate::context::{Context, set, until};
+use crate::error::Error;
 use crate::report::{Component, Event};
+use crate::settings::Settings;
+use crate::settings::service::Service;
 use crate::watch;
 use nacre_proto::typed::naming::RegisterInstanceRequest;
+use std::collections::BTreeSet;
+use std::io;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::rc::Rc;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 const REGISTER: &str = "/nacre.naming.v1.NamingService/RegisterInstance";
 const RENEW: &str = "/nacre.naming.v1.NamingService/RenewLease";
@@ -20,6 +27,34 @@ const RENEWALS_PER_LEASE: u32 = 6;
 
 /// Request timeouts that a shutdown waits for the deregistration: enough for one failover.
 const WITHDRAWAL_TIMEOUTS: u32 = 3;
+
+/// Fails if another agent registers one of the instances: its exit would deregister them. A claim
+/// is an abstract socket, which has the scope of the instance's port and ends with the process.
+pub fn claim(settings: &Settings) -> Result<Vec<UnixDatagram>, Error> {
+    let connection = &settings.connection;
+    let servers: BTreeSet<_> =
+        connection.servers.iter().map(|it| it.endpoint.authority()).collect();
+    let claim = |service: &Service| {
+        let (label, instance) = (service.label(), &service.instance);
+        let identity = (&servers, &connection.namespace, &label, &instance.ip, &instance.cluster);
+        let checksum = crc32c::crc32c(format!("{identity:?}").as_bytes());
+        let name = format!("nacre-agent-{}-{checksum:08x}", instance.port);
+        match UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(name)?) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(Error::Settings(
+                format!("another agent on this host registers {label}; stop it first"),
+            )),
+            result => Ok(result?),
+        }
+    };
+    settings.services.iter().filter(|_| settings.once.is_none()).map(claim).collect()
+}
+
+/// Whether a server has acknowledged the instance, and its lease has not run out since.
+pub fn is_registered(context: &Context, index: usize) -> bool {
+    let (state, lease) = (&context.registrations[index], context.settings.services[index].lease);
+    *state.actual.borrow() == Some(true)
+        && state.renewed_at.get().is_some_and(|at| at.elapsed() < lease)
+}
 
 /// Brings the server in line with the desired state of one instance.
 pub async fn maintain(context: Rc<Context>, index: usize) {
@@ -58,6 +93,9 @@ async fn maintain_on(context: &Context, index: usize, connection: &Connection) {
             _ => Ok(()),
         };
         let had_lease = std::mem::replace(&mut has_lease, result.is_ok() && desired == Some(true));
+        if has_lease {
+            state.renewed_at.set(Some(Instant::now()));
+        }
         let delay = match result {
             Ok(()) => {
                 context.report.clear(Component::Registration, &label);

@@ -1,6 +1,6 @@
 //! Current problems, and the metrics.
 
-use crate::LOG;
+use crate::{LOG, log};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -68,6 +68,7 @@ label! {
         RedisCommandBytes: "redis_command_bytes",
         RedisSubscriptions: "redis_subscriptions",
         DnsResponseBytes: "dns_response_bytes",
+        LogLines: "log_lines",
     }
 }
 
@@ -86,7 +87,7 @@ impl Report {
         self.errors.get_or_create(&vec![("component", component.name())]).inc();
         let (key, error) = ((component, subject.to_owned()), error.to_string());
         if self.problems.borrow_mut().insert(key, error.clone()).as_ref() != Some(&error) {
-            tracing::warn!(target: LOG, component = component.name(), subject, error, "failed");
+            tracing::warn!(target: LOG, subject, error, "{} error", component.name());
         }
     }
 
@@ -132,6 +133,8 @@ impl Report {
         for limit in Limit::ALL {
             self.limits.get_or_create(&vec![("limit", limit.name())]).inc_by(0);
         }
+        let log_lines = vec![("limit", Limit::LogLines.name())];
+        self.limits.get_or_create(&log_lines).inc_by(log::take_dropped());
         registry.register("problems", "Current problems", problems);
         registry.register("errors", "Failed operations", self.errors.clone());
         registry.register("events", "Completed operations", self.events.clone());

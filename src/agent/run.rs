@@ -7,7 +7,7 @@ use crate::settings::Settings;
 use crate::settings::connection::Login;
 use crate::settings::options::Options;
 use crate::signals::Signals;
-use crate::{LOG, atomic, cache, check, child, files, local, registration, watch};
+use crate::{LOG, atomic, cache, check, child, files, local, log, registration, watch};
 use std::io::{self, Write};
 use std::rc::Rc;
 use std::time::Duration;
@@ -24,10 +24,19 @@ const STARTUP_TIMEOUTS: u32 = 3;
 /// A setting is invalid, a port or the child cannot be started, or `--once` has timed out.
 pub fn run(options: Options) -> Result<u8, Error> {
     let settings = Settings::load(options).map_err(Error::Settings)?;
+    if let Some(path) = settings.cache.as_ref().filter(|path| cache::is_other_file(path)) {
+        let path = path.display();
+        return Err(Error::Settings(format!(
+            "{path} is not a cache; remove it, or choose another"
+        )));
+    }
+    let _claims = registration::claim(&settings)?;
+    log::start()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = LocalSet::new().block_on(&runtime, run_tasks(settings));
     // Does not wait for a name lookup or a disk that hangs.
     runtime.shutdown_background();
+    log::flush();
     result
 }
 
@@ -115,6 +124,11 @@ async fn run_once(context: &Rc<Context>, limit: Duration, signals: &Signals) -> 
         () = sleep(limit) => format!("the files are not complete after {limit:?}"),
         () = signals.stop(1) => "stopped before the files were complete".to_owned(),
     };
+    for (file, state) in context.settings.files.iter().zip(&*context.files.borrow()) {
+        if *state == FileState::Pending {
+            text.push_str(&format!("\n  {} is not written yet", file.path.display()));
+        }
+    }
     for (component, subject, error) in context.report.problems() {
         text.push_str(&format!("\n  {} {subject}: {error}", component.name()));
     }

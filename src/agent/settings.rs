@@ -7,6 +7,7 @@ pub mod options;
 pub mod service;
 pub mod value;
 
+use crate::atomic;
 use crate::limits::{SERVICES_MAX, WATCHES_MAX};
 use crate::store::Key;
 use connection::Connection;
@@ -105,21 +106,36 @@ impl Settings {
         if self.keeps_registered && self.child.is_some() {
             return Err("the child stops with the agent; remove `keep-registered`".into());
         }
-        if self.files.iter().any(|file| self.cache.as_ref() == Some(&file.path)) {
-            return Err("the cache is also the path of a file; choose another".into());
+        let files = self.files.iter();
+        let outputs = files.clone().map(|file| &file.path).chain(&self.cache);
+        let mut paths: BTreeSet<_> =
+            files.filter_map(|file| atomic::resolve(file.template_path.as_ref()?).ok()).collect();
+        for path in outputs {
+            let name = path.display();
+            if !paths.insert(atomic::resolve(path).map_err(|error| format!("{name}: {error}"))?) {
+                return Err(format!("{name} is also another file or a template; choose another"));
+            }
         }
         Ok(())
     }
 
-    pub fn watched_configs(&self) -> BTreeSet<&Key> {
+    /// The configs of files and of the child's environment.
+    pub fn config_inputs(&self) -> BTreeSet<&Key> {
         let files = self.files.iter().flat_map(|file| &file.configs).map(|(_, key)| key);
-        let env = self.child.iter().flat_map(|child| &child.env);
-        files.chain(env).chain(&self.local.configs).collect()
+        files.chain(self.child.iter().flat_map(|child| &child.env)).collect()
+    }
+
+    /// The services of files.
+    pub fn service_inputs(&self) -> BTreeSet<&Key> {
+        self.files.iter().flat_map(|file| &file.services).map(|(_, key)| key).collect()
+    }
+
+    pub fn watched_configs(&self) -> BTreeSet<&Key> {
+        self.config_inputs().into_iter().chain(&self.local.configs).collect()
     }
 
     pub fn watched_services(&self) -> BTreeSet<&Key> {
-        let files = self.files.iter().flat_map(|file| &file.services).map(|(_, key)| key);
-        files.chain(&self.local.services).collect()
+        self.service_inputs().into_iter().chain(&self.local.services).collect()
     }
 }
 
@@ -127,7 +143,11 @@ fn parse(path: &Path) -> Result<Options, String> {
     let options = serde_saphyr::options! { with_snippet: false };
     serde_saphyr::from_str_with_options(&input::text(path)?, options).map_err(|error| {
         let (line, text) = (error.location().map_or(1, |it| it.line()), error.to_string());
-        let reason = text.split(" at line ").next().unwrap_or_default();
+        // The library's remedies refer to its own API.
+        let reason = match text.split(" at line ").next().unwrap_or_default() {
+            reason if reason.contains("from_str_multiple") => "expected one document; remove ---",
+            reason => reason.split(", set DuplicateKeyPolicy").next().unwrap_or_default(),
+        };
         format!("{}:{line}: {reason}", path.display())
     })
 }

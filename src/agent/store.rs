@@ -2,7 +2,7 @@
 
 use nacre_proto::typed::naming;
 use serde::{Deserialize, Serialize};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
@@ -61,10 +61,13 @@ pub fn instances(received: Vec<naming::Instance>) -> Vec<Instance> {
     instances
 }
 
-/// The instances that may receive traffic, one per address.
+/// The instances that may receive traffic, one per address. One that is not a valid `HOST:PORT`
+/// would make a whole file invalid.
 pub fn routable(instances: &[Instance]) -> Vec<&Instance> {
+    let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b".:-_%".contains(&byte);
+    let is_valid = |it: &&Instance| it.port > 0 && !it.ip.is_empty() && it.ip.bytes().all(is_host);
     let mut routable: Vec<_> =
-        instances.iter().filter(|it| it.healthy && it.weight > 0.0).collect();
+        instances.iter().filter(is_valid).filter(|it| it.healthy && it.weight > 0.0).collect();
     routable.dedup_by(|a, b| (&a.ip, a.port) == (&b.ip, b.port));
     routable
 }
@@ -86,11 +89,20 @@ pub fn is_cached<T>(slot: &Slot<T>) -> bool {
     slot.borrow().as_ref().is_some_and(|entry| entry.is_cached)
 }
 
+/// Values of configs and services.
+#[derive(Default)]
+pub struct Values {
+    pub configs: BTreeMap<Key, Rc<Option<Config>>>,
+    pub services: BTreeMap<Key, Rc<Vec<Instance>>>,
+}
+
 pub struct Store {
     /// A config that does not exist is `None`.
     pub configs: BTreeMap<Key, Slot<Option<Config>>>,
     pub services: BTreeMap<Key, Slot<Vec<Instance>>>,
-    /// Signals a change of any slot.
+    /// The last values that resulted in a valid file or environment.
+    pub accepted: RefCell<Values>,
+    /// Signals a change of any slot, or of the accepted values.
     pub changes: watch::Sender<()>,
     /// Watches that have received the current state on a stream that is still open.
     pub live_watches: Cell<usize>,
@@ -106,6 +118,7 @@ impl Store {
         Self {
             configs: configs.into_iter().map(|key| (key.clone(), Slot::new(None))).collect(),
             services: services.into_iter().map(|key| (key.clone(), Slot::new(None))).collect(),
+            accepted: RefCell::default(),
             changes: watch::Sender::new(()),
             live_watches: Cell::new(0),
             current_at_unix_ms: Cell::new(None),
@@ -118,6 +131,27 @@ impl Store {
             slot.send_replace(Some(Entry { value: Rc::new(value), is_cached: false }));
             self.changes.send_replace(());
         }
+    }
+
+    /// The current values of those keys that have one.
+    pub fn values<'a>(
+        &self,
+        configs: impl IntoIterator<Item = &'a Key>,
+        services: impl IntoIterator<Item = &'a Key>,
+    ) -> Values {
+        let config = |key: &Key| Some((key.clone(), get(&self.configs[key])?));
+        let service = |key: &Key| Some((key.clone(), get(&self.services[key])?));
+        Values {
+            configs: configs.into_iter().filter_map(config).collect(),
+            services: services.into_iter().filter_map(service).collect(),
+        }
+    }
+
+    pub fn accept(&self, values: Values) {
+        let mut accepted = self.accepted.borrow_mut();
+        accepted.configs.extend(values.configs);
+        accepted.services.extend(values.services);
+        self.changes.send_replace(());
     }
 
     pub fn is_live(&self) -> bool {

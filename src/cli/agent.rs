@@ -1,7 +1,7 @@
 //! Runs `nacre agent`.
 
 use crate::cli::command::Command;
-use nacre_agent::Options;
+use nacre_agent::{LogWriter, Options};
 use nacre_node::telemetry::log;
 use nacre_remote::variable::{self, Environment};
 use nacre_runtime::process::failure::{Failure, exit};
@@ -24,7 +24,7 @@ Exit codes:
   0    graceful shutdown, or --once has written all files
   1    --once or --dry-run did not complete
   2    invalid command line
-  3    invalid setting
+  3    invalid setting, or another agent registers the same instance
   6    cannot listen on an address
   126  the child cannot be executed
   127  the child's program was not found
@@ -44,7 +44,7 @@ pub fn run(
         return Err(Failure::new(exit::SETTINGS, "the agent has no data directory; use --cache"));
     }
     let filter = variable::get(environment, "NACRE_LOG").unwrap_or(DEFAULT_LOG_FILTER);
-    log::init(Some(filter), false)
+    log::init_with(Some(filter), false, || LogWriter)
         .map_err(|error| Failure::new(exit::SETTINGS, format!("NACRE_LOG: {error}")))?;
     let result = nacre_agent::run(options.clone());
     result.map(ExitCode::from).map_err(|error| Failure::new(error.exit_code(), error.to_string()))

@@ -120,3 +120,23 @@ while True: time.sleep(0.02)";
     home.write("go", "");
     until("the child has handled the signal", || home.path("signalled").exists());
 }
+
+#[test]
+fn a_stalled_log_reader_delays_nothing() {
+    let (server, mut home) = start();
+    // Standard error is a pipe that nobody reads, and the child fills it.
+    home.wrapper = vec!["sh", "-c", r#"mkfifo log && exec "$0" "$@" 2<>log"#];
+    publish(&server, "a", "first");
+    let fill = "touch began; exec head -c 10000000 /dev/zero >&2";
+    let agent = home.start(&format!("--file a=a --debounce 0 -- sh -c '{fill}'"));
+    until("the child has started", || home.path("began").exists());
+    let mut version = 0;
+    until("log lines are dropped", || {
+        for _ in 0..50 {
+            version += 1;
+            publish(&server, "a", &version.to_string());
+            home.wait_for("a", &version.to_string());
+        }
+        agent.limit_hits("log_lines") > 0
+    });
+}

@@ -4,13 +4,17 @@ use crate::agent::{Home, send_signal};
 use crate::certificates::{Certificates, borrowed};
 use crate::grpc_server::{GrpcServer, Reply};
 use crate::nodes::Nodes;
+use crate::port::Port;
 use crate::server::{Server, binary, free_port};
 use crate::support::{publish, start, wait_listed};
 use crate::wait::until;
 use rustix::process::Signal;
 use std::fs::File;
-use std::net::TcpStream;
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
+use std::thread;
+use std::time::Duration;
 
 const PASSWORD: &str = "correct-horse-battery";
 const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
@@ -138,4 +142,34 @@ fn an_oversized_message_is_rejected() {
     let agent = Home::new(&format!("127.0.0.1:{port}")).start("--config a");
     agent.wait_problem("the message exceeds");
     assert!(agent.limit_hits("message_bytes") > 0);
+}
+
+/// Forwards connections to `target`, and its responses at 100 kB/s.
+fn throttle(listener: TcpListener, target: SocketAddr) {
+    thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let Ok(mut server) = TcpStream::connect(target) else { return };
+            let (mut from, mut to) = (client.try_clone().unwrap(), server.try_clone().unwrap());
+            thread::spawn(move || io::copy(&mut from, &mut to));
+            thread::spawn(move || {
+                let mut buffer = [0; 5_000];
+                while let Ok(read @ 1..) = server.read(&mut buffer)
+                    && client.write_all(&buffer[..read]).is_ok()
+                {
+                    thread::sleep(Duration::from_micros(10 * read as u64));
+                }
+            });
+        }
+    });
+}
+
+#[test]
+fn a_config_that_takes_longer_than_the_timeout_arrives() {
+    let (server, proxy) = (Server::start(), Port::open());
+    let content = "x".repeat(800_000);
+    publish(&server, "a", &content);
+    throttle(proxy.listener().unwrap(), server.grpc_address());
+    let home = Home::new(&format!("127.0.0.1:{}", proxy.number() - 1_000));
+    home.start("--file a=a --once 90s").exits(0);
+    assert!(home.read("a") == content);
 }

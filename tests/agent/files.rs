@@ -5,6 +5,7 @@ use crate::support::{
     Load, assert_contains, delete, instance, is_root, publish, start, wait_listed,
 };
 use crate::wait::until;
+use rustix::process::Signal;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::time::Instant;
@@ -213,4 +214,46 @@ fn template_errors_and_limits_are_reported() {
     }
     assert!(agent.limit_hits("template") >= 2);
     assert_eq!(names(&home), ["large", "slow", "undefined"]);
+}
+
+#[test]
+fn an_empty_output_and_an_invalid_address_do_not_reach_a_file() {
+    let (server, home) = start();
+    instance(&server, "POST", "127.0.0.1", 0);
+    instance(&server, "POST", "127.0.0.1", 1);
+    wait_listed(&server, &[0, 1]);
+    home.write("t", "{{ services.orders | map(attribute='address') | join }}");
+    symlink("missing/real", home.path("link")).unwrap();
+    home.start("--watch orders --template t=link --once").exits(0);
+    assert_eq!(home.read("missing/real"), "127.0.0.1:1");
+
+    home.write("t", " \n");
+    home.start("--watch orders --template t=link").wait_problem("output is empty");
+    assert_eq!(home.read("link"), "127.0.0.1:1");
+    home.start("--watch orders --template t=link --allow-empty --once").exits(0);
+    assert_eq!(home.read("link"), " \n");
+}
+
+#[test]
+fn the_cache_keeps_the_last_accepted_content() {
+    let (mut server, home) = start();
+    let line = "--cache cache --file a=a --file b=b --validate 'grep -q good $NACRE_FILE'";
+    for data_id in ["a", "b"] {
+        publish(&server, data_id, "good");
+    }
+    home.start(&format!("{line} --once")).exits(0);
+    publish(&server, "a", "bad");
+    delete(&server, "b");
+    let mut agent = home.start(line);
+    agent.wait_problem("validation failed");
+    agent.wait_problem("does not exist");
+    agent.signal(Signal::TERM);
+    agent.exits(0);
+
+    server.kill();
+    for name in ["a", "b"] {
+        home.remove(name);
+    }
+    home.start(&format!("{line} --once")).exits(0);
+    assert_eq!([home.read("a"), home.read("b")], ["good", "good"]);
 }

@@ -69,6 +69,7 @@ fn get_and_subscribe() {
     client.call("GET a").expect(&format!("$35\r\n1||{MD5_OF_1}\r\n"));
     client.call("GET bar").expect("$2\r\na|\r\n");
     client.call("GET cut").expect("-ERR the config contains ||").skip_to("\r\n");
+    agent.wait_problem("the config contains ||");
     client.call("GET missing").call("GET private").expect("$-1\r\n$-1\r\n");
     client.call("KEYS *").expect(&array("a bar cut"));
     for command in ["SET a 2", "HELLO 3", "CONFIG SET dir /", "GET", "SELECT 1"] {
@@ -92,6 +93,17 @@ fn get_and_subscribe() {
     let mut late = Client::connect(port);
     late.call(&format!("SUBSCRIBE {channel}")).skip_to(":1\r\n");
     late.expect(&array(&format!("message {channel} del")));
+}
+
+#[test]
+fn a_subscriber_is_notified_after_a_restart_of_the_agent() {
+    let ((server, home), port) = (start(), free_port());
+    publish(&server, "a", "changed while no agent ran");
+    let agent = home.start(&format!("--config a --redis 127.0.0.1:{port}"));
+    agent.wait_status("/ready", true);
+    let mut client = Client::connect(port);
+    client.call("SUBSCRIBE __keyspace@0__:a").skip_to(":1\r\n");
+    client.expect(&array("message __keyspace@0__:a set"));
 }
 
 #[test]

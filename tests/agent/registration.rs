@@ -160,3 +160,14 @@ fn a_lost_instance_is_registered_again_and_a_dead_agents_lease_expires() {
     agent.kill();
     wait_listed(&server, &[]);
 }
+
+#[test]
+fn a_second_agent_for_an_instance_is_rejected_and_an_expired_lease_is_reported() {
+    let (mut server, home) = start();
+    let line = "--service orders --port 1 --check none --lease 6s --drain 0";
+    let agent = home.start(line);
+    agent.wait_status("/services/0/registered", true);
+    assert!(home.start(line).exits(3).contains("another agent on this host registers"));
+    server.kill();
+    agent.wait_status("/services/0/registered", false);
+}

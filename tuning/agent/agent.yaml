@@ -21,7 +21,11 @@ files:
   - path: /etc/nginx/conf.d/orders.conf
     template: /etc/nacre/upstreams.j2
     services: [orders]
-    reload: nginx -t && nginx -s reload
+    # nginx tests only whole configurations, so the candidate is included in a minimal one.
+    validate: >-
+      test=$(mktemp) && trap 'rm "$test"' EXIT &&
+      echo "events {} http { include $NACRE_FILE; }" >"$test" && nginx -qt -c "$test"
+    reload: nginx -s reload
 
 watch: [orders]
 dns: 127.0.0.1:8600

@@ -292,7 +292,7 @@ mod tests {
         let mut empty = run(1, 1_000, u64::MAX);
         empty.series.clear();
         empty.figures.clear();
-        let error = compare(&[run(1, 1_000, u64::MAX)], &[empty], 1.1).err().expect("an error");
+        let error = compare(&[run(1, 1_000, u64::MAX)], &[empty], 1.1).expect_err("an error");
         assert!(error.to_string().contains("no figure in common"), "{error}");
     }
 

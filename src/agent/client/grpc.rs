@@ -12,9 +12,11 @@ use nacre_proto::standard::Message;
 use nacre_transport::grpc::message::{PREFIX_BYTES, Prefix};
 use nacre_transport::outbound::authority;
 use percent_encoding::percent_decode;
+use std::cell::Cell;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::rc::Rc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
@@ -56,6 +58,7 @@ pub struct Channel {
     sender: SendRequest<Bytes>,
     origin: String,
     pub local_ip: IpAddr,
+    received_bytes: Rc<Cell<u64>>,
 }
 
 impl Channel {
@@ -70,7 +73,12 @@ impl Channel {
         };
         let authority = authority(host, Some(server.grpc_port));
         let origin = format!("{}://{authority}", server.endpoint.scheme);
-        Ok((Self { sender, origin, local_ip }, driver))
+        Ok((Self { sender, origin, local_ip, received_bytes: Rc::default() }, driver))
+    }
+
+    /// The bytes of messages that all calls have received.
+    pub fn received_bytes(&self) -> u64 {
+        self.received_bytes.get()
     }
 
     /// Starts a call and waits for the response headers. Dropping the result cancels the call.
@@ -92,7 +100,10 @@ impl Channel {
         let (head, stream) = response.await?.into_parts();
         match status(&head.headers) {
             Some(error) => Err(error),
-            None if head.status.is_success() => Ok(Responses { stream, buffer: Vec::new() }),
+            None if head.status.is_success() => {
+                let received_bytes = self.received_bytes.clone();
+                Ok(Responses { stream, buffer: Vec::new(), received_bytes })
+            }
             None => Err(CallError::Malformed),
         }
     }
@@ -114,6 +125,7 @@ async fn handshake(
 pub struct Responses {
     stream: RecvStream,
     buffer: Vec<u8>,
+    received_bytes: Rc<Cell<u64>>,
 }
 
 impl Responses {
@@ -138,6 +150,7 @@ impl Responses {
                 return Err(trailers.as_ref().and_then(status).unwrap_or(CallError::Malformed));
             };
             self.stream.flow_control().release_capacity(chunk.len())?;
+            self.received_bytes.update(|bytes| bytes + chunk.len() as u64);
             self.buffer.extend_from_slice(&chunk);
         }
     }

@@ -18,6 +18,8 @@ pub enum FileError {
     Deleted(Key),
     #[error("service {0} has {1} healthy instances, fewer than the minimum of {2}")]
     TooFewInstances(Key, usize, usize),
+    #[error("the template's output is empty; set `allow-empty` if that is intended")]
+    Empty,
     #[error(transparent)]
     Template(#[from] TemplateError),
     #[error("validation failed: {0}")]
@@ -60,5 +62,9 @@ pub async fn content(context: &Context, file: &File) -> Result<Vec<u8>, FileErro
     if result.as_ref().is_err_and(|error| error.is_limit) {
         context.report.limit(Limit::Template);
     }
-    Ok(result?)
+    let output = result?;
+    if output.trim_ascii().is_empty() && !file.allows_empty {
+        return Err(FileError::Empty);
+    }
+    Ok(output)
 }

@@ -3,7 +3,7 @@
 use super::{CLIENT_TIMEOUT, load};
 use crate::context::Context;
 use crate::limits::{REDIS_COMMAND_BYTES_MAX, REDIS_SUBSCRIPTIONS_MAX};
-use crate::report::Limit;
+use crate::report::{Component, Limit};
 use crate::store::{self, Key};
 use redis_protocol::resp2::decode::decode;
 use redis_protocol::resp2::encode::encode;
@@ -23,6 +23,7 @@ const CHANNEL_PREFIX: &str = "__keyspace@0__:";
 
 /// Dapr splits a value at this separator into content and version.
 const SEPARATOR: &str = "||";
+const TRUNCATED: &str = "the config contains ||, at which Dapr would truncate it";
 
 /// MD5s by key; empty for a config that does not exist.
 type Versions = BTreeMap<Key, String>;
@@ -35,15 +36,10 @@ fn versions(context: &Context) -> Versions {
     context.settings.local.configs.iter().filter_map(version).collect()
 }
 
-/// The version of each key that a client has last read, or that the cache had at startup. Dapr
-/// does not read again after a reconnect, so a new subscription reports what has changed since.
+/// The version of each key that a client has last read. Dapr does not read again after a
+/// reconnect, so a new subscription reports what has changed since, or is unread since the start.
+#[derive(Default)]
 pub struct Keys(RefCell<Versions>);
-
-impl Keys {
-    pub fn new(context: &Context) -> Self {
-        Self(RefCell::new(versions(context)))
-    }
-}
 
 struct Session<'a> {
     context: &'a Context,
@@ -175,11 +171,15 @@ impl Session<'_> {
         };
         let version = config.as_ref().as_ref().map(|it| it.md5.clone()).unwrap_or_default();
         self.last_read.0.borrow_mut().insert(key.clone(), version);
+        // Dapr's subscriber does not log the error.
+        let (report, subject) = (&self.context.report, format!("Redis key {name}"));
+        if config.as_ref().as_ref().is_some_and(|it| it.content.contains(SEPARATOR)) {
+            report.fail(Component::Config, &subject, TRUNCATED);
+            return error(&format!("ERR {TRUNCATED}"));
+        }
+        report.clear(Component::Config, &subject);
         match &*config {
             None => Frame::Null,
-            Some(config) if config.content.contains(SEPARATOR) => {
-                error("ERR the config contains ||, at which Dapr would truncate it")
-            }
             // The separator would match one character early, so there is no version.
             Some(config) if config.content.ends_with('|') => bulk(&config.content),
             Some(config) => bulk(&[&config.content, SEPARATOR, &config.md5].concat()),
@@ -216,7 +216,7 @@ impl Session<'_> {
         }
         let (mut frames, last_read) = (Vec::new(), self.last_read.0.borrow());
         let mut missed = self.notified.clone();
-        missed.retain(|key, version| last_read.get(key).is_some_and(|read| read != version));
+        missed.retain(|key, version| last_read.get(key).map_or("", |it| it) != version.as_str());
         for name in names {
             let subscription = (command.starts_with('P'), name.clone());
             self.subscriptions.insert(subscription.clone());

@@ -1,6 +1,7 @@
 //! Status, readiness and metrics. None of them contains the content of a config.
 
 use crate::context::{Context, FileState};
+use crate::registration::is_registered;
 use serde_json::{Value, json};
 
 /// Whether the application has what it needs and is healthy. No server needs to be reachable.
@@ -15,12 +16,12 @@ pub fn is_ready(context: &Context) -> bool {
 
 pub fn status(context: &Context) -> Value {
     let settings = &context.settings;
-    let services = settings.services.iter().zip(&context.registrations).map(|(service, state)| {
+    let services = settings.services.iter().enumerate().map(|(index, service)| {
         json!({
             "service": service.key.to_string(),
             "port": service.instance.port,
-            "healthy": *state.desired.borrow() == Some(true),
-            "registered": *state.actual.borrow() == Some(true),
+            "healthy": *context.registrations[index].desired.borrow() == Some(true),
+            "registered": is_registered(context, index),
         })
     });
     let files = settings.files.iter().zip(context.files.borrow().clone()).map(|(file, state)| {
@@ -47,7 +48,7 @@ pub fn status(context: &Context) -> Value {
 }
 
 pub fn metrics(context: &Context) -> String {
-    let registered = context.registrations.iter().filter(|it| *it.actual.borrow() == Some(true));
+    let registered = (0..context.registrations.len()).filter(|at| is_registered(context, *at));
     let age = context.store.age_seconds().map_or(-1, |seconds| seconds as i64);
     context.report.metrics(&[
         ("ready", "Whether the agent is ready", is_ready(context).into()),

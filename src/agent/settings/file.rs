@@ -13,6 +13,8 @@ pub struct File {
     pub path: PathBuf,
     /// Without a template, the content is that of the only config.
     pub template: Option<Arc<Template>>,
+    pub template_path: Option<PathBuf>,
+    pub allows_empty: bool,
     /// The sources, with the names under which the template finds them.
     pub configs: Vec<(String, Key)>,
     pub services: Vec<(String, Key)>,
@@ -24,9 +26,14 @@ pub struct File {
 
 impl File {
     pub fn new(options: FileOptions, group: &str) -> Result<Self, String> {
-        let path = options.path.and_then(|path| path::absolute(path).ok());
+        let given = options.path.ok_or("expected the `path` of a file")?;
+        if given.starts_with("~") {
+            return Err(format!("{}: ~ is not expanded; use an absolute path", given.display()));
+        }
+        let path = path::absolute(&given).ok();
         let path = path.filter(|path| path.file_name().is_some() && !path.is_dir());
-        let path = path.ok_or("expected the `path` of a file")?;
+        let path = path.ok_or(format!("{}: expected the `path` of a file", given.display()))?;
+        let template_path = options.template.clone();
         let has_inputs = !options.configs.is_empty() || !options.services.is_empty();
         let (template, configs) = match (options.config, options.template) {
             (Some(config), None) if !has_inputs => (None, vec![config]),
@@ -46,6 +53,8 @@ impl File {
         Ok(Self {
             path,
             template,
+            template_path,
+            allows_empty: options.allow_empty,
             configs: keys(&configs),
             services: keys(&options.services),
             min_instances: options.min_instances.unwrap_or(1),

@@ -213,6 +213,9 @@ pub struct FileOptions {
     /// Keep the file while a service of its template has fewer instances (default 1)
     #[arg(long, value_name = "COUNT")]
     pub min_instances: Option<usize>,
+    /// Write the output of a template even if it is empty
+    #[arg(long)]
+    pub allow_empty: bool,
     /// Shell command that must accept the candidate file, $NACRE_FILE, before it replaces the file
     #[arg(long, value_name = "COMMAND")]
     pub validate: Option<CommandLine>,

@@ -43,11 +43,23 @@ pub enum LogError {
 /// # Errors
 /// The filter is malformed, or a log is set up already.
 pub fn init(filter: Option<&str>, json: bool) -> Result<(), LogError> {
+    init_with(filter, json, io::stderr)
+}
+
+/// As [`init`], but the text format reaches standard error through `writer`.
+///
+/// # Errors
+/// See [`init`].
+pub fn init_with<W: io::Write + 'static>(
+    filter: Option<&str>,
+    json: bool,
+    writer: fn() -> W,
+) -> Result<(), LogError> {
     let filter = format!("{WATCHED},{KUBE},{}", filter.unwrap_or(QUIET));
     let filter = EnvFilter::builder().parse(filter)?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(io::stderr)
+        .with_writer(writer)
         // The subscriber would report a failed write with `eprintln!`, which panics.
         .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal());

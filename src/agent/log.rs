@@ -1,0 +1,67 @@
+//! Writes the log on a thread of its own. The child shares standard error, so a stalled reader
+//! would otherwise block lease renewals at the next log line.
+
+use crate::limits::LOG_LINES_MAX;
+use std::io::{self, Write};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::time::Duration;
+
+/// How long the exit waits for queued lines.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+enum Job {
+    Line(Vec<u8>),
+    /// The sender is dropped when the earlier lines have been written.
+    Flush(SyncSender<()>),
+}
+
+static QUEUE: OnceLock<SyncSender<Job>> = OnceLock::new();
+static DROPPED: AtomicU64 = AtomicU64::new(0);
+
+/// The destination of log events. Never blocks: a line is dropped if the queue is full.
+#[derive(Debug)]
+pub struct LogWriter;
+
+impl Write for LogWriter {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        let Some(queue) = QUEUE.get() else { return io::stderr().write(line) };
+        if queue.try_send(Job::Line(line.to_vec())).is_err() {
+            DROPPED.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+pub fn start() -> io::Result<()> {
+    let (queue, jobs) = sync_channel(LOG_LINES_MAX);
+    std::thread::Builder::new().name("log".to_owned()).spawn(move || {
+        for job in jobs {
+            match job {
+                // There is nowhere to report a failure.
+                Job::Line(line) => drop(io::stderr().write_all(&line)),
+                Job::Flush(done) => drop(done),
+            }
+        }
+    })?;
+    QUEUE.get_or_init(|| queue);
+    Ok(())
+}
+
+/// Waits for the queued lines, unless standard error is stalled.
+pub fn flush() {
+    let (done, written) = sync_channel(0);
+    if QUEUE.get().is_some_and(|queue| queue.try_send(Job::Flush(done)).is_ok()) {
+        let _ = written.recv_timeout(FLUSH_TIMEOUT);
+    }
+}
+
+/// The number of lines that were dropped since the previous call.
+pub fn take_dropped() -> u64 {
+    DROPPED.swap(0, Ordering::Relaxed)
+}
