@@ -43,6 +43,7 @@ const OVERHEAD_BYTES: usize = 256;
 
 /// One change of the replicated state. Borrows from the log or from a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "it lives on the stack, and is stored encoded")]
 pub enum Command<'a> {
     Publish(Publish<'a>),
     Remove(Remove<'a>),

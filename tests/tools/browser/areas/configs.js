@@ -551,6 +551,7 @@ async function orphanedGray({
   await publish("orphan.yaml", "v: all");
   await publish("orphan.yaml", "v: canary", { tag: "canary" });
   await server.api("DELETE", "v1/cs/configs", { dataId: "orphan.yaml", group: GROUP });
+  await open();
   await open("#/ns/public/configs");
   await checkPage("Gray releases are still served for 1 configuration that does not exist");
   await click(`${GROUP}/orphan.yaml`, "link");
@@ -621,6 +622,7 @@ async function comments({
 }
 
 async function ciphertext({
+  page,
   open,
   see,
   click,
@@ -660,6 +662,7 @@ async function ciphertext({
   await see("1 line added, 1 removed");
   await submit("Publish to all clients");
   assert.deepEqual(await stored(), ["second", "key-2"]);
+  await page.getByRole("table", { name: "Gray releases" }).waitFor({ state: "detached" });
   await click("Undo");
   await see("1 line added, 1 removed");
   await submit("Roll back");
