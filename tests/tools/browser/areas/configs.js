@@ -955,8 +955,25 @@ async function oneGroup({ page, server, logIn, open, see, click, listed, checkPa
   await listed(["cache.yaml"]);
   await open("#/ns/public/services");
   await see("A search finds the services that you may read.");
-  await open();
-  await see("You cannot view all services of this namespace");
+}
+
+async function misleadingUrls({ page, server, open, see, click, publish, listed, edit }) {
+  await publish("prod-only", "a: 1", { group: "PROD" });
+  await publish("preprod-only", "a: 1", { group: "PREPROD" });
+  await open("#/ns/public/configs/PROD/prod-only");
+  await click("PROD", "link");
+  await listed(["prod-only"]);
+  await open("#/ns/nosuch/configs");
+  await see("No namespace has the ID nosuch.");
+
+  const review = `${server.url}/v3/console/nacre/review`;
+  await page.route(review, (route) =>
+    route.fulfill({ status: 413, contentType: "text/html", body: "<html></html>" }),
+  );
+  await edit("cache.yaml");
+  await click("Review and publish");
+  await see("It exceeds the body size limit of a proxy.");
+  await page.unroute(review);
 }
 
 async function slowClock({ page, open, listed }) {
@@ -1003,6 +1020,7 @@ module.exports = {
     importAndCompare,
     cloneAndDelete,
     paging,
+    misleadingUrls,
     readOnly,
     oneGroup,
     slowClock,

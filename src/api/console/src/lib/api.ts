@@ -1,6 +1,6 @@
 // The HTTP client. URLs are relative, so the console works under any path prefix.
 
-import { ApiError } from "./errors";
+import { ApiError, proxyDetail } from "./errors";
 import { Store } from "./store";
 
 export { ApiError };
@@ -104,6 +104,8 @@ export async function send<T>(method: string, url: string, request: Request = {}
   }
   unreachableSince.set(null);
   if (response.ok && !json?.code) return (json && "data" in json ? json.data : (json ?? text)) as T;
+  if (!json && response.headers.get("content-type")?.includes("html"))
+    throw new ApiError(response.status, 0, proxyDetail(response.status));
   const detail = typeof json?.data === "string" && json.data ? json.data : (json?.message ?? text);
   throw new ApiError(response.status, json?.code ?? 0, detail.slice(0, 2000));
 }

@@ -57,6 +57,14 @@ const NOT_FOUND_CODES = [20004, 21003, 21008, 22001];
 
 const translate = ([en, zh]: Translation) => (language === "zh" ? zh : en);
 
+/** Replaces the HTML error page of a proxy. */
+export const proxyDetail = (status: number) =>
+  translate(
+    status === 413
+      ? ["It exceeds the body size limit of a proxy.", "请求体超出了代理的大小限制。"]
+      : [`HTTP ${status} from a proxy.`, `代理返回 HTTP ${status}。`],
+  );
+
 /** A failed request. `message` is translated; `detail` is the server's own text. */
 export class ApiError extends Error {
   /** `status` is 0 if no response came from the server, even if a proxy responded. */

@@ -31,6 +31,7 @@ import {
   Toolbar,
 } from "@/ui";
 import { confirmDelete } from "./DeleteDialog";
+import { UnknownNamespace } from "./UnknownNamespace";
 import { type ConfigRow, FORMATS, keyOfRow } from "./api";
 import { getOrphans } from "./gray";
 import { t } from "./texts";
@@ -55,16 +56,19 @@ const ORPHANS_SHOWN = 10;
 
 type Filter = ReturnType<typeof filterOf>;
 
-/** The server authorizes a list by its group, so with a partial permission that must be exact. */
+/**
+ * The server authorizes a list by its group, so with a partial permission that must be exact. A
+ * breadcrumb sets `exact`, because `PROD` must not select the configurations of `PREPROD`.
+ */
 function filterOf(namespaceId: string, query: URLSearchParams, isGroupExact: boolean) {
   const value = (name: string) => query.get(name)?.trim() || undefined;
   const containing = (name: string) => value(name) && `*${value(name)}*`;
   return {
     namespaceId,
     search: "blur",
-    ignoreCase: true,
+    ignoreCase: !query.has("exact"),
     dataId: containing("name"),
-    groupName: isGroupExact ? value("group") : containing("group"),
+    groupName: isGroupExact || query.has("exact") ? value("group") : containing("group"),
     configDetail: containing("text"),
     appName: value("app"),
     configTags: value("tag"),
@@ -96,7 +100,11 @@ async function exportConfigs(fileName: string, filter: Filter, rows?: ConfigRow[
 function Filters({ query }: { query: URLSearchParams }) {
   const bind = (name: string) => ({
     value: query.get(name) ?? "",
-    onChange: (value: string) => setQuery({ [name]: value, page: null }, { replace: true }),
+    onChange: (value: string) =>
+      setQuery(
+        { [name]: value, page: null, ...(name === "group" && { exact: null }) },
+        { replace: true },
+      ),
   });
   const formats = [
     { value: "", label: t.allFormats },
@@ -258,6 +266,7 @@ export function ListPage({ namespace, query }: PageProps) {
       badges={!canWrite && <Badge>{t.readOnly}</Badge>}
       actions={actions}
     >
+      {me.administrator && <UnknownNamespace namespace={namespace} />}
       <TransferReport />
       <Card flush>
         <Filters query={query} />

@@ -9,7 +9,12 @@ export function useCrumbs(key: ResourceKey, subpage?: string) {
     { label: useMe().namespaceName(key.namespace) },
     { label: t.configs, href: list },
     ...(key.group
-      ? [{ label: key.group, href: `${list}?${new URLSearchParams({ group: key.group })}` }]
+      ? [
+          {
+            label: key.group,
+            href: `${list}?${new URLSearchParams({ group: key.group, exact: "true" })}`,
+          },
+        ]
       : []),
     ...(subpage ? [{ label: key.name, href: configUrl(key) }, { label: subpage }] : []),
   ];

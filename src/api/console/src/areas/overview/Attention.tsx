@@ -1,5 +1,4 @@
 import CircleCheck from "~icons/circle-check";
-import Lock from "~icons/lock";
 import { formatNumber } from "@/lib/format";
 import { listUrl, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -20,7 +19,7 @@ function TroubleBadge({ trouble, healthy, instances }: Trouble) {
 }
 
 export function Attention({
-  data: { services, troubles, nodes },
+  data: { troubles, nodes },
   namespace,
 }: {
   data: Overview;
@@ -38,16 +37,11 @@ export function Attention({
       {t.needsAttention} {total > 0 && <Badge tone="danger">{formatNumber(total)}</Badge>}
     </>
   );
-  const isPartial = services === null && me.isEnabled("services");
-  const allWell =
-    total + silent.length === 0 &&
-    (isPartial ? (
-      <Empty icon={Lock} title={t.partialView} />
-    ) : (
-      <Empty icon={CircleCheck} tone="success" title={t.allHealthy}>
-        {t.allHealthyHint}
-      </Empty>
-    ));
+  const allWell = total + silent.length === 0 && (
+    <Empty icon={CircleCheck} tone="success" title={t.allHealthy}>
+      {t.allHealthyHint}
+    </Empty>
+  );
   return (
     <Card
       flush

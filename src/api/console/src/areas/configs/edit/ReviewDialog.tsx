@@ -3,6 +3,7 @@ import { Alert, FormDialog } from "@/ui";
 import { Diff, type FieldChange, FieldChanges, changedDetails } from "../Diff";
 import { Reach } from "../Listeners";
 import { SubmitShortcut } from "../PublishDialog";
+import { UnknownNamespace } from "../UnknownNamespace";
 import type { Config } from "../api";
 import { CommentField, isCommentTooLong } from "../comment";
 import { t } from "../texts";
@@ -52,6 +53,7 @@ export function ReviewDialog({ mode, plan, note, comment, onComment, onPublish, 
       onSubmit={onPublish}
       onClose={onClose}
     >
+      <UnknownNamespace namespace={target.namespace} />
       {note && <Alert>{note}</Alert>}
       {plan.isOutdated && <Alert tone="danger">{t.overwrites(publisherOf(base))}</Alert>}
       {!base && mode.kind !== "create" && (
