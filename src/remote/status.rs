@@ -28,6 +28,13 @@ pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
     output.print(&status, || {
         let verdict = if healthy { "healthy" } else { "needs attention" };
         let mut text = format!("Cluster {}: {verdict}\n\n", escape::line(&cluster_id));
+        if let Some(members) = &members
+            && members.iter().all(|member| member["leader"] != true)
+        {
+            let up = members.iter().filter(|member| member["state"] == "UP").count();
+            let all = members.len();
+            text += &format!("No leader: {up} of {all} members are up; writes are rejected\n\n");
+        }
         let row = |it: &Value| ["url", "version", "ready", "error"].map(|key| cell(&it[key]));
         text += &table(["SERVER", "VERSION", "READY", "ERROR"], servers.iter().map(row));
         if let Some(members) = &members {

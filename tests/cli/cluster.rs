@@ -57,4 +57,8 @@ fn wait_covers_all_nodes_and_requests_fail_over() {
     let status: Value = serde_json::from_str(&cli.exits(1, "status --json").stdout).unwrap();
     assert_eq!(status["servers"][0]["ready"], false);
     assert_eq!(status["members"].as_array().map(Vec::len), Some(3));
+    cluster.nodes[1].kill();
+    until("the status reports the lost quorum", || {
+        cli.exits(1, "status").stdout.contains("No leader: 1 of 3 members are up")
+    });
 }
