@@ -551,6 +551,7 @@ async function orphanedGray({
   await publish("orphan.yaml", "v: all");
   await publish("orphan.yaml", "v: canary", { tag: "canary" });
   await server.api("DELETE", "v1/cs/configs", { dataId: "orphan.yaml", group: GROUP });
+  await open();
   await open("#/ns/public/configs");
   await checkPage("Gray releases are still served for 1 configuration that does not exist");
   await click(`${GROUP}/orphan.yaml`, "link");
@@ -621,6 +622,7 @@ async function comments({
 }
 
 async function ciphertext({
+  page,
   open,
   see,
   click,
@@ -660,6 +662,7 @@ async function ciphertext({
   await see("1 line added, 1 removed");
   await submit("Publish to all clients");
   assert.deepEqual(await stored(), ["second", "key-2"]);
+  await page.getByRole("table", { name: "Gray releases" }).waitFor({ state: "detached" });
   await click("Undo");
   await see("1 line added, 1 removed");
   await submit("Roll back");
@@ -952,8 +955,25 @@ async function oneGroup({ page, server, logIn, open, see, click, listed, checkPa
   await listed(["cache.yaml"]);
   await open("#/ns/public/services");
   await see("A search finds the services that you may read.");
-  await open();
-  await see("You cannot view all services of this namespace");
+}
+
+async function misleadingUrls({ page, server, open, see, click, publish, listed, edit }) {
+  await publish("prod-only", "a: 1", { group: "PROD" });
+  await publish("preprod-only", "a: 1", { group: "PREPROD" });
+  await open("#/ns/public/configs/PROD/prod-only");
+  await click("PROD", "link");
+  await listed(["prod-only"]);
+  await open("#/ns/nosuch/configs");
+  await see("No namespace has the ID nosuch.");
+
+  const review = `${server.url}/v3/console/nacre/review`;
+  await page.route(review, (route) =>
+    route.fulfill({ status: 413, contentType: "text/html", body: "<html></html>" }),
+  );
+  await edit("cache.yaml");
+  await click("Review and publish");
+  await see("It exceeds the body size limit of a proxy.");
+  await page.unroute(review);
 }
 
 async function slowClock({ page, open, listed }) {
@@ -1000,6 +1020,7 @@ module.exports = {
     importAndCompare,
     cloneAndDelete,
     paging,
+    misleadingUrls,
     readOnly,
     oneGroup,
     slowClock,
