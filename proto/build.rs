@@ -5,7 +5,7 @@ use std::path::Path;
 use std::{env, fs};
 
 /// The schemas that reflection serves.
-const SERVED: [&str; 8] = [
+const SERVED: [&str; 9] = [
     "google/rpc/error_details.proto",
     "nacos_grpc_service.proto",
     "grpc/health/v1/health.proto",
@@ -13,6 +13,7 @@ const SERVED: [&str; 8] = [
     "grpc/reflection/v1alpha/reflection.proto",
     "nacre/config/v1/config.proto",
     "nacre/events/v1/events.proto",
+    "nacre/lock/v1/lock.proto",
     "nacre/naming/v1/naming.proto",
 ];
 

@@ -64,6 +64,12 @@ pub mod nacre {
         }
     }
 
+    pub mod lock {
+        pub mod v1 {
+            include!(concat!(env!("OUT_DIR"), "/nacre.lock.v1.rs"));
+        }
+    }
+
     pub mod naming {
         pub mod v1 {
             include!(concat!(env!("OUT_DIR"), "/nacre.naming.v1.rs"));
