@@ -5,8 +5,7 @@ mod login;
 
 use crate::backoff::Backoff;
 use crate::report::{Component, Event, Limit, Report};
-use crate::settings::Settings;
-use crate::settings::connection::Server;
+use crate::settings::connection::{Connection as Settings, Server};
 use grpc::{CallError, Channel, Responses, UNAUTHENTICATED, UNAVAILABLE};
 use http::HeaderValue;
 use login::LoginError;
@@ -36,6 +35,8 @@ pub struct Client {
     /// Of the first connection, so that a failover does not change the registered address.
     local_ip: OnceCell<IpAddr>,
     authorization: RefCell<Option<HeaderValue>>,
+    /// Whether the last login failed because of the credentials, not because of the server.
+    pub has_bad_credentials: Cell<bool>,
     /// Serializes logins, and holds the earliest time of the next one.
     next_login: Mutex<(Instant, Backoff)>,
 }
@@ -56,12 +57,13 @@ impl Client {
             is_offline: watch::Sender::new(false),
             local_ip: OnceCell::new(),
             authorization: RefCell::new(None),
+            has_bad_credentials: Cell::new(false),
             next_login: Mutex::new((Instant::now(), Backoff::long())),
         }
     }
 
     fn servers(&self) -> &[Server] {
-        &self.settings.connection.servers
+        &self.settings.servers
     }
 
     /// The address of the connected server.
@@ -164,7 +166,7 @@ impl Client {
         &self,
         call: impl Future<Output = Result<T, CallError>>,
     ) -> Result<T, CallError> {
-        timeout(self.settings.connection.timeout, call).await.unwrap_or(Err(CallError::Timeout))
+        timeout(self.settings.timeout, call).await.unwrap_or(Err(CallError::Timeout))
     }
 
     /// Makes a unary call whose response is not needed.
@@ -174,11 +176,22 @@ impl Client {
         path: &str,
         request: &impl Message,
     ) -> Result<(), CallError> {
+        self.unary(connection, path, request, Duration::ZERO).await
+    }
+
+    /// Makes a unary call that the server may hold for `wait` before the timeout begins.
+    pub async fn unary<R: Message + Default>(
+        &self,
+        connection: &Connection,
+        path: &str,
+        request: &impl Message,
+        wait: Duration,
+    ) -> Result<R, CallError> {
         let attempt = async |authorization| {
             let call = async {
                 connection.channel.open(path, request, authorization).await?.single().await
             };
-            self.timed(call).await
+            timeout(wait + self.settings.timeout, call).await.unwrap_or(Err(CallError::Timeout))
         };
         self.authorized(connection, attempt).await
     }
@@ -199,11 +212,11 @@ impl Client {
 
     /// Repeats a call whenever a rejected token could be replaced. The server decides when a token
     /// has expired, so the local clock does not matter.
-    async fn authorized(
+    async fn authorized<R>(
         &self,
         connection: &Connection,
-        attempt: impl AsyncFn(Option<HeaderValue>) -> Result<(), CallError>,
-    ) -> Result<(), CallError> {
+        attempt: impl AsyncFn(Option<HeaderValue>) -> Result<R, CallError>,
+    ) -> Result<R, CallError> {
         loop {
             let used = self.authorization.borrow().clone();
             let before = connection.channel.received_bytes();
@@ -232,10 +245,15 @@ impl Client {
         let mut guard = self.next_login.lock().await;
         let (not_before, backoff) = &mut *guard;
         if *self.authorization.borrow() == rejected && Instant::now() >= *not_before {
-            let (settings, server) =
-                (&self.settings.connection, &self.servers()[connection.server]);
+            let (settings, server) = (&self.settings, &self.servers()[connection.server]);
             let login = login::authorization(&settings.login, server, &self.report);
-            match timeout(settings.timeout, login).await.unwrap_or(Err(LoginError::Timeout)) {
+            let result = timeout(settings.timeout, login).await.unwrap_or(Err(LoginError::Timeout));
+            self.has_bad_credentials.set(match &result {
+                Ok(value) => Some(value) == rejected.as_ref(),
+                Err(LoginError::Rejected(status)) => status.is_client_error(),
+                Err(error) => !matches!(error, LoginError::Http(_) | LoginError::Timeout),
+            });
+            match result {
                 Ok(value) if Some(&value) == rejected.as_ref() => {
                     self.report.fail(Component::Login, "token", "the server rejects the token");
                 }

@@ -55,7 +55,7 @@ impl Context {
     pub fn new(settings: Settings) -> Self {
         let (settings, report) = (Rc::new(settings), Rc::new(Report::default()));
         Self {
-            client: Client::new(settings.clone(), report.clone()),
+            client: Client::new(settings.connection.clone(), report.clone()),
             store: Store::new(settings.watched_configs(), settings.watched_services()),
             processes: Processes::default(),
             cache_lock: Mutex::new(()),

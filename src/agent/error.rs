@@ -1,9 +1,9 @@
-//! Why the agent exits.
+//! Why the agent or `nacre lock` exits.
 
 use std::io;
 use std::net::SocketAddr;
 
-/// An error that ends the agent.
+/// An error that ends the agent or `nacre lock`.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The location of an invalid setting, and the remedy.
@@ -16,17 +16,30 @@ pub enum Error {
     /// `--once` or `--dry-run` did not complete.
     #[error("{0}")]
     Incomplete(String),
+    #[error("lock {0} was not acquired: it is held by another owner")]
+    LockBusy(String),
+    #[error("lock {0} was not acquired: {1}")]
+    LockUnavailable(String, String),
+    #[error("lock {0} was not acquired: {1}")]
+    LockDenied(String, String),
+    #[error("lock {0} was lost: {1}")]
+    LockLost(String, &'static str),
     #[error("failed to initialize: {0}")]
     Runtime(#[from] io::Error),
 }
 
 impl Error {
     /// The server's exit code for the same cause, or a shell's for a command that cannot be run.
+    /// Those of locks are in the range of `sysexits.h`, which few commands use.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Incomplete(_) | Self::Runtime(_) => 1,
             Self::Settings(_) => 3,
             Self::Listen(..) => 6,
+            Self::LockUnavailable(..) => 69,
+            Self::LockBusy(_) => 75,
+            Self::LockLost(..) => 76,
+            Self::LockDenied(..) => 77,
             Self::Spawn(_, error) if error.kind() == io::ErrorKind::NotFound => 127,
             Self::Spawn(..) => 126,
         }

@@ -1,5 +1,5 @@
 //! `nacre agent`: registration, config files and local discovery for applications without an SDK.
-//! See README.md beside this file.
+//! Also `nacre lock`, which shares its client. See README.md beside this file.
 
 #![warn(unused_crate_dependencies)]
 #![forbid(unsafe_code)]
@@ -16,6 +16,7 @@ mod files;
 mod http_client;
 mod limits;
 mod local;
+pub mod lock;
 mod log;
 mod process;
 mod properties;

@@ -32,7 +32,7 @@ pub struct Processes {
     running: RefCell<HashMap<Pid, watch::Sender<Option<ExitStatus>>>>,
 }
 
-/// The leader of a process group. If it is dropped while it runs, the group is killed.
+/// A child process. If it is dropped while it runs, the process group that it leads is killed.
 pub struct Process {
     pid: Pid,
     status: watch::Receiver<Option<ExitStatus>>,
@@ -56,7 +56,12 @@ impl CommandLine {
 
 impl Processes {
     pub fn spawn(&self, command: &mut Command) -> io::Result<Process> {
-        let pid = Pid::from_child(&command.process_group(0).spawn()?);
+        self.spawn_in_current_group(command.process_group(0))
+    }
+
+    /// Starts a process that stays in this process's group, unless the command sets another.
+    pub fn spawn_in_current_group(&self, command: &mut Command) -> io::Result<Process> {
+        let pid = Pid::from_child(&command.spawn()?);
         let (sender, status) = watch::channel(None);
         self.running.borrow_mut().insert(pid, sender);
         Ok(Process { pid, status })
@@ -94,6 +99,11 @@ impl Process {
     pub async fn wait(&self) -> ExitStatus {
         let status = self.status.clone().wait_for(Option::is_some).await.ok().and_then(|it| *it);
         status.expect("the reaper sends a status before it drops the sender")
+    }
+
+    /// `None` until the process has been reaped.
+    pub fn status(&self) -> Option<ExitStatus> {
+        *self.status.borrow()
     }
 
     pub fn signal(&self, signal: Signal) {

@@ -4,7 +4,6 @@ use crate::context::{Context, FileState, until};
 use crate::error::Error;
 use crate::files::render::{self, FileError};
 use crate::settings::Settings;
-use crate::settings::connection::Login;
 use crate::settings::options::Options;
 use crate::signals::Signals;
 use crate::{LOG, atomic, cache, check, child, files, local, log, registration, watch};
@@ -31,9 +30,14 @@ pub fn run(options: Options) -> Result<u8, Error> {
         )));
     }
     let _claims = registration::claim(&settings)?;
+    block_on(run_tasks(settings))
+}
+
+/// Runs the main task on a single-threaded runtime.
+pub fn block_on(main: impl Future<Output = Result<u8, Error>>) -> Result<u8, Error> {
     log::start()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let result = LocalSet::new().block_on(&runtime, run_tasks(settings));
+    let result = LocalSet::new().block_on(&runtime, main);
     // Does not wait for a name lookup or a disk that hangs.
     runtime.shutdown_background();
     log::flush();
@@ -66,8 +70,7 @@ async fn run_tasks(mut settings: Settings) -> Result<u8, Error> {
 /// Starts the tasks that every mode needs.
 fn start_client(context: &Rc<Context>) -> io::Result<()> {
     let connection = &context.settings.connection;
-    let mut plain = connection.servers.iter().filter(|server| server.trust.is_none());
-    if !matches!(connection.login, Login::None) && plain.any(|it| !it.endpoint.is_loopback()) {
+    if connection.exposes_credentials() {
         tracing::warn!(target: LOG, "credentials are sent without TLS");
     }
     // Orphans come to this process, so that a process group does not stay alive through zombies.

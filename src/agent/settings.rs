@@ -18,13 +18,14 @@ use service::Service;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::time::Duration;
 use value::{Name, OnChange};
 
 const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub struct Settings {
-    pub connection: Connection,
+    pub connection: Rc<Connection>,
     /// The timeout of `--once` and `--dry-run`.
     pub once: Option<Duration>,
     pub is_dry_run: bool,
@@ -64,14 +65,15 @@ pub struct Child {
 impl Settings {
     /// The error names the invalid setting and the remedy.
     pub fn load(mut options: Options) -> Result<Self, String> {
-        connection::apply_environment(&mut options);
+        connection::apply_environment(&mut options.connection);
+        options.namespace = options.namespace.or_else(|| connection::variable("NACRE_NAMESPACE"));
         if let Some(path) = options.settings.clone() {
             options.merge(parse(&path)?);
         }
         let group = options.group.as_deref().unwrap_or("DEFAULT_GROUP");
         let debounce = options.debounce.map_or(Duration::from_millis(200), |it| it.0);
         let settings = Self {
-            connection: Connection::new(&options)?,
+            connection: Connection::new(&options.connection, options.namespace.as_deref())?.into(),
             once: options.once.map(|it| it.0).or(options.dry_run.then_some(ONCE_TIMEOUT)),
             is_dry_run: options.dry_run,
             cache: options.cache.clone(),

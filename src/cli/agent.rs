@@ -1,7 +1,7 @@
-//! Runs `nacre agent`.
+//! Runs `nacre agent` and `nacre lock`.
 
 use crate::cli::command::Command;
-use nacre_agent::{LogWriter, Options};
+use nacre_agent::{Error, LogWriter, Options, lock};
 use nacre_node::telemetry::log;
 use nacre_remote::variable::{self, Environment};
 use nacre_runtime::process::failure::{Failure, exit};
@@ -31,6 +31,29 @@ Exit codes:
 Otherwise the child's exit code, or 128 plus the signal that ended it.
 ";
 
+pub const LOCK_HELP: &str = "\
+Examples:
+  nacre lock migrations -- ./migrate
+      Wait for the lock, run the command, and release the lock.
+  nacre lock nightly-report --wait-timeout 0 -- ./report
+      Run the command only if no other host is running it.
+
+The command receives NACRE_LOCK_NAME and NACRE_LOCK_TOKEN, the fencing token. If the lease cannot
+be renewed, the command and its descendants are stopped before the lease expires.
+
+Exit codes:
+  1    failed to initialize
+  2    invalid command line
+  3    invalid setting
+  69   not acquired: no server or no quorum, or the request was rejected
+  75   not acquired: the lock is held by another owner
+  76   the lock was lost, and the command was stopped
+  77   not acquired: authentication failed, or permission denied
+  126  the command cannot be executed
+  127  the command's program was not found
+Otherwise the command's exit code, or 128 plus the signal that ended the command or the wait.
+";
+
 /// Runs the agent until it is stopped or its child exits.
 ///
 /// # Errors
@@ -43,9 +66,32 @@ pub fn run(
     if command.data.is_some() {
         return Err(Failure::new(exit::SETTINGS, "the agent has no data directory; use --cache"));
     }
-    let filter = variable::get(environment, "NACRE_LOG").unwrap_or(DEFAULT_LOG_FILTER);
+    init_log(environment, DEFAULT_LOG_FILTER)?;
+    exit_code(nacre_agent::run(options.clone()))
+}
+
+/// Runs a command while holding a lock.
+///
+/// # Errors
+/// See [`nacre_agent::Error`].
+pub fn lock(
+    options: &lock::Options,
+    command: &Command,
+    environment: &Environment,
+) -> Result<ExitCode, Failure> {
+    if command.data.is_some() {
+        return Err(Failure::new(exit::SETTINGS, "nacre lock has no data directory; use --server"));
+    }
+    init_log(environment, "warn")?;
+    exit_code(lock::run(options.clone()))
+}
+
+fn init_log(environment: &Environment, default_filter: &str) -> Result<(), Failure> {
+    let filter = variable::get(environment, "NACRE_LOG").unwrap_or(default_filter);
     log::init_with(Some(filter), false, || LogWriter)
-        .map_err(|error| Failure::new(exit::SETTINGS, format!("NACRE_LOG: {error}")))?;
-    let result = nacre_agent::run(options.clone());
+        .map_err(|error| Failure::new(exit::SETTINGS, format!("NACRE_LOG: {error}")))
+}
+
+fn exit_code(result: Result<u8, Error>) -> Result<ExitCode, Failure> {
     result.map(ExitCode::from).map_err(|error| Failure::new(error.exit_code(), error.to_string()))
 }

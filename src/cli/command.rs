@@ -86,6 +86,10 @@ pub enum Tool {
     #[cfg(feature = "agent")]
     #[command(after_long_help = super::agent::HELP)]
     Agent(Box<nacre_agent::Options>),
+    /// Run a command while holding a distributed lock
+    #[cfg(feature = "agent")]
+    #[command(after_long_help = super::agent::LOCK_HELP)]
+    Lock(Box<nacre_agent::lock::Options>),
     /// Create a new node, in a new cluster, from a backup. The directory given by --data must be
     /// empty, except for conf
     Restore {

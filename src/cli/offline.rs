@@ -46,6 +46,8 @@ pub fn run(
     let said = match instead {
         #[cfg(feature = "agent")]
         Tool::Agent(options) => return super::agent::run(options, command, &environment),
+        #[cfg(feature = "agent")]
+        Tool::Lock(options) => return super::agent::lock(options, command, &environment),
         Tool::Remote(tool) => return remote::run(tool, command, &environment),
         Tool::AboutNode(AboutNode::Status { connection, json })
             if remote::is_selected(connection, command, &environment) =>

@@ -17,7 +17,7 @@ use std::thread;
 use std::time::Duration;
 
 const PASSWORD: &str = "correct-horse-battery";
-const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
+pub const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
 
 /// Runs another command of `nacre` with a file as its input.
 fn nacre(home: &Home, arguments: &[&str], input: &str) -> Option<String> {
@@ -28,7 +28,7 @@ fn nacre(home: &Home, arguments: &[&str], input: &str) -> Option<String> {
 }
 
 /// Returns a home whose commands log in as the new administrator.
-fn create_admin(server: &Server) -> Home {
+pub fn create_admin(server: &Server) -> Home {
     let mut home = Home::new(&server.address());
     home.write("password", PASSWORD);
     let data = server.home().join("data");

@@ -14,6 +14,7 @@ mod files;
 #[allow(dead_code)]
 mod grpc_server;
 mod local;
+mod lock;
 mod nginx;
 #[path = "../cluster/nodes.rs"]
 mod nodes;

@@ -80,11 +80,22 @@ impl Home {
     }
 
     pub fn start(&self, line: &str) -> Agent {
-        let (logs, status_port, binary) = (Directory::new("output"), free_port(), binary());
+        let status_port = free_port();
+        let mut agent = self.spawn(&format!("agent --status 127.0.0.1:{status_port} {line}"));
+        agent.status_port = status_port;
+        agent
+    }
+
+    /// Starts `nacre lock`, which has no status port.
+    pub fn lock(&self, line: &str) -> Agent {
+        self.spawn(&format!("lock {line}"))
+    }
+
+    fn spawn(&self, line: &str) -> Agent {
+        let (logs, binary) = (Directory::new("output"), binary());
         let program = [&self.wrapper[..], &[binary.to_str().expect("UTF-8")]].concat();
         let child = Command::new(program[0])
             .args(&program[1..])
-            .args(["agent", "--status", &format!("127.0.0.1:{status_port}")])
             .args(split(line))
             .current_dir(self.directory.path())
             .env_clear()
@@ -94,7 +105,7 @@ impl Home {
             .stderr(File::create(logs.path().join("stderr")).expect("a file"))
             .spawn()
             .expect("start the agent");
-        Agent { child, status_port, logs, _home: self.directory.clone() }
+        Agent { child, status_port: 0, logs, _home: self.directory.clone() }
     }
 
     /// Runs [`APPLICATION`] as an instance of `orders`. Returns its port.
@@ -140,9 +151,14 @@ impl Agent {
     /// Waits for the exit, and returns the log.
     #[track_caller]
     pub fn exits(&mut self, code: i32) -> String {
-        until("the agent exits", || self.child.try_wait().expect("wait").is_some());
-        assert_eq!(self.child.wait().expect("wait").code(), Some(code));
+        assert_eq!(self.wait(), Some(code));
         self.log()
+    }
+
+    /// Waits for the exit, and returns its code.
+    pub fn wait(&mut self) -> Option<i32> {
+        until("the agent exits", || self.child.try_wait().expect("wait").is_some());
+        self.child.wait().expect("wait").code()
     }
 
     /// The body of a response of the status port, once that is open.

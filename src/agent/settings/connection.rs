@@ -1,7 +1,7 @@
 //! Server addresses, TLS and credentials.
 
 use super::input;
-use super::options::Options;
+use super::options::ConnectionOptions;
 use nacre_transport::outbound::{Endpoint, Trust};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -52,25 +52,24 @@ impl Secret {
 }
 
 /// Fills the options that no flag has set.
-pub fn apply_environment(options: &mut Options) {
+pub fn apply_environment(options: &mut ConnectionOptions) {
     fn fill<T: From<String>>(option: &mut Option<T>, name: &str) {
         *option = option.take().or_else(|| variable(name).map(T::from));
     }
     fill(&mut options.server, "NACRE_SERVER");
     fill(&mut options.context_path, "NACRE_CONTEXT_PATH");
     fill(&mut options.ca_file, "NACRE_CA_FILE");
-    fill(&mut options.namespace, "NACRE_NAMESPACE");
     if options.token_file.is_none() {
         fill(&mut options.user, "NACRE_USER");
     }
 }
 
-fn variable(name: &str) -> Option<String> {
+pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 impl Connection {
-    pub fn new(options: &Options) -> Result<Self, String> {
+    pub fn new(options: &ConnectionOptions, namespace: Option<&str>) -> Result<Self, String> {
         let addresses = options.server.as_deref().unwrap_or("127.0.0.1").split(',');
         let servers = addresses.map(|address| server(address.trim(), options));
         let servers = servers.collect::<Result<_, _>>();
@@ -78,12 +77,18 @@ impl Connection {
             servers: servers.map_err(|reason| format!("invalid server address: {reason}"))?,
             login: login(options)?,
             timeout: options.timeout.map_or(DEFAULT_TIMEOUT, |timeout| timeout.0),
-            namespace: options.namespace.clone().unwrap_or_else(|| "public".to_owned()),
+            namespace: namespace.unwrap_or("public").to_owned(),
         })
+    }
+
+    /// Whether credentials would leave this host unencrypted.
+    pub fn exposes_credentials(&self) -> bool {
+        let mut plain = self.servers.iter().filter(|server| server.trust.is_none());
+        !matches!(self.login, Login::None) && plain.any(|server| !server.endpoint.is_loopback())
     }
 }
 
-fn server(address: &str, options: &Options) -> Result<Server, String> {
+fn server(address: &str, options: &ConnectionOptions) -> Result<Server, String> {
     let ca_file = options.ca_file.as_deref();
     let scheme = if ca_file.is_some() { "https" } else { "http" };
     let is_url = address.contains("://");
@@ -119,7 +124,7 @@ fn trust(ca_file: Option<&Path>) -> Result<Trust, String> {
         .map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn login(options: &Options) -> Result<Login, String> {
+fn login(options: &ConnectionOptions) -> Result<Login, String> {
     let file = |path: &PathBuf| input::secret(path).map(|_| Secret::File(path.clone()));
     if let Some(path) = &options.token_file {
         return Ok(Login::Token(file(path)?));

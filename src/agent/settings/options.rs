@@ -32,29 +32,24 @@ pub struct Options {
     #[arg(long, value_name = "FILE")]
     pub(super) cache: Option<PathBuf>,
 
-    /// HOST, HOST:PORT or URL with the HTTP port; separate the nodes of one cluster by commas
-    /// (NACRE_SERVER; default 127.0.0.1:8848)
-    #[arg(long, short, value_name = "ADDRESS", help_heading = "Connection")]
-    pub(super) server: Option<String>,
-    /// Path prefix for addresses without a path; / for none (NACRE_CONTEXT_PATH; default /nacos)
-    #[arg(long, value_name = "PATH", help_heading = "Connection")]
-    pub(super) context_path: Option<String>,
-    /// Use TLS and trust these CAs instead of the system trust store (NACRE_CA_FILE)
-    #[arg(long, value_name = "FILE", help_heading = "Connection")]
-    pub(super) ca_file: Option<PathBuf>,
-    /// User name (NACRE_USER)
-    #[arg(long, short, value_name = "NAME", help_heading = "Connection")]
-    pub(super) user: Option<String>,
-    /// File with the password; otherwise NACRE_PASSWORD
-    #[arg(long, value_name = "FILE", help_heading = "Connection")]
-    pub(super) password_file: Option<PathBuf>,
-    /// File with an access token, instead of a user; otherwise NACRE_TOKEN
-    #[arg(long, value_name = "FILE", help_heading = "Connection")]
-    #[arg(conflicts_with_all = ["user", "password_file"])]
-    pub(super) token_file: Option<PathBuf>,
-    /// Timeout of each request to a server (default 3s)
-    #[arg(long, value_name = "DURATION", help_heading = "Connection")]
-    pub(super) timeout: Option<Period>,
+    #[command(flatten)]
+    #[serde(skip)]
+    pub(super) connection: ConnectionOptions,
+    // The file's keys for `connection`. Serde's `flatten` would accept unknown keys.
+    #[arg(skip)]
+    server: Option<String>,
+    #[arg(skip)]
+    context_path: Option<String>,
+    #[arg(skip)]
+    ca_file: Option<PathBuf>,
+    #[arg(skip)]
+    user: Option<String>,
+    #[arg(skip)]
+    password_file: Option<PathBuf>,
+    #[arg(skip)]
+    token_file: Option<PathBuf>,
+    #[arg(skip)]
+    timeout: Option<Period>,
     /// Namespace ID (NACRE_NAMESPACE; default public)
     #[arg(long, short, value_name = "ID", help_heading = "Connection")]
     pub(super) namespace: Option<String>,
@@ -143,6 +138,35 @@ pub struct Options {
     /// The application to run, once all files exist
     #[arg(last = true, value_name = "COMMAND", help_heading = "Child process")]
     pub(super) command: Vec<String>,
+}
+
+/// The flags that `nacre agent` and `nacre lock` share.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+#[command(next_help_heading = "Connection")]
+pub struct ConnectionOptions {
+    /// HOST, HOST:PORT or URL with the HTTP port; separate the nodes of one cluster by commas
+    /// (NACRE_SERVER; default 127.0.0.1:8848)
+    #[arg(long, short, value_name = "ADDRESS")]
+    pub server: Option<String>,
+    /// Path prefix for addresses without a path; / for none (NACRE_CONTEXT_PATH; default /nacos)
+    #[arg(long, value_name = "PATH")]
+    pub context_path: Option<String>,
+    /// Use TLS and trust these CAs instead of the system trust store (NACRE_CA_FILE)
+    #[arg(long, value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
+    /// User name (NACRE_USER)
+    #[arg(long, short, value_name = "NAME")]
+    pub user: Option<String>,
+    /// File with the password; otherwise NACRE_PASSWORD
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+    /// File with an access token, instead of a user; otherwise NACRE_TOKEN
+    #[arg(long, value_name = "FILE")]
+    #[arg(conflicts_with_all = ["user", "password_file"])]
+    pub token_file: Option<PathBuf>,
+    /// Timeout of each request to a server (default 3s)
+    #[arg(long, value_name = "DURATION")]
+    pub timeout: Option<Period>,
 }
 
 /// One instance to register.
@@ -252,14 +276,18 @@ impl Options {
     /// Completes the flags with the settings file.
     pub(super) fn merge(&mut self, file: Self) {
         macro_rules! fill {
-            ($($field:ident)*) => { $(self.$field = self.$field.take().or(file.$field);)* };
+            ($to:ident: $($field:ident)*) => {
+                $($to.$field = $to.$field.take().or(file.$field);)*
+            };
         }
-        if self.user.is_none() {
-            fill!(token_file);
+        let connection = &mut self.connection;
+        if connection.user.is_none() {
+            fill!(connection: token_file);
         }
-        fill!(cache server context_path ca_file user password_file timeout namespace group drain);
-        fill!(debounce debounce_max command_timeout http dns dns_zone redis status);
-        fill!(env env_prefix on_change restart_jitter stop_signal stop_timeout);
+        fill!(connection: server context_path ca_file user password_file timeout);
+        fill!(self: cache namespace group drain);
+        fill!(self: debounce debounce_max command_timeout http dns dns_zone redis status);
+        fill!(self: env env_prefix on_change restart_jitter stop_signal stop_timeout);
         self.keep_registered |= file.keep_registered;
         self.config.extend(file.config);
         self.watch.extend(file.watch);

@@ -1,0 +1,33 @@
+//! The time since boot. Unlike `Instant`, it includes suspend and is the same in both processes.
+
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Timers do not advance during suspend, so a deadline is checked at least this often.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// `CLOCK_BOOTTIME`, rounded down to 10 ms.
+fn read() -> Option<Duration> {
+    let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
+    Duration::try_from_secs_f64(uptime.split(' ').next()?.parse().ok()?).ok()
+}
+
+/// Zero if the clock cannot be read, so that a deadline derived from it has passed.
+pub fn now() -> Duration {
+    read().unwrap_or_default()
+}
+
+/// The time left. Zero if the clock cannot be read.
+pub fn until(deadline: Duration) -> Duration {
+    read().map_or(Duration::ZERO, |now| deadline.saturating_sub(now))
+}
+
+/// Waits for a deadline that may move.
+pub async fn sleep_until(deadline: impl Fn() -> Duration) {
+    loop {
+        match until(deadline()) {
+            Duration::ZERO => return,
+            left => sleep(left.min(POLL_INTERVAL)).await,
+        }
+    }
+}

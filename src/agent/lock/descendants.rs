@@ -1,0 +1,89 @@
+//! Finds and stops all descendants of this process, including those in other process groups and
+//! sessions.
+
+use super::clock;
+use rustix::process::{self, Pid, Signal};
+use std::collections::HashMap;
+use std::time::Duration;
+use std::{fs, io};
+use tokio::time::sleep;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub struct Descendants {
+    /// Children from before `exec`, such as a shell's process substitutions. They are left alone.
+    inherited: Vec<Pid>,
+}
+
+impl Descendants {
+    /// Makes this process the parent of its orphaned descendants, so that none can escape.
+    pub fn adopt() -> io::Result<Self> {
+        let own = process::getpid();
+        // The `/proc` of another PID namespace would name unrelated processes.
+        let listed = fs::read_link("/proc/self").unwrap_or_default();
+        if listed.as_os_str() != &*own.as_raw_nonzero().to_string() || clock::now().is_zero() {
+            return Err(io::Error::other("/proc is not mounted for this PID namespace"));
+        }
+        process::set_child_subreaper(Some(own))?;
+        Ok(Self { inherited: children()?.remove(&own).unwrap_or_default() })
+    }
+
+    /// May miss a process that is being forked, but is empty only if there is no descendant: each
+    /// has an ancestor that is a child of this process, and children stay listed until reaped.
+    fn list(&self) -> io::Result<Vec<Pid>> {
+        let mut children = children()?;
+        let mut found = children.remove(&process::getpid()).unwrap_or_default();
+        found.retain(|pid| !self.inherited.contains(pid));
+        let mut next = 0;
+        while let Some(pid) = found.get(next) {
+            found.extend(children.remove(pid).unwrap_or_default());
+            next += 1;
+        }
+        Ok(found)
+    }
+
+    /// Sends SIGTERM, and SIGKILL from `deadline` on. Returns when another task has reaped all.
+    pub async fn stop(&self, deadline: Duration) {
+        // A stopped process handles SIGTERM only after SIGCONT.
+        let mut signals = &[Signal::TERM, Signal::CONT][..];
+        loop {
+            if let Ok(pids) = self.list() {
+                if pids.is_empty() {
+                    return;
+                }
+                if clock::until(deadline).is_zero() {
+                    signals = &[Signal::KILL];
+                }
+                for &signal in std::mem::take(&mut signals) {
+                    // A process may have exited since the scan.
+                    pids.iter().for_each(|&pid| _ = process::kill_process(pid, signal));
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// All processes, by their parent.
+fn children() -> io::Result<HashMap<Pid, Vec<Pid>>> {
+    let parse = |text: &str| Pid::from_raw(text.parse::<u32>().ok()?.try_into().ok()?);
+    let mut children = HashMap::<_, Vec<_>>::new();
+    for entry in fs::read_dir("/proc")? {
+        if let Some(name) = entry?.file_name().to_str()
+            && let Some(pid) = parse(name)
+            && let Some(parent) = stat(name).get(1).and_then(|parent| parse(parent))
+        {
+            children.entry(parent).or_default().push(pid);
+        }
+    }
+    Ok(children)
+}
+
+/// The state, parent, process group, session, terminal and foreground group of a process. Empty
+/// if the process does not exist.
+pub fn stat(pid: &str) -> Vec<String> {
+    // The name before these fields may contain any bytes.
+    let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let fields = stat.rsplit(|&byte| byte == b')').next().unwrap_or_default();
+    String::from_utf8_lossy(fields).split_whitespace().take(6).map(str::to_owned).collect()
+}

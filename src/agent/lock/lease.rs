@@ -1,0 +1,206 @@
+//! Acquires, renews and releases a lock, with retries on any server.
+
+use super::clock;
+use crate::LOG;
+use crate::backoff::Backoff;
+use crate::client::grpc::{CallError, NOT_FOUND, PERMISSION_DENIED, UNAUTHENTICATED, UNAVAILABLE};
+use crate::client::{Client, Connection};
+use crate::error::Error;
+use crate::report::{Component, Report};
+use nacre_proto::standard::Message;
+use nacre_proto::typed::lock::{
+    AcquireLockRequest, AcquireLockResponse, Key, ReleaseLockRequest, RenewLockRequest,
+    RenewLockResponse,
+};
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout_at};
+
+const ACQUIRE: &str = "/nacre.lock.v1.LockService/AcquireLock";
+const RENEW: &str = "/nacre.lock.v1.LockService/RenewLock";
+const RELEASE: &str = "/nacre.lock.v1.LockService/ReleaseLock";
+
+const RENEWALS_PER_LEASE: u32 = 6;
+
+/// The command is killed this fraction of the lease early. That covers scheduling delays and
+/// different clock rates.
+const MARGINS_PER_LEASE: u32 = 10;
+
+pub struct Lock {
+    client: Rc<Client>,
+    report: Rc<Report>,
+    name: String,
+    owner: String,
+    lease: Duration,
+    is_in_doubt: Cell<bool>,
+}
+
+/// Times are those of [`clock`].
+pub struct Grant {
+    pub token: u64,
+    /// When the command must have been killed.
+    pub deadline: Cell<Duration>,
+    sent_at: Duration,
+}
+
+/// A lease counts from the request, because the response may have been delayed.
+fn deadline(sent_at: Duration, lease_ms: u32) -> Duration {
+    let lease = Duration::from_millis(lease_ms.into());
+    sent_at + lease - lease / MARGINS_PER_LEASE
+}
+
+impl Lock {
+    pub fn new(client: Rc<Client>, report: Rc<Report>, name: &str, lease: Duration) -> Self {
+        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let (pid, random) = (std::process::id(), rand::random::<u64>());
+        let owner = format!("{}:{pid}:{random:016x}", host.trim());
+        Self { client, report, name: name.to_owned(), owner, lease, is_in_doubt: Cell::new(false) }
+    }
+
+    /// Whether a failed or cancelled acquisition may have left this owner in the queue, or as the
+    /// holder.
+    pub fn is_in_doubt(&self) -> bool {
+        self.is_in_doubt.get()
+    }
+
+    fn key(&self) -> Option<Key> {
+        Some(Key { name: self.name.clone(), ..Key::default() })
+    }
+
+    fn lease_ms(&self) -> u32 {
+        self.lease.as_millis() as u32
+    }
+
+    async fn call<R: Message + Default>(
+        &self,
+        connection: &Rc<Connection>,
+        path: &str,
+        request: &impl Message,
+        wait: Duration,
+    ) -> Result<R, CallError> {
+        tokio::select! {
+            biased;
+            result = self.client.unary(connection, path, request, wait) => result,
+            () = self.client.closed(connection) => Err(CallError::Closed),
+        }
+    }
+
+    /// Waits for the lock. The servers have until `failover` after the end of `wait` to respond.
+    pub async fn acquire(
+        &self,
+        wait: Option<Duration>,
+        failover: Duration,
+    ) -> Result<Grant, Error> {
+        let Some(end) = wait.map(|wait| Instant::now() + wait) else {
+            return self.acquire_until(None).await;
+        };
+        timeout_at(end + failover, self.acquire_until(Some(end))).await.unwrap_or_else(|_| {
+            let reason = self.problems().unwrap_or_else(|| CallError::Timeout.to_string());
+            Err(Error::LockUnavailable(self.name.clone(), reason))
+        })
+    }
+
+    async fn acquire_until(&self, end: Option<Instant>) -> Result<Grant, Error> {
+        let (mut backoff, mut was_granted) = (Backoff::short(), false);
+        loop {
+            let connection = self.client.connection().await;
+            let wait_ms = end.map_or(u32::MAX, |end| (end - Instant::now()).as_millis() as u32);
+            let (key, owner, lease_ms) = (self.key(), self.owner.clone(), self.lease_ms());
+            let request = AcquireLockRequest { key, owner, lease_ms, wait_ms };
+            let (sent_at, wait) = (clock::now(), Duration::from_millis(wait_ms.into()));
+            let was_in_doubt = self.is_in_doubt.replace(true);
+            match self.call(&connection, ACQUIRE, &request, wait).await {
+                Ok(AcquireLockResponse { acquired: true, fencing_token: token, lease_ms }) => {
+                    if !clock::until(sent_at + self.lease / RENEWALS_PER_LEASE).is_zero() {
+                        tracing::info!(target: LOG, name = self.name, token, "lock acquired");
+                        let deadline = Cell::new(deadline(sent_at, lease_ms));
+                        return Ok(Grant { token, deadline, sent_at });
+                    }
+                    // Waiting has used up part of the lease. Repeating the call renews it.
+                    if std::mem::replace(&mut was_granted, true) {
+                        self.fail("the server responds too slowly for this --lease");
+                    }
+                }
+                Ok(_) if end.is_some() => {
+                    self.is_in_doubt.set(false);
+                    return Err(Error::LockBusy(self.name.clone()));
+                }
+                Ok(_) => sleep(backoff.next_delay()).await,
+                Err(error) => {
+                    if let Some(rejection) = self.rejection(&error) {
+                        self.is_in_doubt.set(was_in_doubt);
+                        return Err(rejection);
+                    }
+                    self.fail(error);
+                    sleep(backoff.next_delay()).await;
+                }
+            }
+        }
+    }
+
+    /// `None` if a retry may succeed.
+    fn rejection(&self, error: &CallError) -> Option<Error> {
+        let CallError::Status(code, message) = error else { return None };
+        let name = self.name.clone();
+        match *code {
+            UNAVAILABLE => None,
+            UNAUTHENTICATED if !self.client.has_bad_credentials.get() => None,
+            UNAUTHENTICATED => Some(Error::LockDenied(name, "authentication failed".into())),
+            PERMISSION_DENIED => Some(Error::LockDenied(name, message.clone())),
+            _ => Some(Error::LockUnavailable(name, message.clone())),
+        }
+    }
+
+    fn fail(&self, error: impl std::fmt::Display) {
+        self.report.fail(Component::Server, &self.name, error);
+    }
+
+    fn problems(&self) -> Option<String> {
+        let problems = self.report.problems().into_iter();
+        let texts = problems.map(|(_, subject, error)| format!("{subject}: {error}"));
+        texts.reduce(|all, text| format!("{all}; {text}"))
+    }
+
+    /// Renews the lease, and passes each new deadline to `on_renewal`. Returns only if the server
+    /// responds that the lock is no longer held.
+    pub async fn keep(&self, grant: &Grant, on_renewal: impl Fn(Duration)) {
+        let (key, owner, lease_ms) = (self.key(), self.owner.clone(), self.lease_ms());
+        let request = RenewLockRequest { key, owner, fencing_token: grant.token, lease_ms };
+        let (interval, mut backoff) = (self.lease / RENEWALS_PER_LEASE, Backoff::short());
+        let mut due = grant.sent_at + interval;
+        loop {
+            clock::sleep_until(|| due).await;
+            let (connection, sent_at) = (self.client.connection().await, clock::now());
+            match self.call(&connection, RENEW, &request, Duration::ZERO).await {
+                Ok(RenewLockResponse { lease_ms, .. }) => {
+                    grant.deadline.set(deadline(sent_at, lease_ms));
+                    on_renewal(grant.deadline.get());
+                    self.report.clear(Component::Server, &self.name);
+                    tracing::debug!(target: LOG, name = self.name, "lease renewed");
+                    (due, backoff) = (sent_at + interval, Backoff::short());
+                }
+                Err(CallError::Status(NOT_FOUND, _)) => return,
+                Err(error) => {
+                    self.fail(error);
+                    sleep(backoff.next_delay().min(interval)).await;
+                }
+            }
+        }
+    }
+
+    /// Releases the lock or leaves the queue. Retries until a server acknowledges that.
+    pub async fn release(&self) {
+        let (key, owner) = (self.key(), self.owner.clone());
+        let request = ReleaseLockRequest { key, owner, fencing_token: 0 };
+        let mut backoff = Backoff::short();
+        loop {
+            let connection = self.client.connection().await;
+            match self.call(&connection, RELEASE, &request, Duration::ZERO).await {
+                Ok(()) => return,
+                Err(error) => self.fail(error),
+            }
+            sleep(backoff.next_delay()).await;
+        }
+    }
+}

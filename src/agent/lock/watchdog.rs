@@ -1,0 +1,61 @@
+//! The parent of the command. It uses neither the network nor the log, so nothing can delay it.
+
+use super::channel::{Message, Receiver};
+use super::clock;
+use super::descendants::Descendants;
+use super::signals::Signals;
+use crate::error::Error;
+use crate::process::Processes;
+use std::cell::Cell;
+use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
+use std::process::Command;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::spawn_local;
+
+/// Runs the command until it exits, the deadline approaches or `nacre lock` exits. Returns the
+/// command's exit code when all its descendants have exited too.
+pub async fn run(arguments: &[OsString], stop_timeout: Duration) -> Result<u8, Error> {
+    // A service manager signals all processes of a unit, and this one must outlive the command.
+    let _signals = Signals::install()?;
+    let (descendants, sigchld) = (Descendants::adopt()?, signal(SignalKind::child())?);
+    let (mut receiver, deadline, stdin) = Receiver::from_stdin()?;
+    let deadline = Cell::new(deadline);
+    let stop_at = || deadline.get().saturating_sub(stop_timeout);
+    if clock::until(stop_at()).is_zero() {
+        receiver.report_expiry().await;
+        return Ok(1);
+    }
+    // The command stays in the process group of `nacre lock`, so it can read from the terminal.
+    let (processes, program) = (Processes::default(), &arguments[0]);
+    let child = processes
+        .spawn_in_current_group(Command::new(program).args(&arguments[1..]).stdin(stdin))
+        .map_err(|error| Error::Spawn(program.display().to_string(), error))?;
+    // This process leaves it, so that Ctrl-Z or a signal to the group does not affect it. The call
+    // fails only for a group leader, which is outside that group already.
+    let _ = rustix::process::setsid();
+    spawn_local(async move { processes.reap(sigchld).await });
+
+    let receive = async {
+        while let Some(message) = receiver.next().await {
+            match message {
+                Message::Deadline(later) => deadline.set(later),
+                Message::Signal(signal) => child.signal(signal),
+            }
+        }
+    };
+    let is_expired = tokio::select! {
+        biased;
+        () = receive => false,
+        () = clock::sleep_until(stop_at) => true,
+        // After a suspend, the command may exit before the clock is polled.
+        _ = child.wait() => clock::until(deadline.get()).is_zero(),
+    };
+    if is_expired {
+        receiver.report_expiry().await;
+    }
+    descendants.stop(deadline.get().min(clock::now() + stop_timeout)).await;
+    let status = child.wait().await;
+    Ok(status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1) as u8)
+}

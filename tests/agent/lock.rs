@@ -1,0 +1,329 @@
+//! `nacre lock`.
+
+use crate::agent::{Agent, Home, send_signal};
+use crate::connection::{AUTHENTICATION, create_admin};
+use crate::grpc_server::{GrpcServer, Reply};
+use crate::nodes::Nodes;
+use crate::server::{Server, free_port};
+use crate::support::{assert_contains, children};
+use crate::wait::{WAIT, until};
+use nacre_client::messages::Messages;
+use nacre_proto::standard::Message;
+use nacre_proto::typed::lock::{
+    AcquireLockResponse, GetLockRequest, GetLockResponse, Key, RenewLockResponse,
+};
+use rustix::process::{Pid, Signal, kill_process_group};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
+use std::time::Duration;
+
+/// Runs until the file `done` exists. The check of `$0` ends it after a failed test.
+const HOLD: &str = r#"
+echo $NACRE_LOCK_NAME $NACRE_LOCK_TOKEN >> grants
+while [ ! -e done ] && [ -e $0 ]; do sleep 0.05; done
+"#;
+
+/// Ignores SIGTERM, as does its orphaned descendant in another session. Both record it.
+const STUBBORN: &str = r#"
+trap 'echo term >> signals' TERM
+[ "$1" ] || (setsid sh $0 daemon &)
+echo $$ >> pids
+while [ -e $0 ]; do sleep 0.05; done
+"#;
+
+/// Runs a command on a terminal, and types a line and Ctrl-C when it prompts.
+const TERMINAL: &str = r#"
+import os, pty, sys
+pid, terminal = pty.fork()
+if pid == 0:
+    os.execvp(sys.argv[1], sys.argv[1:])
+output = b''
+for prompt, keys in [(b'name?', b'alice\n'), (b'hello alice', b'\x03')]:
+    while prompt not in output:
+        output += os.read(terminal, 1024)
+    os.write(terminal, keys)
+sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+"#;
+
+/// Commands get a session of their own, because the test may have a terminal or ignore signals.
+fn prepare(mut home: Home) -> Home {
+    home.wrapper = vec!["setsid", "env", "--default-signal"];
+    home.write("hold", HOLD);
+    home.write("stubborn", STUBBORN);
+    home
+}
+
+/// Waits until the cluster version allows locks.
+fn wait_for_locks(home: &Home) {
+    until("a lock is granted", || {
+        home.lock("probe --timeout 30s -- touch probe").wait();
+        home.path("probe").exists()
+    });
+}
+
+fn start() -> (Server, Home) {
+    let server = Server::start();
+    let home = prepare(Home::new(&server.address()));
+    wait_for_locks(&home);
+    (server, home)
+}
+
+fn state(server: &Server, name: &str) -> GetLockResponse {
+    let path = "/nacre.lock.v1.LockService/GetLock";
+    let mut call = Messages::open(server.grpc_address(), path, &[], WAIT).unwrap();
+    call.send(&GetLockRequest { key: Some(Key { name: name.into(), ..Key::default() }) }).unwrap();
+    call.end().unwrap();
+    call.next(WAIT).unwrap()
+}
+
+fn wait_lines(home: &Home, name: &str, count: usize) {
+    until(&format!("{name} has {count} lines"), || home.read(name).lines().count() == count);
+}
+
+fn renewals(lock: &Agent) -> usize {
+    lock.log().matches("lease renewed").count()
+}
+
+/// Whether any process of [`STUBBORN`] exists.
+fn is_running(home: &Home) -> bool {
+    home.read("pids").lines().any(|pid| Path::new("/proc").join(pid).exists())
+}
+
+/// A server that grants the lock and renews it until the test sets another gRPC status.
+struct Mock {
+    status: Arc<AtomicU8>,
+    home: Home,
+    _server: GrpcServer,
+}
+
+impl Mock {
+    fn start(lease_ms: u32, delay: Duration) -> Self {
+        let (port, status) = (free_port(), Arc::new(AtomicU8::new(0)));
+        let shared = status.clone();
+        let respond =
+            move |path: &str, _: &[u8]| match (path.rsplit('/').next(), shared.load(SeqCst)) {
+                (Some("Check"), _) => Reply::Message(vec![8, 1]),
+                (Some("AcquireLock"), 0) => {
+                    std::thread::sleep(delay);
+                    let grant = AcquireLockResponse { acquired: true, fencing_token: 7, lease_ms };
+                    Reply::Message(grant.encode_to_vec())
+                }
+                (Some("RenewLock"), 0) => {
+                    Reply::Message(RenewLockResponse { fencing_token: 7, lease_ms }.encode_to_vec())
+                }
+                (Some("ReleaseLock"), _) => Reply::Message(Vec::new()),
+                (_, status) => Reply::Status(status),
+            };
+        let home = prepare(Home::new(&format!("127.0.0.1:{port}")));
+        Self { status, home, _server: GrpcServer::on_port(port + 1_000, respond) }
+    }
+
+    fn run_stubborn(&self, flags: &str) -> Agent {
+        let lock = self.home.lock(&format!("job {flags} -- sh stubborn"));
+        wait_lines(&self.home, "pids", 2);
+        lock
+    }
+}
+
+#[test]
+fn commands_run_one_at_a_time_in_order() {
+    let (server, home) = start();
+    let mut locks = vec![home.lock("job --lease 5m -- sh hold")];
+    wait_lines(&home, "grants", 1);
+    for wait in ["0", "200ms"] {
+        let log = home.lock(&format!("job -w {wait} --timeout 30s -- touch ran")).exits(75);
+        assert_contains(&log, "lock job was not acquired: it is held by another owner");
+    }
+    for waiter in 1..=3 {
+        let command = format!("sh -c 'echo {waiter} >> order; sh hold'");
+        locks.push(home.lock(&format!("job --lease 5m -- {command}")));
+        until("the waiter is queued", || state(&server, "job").waiters.len() == waiter);
+    }
+    let mut cancelled = locks.remove(2);
+    cancelled.signal(Signal::TERM);
+    cancelled.exits(128 + 15);
+    assert_eq!(home.read("order"), "");
+    let first = state(&server, "job").holder.unwrap().fencing_token;
+
+    home.write("done", "");
+    locks.iter_mut().for_each(|lock| drop(lock.exits(0)));
+    assert_eq!(home.read("order"), "1\n3\n");
+    let token = |line: &str| line.strip_prefix("job ").unwrap().parse().unwrap();
+    let tokens: Vec<u64> = home.read("grants").lines().map(token).collect();
+    assert!(matches!(tokens[..], [a, b, c] if a == first && a < b && b < c), "{tokens:?}");
+    assert_eq!(state(&server, "job"), GetLockResponse::default());
+    assert!(!home.path("ran").exists());
+}
+
+#[test]
+fn exit_codes_and_forwarded_signals() {
+    let (server, mut home) = start();
+    let long_name = format!("{} -- true", "x".repeat(513));
+    for (line, code, message) in [
+        ("job -- sh -c 'exit 7'", 7, ""),
+        ("job -- sh -c 'kill -9 $$'", 128 + 9, ""),
+        ("job -- ./missing", 127, "failed to start ./missing"),
+        ("job -- ./hold", 126, "failed to start ./hold"),
+        ("job", 2, "COMMAND"),
+        ("job --lease 31m -- true", 3, "expected 1s to 30m"),
+        ("job --stop-timeout 16s -- true", 3, "at most half of --lease"),
+        (&long_name, 69, "was not acquired"),
+    ] {
+        assert_contains(&home.lock(line).exits(code), message);
+        assert_eq!(state(&server, "job").holder, None, "{line}");
+    }
+    let line = format!("job -s 127.0.0.1:{} -w 0 --timeout 100ms -- true", free_port());
+    assert_contains(&home.lock(&line).exits(69), "was not acquired");
+
+    let traps = r#"for s in HUP INT QUIT USR1 USR2 TERM; do trap "echo $s >> signals" $s; done"#;
+    home.write("traps", format!("{traps}; . ./hold; exit 5"));
+    let mut lock = home.lock("job -- sh traps");
+    wait_lines(&home, "grants", 1);
+    let all = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::TERM];
+    for (index, signal) in all.into_iter().enumerate() {
+        lock.signal(signal);
+        wait_lines(&home, "signals", index + 1);
+    }
+    assert_eq!(home.read("signals"), "HUP\nINT\nQUIT\nUSR1\nUSR2\nTERM\n");
+    assert!(state(&server, "job").holder.is_some());
+    home.write("done", "");
+    lock.exits(5);
+
+    home.wrapper.push("nohup");
+    home.lock("job -- sh -c 'kill -HUP $$; exit 4'").exits(4);
+}
+
+#[test]
+fn the_command_can_use_the_terminal() {
+    let (server, mut home) = start();
+    home.write("terminal.py", TERMINAL);
+    home.write("ask", "trap 'exit 9' INT; echo 'name?'; read name; echo hello $name; . ./hold");
+    home.wrapper.extend(["python3", "terminal.py"]);
+    home.lock("job -- sh ask").exits(9);
+    assert_eq!(state(&server, "job").holder, None);
+}
+
+#[test]
+fn leftover_descendants_end_before_the_release() {
+    let (server, home) = start();
+    home.write("leave", "sh stubborn daemon & until [ -s pids ]; do sleep 0.05; done");
+    home.lock("job --stop-timeout 100ms -- sh leave").exits(0);
+    assert!(!is_running(&home));
+    assert_eq!(state(&server, "job").holder, None);
+}
+
+#[test]
+fn an_unrenewed_lease_terminates_and_then_kills_all_descendants() {
+    let mock = Mock::start(8_000, Duration::ZERO);
+    let mut lock = mock.run_stubborn("--lease 8s --stop-timeout 3s");
+    mock.status.store(14, SeqCst);
+    assert_contains(&lock.exits(76), "lock job was lost: its lease could not be renewed in time");
+    assert!(!is_running(&mock.home));
+    assert_eq!(mock.home.read("signals"), "term\nterm\n");
+}
+
+#[test]
+fn a_stopped_holder_loses_its_command_before_the_next_one_starts() {
+    let (_server, home) = start();
+    let command = "sh -c 'echo $$ > pids; exec sh hold'";
+    let mut first = home.lock(&format!("job --lease 8s --stop-timeout 4s -- {command}"));
+    wait_lines(&home, "grants", 1);
+    // Like Ctrl-Z, this stops the command too.
+    let group = Pid::from_raw(first.pid() as i32).unwrap();
+    let watchdog = children(first.pid())[0];
+    let session = || rustix::process::getsid(Pid::from_raw(watchdog as i32)).unwrap();
+    until("the watchdog has left the process group", || session() != group);
+    kill_process_group(group, Signal::STOP).unwrap();
+    home.lock("job -- sh -c '! test -e /proc/$(cat pids)'").exits(0);
+    first.signal(Signal::CONT);
+    assert_contains(&first.exits(76), "could not be renewed in time");
+}
+
+#[test]
+fn killing_either_process_ends_all_descendants() {
+    // The lease outlasts the test, so its expiry cannot be the cause.
+    let start = || Mock::start(600_000, Duration::ZERO);
+    let (mock, flags) = (start(), "--lease 10m --stop-timeout 100ms");
+    mock.run_stubborn(flags).kill();
+    until("the command has been killed", || !is_running(&mock.home));
+
+    let mock = start();
+    let mut lock = mock.run_stubborn(flags);
+    send_signal(children(lock.pid())[0], Signal::KILL);
+    assert_contains(&lock.exits(76), "the watchdog process was killed");
+    assert!(!is_running(&mock.home));
+}
+
+#[test]
+fn a_revoked_grant_kills_the_command_immediately() {
+    let mut mock = Mock::start(600_000, Duration::ZERO);
+    // A child that `nacre lock` inherits through `exec` does not belong to the command.
+    mock.home.write("wrapper", "(sh hold; echo survived > inherited) & exec \"$@\"");
+    mock.home.wrapper.extend(["sh", "wrapper"]);
+    let mut lock = mock.run_stubborn("--lease 6s");
+    mock.status.store(5, SeqCst);
+    assert_contains(&lock.exits(76), "the server no longer has this grant");
+    assert!(!is_running(&mock.home));
+    assert_eq!(mock.home.read("signals"), "");
+    mock.home.write("done", "");
+    mock.home.wait_for("inherited", "survived\n");
+}
+
+#[test]
+fn a_lease_counts_from_the_request() {
+    let mock = Mock::start(1_000, Duration::from_millis(700));
+    mock.home.lock("job --lease 1s -w 0 --timeout 1s -- touch ran").exits(69);
+    assert!(!mock.home.path("ran").exists());
+}
+
+#[test]
+fn the_holder_keeps_the_lock_when_its_server_is_killed() {
+    let mut cluster = Nodes::start(3);
+    let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
+    let mut home = prepare(Home::new(&addresses.join(",")));
+    wait_for_locks(&home);
+    home.environment.push(("NACRE_LOG", "nacre::agent=debug".into()));
+    let mut holder = home.lock("job --lease 30s --stop-timeout 0 -- sh hold");
+    wait_lines(&home, "grants", 1);
+    let mut waiter = home.lock("job -- sh hold");
+    until("the waiter is queued", || state(&cluster.nodes[0], "job").waiters.len() == 1);
+    let mut last_server = None;
+    until("the log names the server", || {
+        let log = holder.log();
+        let line = log.lines().rfind(|line| line.contains("connected")).unwrap_or_default();
+        last_server = addresses.iter().position(|address| line.contains(address));
+        last_server.is_some()
+    });
+    cluster.nodes[last_server.unwrap()].kill();
+    let before = renewals(&holder);
+    until("the lease is renewed", || renewals(&holder) > before);
+    assert_eq!(home.read("grants").lines().count(), 1);
+    home.write("done", "");
+    holder.exits(0);
+    waiter.exits(0);
+    assert_eq!(home.read("grants").lines().count(), 2);
+}
+
+#[test]
+fn an_expired_token_is_replaced_and_bad_credentials_fail() {
+    let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=3"];
+    let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());
+    let mut home = prepare(create_admin(&server));
+    wait_for_locks(&home);
+    home.write("password", "wrong");
+    let log = home.lock("job --password-file password -- true").exits(77);
+    assert_contains(&log, "check the user, the password");
+    let log = Home::new(&server.address()).lock("job -- true").exits(77);
+    assert_contains(&log, "the server requires authentication");
+
+    home.environment.push(("NACRE_LOG", "nacre::agent=debug".into()));
+    let mut lock = home.lock("job --lease 24s -- sh hold");
+    until("a renewal after another login", || {
+        let log = lock.log();
+        let after_grant = log.split_once("lock acquired").unwrap_or_default().1;
+        after_grant.split_once("logged in").is_some_and(|(_, rest)| rest.contains("lease renewed"))
+    });
+    home.write("done", "");
+    lock.exits(0);
+}
