@@ -76,6 +76,8 @@ pub enum Action {
     Heal,
     /// Stops running nodes and starts them again with the same settings.
     Interrupt(Victim, Stop),
+    /// Sets a node's wall clock this many seconds off the true time, whether it runs or not.
+    ShiftClock(usize, i64),
     SleepMs(u64),
 
     // What the checks need to know.

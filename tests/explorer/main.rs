@@ -6,6 +6,7 @@
 
 mod action;
 mod history;
+mod locks;
 mod plan;
 #[path = "../crash/random.rs"]
 mod random;

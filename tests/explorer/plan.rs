@@ -13,6 +13,8 @@ const MEMBERS_MIN: usize = 3;
 const MEMBERS_MAX: usize = 5;
 /// Seeds that are a multiple of this begin on the old binary.
 const UPGRADE_EVERY: u64 = 5;
+/// Offsets of a clock from the true time. All but zero exceed the lease of a lock.
+const CLOCK_SHIFTS_S: [i64; 7] = [0, -5, 5, -90, 90, -3_600, 3_600];
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Plan {
@@ -36,6 +38,7 @@ impl Plan {
         for _ in usize::from(upgrades)..operations {
             generator.operation();
         }
+        generator.skew_clocks(size);
         Self { size, upgrades, actions: generator.actions }
     }
 }
@@ -155,6 +158,19 @@ impl Generator {
         }
         self.push(steps);
         !has_fault && interruptions == 0
+    }
+
+    /// Makes a clock jump before about half of the steps that take time. This draws its random
+    /// numbers last, so that it does not change the other actions of a seed.
+    fn skew_clocks(&mut self, mut nodes: usize) {
+        for action in std::mem::take(&mut self.actions) {
+            nodes += usize::from(action == Provision);
+            if matches!(action, SleepMs(_) | AwaitWrites(_) | Converge(_)) && self.one_in(2) {
+                let shift = ShiftClock(self.below(nodes), self.pick(&CLOCK_SHIFTS_S));
+                self.push([shift]);
+            }
+            self.push([action]);
+        }
     }
 
     /// Starts all members in random order, with pauses.

@@ -5,6 +5,7 @@ mod faults;
 
 use crate::action::{Action, Change, Fault, Stop};
 use crate::history::Writers;
+use crate::locks::Contenders;
 use crate::registry::Clients;
 use crate::server::binary;
 use crate::testbed::Testbed;
@@ -29,6 +30,7 @@ pub struct Run {
     pub journal: String,
     writers: Writers,
     clients: Clients,
+    contenders: Contenders,
     pub bed: Testbed,
     /// `None` until the current cluster has converged for the first time.
     cluster_id: Option<String>,
@@ -56,6 +58,7 @@ impl Run {
             journal: String::new(),
             writers: Writers::default(),
             clients: Clients::default(),
+            contenders: Contenders::default(),
             bed,
             cluster_id: None,
             earlier_cluster_ids: Vec::new(),
@@ -72,15 +75,18 @@ impl Run {
     /// Returns a summary of the run.
     pub fn execute(&mut self, actions: &[Action]) -> Outcome<String> {
         let mut operations = Vec::new();
+        let mut grants = 0;
         for action in actions {
+            grants = self.contenders.history().granted;
             self.note(&format!("{action:?}"));
             if let Action::Begin(name) = action {
                 operations.push(*name);
             }
             self.apply(action).and_then(|()| self.poll()).inspect_err(|_| self.note("failed"))?;
         }
+        let grants = self.await_grant(grants)?;
         let (writes, lists) = (self.writers.history().acknowledged, self.clients.registry().lists);
-        Ok(format!("{}; {writes} writes, {lists} lists", operations.join(", ")))
+        Ok(format!("{}; {writes} writes, {lists} lists, {grants} grants", operations.join(", ")))
     }
 
     fn note(&mut self, text: &str) {
@@ -136,15 +142,12 @@ impl Run {
             Action::Inject(fault) => self.inject(fault)?,
             Action::Heal => self.heal()?,
             Action::Interrupt(victim, how) => self.interrupt(victim, how)?,
+            Action::ShiftClock(node, seconds) => self.bed[node].clock.shift(seconds),
             Action::SleepMs(ms) => self.sleep(Duration::from_millis(ms))?,
             Action::Outsider(node) => self.writers.history().set_outsider(node, true),
             Action::MayExit(node) => drop(self.may_exit.insert(node)),
             Action::RequireCurrent(node) => self.writers.history().require_current(node),
-            Action::NewCluster => {
-                self.earlier_cluster_ids.extend(self.cluster_id.take());
-                self.writers.history().truncate(self.saved_history.clone());
-                self.clients.registry().is_checked = false;
-            }
+            Action::NewCluster => self.new_cluster(),
             Action::AwaitWrites(ref nodes) => self.await_writes(nodes)?,
             Action::AwaitReady(node) => self.await_readiness(node, true)?,
             Action::AwaitUnready(node) => self.await_readiness(node, false)?,
@@ -157,6 +160,13 @@ impl Run {
         Ok(())
     }
 
+    fn new_cluster(&mut self) {
+        self.earlier_cluster_ids.extend(self.cluster_id.take());
+        self.writers.history().truncate(self.saved_history.clone());
+        self.clients.registry().is_checked = false;
+        self.contenders.history().reset();
+    }
+
     fn start(&mut self, node: usize) {
         // A node that crashed before it saved the instances can get them only from its peers.
         let is_peer_down = self.members.iter().any(|&of| of != node && !self.bed[of].is_started());
@@ -164,6 +174,7 @@ impl Run {
         if may_start_alone && self.bed[node].data.exists() && !self.has_saved_instances(node) {
             self.clients.registry().is_checked = false;
         }
+        self.bed[node].clock.enable();
         self.writers.start(node, self.bed[node].endpoint().clone());
         self.bed[node].start();
     }
@@ -279,7 +290,9 @@ impl Run {
 
     fn publish_server_list(&mut self) {
         let servers = self.members.iter().map(|&node| self.bed[node].endpoint().clone());
-        self.clients.registry().servers = servers.collect();
+        let servers: Vec<_> = servers.collect();
+        self.contenders.history().servers = servers.iter().map(|server| server.grpc()).collect();
+        self.clients.registry().servers = servers;
     }
 }
 

@@ -12,6 +12,8 @@ pub enum Invariant {
     Availability,
     /// A live provider never disappears.
     LiveProviders,
+    /// Grants of a lock never overlap, and their fencing tokens strictly increase.
+    MutualExclusion,
     /// Readiness and `nacre status` are true.
     HealthSignals,
     /// Mixed versions cannot diverge.

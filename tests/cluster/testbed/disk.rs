@@ -1,5 +1,6 @@
 //! Disk faults of a node, injected by the preloaded library `disk.c`.
 
+use super::preload::{build_library, preload};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -32,7 +33,9 @@ impl Disk {
 
     /// Makes the process that `command` starts use this disk.
     pub fn attach(&self, command: &mut Command) {
-        command.env("LD_PRELOAD", library()).env("TESTBED_DISK_FAULTS", &self.control);
+        static LIBRARY: OnceLock<PathBuf> = OnceLock::new();
+        preload(command, LIBRARY.get_or_init(|| build_library("cluster/testbed/disk.c")));
+        command.env("TESTBED_DISK_FAULTS", &self.control);
     }
 
     pub fn fault(&self) -> Option<DiskFault> {
@@ -47,23 +50,6 @@ impl Disk {
             fs::write(self.control.join(format!("{new:?}")), "").expect("begin a disk fault");
         }
     }
-}
-
-/// Builds the library once per process, with the C compiler that Rust links with.
-fn library() -> &'static Path {
-    static LIBRARY: OnceLock<PathBuf> = OnceLock::new();
-    LIBRARY.get_or_init(|| {
-        let library = Path::new(env!("CARGO_TARGET_TMPDIR")).join("disk-faults.so");
-        // Renamed into place, because another test process may be using the library.
-        let draft = library.with_extension(std::process::id().to_string());
-        let mut compiler = Command::new("cc");
-        compiler.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&draft);
-        compiler.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/testbed/disk.c"));
-        let output = compiler.output().expect("run cc");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        fs::rename(draft, &library).expect("install the library");
-        library
-    })
 }
 
 /// Replaces the directory `to` with a copy of `from`.

@@ -1,13 +1,15 @@
-//! A cluster whose links and disks a test can degrade. Shared by `tests/cluster` and
+//! A cluster whose links, disks and clocks a test can degrade. Shared by `tests/cluster` and
 //! `tests/explorer`.
 
 // Each test binary uses only some of these items.
 #![allow(dead_code)]
 
+pub mod clock;
 pub mod disk;
 pub mod endpoint;
 pub mod network;
 pub mod node;
+mod preload;
 mod socket_owner;
 
 use crate::server::Directory;

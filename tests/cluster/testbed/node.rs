@@ -1,5 +1,6 @@
 //! One node of a testbed: its process, data directory and address.
 
+use super::clock::Clock;
 use super::disk::{Disk, remove_directory};
 use super::endpoint::{Endpoint, HTTP_PORT};
 use super::network::{Network, advertised};
@@ -22,6 +23,7 @@ pub struct Node {
     /// `key=value`.
     pub settings: Vec<String>,
     pub disk: Disk,
+    pub clock: Clock,
     index: usize,
     endpoint: Endpoint,
     log: PathBuf,
@@ -59,6 +61,7 @@ impl Node {
             list: Vec::new(),
             settings,
             disk: Disk::new(home.join("disk-faults")),
+            clock: Clock::new(home.join("clock-shift")),
             index,
             endpoint: Endpoint::new(network.allocate_ip()),
             log: home.join("log"),
@@ -106,6 +109,7 @@ impl Node {
         command.args(own.iter().chain(&self.settings).flat_map(|setting| ["-D", setting]));
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("share the log")).stderr(log);
         self.disk.attach(&mut command);
+        self.clock.attach(&mut command);
         let process = command.spawn().expect("start a node");
         self.network.attach(self.index, ip, process.id());
         self.process = Some(process);

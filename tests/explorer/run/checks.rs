@@ -19,7 +19,8 @@ impl Run {
     /// Fails if a client has seen a violation, or a node has exited without a reason.
     pub(super) fn poll(&mut self) -> Outcome {
         let history = self.writers.history().violation.clone();
-        if let Some(violation) = history.or(self.clients.registry().violation.clone()) {
+        let locks = self.contenders.history().violation.clone();
+        if let Some(violation) = history.or(locks).or(self.clients.registry().violation.clone()) {
             return Err(violation);
         }
         for node in 0..self.bed.nodes.len() {
@@ -128,6 +129,15 @@ impl Run {
         Ok(())
     }
 
+    /// Waits until the lock has been granted more than `before` times. Returns the count.
+    pub(super) fn await_grant(&mut self, before: u64) -> Outcome<u64> {
+        self.wait(Invariant::Availability, |run| {
+            let history = run.contenders.history();
+            let error = || format!("the lock is not granted; last error: {}", history.last_error);
+            (history.granted > before).then_some(history.granted).ok_or_else(error)
+        })
+    }
+
     pub(super) fn expect_old_version(&mut self, node: usize) -> Outcome {
         match self.bed[node].endpoint().metric("nacre_cluster_version") {
             Some(1.0) => Ok(()),
@@ -174,6 +184,7 @@ impl Run {
 
     fn begin_workload(&mut self) -> Outcome {
         self.clients.start();
+        self.contenders.start();
         // The probe settles the outcome of an earlier attempt, so a retry cannot overwrite.
         self.wait(Invariant::Availability, |run| {
             let endpoint = run.bed[0].endpoint();

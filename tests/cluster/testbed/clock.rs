@@ -1,0 +1,41 @@
+//! The wall clock of a node, shifted by the preloaded library `tests/crash/clock_shift.c`.
+
+use super::preload::{build_library, preload};
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::OnceLock;
+
+pub struct Clock {
+    /// Contains the shift in seconds. Without this file, the library is not loaded.
+    control: PathBuf,
+}
+
+impl Clock {
+    pub fn new(control: PathBuf) -> Self {
+        Self { control }
+    }
+
+    /// Makes the process that `command` starts use this clock.
+    pub fn attach(&self, command: &mut Command) {
+        static LIBRARY: OnceLock<PathBuf> = OnceLock::new();
+        if self.control.exists() {
+            preload(command, LIBRARY.get_or_init(|| build_library("crash/clock_shift.c")));
+            command.env("NACRE_CLOCK_SHIFT", &self.control);
+        }
+    }
+
+    /// Allows shifting the clock while the node runs, from its next start.
+    pub fn enable(&self) {
+        if !self.control.exists() {
+            self.shift(0);
+        }
+    }
+
+    /// Sets the offset from the true time.
+    pub fn shift(&self, seconds: i64) {
+        let draft = self.control.with_extension("new");
+        fs::write(&draft, seconds.to_string()).expect("write the clock shift");
+        fs::rename(draft, &self.control).expect("shift the clock");
+    }
+}
