@@ -55,6 +55,8 @@ enum Task {
     Mixed(crowds::Mixed),
     /// Configurations: publishes, queries, listening, notifications
     Config(loads::Config),
+    /// Acquires and releases locks of nacre or etcd: throughput, or the handover of one lock
+    Locks(loads::Locks),
     /// Requests and responses of fixed sizes without a protocol: the baseline for unary (needs
     /// bare_engine_echo)
     Echo(loads::Echo),
@@ -150,6 +152,7 @@ impl Arguments {
             Task::Rolling(arguments) => arguments.run(),
             Task::Mixed(arguments) => arguments.run(),
             Task::Config(arguments) => arguments.run(),
+            Task::Locks(arguments) => arguments.run(),
             Task::Echo(arguments) => arguments.run(),
             Task::Report(arguments) => arguments.run(),
             Task::Compare(arguments) => arguments.run(),

@@ -183,7 +183,16 @@ impl Connection {
 
     /// Sends a message with its gRPC prefix, and returns the response without one.
     pub async fn call(&self, message: Bytes) -> io::Result<Bytes> {
-        let (response, mut stream) = self.request(self.uri.clone()).await?;
+        self.call_uri(self.uri.clone(), message).await
+    }
+
+    /// Like [`Connection::call`], for another method.
+    pub async fn call_method(&self, path: &str, message: Bytes) -> io::Result<Bytes> {
+        self.call_uri(uri(self.address, path)?, message).await
+    }
+
+    async fn call_uri(&self, uri: Uri, message: Bytes) -> io::Result<Bytes> {
+        let (response, mut stream) = self.request(uri).await?;
         stream.send_data(message, true).map_err(io::Error::other)?;
         let (head, mut body) = response.await.map_err(io::Error::other)?.into_parts();
         let mut bytes = BytesMut::new();

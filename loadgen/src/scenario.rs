@@ -10,6 +10,7 @@ pub mod fanout;
 pub mod feed;
 pub mod fleet;
 pub mod idle;
+pub mod locks;
 pub mod mixed;
 pub mod node_loss;
 pub mod reconnect;

@@ -3,9 +3,10 @@
 use super::{Address, Common, parse_duration, run_name};
 use clap::Args;
 use nacre_loadgen::scenario::unary::{self, Request};
-use nacre_loadgen::scenario::{Driver, Target, closes, config, echo, fanout, idle};
+use nacre_loadgen::scenario::{Driver, Target, closes, config, echo, fanout, idle, locks};
 use std::io;
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -254,6 +255,46 @@ impl Echo {
             rounds: 1,
         };
         common.each("echo", |target, _| echo::run(&plan, target))
+    }
+}
+
+#[derive(Args)]
+pub(super) struct Locks {
+    #[command(flatten)]
+    common: Common,
+    /// Use etcd's lock service; its client port is the target's port + 1000
+    #[arg(long)]
+    etcd: bool,
+    /// Clients, each with one call in flight; they share at most 16 connections
+    #[arg(long, default_value = "256")]
+    clients: NonZeroUsize,
+    /// All clients contend for one lock instead of using one each
+    #[arg(long)]
+    contended: bool,
+    /// Measured time
+    #[arg(long, default_value = "5s", value_parser = parse_duration)]
+    duration: Duration,
+    /// Time before the measurement
+    #[arg(long, default_value = "1s", value_parser = parse_duration)]
+    warmup: Duration,
+}
+
+impl Locks {
+    pub(super) fn run(self) -> io::Result<bool> {
+        if self.common.threads > 1 {
+            return Err(io::Error::other("locks supports one thread"));
+        }
+        self.common.each("locks", |target, round| {
+            let plan = locks::Plan {
+                is_etcd: self.etcd,
+                clients: self.clients.get(),
+                is_contended: self.contended,
+                warmup: self.warmup,
+                duration: self.duration,
+                run: run_name("locks", round),
+            };
+            locks::run(&plan, target)
+        })
     }
 }
 

@@ -1,0 +1,134 @@
+//! Clients that acquire and release locks in a closed loop, on the h2 driver.
+
+mod api;
+
+use super::{Costs, Driver, Target};
+use crate::engine::interrupt;
+use crate::h2_driver::{self, Connection};
+use crate::report::Report;
+use crate::series::Series;
+use crate::team::Team;
+use api::Session;
+use glommio::spawn_local;
+use glommio::timer::sleep;
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+const CONNECTIONS_MAX: usize = 16;
+
+/// How long the clients may take for their last calls.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How often the main task checks for the end of a phase.
+const POLL: Duration = Duration::from_millis(10);
+
+/// The workload.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    pub is_etcd: bool,
+    pub clients: usize,
+    /// Whether all clients use one lock.
+    pub is_contended: bool,
+    pub warmup: Duration,
+    pub duration: Duration,
+    /// The prefix of lock names.
+    pub run: String,
+}
+
+#[derive(Default)]
+struct Totals {
+    is_over: bool,
+    pairs: u64,
+    latency: Series,
+    handover: Series,
+}
+
+/// The latest release of one lock.
+#[derive(Clone, Copy)]
+struct LastRelease {
+    client: usize,
+    sent_ns: u64,
+}
+
+/// Runs the scenario. A request in the report is one acquisition with its release.
+pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
+    let locks = if plan.is_contended { "one lock" } else { "separate locks" };
+    let target = Target { driver: Driver::H2, ..target.clone() };
+    target.in_team(1, "locks", format!("{} clients, {locks}", plan.clients), |target, report| {
+        h2_driver::block_on(target, measure(plan, target, report))
+    })
+}
+
+async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
+    let mut connections = Vec::new();
+    for index in 0..plan.clients.min(CONNECTIONS_MAX) {
+        let address = target.node(target.first_node(index));
+        connections.push(Rc::new(Connection::open(address, "/").await?));
+    }
+    let (totals, shared) = (Rc::new(RefCell::new(Totals::default())), Rc::new(Cell::new(None)));
+    let mut sessions = Vec::new();
+    for (client, connection) in (0..plan.clients).zip(connections.iter().cycle()) {
+        let name = format!("{}-{}", plan.run, if plan.is_contended { 0 } else { client });
+        let session = Session::open(connection.clone(), plan.is_etcd, name, client);
+        sessions.push(h2_driver::timeout(DRAIN_TIMEOUT, "the lease", session).await?);
+    }
+    let spawn = |(client, session)| {
+        let last_release = if plan.is_contended { shared.clone() } else { Rc::default() };
+        spawn_local(cycle(client, session, last_release, totals.clone(), target.team.clone()))
+    };
+    let tasks: Vec<_> = sessions.into_iter().enumerate().map(spawn).collect();
+
+    wait(&target.team, plan.warmup).await;
+    let before = Costs::at(target.server.as_ref(), target.team.now_ns())?;
+    totals.borrow_mut().latency.begin(before.at_ns, plan.duration);
+    totals.borrow_mut().handover.begin(before.at_ns, plan.duration);
+    totals.borrow_mut().pairs = 0;
+    wait(&target.team, plan.duration).await;
+    let after = Costs::at(target.server.as_ref(), target.team.now_ns())?;
+    let measured = totals.replace(Totals { is_over: true, ..Totals::default() });
+    after.report_requests(&before, measured.pairs, &measured.latency, report);
+    report.series("handover", "handover", &measured.handover);
+
+    for task in tasks {
+        if let Err(error) = h2_driver::timeout(DRAIN_TIMEOUT, "the last call", task).await {
+            report.fault(format!("a client failed: {error}"));
+            break;
+        }
+    }
+    for connection in &connections {
+        connection.close().await;
+    }
+    Ok(())
+}
+
+async fn wait(team: &Team, time: Duration) {
+    let end_ns = team.now_ns() + time.as_nanos() as u64;
+    while team.now_ns() < end_ns && !interrupt::is_asked() {
+        sleep(POLL).await;
+    }
+}
+
+async fn cycle(
+    client: usize,
+    session: Session,
+    last_release: Rc<Cell<Option<LastRelease>>>,
+    totals: Rc<RefCell<Totals>>,
+    team: Team,
+) -> io::Result<()> {
+    while !totals.borrow().is_over {
+        let began_ns = team.now_ns();
+        let release = session.acquire().await?;
+        let granted_ns = team.now_ns();
+        let previous = last_release.replace(Some(LastRelease { client, sent_ns: granted_ns }));
+        session.release(release).await?;
+        let (now_ns, totals) = (team.now_ns(), &mut *totals.borrow_mut());
+        totals.pairs += 1;
+        totals.latency.record(now_ns, now_ns - began_ns);
+        if let Some(previous) = previous.filter(|previous| previous.client != client) {
+            totals.handover.record(now_ns, granted_ns - previous.sent_ns);
+        }
+    }
+    Ok(())
+}
