@@ -189,8 +189,8 @@ fn shard_counters(metrics: &metrics::Core, counts: &Counts) {
     let modules = [
         Gauge::ConnectionsNaming,
         Gauge::ConnectionsConfig,
-        Gauge::ConnectionsAi,
         Gauge::ConnectionsLock,
+        Gauge::ConnectionsAi,
         Gauge::ConnectionsOther,
     ];
     let set_up: u64 = home.modules.iter().sum();
