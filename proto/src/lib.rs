@@ -2,8 +2,8 @@
 //!
 //! * [`payload`]: the protobuf envelope, read without copying, written around shared JSON.
 //! * [`request`]: turns a type name and a JSON body into a [`request::Request`] or an error.
-//! * [`naming`], [`config`], [`link`]: the JSON fields of each Nacos module (`link` is the
-//!   connection itself).
+//! * [`naming`], [`config`], [`lock`], [`link`]: the JSON fields of each Nacos module (`link` is
+//!   the connection itself).
 //! * [`open_api`], [`health`]: JSON inside HTTP parameters; [`long_poll`]: request and response
 //!   bodies of long polls.
 //! * [`text`]: the value types of requests, read as leniently as Jackson reads them.
@@ -27,6 +27,7 @@ mod generated;
 pub mod health;
 pub mod json;
 pub mod link;
+pub mod lock;
 pub mod long_poll;
 pub mod naming;
 pub mod open_api;

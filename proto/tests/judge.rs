@@ -62,6 +62,15 @@ pub fn same_request(request: &Request<'_>, tree: &Value) {
             config_name([&request.data_id, &request.group, &request.tenant], tree);
             text(&request.tag, &tree["tag"]);
         }
+        Request::Lock(request) => {
+            text(&request.operation, &tree["lockOperationEnum"]);
+            let (instance, tree) = (request.instance.clone(), &tree["lockInstance"]);
+            assert_eq!(instance.is_some(), tree.is_object(), "{tree}");
+            let instance = instance.unwrap_or_default();
+            text(&instance.key, &tree["key"]);
+            text(&instance.lock_type, &tree["lockType"]);
+            text(&instance.owner, &tree["owner"]);
+        }
         Request::ConfigBatchListen(request) => listen(request, tree),
         Request::ConfigFuzzyWatch(request) => config_fuzzy(request, tree),
     }

@@ -25,10 +25,12 @@ pub struct Publisher {
     /// Batches of changes, by core.
     changes: Vec<VecDeque<Arc<[Change]>>>,
     answers: VecDeque<(Core, CoreReply)>,
+    /// Lock notices, which wait for room. Bounded by the waiters of the receiving core.
+    notices: VecDeque<(Core, CoreReply)>,
     /// By core: whether it must be notified that services it owns changed. Several changes need
     /// only one message.
     services: Vec<bool>,
-    /// False if `changes` and `services` have nothing to send.
+    /// False if `changes`, `notices` and `services` have nothing to send.
     has_changes: bool,
     /// Version of users and permissions at the last notification.
     epoch: u64,
@@ -39,6 +41,7 @@ impl Publisher {
         Self {
             changes: vec![VecDeque::new(); cores],
             answers: VecDeque::new(),
+            notices: VecDeque::new(),
             services: vec![false; cores],
             has_changes: false,
             epoch: 0,
@@ -76,6 +79,12 @@ impl Publisher {
         self.answers.push_back((to, core_reply));
     }
 
+    /// Queues a message that is not a response, and so has no reserved place.
+    pub fn notify(&mut self, to: Core, notice: CoreReply) {
+        self.notices.push_back((to, notice));
+        self.has_changes = true;
+    }
+
     /// Whether messages wait to be sent.
     pub fn pending(&self) -> bool {
         !self.answers.is_empty() || self.has_changes
@@ -107,8 +116,17 @@ impl Publisher {
         for (to, core_reply) in self.answers.drain(..) {
             sent.push(Effect::CoreReply { to: Home(to), core_reply });
         }
+        for (to, core_reply) in std::mem::take(&mut self.notices) {
+            match &mut room[usize::from(to.0)] {
+                0 => self.notices.push_back((to, core_reply)),
+                room => {
+                    *room -= 1;
+                    sent.push(Effect::CoreReply { to: Home(to), core_reply });
+                }
+            }
+        }
         let changes = self.changes.iter().any(|waiting| !waiting.is_empty());
-        self.has_changes = changes || self.services.contains(&true);
+        self.has_changes = changes || !self.notices.is_empty() || self.services.contains(&true);
         self.has_changes
     }
 }
@@ -168,6 +186,14 @@ mod tests {
         let mut room = [5, 5];
         assert_eq!(drained(&mut publisher, &mut room), (vec![(1, 1)], false));
         assert_eq!((room, publisher.pending()), ([5, 4], false));
+    }
+
+    #[test]
+    fn notices_wait_for_room_without_blocking_other_cores() {
+        let mut publisher = Publisher::new(2);
+        [0, 0, 1].into_iter().for_each(|core| publisher.notify(Core(core), CoreReply::Confirmed));
+        assert_eq!(drained(&mut publisher, &mut [1, 1]), (vec![(0, 0), (1, 0)], true));
+        assert_eq!(drained(&mut publisher, &mut [1, 1]), (vec![(0, 0)], false));
     }
 
     #[test]

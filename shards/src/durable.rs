@@ -14,6 +14,7 @@ pub mod history;
 pub mod identity;
 mod kind;
 pub mod kinds;
+pub mod locks;
 pub mod namespace;
 pub mod naming;
 pub mod question;
@@ -52,11 +53,13 @@ pub enum Table {
     HistoryRow = 10,
     /// The cluster version.
     Cluster = 11,
+    /// Holders and waiters of locks, and the counter of fencing tokens.
+    Lock = 12,
 }
 
 impl Table {
     /// All tables, in the order of their numbers.
-    pub const ALL: [Table; 11] = [
+    pub const ALL: [Table; 12] = [
         Table::Config,
         Table::Gray,
         Table::History,
@@ -68,6 +71,7 @@ impl Table {
         Table::Global,
         Table::HistoryRow,
         Table::Cluster,
+        Table::Lock,
     ];
 
     /// The only table that is not loaded into memory; queries read it from disk.

@@ -149,6 +149,7 @@ impl HomeState {
                 self.polls.answer_all(turn);
             }
             Message::Connected { conn, peer, id_ms } => self.connected(conn, peer, id_ms, turn),
+            Message::Aborted { conn } => self.end_lock_session(conn, false, turn),
             Message::Disconnected { conn } => self.disconnected(conn, turn),
             Message::Setup { conn, client_ip, setup } => {
                 self.set_up(conn, client_ip, &setup, turn);
@@ -188,6 +189,7 @@ impl HomeState {
             | Message::Checked { .. }
             | Message::Settled { .. }
             | Message::Proposed { .. }
+            | Message::LockNotice { .. }
             | Message::StateRead { .. } => {
                 unreachable!("handled by `Shard`")
             }
@@ -212,6 +214,7 @@ impl HomeState {
                 self.refuse(waiter, kind, &rejection.into(), turn);
             }
             CoreReply::Opened { waiter, answer } => self.opened(waiter, answer, turn),
+            CoreReply::LockNotice { waiter, reply } => self.lock_replied(waiter, reply, turn),
             CoreReply::Confirmed => {}
             CoreReply::Subscribed { waiter, service, view, .. }
                 if waiter.conn.ticket().is_some() =>

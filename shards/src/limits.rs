@@ -433,13 +433,27 @@ pub const SYNC_MS_MAX: u64 = 10_000;
 /// usual, so that a peer that restarts in a loop does not use up [`PEERS_MAX`].
 pub const SENDERS_RETAINED_MAX: usize = 192;
 
-/// Milliseconds that a naming client of a cluster has to acknowledge a redirect, and again to close
-/// its connection. Nacos' timeout for the acknowledgement.
+/// Milliseconds that a naming or lock client of a cluster has to acknowledge a redirect, and again
+/// to close its connection. Nacos' timeout for the acknowledgement.
 pub const REDIRECT_TIMEOUT_MS: u32 = 3_000;
 
 /// Milliseconds after which a client that could not register or subscribe with its token is made to
 /// reconnect, and so to try again.
 pub const REJECTED_RECONNECT_MS: u64 = 10_000;
+
+/// Bytes of a lock's name and of its owner; longer ones are invalid.
+pub const LOCK_NAME_BYTES_MAX: usize = 512;
+pub const LOCK_OWNER_BYTES_MAX: usize = 256;
+
+/// The default and the longest lease of a lock, as in Nacos.
+pub const LOCK_LEASE_MS_DEFAULT: u32 = 30_000;
+pub const LOCK_LEASE_MS_MAX: u32 = 1_800_000;
+
+/// Holders and waiters of all locks of the cluster. Listing and disconnects scan at most this many.
+pub const LOCK_CLAIMS_MAX: u32 = 100_000;
+
+/// Waiters of one lock. Each acquisition scans them.
+pub const LOCK_WAITERS_MAX: u32 = 1_024;
 
 /// Milliseconds of a stall of this process after which clients may have failed over: SDK requests
 /// time out after 3 s, and one may have been in flight when the stall began.

@@ -16,6 +16,7 @@ pub mod config;
 pub mod effect;
 pub mod event;
 pub mod inspection;
+pub mod lock;
 pub mod profile;
 pub mod reset;
 pub mod waiter;
@@ -33,6 +34,7 @@ use crate::message::call::Call;
 use crate::message::checked_call::CheckedCall;
 use crate::message::config::{ClientQuery, ListenerFilter};
 use crate::message::inspection::Inspection;
+use crate::message::lock::{LockCall, LockReply};
 use crate::message::reset::Reset;
 use crate::message::waiter::{Purpose, QueryPurpose, Waiter};
 use crate::naming::fuzzy::{NameChange, Watch};
@@ -54,6 +56,8 @@ pub enum Message<'a> {
     Stopping,
     /// A connection was accepted. `id_ms` is the unique millisecond part of its connection id.
     Connected { conn: ConnKey, peer: SocketAddr, id_ms: u64 },
+    /// Precedes `Disconnected` if the client did not close the connection itself.
+    Aborted { conn: ConnKey },
     /// The connection is closed, by either side.
     Disconnected { conn: ConnKey },
     /// The first message on the bidirectional stream. `client_ip` comes from the payload's
@@ -112,9 +116,11 @@ pub enum Message<'a> {
     /// On the Raft core: the result of an [`crate::message::effect::Effect::Propose`], exactly one
     /// for each.
     Proposed { to: Core, waiter: Waiter, purpose: Purpose, outcome: Result<Decision, Uncommitted> },
-    /// On the Raft core: the answer to an [`crate::message::effect::Effect::ReadState`], exactly
-    /// one for each.
+    /// On the Raft core: the answer to an [`crate::message::effect::Effect::ReadState`] or
+    /// `Effect::Lock`, exactly one for each.
     StateRead { to: Core, waiter: Waiter, answer: answer::Answer },
+    /// On the Raft core: becomes a [`CoreReply::LockNotice`] for the waiter's home core.
+    LockNotice { waiter: Waiter, reply: Box<LockReply> },
 }
 
 /// A request from one core to another, mostly from a home core to an owner core. Each is answered
@@ -153,6 +159,8 @@ pub enum CoreRequest {
     Open { waiter: Waiter, order: Box<CheckedCall> },
     /// To the Raft core: reads the replicated state.
     ReadState { waiter: Waiter, question: Box<StateQuery> },
+    /// To the Raft core: calls the lock service. Answered with `Opened`.
+    Lock { waiter: Waiter, call: Box<LockCall> },
     /// To the home side of any core: lists its listeners.
     Listeners { waiter: Waiter, of: Box<ListenerFilter> },
     /// To the home side of any core: queries its config clients at one address for their metrics.
@@ -229,6 +237,8 @@ pub enum CoreReply {
     /// Services owned by this core changed in the tables ([`crate::naming::shared`]) and must be
     /// read again. Not a response. Several can be merged into one.
     ServicesChanged,
+    /// The result of a waiting lock call, or an offer to a Nacos waiter. Not a response.
+    LockNotice { waiter: Waiter, reply: Box<LockReply> },
 }
 
 impl CoreReply {
@@ -241,6 +251,7 @@ impl CoreReply {
                 | CoreReply::NameChanged { .. }
                 | CoreReply::ConfigsChanged { .. }
                 | CoreReply::ServicesChanged
+                | CoreReply::LockNotice { .. }
         )
     }
 }

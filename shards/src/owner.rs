@@ -266,6 +266,7 @@ impl OwnerState {
             | CoreRequest::Listeners { .. }
             | CoreRequest::QueryClients { .. }
             | CoreRequest::ReadState { .. }
+            | CoreRequest::Lock { .. }
             | CoreRequest::Inspection { .. }
             | CoreRequest::Distro { .. }
             | CoreRequest::Reset { .. } => {

@@ -1,4 +1,5 @@
 //! Responses to gRPC requests, as JSON.
 
 pub mod config;
+pub mod lock;
 pub mod naming;

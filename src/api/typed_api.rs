@@ -15,6 +15,7 @@ mod deltas;
 mod events;
 mod feeds;
 mod lists;
+mod lock;
 mod naming;
 mod reader;
 mod refusal;
@@ -72,6 +73,10 @@ enum Op {
     Remove,
     Watch,
     Events,
+    AcquireLock,
+    RenewLock,
+    ReleaseLock,
+    GetLock,
 }
 
 impl Op {
@@ -82,6 +87,7 @@ impl Op {
                 Point::RemoteNamingInstanceRegisterDeregister
             }
             Op::Renew | Op::Events => return None,
+            Op::AcquireLock | Op::RenewLock | Op::ReleaseLock | Op::GetLock => return None,
             Op::Query => Point::RemoteNamingServiceQuery,
             Op::List => Point::RemoteNamingServiceListQuery,
             Op::Subscribe => Point::RemoteNamingServiceSubscribeUnSubscribe,
@@ -107,6 +113,10 @@ const METHODS: &[(&str, Op, Kind)] = &[
     ("/nacre.config.v1.ConfigService/RemoveConfig", Op::Remove, Kind::Unary),
     ("/nacre.config.v1.ConfigService/WatchConfig", Op::Watch, Kind::Bidi),
     ("/nacre.events.v1.EventService/WatchEvents", Op::Events, Kind::Bidi),
+    ("/nacre.lock.v1.LockService/AcquireLock", Op::AcquireLock, Kind::Unary),
+    ("/nacre.lock.v1.LockService/RenewLock", Op::RenewLock, Kind::Unary),
+    ("/nacre.lock.v1.LockService/ReleaseLock", Op::ReleaseLock, Kind::Unary),
+    ("/nacre.lock.v1.LockService/GetLock", Op::GetLock, Kind::Unary),
 ];
 
 /// The paths of all methods.
@@ -248,6 +258,10 @@ async fn answer_unary(
         Op::Publish => config::publish(caller, message).await.map(Encoded::from),
         Op::Get => config::get(caller, message, client).await,
         Op::Remove => config::remove(caller, message).await.map(Encoded::from),
+        Op::AcquireLock => lock::acquire(caller, message).await.map(Encoded::from),
+        Op::RenewLock => lock::renew(caller, message).await.map(Encoded::from),
+        Op::ReleaseLock => lock::release(caller, message).await.map(Encoded::from),
+        Op::GetLock => lock::get(caller, message).await.map(Encoded::from),
         Op::Hold | Op::Subscribe | Op::Watch | Op::Events => unreachable!("they are streams"),
     }
 }

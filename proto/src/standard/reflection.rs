@@ -204,6 +204,7 @@ mod tests {
                 "grpc.reflection.v1alpha.ServerReflection",
                 "nacre.config.v1.ConfigService",
                 "nacre.events.v1.EventService",
+                "nacre.lock.v1.LockService",
                 "nacre.naming.v1.NamingService",
             ]
         );

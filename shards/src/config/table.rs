@@ -16,7 +16,7 @@ use crate::naming::shared::Shared;
 use crate::naming::switches;
 use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 /// The configs of one slot, sorted by hash, then name.
 #[derive(Debug, Default, Clone)]
@@ -58,6 +58,7 @@ pub struct Tables {
     ready: AtomicBool,
     configs: AtomicUsize,
     entries: AtomicUsize,
+    lock_counter: AtomicU64,
     capacities: ArcSwap<Capacities>,
     budget: Arc<Budget>,
     identities: auth::Shared,
@@ -81,6 +82,7 @@ impl Tables {
             ready: AtomicBool::new(false),
             configs: AtomicUsize::new(0),
             entries: AtomicUsize::new(0),
+            lock_counter: AtomicU64::new(0),
             capacities: ArcSwap::default(),
             budget,
             identities: auth::Shared::default(),
@@ -108,6 +110,18 @@ impl Tables {
     /// Number of configs, including those that only have gray variants.
     pub fn entries(&self) -> usize {
         self.entries.load(Ordering::Relaxed)
+    }
+
+    /// An upper bound of the fencing tokens that this node has applied.
+    pub fn lock_counter(&self) -> u64 {
+        self.lock_counter.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_lock_counter(&self, counter: u64) {
+        // Other fields of the cache line are read on every request.
+        if self.lock_counter() != counter {
+            self.lock_counter.store(counter, Ordering::Relaxed);
+        }
     }
 
     /// The capacity limits that were set for namespaces and groups.

@@ -149,6 +149,7 @@ fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
         Command::Publish(publish) => publish_impact(tables, publish),
         Command::Remove(remove) => remove_impact(tables, remove),
         Command::Naming(change) => naming_impact(tables, change),
+        Command::Lock(change) if change.may_grow() => Impact::Global,
         Command::CreateNamespace(_)
         | Command::UpdateNamespace(_)
         | Command::SetCapacity(_)
@@ -159,6 +160,7 @@ fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
             | IdentityChange::AddPermission { .. },
         ) => Impact::Global,
         Command::Identity(_)
+        | Command::Lock(_)
         | Command::DeleteNamespace { .. }
         | Command::SweepHistory { .. }
         | Command::RaiseVersion { .. }

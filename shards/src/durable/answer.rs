@@ -2,6 +2,7 @@
 
 use crate::auth::Denial;
 use crate::budget::Rejection;
+use crate::durable::locks::change::Outcome;
 use nacre_proto::code::Code;
 use std::borrow::Cow;
 
@@ -12,6 +13,8 @@ pub enum Answer {
     Done { revision: u64 },
     /// The command was refused because of the replicated state. Nothing changed.
     Refused(Refused),
+    /// The result of a lock command, and of no other.
+    Lock(Outcome),
 }
 
 /// Why a command was refused.

@@ -10,6 +10,7 @@ use crate::config::gray::Rule;
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
 use crate::durable::identity::change::Change;
+use crate::durable::locks::change::Change as LockChange;
 use crate::durable::naming;
 use crate::key::ConfigName;
 use bytes::Bytes;
@@ -33,6 +34,7 @@ pub(super) mod opcode {
     pub const SET_SWITCH: u8 = 32;
     pub const RAISE_VERSION: u8 = 33;
     pub const CHECK_STATE: u8 = 34;
+    pub const LOCK: u8 = 48;
 }
 
 pub(super) const INVALID_CONFIG_NAME: DecodeError =
@@ -73,6 +75,7 @@ pub enum Command<'a> {
     },
     /// Changes nothing. Each member takes a digest of its state after the entry that contains it.
     CheckState,
+    Lock(LockChange<'a>),
 }
 
 /// Publishes the formal config or a gray variant.
@@ -147,6 +150,7 @@ impl<'a> Command<'a> {
             Command::SetSwitch { .. } => opcode::SET_SWITCH,
             Command::RaiseVersion { .. } => opcode::RAISE_VERSION,
             Command::CheckState => opcode::CHECK_STATE,
+            Command::Lock(_) => opcode::LOCK,
         }
     }
 
@@ -188,6 +192,7 @@ impl<'a> Command<'a> {
             }
             Command::RaiseVersion { version } => writer.u64((*version).into()),
             Command::CheckState => {}
+            Command::Lock(change) => change.write(&mut writer),
         }
         writer.finish().into()
     }
@@ -221,6 +226,7 @@ impl<'a> Command<'a> {
                 version: reader.u64()?.try_into().map_err(|_| "a number exceeds 16 bits")?,
             },
             opcode::CHECK_STATE => Command::CheckState,
+            opcode::LOCK => Command::Lock(LockChange::read(reader)?),
             _ => return Err("unknown command type"),
         };
         reader.finish()?;

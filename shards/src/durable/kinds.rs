@@ -5,7 +5,7 @@ use crate::durable::Table;
 use crate::durable::answer::Answer;
 use crate::durable::command::Command;
 use crate::durable::kind::{self, Context, ResourceKind};
-use crate::durable::{configs, identity, namespace, services, switches, version};
+use crate::durable::{configs, identity, locks, namespace, services, switches, version};
 
 /// Describes one kind to the tests that cover all of them.
 #[cfg(any(test, feature = "sim"))]
@@ -104,6 +104,7 @@ kinds! {
     namespaces: namespace::Namespaces,
     identity: identity::Identity,
     version: version::ClusterVersion,
+    locks: locks::Locks,
 }
 
 #[cfg(test)]

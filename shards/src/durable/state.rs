@@ -18,6 +18,7 @@ use crate::durable::command::Command;
 use crate::durable::history::History;
 use crate::durable::kind::Context;
 use crate::durable::kinds::Kinds;
+use crate::durable::locks::{self, Locks};
 use crate::durable::namespace::Namespaces;
 use crate::durable::{Record, RecordError, Table, record};
 use nacre_proto::code::Code;
@@ -68,6 +69,11 @@ impl State {
     /// Call before [`State::settle`], which forgets them. Returns who removed which configs.
     pub fn take_removals(&mut self) -> Vec<Removal> {
         std::mem::take(&mut self.kinds.configs.removals)
+    }
+
+    /// Call before [`State::settle`], which forgets them. Returns the grants and offers to waiters.
+    pub fn take_lock_events(&mut self) -> Vec<locks::Event> {
+        std::mem::take(&mut self.kinds.locks.events)
     }
 
     /// Call after [`State::settle`] or [`State::loaded`]. Returns the slots in which services
@@ -135,6 +141,10 @@ impl State {
 
     pub fn history(&self) -> &History {
         &self.kinds.configs.history
+    }
+
+    pub fn locks(&self) -> &Locks {
+        &self.kinds.locks
     }
 
     /// All namespaces except `public`.

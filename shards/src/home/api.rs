@@ -53,6 +53,7 @@ impl HomeState {
                 self.lanes.send(durable, CoreRequest::ReadState { waiter, question }, turn);
                 return Ok(());
             }
+            Call::Lock(call) => return self.open_lock(waiter, call, turn),
             Call::Config(call) => return self.config_open(ticket, call, turn),
             Call::Follow { name, after } => {
                 let key = validate::call::key_of(&name, self.settings.naming.param_check)?;
@@ -94,6 +95,7 @@ impl HomeState {
     /// command to the Raft core.
     pub(crate) fn opened(&mut self, waiter: Waiter, answer: Answer, turn: &mut Turn<'_>) {
         let answer = match answer {
+            Answer::Lock(reply) => return self.lock_replied(waiter, reply, turn),
             Answer::Approved(approved) => match self.approved(waiter, approved, turn) {
                 Ok(()) => return,
                 Err(refused) => Answer::Refused(refused),

@@ -12,6 +12,7 @@ use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
 use crate::limits::{INSPECTION_ROWS_MAX, REDIRECT_TIMEOUT_MS};
 use crate::message::effect::{CloseReason, Effect};
+use crate::message::profile::Module;
 use crate::message::reset::{Place, Reset, Which};
 use crate::message::{CoreRequest, Retain};
 use crate::response;
@@ -24,6 +25,11 @@ use crate::wheel::{NO_TICK, Tick, Timer};
 const ROUND_MS: u64 = 256;
 
 impl Connection {
+    /// Whether its client would lose instances or locks by closing a connection needlessly.
+    fn loses_state_on_close(&self) -> bool {
+        self.naming || self.links.as_ref().is_some_and(|links| links.first_lock_token.is_some())
+    }
+
     /// The next deadline of a connection, computed from its record.
     fn deadline(&self, settings: &Settings, now_ms: u64) -> Option<u64> {
         let waiting_until = expand_deadline(self.waiting_until, now_ms);
@@ -55,8 +61,13 @@ impl Phase {
 }
 
 impl Table {
-    /// The next registered connections from `cursor` on, which is advanced.
-    fn next_clients(&self, cursor: &mut u32, count: usize) -> Vec<ConnKey> {
+    /// The next registered and eligible connections from `cursor` on, which is advanced.
+    fn next_clients(
+        &self,
+        cursor: &mut u32,
+        count: usize,
+        is_eligible: impl Fn(&Connection) -> bool,
+    ) -> Vec<ConnKey> {
         let mut found = Vec::new();
         for _ in 0..self.slots() {
             if found.len() >= count.min(INSPECTION_ROWS_MAX) {
@@ -65,7 +76,7 @@ impl Table {
             let slot = *cursor % self.slots();
             *cursor = slot + 1;
             let conn = self.key_at(slot);
-            let is_client = |connection: &Connection| connection.stage == Stage::Registered;
+            let is_client = |it: &Connection| it.stage == Stage::Registered && is_eligible(it);
             found.extend(conn.filter(|conn| self.get(*conn).is_some_and(is_client)));
         }
         found
@@ -159,7 +170,7 @@ impl HomeState {
             // failure. It then reconnects twice, and drops what it has registered on the way.
             Waiting::Reset
                 if self.settings.has_peers
-                    && connection.naming
+                    && connection.loses_state_on_close()
                     && !self.settings.has_bug(PlantedBug::RedirectClosesEarly) =>
             {
                 connection.waiting_number = connection.next_request() as u32;
@@ -217,7 +228,11 @@ impl HomeState {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
         let conns = match &reset.which {
             Which::These(conns) => conns.clone(),
-            Which::Any(count) => self.table.next_clients(&mut self.reset_from, *count),
+            // Lock clients are not rebalanced. They do leave an impaired node, which names no
+            // target, because they cannot renew there.
+            Which::Any(count) => self.table.next_clients(&mut self.reset_from, *count, |it| {
+                reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock
+            }),
         };
         for conn in conns.iter().take(INSPECTION_ROWS_MAX) {
             if self.table.get(*conn).is_some_and(registered) {
@@ -245,7 +260,7 @@ impl HomeState {
         let number = connection.next_request();
         connection.waiting = Waiting::Reset;
         connection.waiting_number = number as u32;
-        let moves = self.settings.has_peers && connection.naming;
+        let moves = self.settings.has_peers && connection.loses_state_on_close();
         let timeout_ms = if moves { REDIRECT_TIMEOUT_MS } else { self.settings.stop_ms };
         connection.waiting_until = (now_ms as u32).wrapping_add(timeout_ms);
         // A stopping node announces its shutdown instead, which covers all of its clients.

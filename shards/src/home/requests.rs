@@ -14,6 +14,7 @@ mod config_fuzzy_watch;
 mod config_publish;
 mod config_query;
 pub mod instance;
+mod lock;
 mod naming_fuzzy_watch;
 pub mod service_list;
 pub mod service_query;
@@ -62,6 +63,7 @@ pub(crate) fn of<'r>(request: &'r Request<'_>) -> &'r dyn UnaryRequest {
         Request::SubscribeService(request) => request,
         Request::ServiceList(request) => request,
         Request::NamingFuzzyWatch(request) => request,
+        Request::Lock(request) => request,
         Request::ConfigPublish(request) => request,
         Request::ConfigQuery(request) => request,
         Request::ConfigRemove(request) => request,

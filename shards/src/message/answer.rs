@@ -61,6 +61,8 @@ pub enum Answer {
     Metrics(Vec<Bytes>),
     /// The result of `Call::ReadState`.
     StateReply(Box<StateReply>),
+    /// The result of `Call::Lock`.
+    Lock(Box<message::lock::LockReply>),
     /// The outcome of a proposed command.
     Proposed(Result<crate::durable::answer::Answer, crate::durable::answer::Uncommitted>),
     /// The result of `Call::Inspection`.

@@ -199,6 +199,8 @@ pub enum Call {
     Config(message::config::Call),
     /// A query of state that only the Raft core has.
     ReadState(Box<StateQuery>),
+    /// A call of the lock service.
+    Lock(Box<message::lock::LockCall>),
     /// A command for the Raft log, encoded by [`crate::durable::command::Command::encode`].
     Propose(Bytes),
     /// An operator's query of one core.

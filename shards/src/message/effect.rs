@@ -5,6 +5,7 @@ use crate::health::check::Check;
 use crate::key::{ConnKey, Core, Home, Owner};
 use crate::message::answer::Answer;
 use crate::message::body::Body;
+use crate::message::lock::LockCall;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::message::{CoreReply, CoreRequest};
 use bytes::Bytes;
@@ -44,6 +45,9 @@ pub enum Effect {
     /// On the Raft core: reads the replicated state. Answered by one
     /// [`crate::message::Message::StateRead`], whose `to` is this `from`.
     ReadState { from: Core, waiter: Waiter, question: Box<StateQuery> },
+    /// On the Raft core: calls the lock service. Answered by one
+    /// [`crate::message::Message::StateRead`] for the waiter's home core.
+    Lock { waiter: Waiter, call: Box<LockCall> },
     /// The response to a unary call, on its stream.
     Reply { conn: ConnKey, stream: u32, body: Body, delay_ms: u32 },
     /// A message on the connection's bidirectional stream.

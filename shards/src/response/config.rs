@@ -50,7 +50,9 @@ pub fn proposed(purpose: Purpose, outcome: &Result<Answer, Uncommitted>) -> Body
         | Purpose::Care => unreachable!("not of this module"),
     };
     match outcome {
-        Ok(Answer::Done { .. }) => Body::new(kind.response_kind(), Json::Static(SUCCESS)),
+        Ok(Answer::Done { .. } | Answer::Lock(_)) => {
+            Body::new(kind.response_kind(), Json::Static(SUCCESS))
+        }
         Ok(Answer::Refused(refused)) => {
             // On gRPC only capacity errors keep their own code.
             let code = match refused.code {

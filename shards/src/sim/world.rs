@@ -376,6 +376,7 @@ impl World {
                 Effect::Answer { .. }
                 | Effect::Datagram { .. }
                 | Effect::ReadState { .. }
+                | Effect::Lock { .. }
                 | Effect::Check(_) => {
                     return Err("an effect of the HTTP API, which no client called".to_owned());
                 }

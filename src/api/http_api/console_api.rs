@@ -5,6 +5,7 @@ mod changes;
 mod clients;
 mod delivery;
 mod health;
+mod locks;
 mod me;
 pub(super) mod nodes;
 mod rules;
@@ -38,6 +39,8 @@ pub enum Op {
     Client,
     /// Services that need somebody.
     Troubles,
+    /// Locks with their holders and waiters, in pages.
+    Locks,
     /// The last hour of this node, for charts.
     History,
     /// Answered when a service has changed.
@@ -61,6 +64,7 @@ pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
         Op::Clients => clients::page(api, input).await?,
         Op::Client => clients::one(api, input).await?,
         Op::Troubles => troubles::of_namespace(api, input).await?,
+        Op::Locks => locks::page(api, input).await?,
         Op::History => api.facts.metrics.history.to_json(),
         Op::Changes => changes::of_service(api, input).await?,
         Op::Instances => return instances(api, input).await,

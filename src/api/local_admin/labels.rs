@@ -30,6 +30,7 @@ pub fn table(name: &str) -> &str {
         "metadata" => "service metadata records",
         "identity" => "user and permission records",
         "global" => "switches and counters",
+        "lock" => "lock records",
         "cluster" => "cluster version records",
         other => other,
     }

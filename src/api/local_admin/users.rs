@@ -69,7 +69,7 @@ pub async fn change<E: Display>(
     };
     check(&command)?;
     match put(Command::Identity(command).encode()).await {
-        Ok(Answer::Done { .. }) => Ok(json!({ "user": done.0, "done": done.1 })),
+        Ok(Answer::Done { .. } | Answer::Lock(_)) => Ok(json!({ "user": done.0, "done": done.1 })),
         Ok(Answer::Refused(refused)) if refused.code == Code::Conflict => Err(Refusal::no(
             "an administrator already exists; find it with `nacre user list` and reset its \
              password with `nacre user password NAME`",

@@ -15,6 +15,8 @@ pub(super) fn request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
     let is_durable = match op {
         Op::Publish | Op::Remove => true,
         Op::Register | Op::Deregister | Op::Renew | Op::Hold => false,
+        Op::AcquireLock | Op::RenewLock | Op::ReleaseLock => false,
+        Op::GetLock => return None,
         Op::Query | Op::List | Op::Subscribe | Op::Get | Op::Watch | Op::Events => return None,
     };
     let (path, ..) = audit::is_on().then(|| METHODS.iter().find(|method| method.1 == op))??;

@@ -103,6 +103,8 @@ fn the_matrix_of_requests() {
     town.change(Change::CreateUser { name: "amy", hash: Secret("x") });
     town.change(Change::AddRole { role: "full", user: "amy" });
     town.change(Change::AddPermission { role: "full", resource: "dev:*:*", rights: Rights::Both });
+    let resource = "public:*:lock/k";
+    town.change(Change::AddPermission { role: "full", resource, rights: Rights::Both });
     let naming = r#"{"namespace":"dev","groupName":"G","serviceName":"s"}"#;
     let watch = r#"{"groupKeyPattern":"dev>>*>>*"}"#;
     let listen = r#"{"configListenContexts":[{"tenant":"dev","group":"G","dataId":"d"}]}"#;
@@ -115,6 +117,7 @@ fn the_matrix_of_requests() {
         (Kind::SubscribeService, naming, false),
         (Kind::ServiceList, naming, false),
         (Kind::NamingFuzzyWatch, watch, false),
+        (Kind::Lock, r#"{"lockInstance":{"key":"k"}}"#, true),
         (Kind::ConfigPublish, CONFIG, true),
         (Kind::ConfigQuery, CONFIG, false),
         (Kind::ConfigRemove, CONFIG, true),

@@ -49,6 +49,7 @@ impl Question {
         let Resource::Item { namespace, group, kind, name } = *resource else { return None };
         let kind = match kind {
             Kind::Config => "config",
+            Kind::Lock => "lock",
             Kind::Naming => "naming",
             Kind::Ai => "ai",
         };

@@ -73,6 +73,8 @@ fn describe(command: Command<'_>) -> Option<Description> {
         Command::SetSwitch { entry, value } => {
             ("switch.set", format!("switch/{entry}"), format!("value={value}"))
         }
+        // Like ephemeral instances, locks are recorded only when a request is denied.
+        Command::Lock(_) => return None,
         Command::SweepHistory { .. } | Command::RaiseVersion { .. } | Command::CheckState => {
             return None;
         }

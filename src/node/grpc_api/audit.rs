@@ -29,7 +29,7 @@ pub fn request(
 
 /// Whether a request writes something that outlives its connection.
 pub(super) fn is_durable_write(request: &Request<'_>) -> bool {
-    !matches!(request.kind(), Kind::Instance | Kind::BatchInstance)
+    !matches!(request.kind(), Kind::Instance | Kind::BatchInstance | Kind::Lock)
         && matches!(requests::permission(request), Some((Action::Write, _)))
 }
 
@@ -70,6 +70,10 @@ fn describe(
 /// A resource as the parameters of the equivalent HTTP request.
 pub fn named(resource: &Resource<'_>) -> String {
     let Resource::Item { namespace, group, kind, name } = *resource else { return String::new() };
-    let key = if kind == Module::Config { "dataId" } else { "serviceName" };
+    let key = match kind {
+        Module::Config => "dataId",
+        Module::Lock => "name",
+        _ => "serviceName",
+    };
     audit::shown([("namespaceId", namespace), ("groupName", group), (key, name)])
 }

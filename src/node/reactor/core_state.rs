@@ -25,6 +25,8 @@ use nacre_shards::auth::Denial;
 use nacre_shards::key::{ConnKey, Core, Home};
 use nacre_shards::limits::ENTRIES_KEPT;
 use nacre_shards::message::effect::{CloseReason, Effects};
+use nacre_shards::message::lock::LockCall;
+use nacre_shards::message::waiter::Waiter;
 use nacre_shards::message::{CoreReply, CoreRequest, Message};
 use nacre_shards::shard::{Room, Shard};
 use nacre_shards::time::Now;
@@ -42,6 +44,8 @@ pub struct Outgoing {
     pub proposals: Vec<Proposal>,
     /// Questions to the replicated state; only on the Raft core.
     pub state_reads: Vec<ReadState>,
+    /// Calls of the lock service; only on the Raft core.
+    pub lock_calls: Vec<(Waiter, LockCall)>,
 }
 
 impl Outgoing {
@@ -51,6 +55,7 @@ impl Outgoing {
         self.replies.shrink_to(ENTRIES_KEPT);
         self.proposals.shrink_to(ENTRIES_KEPT);
         self.state_reads.shrink_to(ENTRIES_KEPT);
+        self.lock_calls.shrink_to(ENTRIES_KEPT);
     }
 }
 
@@ -344,6 +349,7 @@ impl CoreState {
     /// complete the server's side too.
     fn end_stream(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        link.has_left |= !link.leaving;
         link.leaving = true;
         let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.pushes_on);
         secured::send_with(sends, socket, &mut link.tls, |out| {
@@ -463,7 +469,12 @@ impl Handler for CoreState {
             // Already counted with its reason, in `close`.
             CloseWhy::Requested => {}
         }
-        self.tell_shard(sends, Message::Disconnected { conn: conn_key(self.home, socket) });
+        let conn = conn_key(self.home, socket);
+        let is_peer_close = !link.leaving && matches!(why, CloseWhy::PeerClosed | CloseWhy::Reset);
+        if !is_peer_close && !link.has_left {
+            self.tell_shard(sends, Message::Aborted { conn });
+        }
+        self.tell_shard(sends, Message::Disconnected { conn });
     }
 }
 

@@ -18,6 +18,8 @@ pub struct Link {
     pub has_backlog: bool,
     /// Being closed: further input is ignored.
     pub leaving: bool,
+    /// The client has ended its stream or its TLS session, so the close is its own.
+    pub has_left: bool,
     /// Nothing has arrived yet on a port where some clients speak TLS.
     pub is_undecided: bool,
     /// In the queue of handshakes.
@@ -40,6 +42,7 @@ impl Link {
             congested: false,
             has_backlog: false,
             leaving: false,
+            has_left: false,
             is_undecided: false,
             is_queued: false,
             check_due: None,

@@ -20,6 +20,7 @@ use nacre_shards::durable::admission::Admission;
 use nacre_shards::durable::answer::Answer as Decision;
 use nacre_shards::durable::answer::{self, Uncommitted};
 use nacre_shards::durable::command::Command;
+use nacre_shards::durable::locks::{self, Locks};
 use nacre_shards::durable::question::{Lookup, StateQuery, StateReply};
 use nacre_shards::durable::state::{Change, Part, Removal, State};
 use nacre_shards::durable::version;
@@ -93,11 +94,15 @@ impl ClusterVersion {
     }
 }
 
+/// Called with the locks and their events after each settled batch.
+type LockListener = OnceCell<Box<dyn Fn(&Locks, Vec<locks::Event>)>>;
+
 /// The replicated state, as the group drives it.
 pub struct Replica {
     state: State,
     outbox: Rc<Outbox>,
     version: Rc<ClusterVersion>,
+    lock_listener: Rc<LockListener>,
     /// Holds configs, namespaces and users instead of the log.
     database: Option<Rc<Database>>,
 }
@@ -122,7 +127,9 @@ impl Machine for Replica {
 
     fn settle(&mut self) {
         let removals = self.state.take_removals();
+        let lock_events = self.state.take_lock_events();
         let changes = self.state.settle();
+        self.publish_locks(lock_events);
         self.outbox.put_changes(changes, removals, self.state.touched_slots());
         self.version.set(self.state.cluster_version());
         self.share_signing_key();
@@ -146,6 +153,7 @@ impl Machine for Replica {
 
     fn loaded(&mut self) {
         let changes = self.state.loaded();
+        self.publish_locks(Vec::new());
         self.outbox.put_changes(changes, Vec::new(), self.state.touched_slots());
         self.version.set(self.state.cluster_version());
         self.share_signing_key();
@@ -153,6 +161,12 @@ impl Machine for Replica {
 }
 
 impl Replica {
+    fn publish_locks(&self, events: Vec<locks::Event>) {
+        if let Some(listener) = self.lock_listener.get() {
+            listener(self.state.locks(), events);
+        }
+    }
+
     /// Users come from the database, if there is one, and the key that signs their tokens from the
     /// log: readers find both in one table.
     fn share_signing_key(&self) {
@@ -178,6 +192,7 @@ pub struct Durable {
     pub tables: Arc<Tables>,
     outbox: Rc<Outbox>,
     version: Rc<ClusterVersion>,
+    lock_listener: Rc<LockListener>,
     group: RefCell<Option<Group<Replica>>>,
     database: RefCell<Option<Rc<Database>>>,
     /// Proposals without an answer yet.
@@ -203,6 +218,7 @@ impl Durable {
             tables,
             outbox,
             version,
+            lock_listener: Rc::default(),
             group,
             database,
             proposals,
@@ -228,12 +244,19 @@ impl Durable {
         let _ = self.version.listener.set(Box::new(listener));
     }
 
+    /// Calls `listener` after each batch of commands and after a load. The group's state is
+    /// borrowed during the call. Call it once, before the group is opened.
+    pub(super) fn on_locks(&self, listener: impl Fn(&Locks, Vec<locks::Event>) + 'static) {
+        let _ = self.lock_listener.set(Box::new(listener));
+    }
+
     /// The state machine for [`Group::open`].
     pub fn replica(&self) -> Replica {
         let database = self.database();
         let part = if database.is_some() { Part::Log } else { Part::Whole };
         let state = State::of_part(self.tables.clone(), part);
-        Replica { state, outbox: self.outbox.clone(), version: self.version.clone(), database }
+        let (outbox, version) = (self.outbox.clone(), self.version.clone());
+        Replica { state, outbox, version, lock_listener: self.lock_listener.clone(), database }
     }
 
     /// Keeps configs, namespaces and users in a database from now on. Call it before the group is
@@ -322,6 +345,15 @@ impl Durable {
             }
             outbox.put(Message::Proposed { to: from, waiter, purpose, outcome });
         };
+        self.submit(command, answer);
+    }
+
+    /// Checks a command against the memory budget and proposes it. `answer` is called once.
+    pub(super) fn submit(
+        &self,
+        command: Bytes,
+        answer: impl FnOnce(Result<Decision, Uncommitted>) + 'static,
+    ) {
         let admitted = self.admission.borrow_mut().admit(&self.tables, &command);
         let (admission, reservation) = match admitted {
             Ok(reservation) => (self.admission.clone(), reservation),
@@ -421,6 +453,11 @@ impl Durable {
             answer(Answer::StateReply(Box::new(known)));
         })
         .detach();
+    }
+
+    /// Queues a message for the shard.
+    pub(super) fn send(&self, message: Message<'static>) {
+        self.outbox.put(message);
     }
 
     /// The next message for the shard.

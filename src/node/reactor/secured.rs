@@ -181,6 +181,7 @@ impl CoreState {
     fn let_go(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         if !std::mem::replace(&mut link.leaving, true) {
+            link.has_left = true;
             self.metrics.inc(Counter::ClosedPeer);
             close(sends, socket, &mut link.tls, Closing::AfterQueued);
         }

@@ -6,6 +6,7 @@ use super::limits::{
     PUSHES_BESIDE_CROWD, PUSHES_BESIDE_INPUT, PUSHES_IN_A_ROW, PUSHES_PER_SUBMIT, STOP_HOLD_MS_MAX,
     STOP_POLL_MS,
 };
+use super::locks::LockService;
 use super::parker::Parker;
 use super::replica::Durable;
 use super::report::Report;
@@ -43,6 +44,8 @@ pub struct Turn {
     pub tables: Arc<Tables>,
     /// Access to the Raft group, on its core.
     pub durable: Option<Rc<Durable>>,
+    /// Only on the Raft core.
+    pub locks: Option<Rc<LockService>>,
     /// Where the core reports, once, that it serves clients or why it cannot.
     pub started: Option<Started>,
 }
@@ -263,6 +266,12 @@ impl Turn {
         for read in outgoing.state_reads.drain(..) {
             let durable = self.durable.as_ref();
             durable.expect("shards ask on the Raft core only").look(read);
+        }
+        for (waiter, call) in outgoing.lock_calls.drain(..) {
+            self.locks
+                .as_ref()
+                .expect("locks are served on the Raft core only")
+                .handle(waiter, call);
         }
         outgoing.give_back();
     }

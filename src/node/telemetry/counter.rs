@@ -77,6 +77,8 @@ entries! {
         LimitConfigMatches ["limit" = "config_fuzzy_matches"],
         LimitAsks ["limit" = "asks_under_way"],
         LimitPolls ["limit" = "long_polls"],
+        LimitLockClaims ["limit" = "locks"],
+        LimitLockWaiters ["limit" = "lock_waiters"],
         LimitDelayed ["limit" = "delayed_answers"],
         LimitMessage ["limit" = "message_bytes"],
         LimitRequestBytes ["limit" = "request_bytes"],
@@ -300,6 +302,18 @@ entries! {
     "nacre_event_readers_behind", "Times an event consumer was notified of lost events" {
         EventReadersBehind []
     }
+    "nacre_lock_requests", "Lock requests served by this node, by outcome" {
+        LockAcquired ["outcome" = "acquired"],
+        LockBusy ["outcome" = "busy"],
+        LockRenewed ["outcome" = "renewed"],
+        LockReleased ["outcome" = "released"],
+        LockNotHeld ["outcome" = "not_held"],
+        LockInvalid ["outcome" = "invalid"],
+        LockUnavailable ["outcome" = "unavailable"],
+    }
+    "nacre_lock_expirations", "Lock holders and waiters that this node expired as the leader" {
+        LockExpired []
+    }
     "nacre_dns_queries", "DNS queries, by transport" {
         DnsDatagrams ["over" = "udp"],
         DnsStreamed ["over" = "tcp"],
@@ -360,6 +374,8 @@ entries! {
     "nacre_events", "Events buffered for consumers; 0 without a consumer" { Events [] }
     "nacre_dns_names", "Names in the DNS cache" { DnsNames [] }
     "nacre_http_calls", "HTTP/1 requests waiting for a shard's response" { HttpCalls [] }
+    "nacre_locks_held", "Locks that are held in the cluster" { LocksHeld [] }
+    "nacre_lock_waiters", "Waiters of all locks in the cluster" { LockWaiters [] }
     "nacre_configs", "Configs" { Configs [] }
     "nacre_config_listeners", "Config listeners" { Listeners [] }
     "nacre_config_long_polls", "Pending long polls" { LongPolls [] }

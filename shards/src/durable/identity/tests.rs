@@ -42,7 +42,7 @@ impl Fixture {
                 assert_eq!(self.disk, before, "a refused command changes nothing");
                 (code.number(), text.into_owned())
             }
-            done @ Answer::Done { .. } => panic!("{change:?}: {done:?}"),
+            done => panic!("{change:?}: {done:?}"),
         }
     }
 

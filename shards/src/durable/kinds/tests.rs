@@ -16,7 +16,11 @@ fn apply_examples(state: &mut State, kind: &Descriptor) -> Vec<Record> {
     let mut records = Vec::new();
     for command in (kind.examples)() {
         let answer = state.apply(1, &command, &mut records);
-        assert!(matches!(answer, Answer::Done { .. }), "{}: {answer:?}", kind.name);
+        assert!(
+            matches!(answer, Answer::Done { .. } | Answer::Lock(_)),
+            "{}: {answer:?}",
+            kind.name
+        );
     }
     let latest: BTreeMap<_, _> =
         records.into_iter().map(|record| ((record.table, record.key.clone()), record)).collect();

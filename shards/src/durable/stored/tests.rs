@@ -97,7 +97,7 @@ fn refusals_are_those_of_the_log_and_leave_nothing_behind() {
     ] {
         let refused = match scratch.decide(&command, vec![], counted).unwrap().answer {
             Answer::Refused(refused) => Some(refused.code),
-            Answer::Done { .. } => None,
+            Answer::Done { .. } | Answer::Lock(_) => None,
         };
         assert_eq!(refused, code, "{counted:?}");
     }

@@ -65,7 +65,7 @@ impl HomeState {
             crate::response::naming::proposed(purpose, outcome)
         } else {
             match outcome {
-                Ok(Answer::Done { .. }) => {}
+                Ok(Answer::Done { .. } | Answer::Lock(_)) => {}
                 Ok(Answer::Refused(_)) => self.counters.configs.refused += 1,
                 Err(_) => self.counters.configs.unready += 1,
             }

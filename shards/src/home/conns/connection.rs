@@ -9,6 +9,7 @@ use crate::wheel::{NO_TICK, Tick};
 use nacre_proto::quirks::Quirks;
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::num::NonZeroU64;
 
 /// The stage of a connection (`grpc-protocol.md` 6.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,6 +93,8 @@ pub struct Links {
     pub listeners: List,
     /// Its fuzzy watches of configs, with their waiting messages.
     pub config_fuzzy: Option<Box<Fuzzy<ConfigKey>>>,
+    /// Set if it may use locks. Lower fencing tokens were granted before its setup.
+    pub first_lock_token: Option<NonZeroU64>,
 }
 
 impl Connection {

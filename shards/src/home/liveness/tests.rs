@@ -1,7 +1,10 @@
 use crate::home::fixture::{Fixture, pushes, requests, service, text};
+use crate::key::ConnKey;
 use crate::limits::LATE_PER_TURN_MAX;
-use crate::message::Message;
 use crate::message::effect::{CloseReason, Effect};
+use crate::message::lock::LockCall;
+use crate::message::reset::{Place, Reset, Which};
+use crate::message::{CoreRequest, Message};
 use crate::settings::Settings;
 use nacre_proto::request::Request;
 
@@ -174,4 +177,47 @@ fn a_crowd_that_fell_silent_is_asked_a_few_at_a_time() {
     assert_eq!(asked, 500, "each of them, once");
     assert!(turns >= 500 / LATE_PER_TURN_MAX, "{turns}");
     assert_eq!(bench.home.counters.detections, 500);
+}
+
+fn lock_client(bench: &mut Fixture) -> ConnKey {
+    let conn = bench.connect(1);
+    bench.set_up(conn, "lock", false);
+    conn
+}
+
+fn redirect(bench: &mut Fixture, to: Option<Place>) -> Vec<Effect> {
+    bench.turn(|home, turn| home.reset(&Reset { which: Which::Any(9), to }, turn))
+}
+
+#[test]
+fn lock_clients_are_not_rebalanced_but_leave_an_impaired_node() {
+    let mut bench = Fixture::new(Settings::default());
+    lock_client(&mut bench);
+    let other = bench.client(2);
+    let effects = redirect(&mut bench, Some(Place { ip: "192.0.2.1".into(), port: "1".into() }));
+    assert!(matches!(effects[..], [Effect::Push { conn, .. }] if conn == other), "{effects:?}");
+    assert_eq!(redirect(&mut bench, None).len(), 1);
+}
+
+#[test]
+fn only_a_disconnect_of_the_clients_own_releases_its_locks() {
+    type Cause = fn(&mut Fixture, ConnKey) -> Vec<Effect>;
+    let causes: [(Cause, bool); 5] = [
+        (|_, _| Vec::new(), true),
+        (|bench, conn| bench.handle(Message::Aborted { conn }), false),
+        (|bench, _| bench.handle(Message::Stopping), false),
+        (|bench, _| redirect(bench, None), false),
+        (|bench, _| bench.pass(60_000), false),
+    ];
+    for (index, (cause, expected)) in causes.into_iter().enumerate() {
+        let mut bench = Fixture::new(Settings::default());
+        let conn = lock_client(&mut bench);
+        let mut effects = cause(&mut bench, conn);
+        effects.extend(bench.handle(Message::Disconnected { conn }));
+        let [CoreRequest::Lock { call, .. }] = requests(&effects)[..] else {
+            panic!("{effects:?}")
+        };
+        let LockCall::Disconnected { release, .. } = **call else { panic!("{call:?}") };
+        assert_eq!(release, expected, "cause {index}");
+    }
 }

@@ -43,6 +43,7 @@ fn every_type_has_its_row() {
         (Type::SubscribeService, NAMING, read("n:g:Naming/s")),
         (Type::ServiceList, NAMING, read("n:g:Naming/")),
         (Type::NamingFuzzyWatch, WATCH, read("n:g:Naming/")),
+        (Type::Lock, r#"{"lockInstance":{"key":"k"}}"#, write("public:DEFAULT_GROUP:Lock/k")),
         (Type::ConfigPublish, CONFIG, write("n:g:Config/d")),
         (Type::ConfigQuery, CONFIG, read("n:g:Config/d")),
         (Type::ConfigRemove, CONFIG, write("n:g:Config/d")),

@@ -88,7 +88,7 @@ impl Fixture {
         let decision = self.log.apply(1, command, &mut Vec::new());
         self.log.settle();
         match decision {
-            Decision::Done { .. } => Answer::Done,
+            Decision::Done { .. } | Decision::Lock(_) => Answer::Done,
             Decision::Refused(refused) => {
                 Answer::Refused(Refused::new(Reason::Invalid, refused.code, refused.text))
             }

@@ -51,6 +51,7 @@ pub fn of(write: &Write<'_>, settings: &Settings) -> Option<Event> {
     let (done, why, revision) = match write.outcome {
         Ok(Decision::Done { revision }) => (true, None, Some(*revision)),
         Ok(Decision::Refused(refused)) => (false, Some(reason(refused.code, &refused.text)), None),
+        Ok(Decision::Lock(_)) => return None,
         Err(why) => (false, Some(why.to_owned()), None),
     };
     let content = change.content.map(|content| cut(content, settings.content_units_max));

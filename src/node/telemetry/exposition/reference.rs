@@ -100,16 +100,17 @@ impl Scrape {
             ("dumpTask", gauge(Gauge::StoreQueueItems)),
             ("fuzzySearch", 0.0),
         ];
+        let (acquired, released) = (counter(Counter::LockAcquired), counter(Counter::LockReleased));
         let lock = [
-            "grpcLockTotal",
-            "grpcLockSuccess",
-            "grpcUnLockTotal",
-            "grpcUnLockSuccess",
-            "aliveLockCount",
+            ("grpcLockTotal", acquired + counter(Counter::LockBusy)),
+            ("grpcLockSuccess", acquired),
+            ("grpcUnLockTotal", released + counter(Counter::LockNotHeld)),
+            ("grpcUnLockSuccess", released),
+            ("aliveLockCount", gauge(Gauge::LocksHeld)),
         ];
         let [naming, config_clients, ai, locks, ..] = CONNECTIONS.map(gauge);
         let mut values: Vec<Named> = config.map(|(name, value)| ("config", name, value)).into();
-        values.extend(lock.map(|name| ("lock", name, 0.0)));
+        values.extend(lock.map(|(name, value)| ("lock", name, value)));
         values.push(("core", "longConnection", CONNECTIONS.map(gauge).iter().sum()));
         for (module, connections) in
             [("naming", naming), ("config", config_clients), ("ai", ai), ("lock", locks)]
@@ -133,7 +134,7 @@ impl Scrape {
             ("config", "writeConfigRt", (written[0].0 + written[1].0, written[0].1 + written[1].1)),
             ("config", "notifyRt", (0, 0)),
             ("config", "dumpRt", (dumped, dumping_us)),
-            ("lock", "lockHandlerRt", (0, 0)),
+            ("lock", "lockHandlerRt", self.total(Kind::Lock)),
         ] {
             let labels: Labels = &[("module", module), ("name", name)];
             one_timer(&mut metric, labels, sum_us, count)?;

@@ -14,8 +14,8 @@ fn setup_is_acknowledged_only_to_those_that_sent_abilities() {
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(body.kind, "SetupAckRequest");
     let text = text(body);
-    let there = r#""supportPersistentInstanceByGrpc":true,"fuzzyWatch":true"#;
-    let not_there = r#""lock":false,"mcp":false,"agent":false,"agentCardV1":false"#;
+    let there = r#""supportPersistentInstanceByGrpc":true,"fuzzyWatch":true,"lock":true"#;
+    let not_there = r#""mcp":false,"agent":false,"agentCardV1":false"#;
     let abilities = format!(r#""abilityTable":{{{there},{not_there}}}"#);
     assert!(text.contains(&abilities), "{text}");
     assert!(!text.contains("requestId"), "{text}");

@@ -1,0 +1,64 @@
+//! Requests of the lock module (`grpc-protocol.md` 11.4).
+
+use crate::fault::ParseError;
+use crate::form::{self, form};
+use crate::scan::{Scalar, Scan};
+use crate::text::Text;
+use crate::value::Value;
+
+/// `LockOperationRequest`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct LockOperationRequest<'a> {
+    pub instance: Option<LockInstance<'a>>,
+    /// `ACQUIRE`, `RELEASE`, `RENEW` or `CANCEL_WAIT`.
+    pub operation: Option<Text<'a>>,
+}
+
+form!(LockOperationRequest {
+    "lockInstance" => instance,
+    "lockOperationEnum" => operation,
+});
+
+/// A lock and its caller. Clients before 3.3 send only the key, the type and the lease.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct LockInstance<'a> {
+    pub key: Option<Text<'a>>,
+    pub lock_type: Option<Text<'a>>,
+    pub owner: Option<Text<'a>>,
+    /// The duration of the lease.
+    pub lease_ms: Long,
+    pub wait_ms: Long,
+    /// The caller has been queued by an earlier request.
+    pub is_retry: bool,
+}
+
+form!(LockInstance {
+    "key" => key,
+    "lockType" => lock_type,
+    "owner" => owner,
+    "expiredTime" => lease_ms,
+    "waitTime" => wait_ms,
+    "waiterRetry" => is_retry,
+});
+
+impl<'a> Value<'a> for Option<LockInstance<'a>> {
+    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+        form::read(scan)
+    }
+}
+
+/// Java's `Long`, which can be `null`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Long(pub Option<i64>);
+
+impl<'a> Value<'a> for Long {
+    fn read(scan: &mut Scan<'a>) -> Result<Self, ParseError> {
+        let number = match scan.scalar()? {
+            Scalar::Null => return Ok(Self(None)),
+            Scalar::Number(number) => number.parse().ok(),
+            Scalar::Text(text) => text.trim().parse().ok(),
+            Scalar::Bool(_) => None,
+        };
+        number.map(|number| Self(Some(number))).ok_or_else(|| scan.error("an integer was expected"))
+    }
+}

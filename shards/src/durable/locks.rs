@@ -1,0 +1,350 @@
+//! Distributed locks in the replicated state (`docs/locks.md`).
+//!
+//! Applying never compares times. Each holder and waiter has a timeout and a version; the leader
+//! measures the timeout on its monotonic clock and proposes the expiry of that version.
+
+pub mod change;
+pub mod claim;
+#[cfg(any(test, feature = "sim"))]
+mod examples;
+mod record;
+pub mod table;
+
+use crate::codec::DecodeError;
+use crate::durable::answer::Answer;
+use crate::durable::command::{Command, opcode};
+use crate::durable::kind::{self, Context, ResourceKind};
+use crate::durable::record::{read_value, there, value};
+use crate::durable::{Record, Table};
+use bytes::Bytes;
+use change::{Acquire, Operation, Outcome, Target};
+use claim::{Api, Claim, LockKey, LockType, Session};
+use table::{LockTable, Select};
+
+/// How long a free lock is reserved for a Nacos waiter. Java's `LockService` polls every 2 s. Part
+/// of the replicated behaviour: changing it needs a new cluster version.
+pub const OFFER_MS: u32 = 5_000;
+
+/// The key of the [`Header`]. Keys of claims begin with their lock type, which is never 0.
+const HEADER_KEY: &[u8] = &[0];
+
+/// Later times do not raise tokens further, which keeps them exact in a JSON number.
+const TOKEN_CLOCK_MS_MAX: u64 = 1 << 43;
+
+/// The state that does not belong to one lock.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Header {
+    /// The highest fencing token, waiter number or version so far.
+    pub counter: u64,
+    /// [`Acquire::cluster`] of the last acquisition; 0 before the first.
+    pub cluster: u64,
+    /// The longest lease that was ever granted.
+    pub longest_lease_ms: u32,
+}
+
+/// A change that the node of a waiter's session must act on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// A waiter of the typed API has become the holder.
+    Granted { session: Session, outcome: Outcome },
+    /// The lock is reserved for a Nacos waiter, whose claim now has this version.
+    Offered { session: Session, key: LockKey, owner: Box<str>, version: u64 },
+}
+
+#[derive(Debug, Default)]
+pub struct Locks {
+    header: Header,
+    table: LockTable,
+    /// Since the last publication.
+    pub(super) events: Vec<Event>,
+}
+
+impl Locks {
+    pub fn header(&self) -> Header {
+        self.header
+    }
+
+    pub fn table(&self) -> &LockTable {
+        &self.table
+    }
+}
+
+/// Applies one command.
+struct Transaction<'a> {
+    locks: &'a mut Locks,
+    records: &'a mut Vec<Record>,
+    at_ms: u64,
+}
+
+impl Transaction<'_> {
+    fn apply(&mut self, operation: &Operation<'_>) -> Outcome {
+        match *operation {
+            Operation::Acquire(ref acquire) => self.acquire(acquire),
+            Operation::Renew { target, token, lease_ms, session } => {
+                let key = target.key();
+                match self.take_holder(&key, target.owner, token) {
+                    Some(holder) => self.hold(&key, Claim { session, ..holder }, lease_ms),
+                    None => Outcome::NotFound,
+                }
+            }
+            Operation::Release { target, token, api } => self.release(target, token, api),
+            Operation::CancelWait { target } => {
+                self.remove(&target.key(), Select::Waiter { owner: target.owner })
+            }
+            Operation::EndSession { session } => self.end_session(session),
+            Operation::Expire { version } => match self.locks.table.key_of(version).cloned() {
+                Some(key) => self.remove(&key, Select::Version(version)),
+                None => Outcome::NotFound,
+            },
+        }
+    }
+
+    fn acquire(&mut self, acquire: &Acquire<'_>) -> Outcome {
+        let (key, owner) = (acquire.target.key(), acquire.target.owner);
+        self.locks.header.cluster = acquire.cluster;
+        let lock = self.locks.table.get(&key);
+        let is_free = lock.is_none_or(|lock| lock.holder.is_none());
+        let waiters = lock.map_or(0, |lock| lock.waiters.len());
+        let position = lock.and_then(|lock| lock.waiters.iter().position(|it| *it.owner == *owner));
+        if let Some(outcome) = self.acquire_again(&key, acquire, position.is_some()) {
+            return outcome;
+        }
+        let is_next = is_free && (waiters == 0 || position == Some(0));
+        match position {
+            None if acquire.is_refresh() => return Outcome::NotFound,
+            _ if !is_next && acquire.queue_ms == 0 => return Outcome::Busy,
+            None if self.locks.table.claims() >= acquire.claims_max as usize => {
+                return Outcome::TooManyClaims;
+            }
+            None if !is_next && waiters >= acquire.waiters_max as usize => {
+                return Outcome::TooManyWaiters;
+            }
+            _ => {}
+        }
+        let queued = self.take(&key, Select::Waiter { owner });
+        let (number, since_ms) =
+            queued.map_or_else(|| (self.next_number(), self.at_ms), |it| (it.number, it.since_ms));
+        let claim = Claim {
+            owner: owner.into(),
+            address: acquire.address.into(),
+            api: acquire.api,
+            session: acquire.session,
+            number,
+            hold_count: 0,
+            lease_ms: acquire.lease_ms,
+            timeout_ms: acquire.queue_ms,
+            version: 0,
+            is_offered: false,
+            since_ms,
+            renewed_ms: 0,
+        };
+        match is_next {
+            true => self.grant(&key, claim),
+            false => Outcome::Queued { position: self.put(&key, claim) as u32 },
+        }
+    }
+
+    /// Handles an acquisition by the holder, if it is a duplicate or the lock is reentrant.
+    fn acquire_again(
+        &mut self,
+        key: &LockKey,
+        acquire: &Acquire<'_>,
+        is_queued: bool,
+    ) -> Option<Outcome> {
+        let holder =
+            self.locks.table.holder(key).filter(|it| *it.owner == *acquire.target.owner)?;
+        let (is_duplicate, session) = match acquire.api {
+            // The client may have the response to either call, so cancelling one must not release.
+            Api::Typed => (true, Session::NONE),
+            // A waiter does not know that it holds the lock if it lost the response with its
+            // connection.
+            Api::Nacos => {
+                let has_reconnected = holder.session != acquire.session;
+                (acquire.is_retry && !is_queued && has_reconnected, acquire.session)
+            }
+        };
+        if !is_duplicate && key.lock_type != LockType::Reentrant {
+            return None;
+        }
+        let holder = self.take(key, Select::Holder)?;
+        let hold_count = holder.hold_count.saturating_add((!is_duplicate).into());
+        Some(self.hold(key, Claim { session, hold_count, ..holder }, acquire.lease_ms))
+    }
+
+    fn release(&mut self, target: Target<'_>, token: u64, api: Api) -> Outcome {
+        let key = target.key();
+        let Some(holder) = self.take_holder(&key, target.owner, token) else {
+            if api == Api::Typed && token == 0 {
+                self.remove(&key, Select::Waiter { owner: target.owner });
+            }
+            return Outcome::NotFound;
+        };
+        let hold_count = if api == Api::Nacos { holder.hold_count - 1 } else { 0 };
+        if hold_count > 0 {
+            // The version stays, so the lease does not restart.
+            self.locks.table.put(&key, Claim { hold_count, ..holder }, self.records);
+        }
+        self.advance(&key);
+        Outcome::Released { hold_count }
+    }
+
+    fn end_session(&mut self, session: Session) -> Outcome {
+        // No lock advances until all claims are gone, or it could pass to the same session.
+        let mut keys = Vec::new();
+        for version in self.locks.table.versions_of(session) {
+            if let Some(key) = self.locks.table.key_of(version).cloned() {
+                self.take(&key, Select::Version(version));
+                keys.push(key);
+            }
+        }
+        keys.iter().for_each(|key| self.advance(key));
+        if keys.is_empty() { Outcome::NotFound } else { Outcome::Removed }
+    }
+
+    fn remove(&mut self, key: &LockKey, select: Select<'_>) -> Outcome {
+        if self.take(key, select).is_none() {
+            return Outcome::NotFound;
+        }
+        self.advance(key);
+        Outcome::Removed
+    }
+
+    /// Grants or offers a free lock to its first waiter.
+    fn advance(&mut self, key: &LockKey) {
+        let free = self.locks.table.get(key).filter(|lock| lock.holder.is_none());
+        if free.and_then(|lock| lock.waiters.front()).is_none_or(|first| first.is_offered) {
+            return;
+        }
+        let Some(first) = self.take(key, Select::FirstWaiter) else { return };
+        let session = first.session;
+        let event = match first.api {
+            Api::Typed => Event::Granted { session, outcome: self.grant(key, first) },
+            Api::Nacos => {
+                let owner = first.owner.clone();
+                self.put(key, Claim { is_offered: true, timeout_ms: OFFER_MS, ..first });
+                let version = self.locks.header.counter;
+                Event::Offered { session, key: key.clone(), owner, version }
+            }
+        };
+        self.locks.events.push(event);
+    }
+
+    fn grant(&mut self, key: &LockKey, waiter: Claim) -> Outcome {
+        // A restore sets the counter back, but not the clock.
+        let floor = self.at_ms.min(TOKEN_CLOCK_MS_MAX) * 1_000;
+        self.locks.header.counter = self.locks.header.counter.max(floor);
+        let (number, since_ms) = (self.next_number(), self.at_ms);
+        self.hold(key, Claim { number, since_ms, hold_count: 1, is_offered: false, ..waiter }, 0)
+    }
+
+    /// Stores the holder and restarts its lease. The lease never gets shorter: a delayed request
+    /// must not end it before the time that a later response has promised.
+    fn hold(&mut self, key: &LockKey, holder: Claim, lease_ms: u32) -> Outcome {
+        let lease_ms = holder.lease_ms.max(lease_ms);
+        let header = &mut self.locks.header;
+        header.longest_lease_ms = header.longest_lease_ms.max(lease_ms);
+        let (token, hold_count) = (holder.number, holder.hold_count);
+        self.put(key, Claim { lease_ms, timeout_ms: lease_ms, ..holder });
+        Outcome::Held { token, hold_count, lease_ms }
+    }
+
+    fn take_holder(&mut self, key: &LockKey, owner: &str, token: u64) -> Option<Claim> {
+        let holder = self.locks.table.holder(key)?;
+        let is_match = *holder.owner == *owner && (token == 0 || token == holder.number);
+        is_match.then(|| self.take(key, Select::Holder))?
+    }
+
+    fn take(&mut self, key: &LockKey, select: Select<'_>) -> Option<Claim> {
+        self.locks.table.take(key, select, self.records)
+    }
+
+    /// Stores a claim under a new version, which restarts its timeout.
+    fn put(&mut self, key: &LockKey, claim: Claim) -> usize {
+        let claim = Claim { version: self.next_number(), renewed_ms: self.at_ms, ..claim };
+        self.locks.table.put(key, claim, self.records)
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.locks.header.counter += 1;
+        self.locks.header.counter
+    }
+}
+
+impl Header {
+    fn record(self) -> Record {
+        let mut writer = value(24);
+        writer.u64(self.counter);
+        writer.u64(self.cluster);
+        writer.u64(self.longest_lease_ms.into());
+        there(Table::Lock, Bytes::from_static(HEADER_KEY), writer)
+    }
+
+    fn read_record(value: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = read_value(value)?;
+        let header = Self {
+            counter: reader.u64()?,
+            cluster: reader.u64()?,
+            longest_lease_ms: reader.u32()?,
+        };
+        reader.finish()?;
+        Ok(header)
+    }
+}
+
+impl ResourceKind for Locks {
+    const TABLES: &[Table] = &[Table::Lock];
+    const OPCODES: &[u8] = &[opcode::LOCK];
+    const MIN_VERSION: u16 = 3;
+    const IN_DATABASE: bool = false;
+
+    fn apply(&mut self, command: &Command<'_>, cx: &mut Context) -> Answer {
+        let Command::Lock(change) = command else { return kind::unhandled() };
+        let header = self.header;
+        let records = &mut cx.records;
+        let outcome =
+            Transaction { locks: self, records, at_ms: change.at_ms }.apply(&change.operation);
+        if self.header != header {
+            cx.records.push(self.header.record());
+        }
+        Answer::Lock(outcome)
+    }
+
+    fn load(
+        &mut self,
+        _: Table,
+        key: &[u8],
+        value: &[u8],
+        _: &mut Context,
+    ) -> Result<(), DecodeError> {
+        if key == HEADER_KEY {
+            self.header = Header::read_record(value)?;
+        } else {
+            let (key, claim) = Claim::read_record(key, value)?;
+            self.table.insert(&key, claim);
+        }
+        Ok(())
+    }
+
+    fn clear(&mut self) {
+        *self = Self::default();
+    }
+
+    /// Only the Raft core reads the locks themselves.
+    fn publish(&mut self, cx: &mut Context) {
+        self.events.clear();
+        cx.tables.set_lock_counter(self.header.counter);
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<Bytes> {
+        examples::commands()
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, _: &crate::config::table::Tables) -> String {
+        format!("{:?} {:?}", self.header, self.table)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,214 @@
+//! The commands of locks, their encoding and their outcomes.
+
+use super::claim::{Api, LockKey, LockType, Session};
+use crate::codec::{DecodeError, Reader, Writer};
+
+/// One command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Change<'a> {
+    /// Unix milliseconds by the proposer's clock: displayed, and the lower bound of fencing tokens.
+    /// No lease depends on it.
+    pub at_ms: u64,
+    pub operation: Operation<'a>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Operation<'a> {
+    Acquire(Acquire<'a>),
+    /// Restarts the lease and moves the lock to this session. `token`: 0, or that of the grant.
+    Renew {
+        target: Target<'a>,
+        token: u64,
+        lease_ms: u32,
+        session: Session,
+    },
+    /// `token`: 0, or that of the grant.
+    Release {
+        target: Target<'a>,
+        token: u64,
+        api: Api,
+    },
+    /// Removes the owner from the queue.
+    CancelWait {
+        target: Target<'a>,
+    },
+    /// Removes all claims of a session.
+    EndSession {
+        session: Session,
+    },
+    /// Removes a claim, unless it has been renewed since the proposer saw this version.
+    Expire {
+        version: u64,
+    },
+}
+
+/// A lock, and the owner that uses it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Target<'a> {
+    pub lock_type: LockType,
+    pub name: &'a str,
+    pub owner: &'a str,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Acquire<'a> {
+    pub target: Target<'a>,
+    /// The address of a Nacos client that sent no owner; otherwise empty.
+    pub address: &'a str,
+    pub api: Api,
+    pub session: Session,
+    pub lease_ms: u32,
+    /// How long the owner stays queued without another command. 0: it is not queued.
+    pub queue_ms: u32,
+    /// The owner was queued by an earlier command. With [`Api::Typed`] it is not queued again.
+    pub is_retry: bool,
+    /// Part of the proposer's cluster id, which changes with a restore.
+    pub cluster: u64,
+    /// The limit of holders and waiters of all locks.
+    pub claims_max: u32,
+    /// The limit of waiters of this lock.
+    pub waiters_max: u32,
+}
+
+/// The result of a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// The owner holds the lock, and its lease has been started or restarted.
+    Held {
+        token: u64,
+        hold_count: u32,
+        lease_ms: u32,
+    },
+    /// The owner waits behind this many others.
+    Queued {
+        position: u32,
+    },
+    /// The lock is not available, and the owner was not queued.
+    Busy,
+    /// The lock is free if `hold_count` is 0.
+    Released {
+        hold_count: u32,
+    },
+    /// The command removed claims other than by a release.
+    Removed,
+    /// The claim that the command refers to does not exist.
+    NotFound,
+    TooManyClaims,
+    TooManyWaiters,
+}
+
+impl<'a> Change<'a> {
+    pub(crate) fn write(&self, writer: &mut Writer) {
+        writer.u64(self.at_ms);
+        match self.operation {
+            Operation::Acquire(acquire) => {
+                writer.u8(1);
+                acquire.write(writer);
+            }
+            Operation::Renew { target, token, lease_ms, session } => {
+                writer.u8(2);
+                target.write(writer);
+                writer.u64(token);
+                writer.u64(lease_ms.into());
+                session.write(writer);
+            }
+            Operation::Release { target, token, api } => {
+                writer.u8(3);
+                target.write(writer);
+                writer.u64(token);
+                writer.u8(api as u8);
+            }
+            Operation::CancelWait { target } => {
+                writer.u8(4);
+                target.write(writer);
+            }
+            Operation::EndSession { session } => {
+                writer.u8(5);
+                session.write(writer);
+            }
+            Operation::Expire { version } => {
+                writer.u8(6);
+                writer.u64(version);
+            }
+        }
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        let at_ms = reader.u64()?;
+        let operation = match reader.u8()? {
+            1 => Operation::Acquire(Acquire::read(reader)?),
+            2 => Operation::Renew {
+                target: Target::read(reader)?,
+                token: reader.u64()?,
+                lease_ms: reader.u32()?,
+                session: Session::read(reader)?,
+            },
+            3 => Operation::Release {
+                target: Target::read(reader)?,
+                token: reader.u64()?,
+                api: Api::read(reader)?,
+            },
+            4 => Operation::CancelWait { target: Target::read(reader)? },
+            5 => Operation::EndSession { session: Session::read(reader)? },
+            6 => Operation::Expire { version: reader.u64()? },
+            _ => return Err("unknown lock operation"),
+        };
+        Ok(Self { at_ms, operation })
+    }
+
+    /// Whether it may add a claim.
+    pub fn may_grow(&self) -> bool {
+        matches!(self.operation, Operation::Acquire(acquire) if !acquire.is_refresh())
+    }
+}
+
+impl<'a> Target<'a> {
+    pub fn key(&self) -> LockKey {
+        LockKey { name: self.name.into(), lock_type: self.lock_type }
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        writer.u8(self.lock_type as u8);
+        writer.text(self.name);
+        writer.text(self.owner);
+    }
+
+    fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        Ok(Self { lock_type: LockType::read(reader)?, name: reader.text()?, owner: reader.text()? })
+    }
+}
+
+impl<'a> Acquire<'a> {
+    /// Whether it only keeps an existing claim alive.
+    pub(super) fn is_refresh(&self) -> bool {
+        self.api == Api::Typed && self.is_retry
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        self.target.write(writer);
+        writer.text(self.address);
+        writer.u8(self.api as u8);
+        self.session.write(writer);
+        writer.u64(self.lease_ms.into());
+        writer.u64(self.queue_ms.into());
+        writer.u8(self.is_retry.into());
+        writer.u64(self.cluster);
+        writer.u64(self.claims_max.into());
+        writer.u64(self.waiters_max.into());
+    }
+
+    fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            target: Target::read(reader)?,
+            address: reader.text()?,
+            api: Api::read(reader)?,
+            session: Session::read(reader)?,
+            lease_ms: reader.u32()?,
+            queue_ms: reader.u32()?,
+            is_retry: reader.u8()? != 0,
+            cluster: reader.u64()?,
+            claims_max: reader.u32()?,
+            waiters_max: reader.u32()?,
+        })
+    }
+}

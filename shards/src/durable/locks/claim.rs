@@ -1,0 +1,123 @@
+//! Locks with their holders and waiters.
+
+use crate::codec::{DecodeError, Reader, Writer};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// Nacos' lock types. The numbers are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum LockType {
+    Mutex = 1,
+    Reentrant = 2,
+    NonReentrant = 3,
+}
+
+impl LockType {
+    pub const ALL: [Self; 3] = [Self::Mutex, Self::Reentrant, Self::NonReentrant];
+
+    /// The name in Nacos' protocol.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Mutex => "NACOS_LOCK",
+            Self::Reentrant => "REENTRANT",
+            Self::NonReentrant => "NON_REENTRANT",
+        }
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let number = reader.u8()?;
+        Self::ALL.into_iter().find(|it| *it as u8 == number).ok_or("unknown lock type")
+    }
+}
+
+/// The identity of a lock. Sorted by name.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LockKey {
+    pub name: Arc<str>,
+    pub lock_type: LockType,
+}
+
+/// The API through which a lock is used. The numbers are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Api {
+    /// Acquisitions are counted. A waiter is offered a free lock, and must acquire it again.
+    Nacos = 1,
+    /// Acquiring is idempotent. A waiter is granted a free lock by the command that frees it.
+    Typed = 2,
+}
+
+impl Api {
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        match reader.u8()? {
+            1 => Ok(Self::Nacos),
+            2 => Ok(Self::Typed),
+            _ => Err("unknown lock API"),
+        }
+    }
+}
+
+/// A Nacos connection, or a waiting call of the typed API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Session {
+    /// Chosen at random by each server process.
+    pub process: u64,
+    /// Unique in that process.
+    pub id: u64,
+}
+
+impl Session {
+    /// For claims that no disconnect or cancellation may end.
+    pub const NONE: Self = Self { process: 0, id: 0 };
+
+    pub(super) fn write(self, writer: &mut Writer) {
+        writer.u64(self.process);
+        writer.u64(self.id);
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self { process: reader.u64()?, id: reader.u64()? })
+    }
+}
+
+/// The holder of a lock, or one of its waiters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Claim {
+    pub owner: Box<str>,
+    /// The address of a Nacos client that sent no owner; otherwise empty.
+    pub address: Box<str>,
+    pub api: Api,
+    pub session: Session,
+    /// A holder's fencing token. Waiters are ordered by it.
+    pub number: u64,
+    /// Acquisitions that were not released yet; 0 for a waiter.
+    pub hold_count: u32,
+    /// The lease that the owner has, or will have.
+    pub lease_ms: u32,
+    /// Time after which this version of the claim expires. For a holder it is the lease.
+    pub timeout_ms: u32,
+    /// Unique among all claims, and replaced whenever the timeout restarts.
+    pub version: u64,
+    /// The lock is free and reserved for this waiter.
+    pub is_offered: bool,
+    /// Unix time of the grant, or of joining the queue. For display only.
+    pub since_ms: u64,
+    /// Unix time of this version. For display only.
+    pub renewed_ms: u64,
+}
+
+impl Claim {
+    pub fn is_holder(&self) -> bool {
+        self.hold_count > 0
+    }
+}
+
+/// A lock that is held or has waiters. Free locks are not stored.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Lock {
+    /// `None` while the lock is offered to the first waiter.
+    pub holder: Option<Claim>,
+    /// Sorted by [`Claim::number`].
+    pub waiters: VecDeque<Claim>,
+}

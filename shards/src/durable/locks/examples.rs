@@ -1,0 +1,49 @@
+//! Lock commands for the tests that cover all resource kinds.
+
+use super::change::{Acquire, Change, Operation, Target};
+use super::claim::{Api, LockType, Session};
+use crate::durable::command::Command;
+use bytes::Bytes;
+
+pub const fn target(owner: &str) -> Target<'_> {
+    Target { lock_type: LockType::Reentrant, name: "k", owner }
+}
+
+pub const fn session(id: u64) -> Session {
+    Session { process: 7, id }
+}
+
+/// Waits for the lock of [`target`].
+pub const fn acquire(owner: &str, api: Api, id: u64) -> Acquire<'_> {
+    Acquire {
+        target: target(owner),
+        address: "",
+        api,
+        session: session(id),
+        lease_ms: 100,
+        queue_ms: 50,
+        is_retry: false,
+        cluster: 9,
+        claims_max: 10,
+        waiters_max: 8,
+    }
+}
+
+pub fn encode(operation: Operation<'_>) -> Bytes {
+    Command::Lock(Change { at_ms: 0, operation }).encode()
+}
+
+/// Uses every operation, and leaves a holder and a waiter.
+pub fn commands() -> Vec<Bytes> {
+    let operations = [
+        Operation::Acquire(acquire("a", Api::Nacos, 1)),
+        Operation::Acquire(acquire("b", Api::Typed, 2)),
+        Operation::Acquire(Acquire { address: "::1", ..acquire("c", Api::Nacos, 3) }),
+        Operation::Renew { target: target("a"), token: 2, lease_ms: 120, session: session(4) },
+        Operation::Release { target: target("a"), token: 0, api: Api::Nacos },
+        Operation::CancelWait { target: target("d") },
+        Operation::EndSession { session: session(4) },
+        Operation::Expire { version: 3 },
+    ];
+    operations.map(encode).into()
+}

@@ -1,0 +1,120 @@
+//! All locks with their indexes. Every change goes through `take` and `put`, which keep the indexes
+//! and the records in step.
+
+use super::claim::{Claim, Lock, LockKey, Session};
+use crate::durable::record::{gone, there};
+use crate::durable::{Record, Table};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Default)]
+pub struct LockTable {
+    locks: BTreeMap<LockKey, Lock>,
+    /// The lock and the timeout of each claim.
+    by_version: BTreeMap<u64, (LockKey, u32)>,
+    /// The versions of each session's claims.
+    by_session: BTreeSet<(Session, u64)>,
+    holders: usize,
+}
+
+/// Selects one claim of a lock.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Select<'a> {
+    Holder,
+    FirstWaiter,
+    Waiter { owner: &'a str },
+    Version(u64),
+}
+
+impl LockTable {
+    pub fn get(&self, key: &LockKey) -> Option<&Lock> {
+        self.locks.get(key)
+    }
+
+    pub fn holder(&self, key: &LockKey) -> Option<&Claim> {
+        self.get(key)?.holder.as_ref()
+    }
+
+    /// All locks, sorted by name.
+    pub fn iter(&self) -> impl Iterator<Item = (&LockKey, &Lock)> {
+        self.locks.iter()
+    }
+
+    /// The number of holders and waiters.
+    pub fn claims(&self) -> usize {
+        self.by_version.len()
+    }
+
+    pub fn holders(&self) -> usize {
+        self.holders
+    }
+
+    /// The lock of a claim; `None` if the claim has ended or has been renewed.
+    pub fn key_of(&self, version: u64) -> Option<&LockKey> {
+        self.by_version.get(&version).map(|(key, _)| key)
+    }
+
+    /// Version and timeout of each claim with at least this version, in ascending order.
+    pub fn timeouts_from(&self, version: u64) -> impl Iterator<Item = (u64, u32)> {
+        self.by_version.range(version..).map(|(version, (_, timeout_ms))| (*version, *timeout_ms))
+    }
+
+    pub(super) fn versions_of(&self, session: Session) -> Vec<u64> {
+        let claims = self.by_session.range((session, 0)..=(session, u64::MAX));
+        claims.map(|(_, version)| *version).collect()
+    }
+
+    /// Removes a claim and deletes its record.
+    pub(super) fn take(
+        &mut self,
+        key: &LockKey,
+        select: Select<'_>,
+        records: &mut Vec<Record>,
+    ) -> Option<Claim> {
+        let lock = self.locks.get_mut(key)?;
+        let mut take_waiter = |is_selected: &dyn Fn(&Claim) -> bool| {
+            let position = lock.waiters.iter().position(is_selected)?;
+            lock.waiters.remove(position)
+        };
+        let claim = match select {
+            Select::Holder => lock.holder.take(),
+            Select::FirstWaiter => take_waiter(&|_| true),
+            Select::Waiter { owner } => take_waiter(&|claim| *claim.owner == *owner),
+            Select::Version(version) => {
+                let holder = lock.holder.take_if(|claim| claim.version == version);
+                holder.or_else(|| take_waiter(&|claim| claim.version == version))
+            }
+        }?;
+        if lock.holder.is_none() && lock.waiters.is_empty() {
+            self.locks.remove(key);
+        }
+        self.by_version.remove(&claim.version);
+        self.by_session.remove(&(claim.session, claim.version));
+        self.holders -= usize::from(claim.is_holder());
+        records.push(gone(Table::Lock, claim.record_key(key)));
+        Some(claim)
+    }
+
+    /// Adds a claim and writes its record. Returns the number of waiters before it.
+    pub(super) fn put(&mut self, key: &LockKey, claim: Claim, records: &mut Vec<Record>) -> usize {
+        records.push(there(Table::Lock, claim.record_key(key), claim.record_value()));
+        self.insert(key, claim)
+    }
+
+    /// Adds a claim without writing its record. Returns the number of waiters before it.
+    pub(super) fn insert(&mut self, key: &LockKey, claim: Claim) -> usize {
+        self.by_version.insert(claim.version, (key.clone(), claim.timeout_ms));
+        if claim.session != Session::NONE {
+            self.by_session.insert((claim.session, claim.version));
+        }
+        let lock = self.locks.entry(key.clone()).or_default();
+        if claim.is_holder() {
+            debug_assert!(lock.holder.is_none(), "a lock has at most one holder");
+            self.holders += 1;
+            lock.holder = Some(claim);
+            return 0;
+        }
+        let position = lock.waiters.partition_point(|waiter| waiter.number < claim.number);
+        lock.waiters.insert(position, claim);
+        position
+    }
+}

@@ -1,0 +1,140 @@
+//! `LockOperationRequest`, and the other messages between a home core and the lock service.
+
+use super::{Outcome, UnaryCall, UnaryRequest};
+use crate::auth::resource::{Action, Resource, of_lock};
+use crate::durable::locks::claim::{LockKey, LockType};
+use crate::home::HomeState;
+use crate::home::conns::connection::Stage;
+use crate::home::push::id;
+use crate::home::turn::{Phase, Turn};
+use crate::key::ConnKey;
+use crate::limits::{LOCK_LEASE_MS_DEFAULT, LOCK_LEASE_MS_MAX};
+use crate::message::CoreRequest;
+use crate::message::answer::{Answer, Refused};
+use crate::message::effect::Effect;
+use crate::message::lock::{LockAction, LockCall, LockConnection, LockReply, LockRequest};
+use crate::message::waiter::Waiter;
+use crate::response;
+use crate::response::naming::Refusal;
+use nacre_proto::lock::{LockInstance, LockOperationRequest};
+use std::num::NonZeroU64;
+
+impl UnaryRequest for LockOperationRequest<'_> {
+    fn permission(&self) -> Option<(Action, Resource<'_>)> {
+        let name = self.instance.as_ref().and_then(|instance| instance.key.as_deref());
+        Some((Action::Write, of_lock(name.unwrap_or_default())))
+    }
+
+    fn creates_subscription(&self) -> bool {
+        false
+    }
+
+    fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
+        let instance = self.instance.as_ref();
+        let instance = instance.ok_or_else(|| Refusal::typed("lockInstance is required"))?;
+        let action = action(self.operation.as_deref(), instance)?;
+        let is_named = |it: &LockType| instance.lock_type.as_deref() == Some(it.name());
+        let lock_type = LockType::ALL.into_iter().find(is_named).ok_or_else(|| {
+            Refusal::typed("invalid lockType: expected NACOS_LOCK, REENTRANT or NON_REENTRANT")
+        })?;
+        let key = LockKey { name: instance.key.as_deref().unwrap_or_default().into(), lock_type };
+        let to = home.with_room(home.map.durable(), turn)?;
+        let connection = home.table.get_mut(call.waiter.conn).expect("checked by the caller");
+        let (owner, address) = match instance.owner.as_deref().unwrap_or_default() {
+            "" => (connection.id().into(), connection.client_ip_text().into()),
+            owner => (owner.into(), Box::default()),
+        };
+        let links = connection.links.get_or_insert_default();
+        let first_token = links.first_lock_token.get_or_insert(NonZeroU64::MIN).get();
+        let connection = Some(LockConnection { id: connection.id_ms, address, first_token });
+        let request = LockCall::Request(LockRequest { key, owner, action, connection });
+        let request = CoreRequest::Lock { waiter: call.waiter, call: Box::new(request) };
+        home.lanes.send(to, request, turn);
+        Ok(None)
+    }
+}
+
+fn action(operation: Option<&str>, instance: &LockInstance<'_>) -> Result<LockAction, Refusal> {
+    let capped = |ms: i64| ms.clamp(0, LOCK_LEASE_MS_MAX.into()) as u32;
+    let lease_ms = match instance.lease_ms.0 {
+        None | Some(..0) => Ok(LOCK_LEASE_MS_DEFAULT),
+        Some(0) => Err(Refusal::typed("expiredTime must not be 0")),
+        Some(ms) => Ok(capped(ms)),
+    };
+    Ok(match operation {
+        Some("ACQUIRE") => LockAction::Acquire {
+            lease_ms: lease_ms?,
+            wait_ms: capped(instance.wait_ms.0.unwrap_or(0)),
+            is_retry: instance.is_retry,
+        },
+        Some("RENEW") => LockAction::Renew { token: 0, lease_ms: lease_ms? },
+        Some("RELEASE") => LockAction::Release { token: 0 },
+        Some("CANCEL_WAIT") => LockAction::CancelWait,
+        _ => return Err(Refusal::typed("There is no Handler of such operations!")),
+    })
+}
+
+impl HomeState {
+    /// Passes the call of a task to the lock service.
+    pub(crate) fn open_lock(
+        &mut self,
+        waiter: Waiter,
+        mut call: Box<LockCall>,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Refused> {
+        let to = self.map.durable();
+        if let LockCall::Cancelled { release } = &mut *call {
+            // The client of a stopping node keeps its position, and retries on another node.
+            *release &= self.phase != Phase::Stopping;
+            self.lanes.send_or_queue(to, CoreRequest::Lock { waiter, call }, turn);
+        } else if self.lanes.has_room(to, turn) {
+            self.lanes.send(to, CoreRequest::Lock { waiter, call }, turn);
+        } else {
+            return Err(Refused::busy("Server is busy, please try again later."));
+        }
+        Ok(())
+    }
+
+    /// Tells the lock service, once, that a connection has ended. Without `release` its locks stay
+    /// until their leases end.
+    pub(crate) fn end_lock_session(&mut self, conn: ConnKey, release: bool, turn: &mut Turn<'_>) {
+        let Some(connection) = self.table.get_mut(conn) else { return };
+        if connection.links.as_mut().and_then(|links| links.first_lock_token.take()).is_some() {
+            let call = Box::new(LockCall::Disconnected { connection: connection.id_ms, release });
+            let request = CoreRequest::Lock { waiter: Waiter { conn, stream: 0 }, call };
+            self.lanes.send_or_queue(self.map.durable(), request, turn);
+        }
+    }
+
+    /// Handles a response or notice of the lock service.
+    pub(crate) fn lock_replied(
+        &mut self,
+        waiter: Waiter,
+        reply: Box<LockReply>,
+        turn: &mut Turn<'_>,
+    ) {
+        match (&*reply, waiter.conn.ticket()) {
+            (LockReply::Pending, _) => {}
+            (_, Some(ticket)) => turn.answer(ticket, Answer::Lock(reply)),
+            (LockReply::Outcome(outcome), None) => {
+                self.answer(waiter, response::lock::outcome(*outcome), turn);
+            }
+            (LockReply::Failed(error), None) => {
+                self.answer(waiter, response::lock::error(*error), turn);
+            }
+            (LockReply::Offer { key, owner }, None) => {
+                if let Some(connection) = self.table.get_mut(waiter.conn)
+                    && connection.stage == Stage::Registered
+                    && !connection.congested
+                {
+                    let request_id = id::of_connection(connection.next_request());
+                    let body = response::lock::available(request_id, key, owner);
+                    turn.effects.push(Effect::Push { conn: waiter.conn, body });
+                }
+            }
+            (LockReply::Keys(_) | LockReply::Locks(_), None) => {
+                debug_assert!(false, "only tasks read locks");
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Calls of the lock service, which runs on the Raft core, and its replies.
+
+use crate::durable::answer::Uncommitted;
+use crate::durable::locks::change::Outcome;
+use crate::durable::locks::claim::{Lock, LockKey};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LockCall {
+    Request(LockRequest),
+    /// A Nacos connection that may have claims has ended. `release`: its client closed it.
+    Disconnected {
+        connection: u64,
+        release: bool,
+    },
+    /// The waiting call with this ticket was dropped. `release`: its client cancelled it.
+    Cancelled {
+        release: bool,
+    },
+    /// The keys of all locks whose name contains this text.
+    Search(Box<str>),
+    /// The state of these locks, each with at most `waiters_max` of its waiters.
+    Describe {
+        keys: Vec<LockKey>,
+        waiters_max: usize,
+    },
+}
+
+/// A client's request. The lock service checks the lengths of its texts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LockRequest {
+    pub key: LockKey,
+    pub owner: Box<str>,
+    pub action: LockAction,
+    /// `None` for the typed API.
+    pub connection: Option<LockConnection>,
+}
+
+/// A `token` of 0 matches every grant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LockAction {
+    Acquire { lease_ms: u32, wait_ms: u32, is_retry: bool },
+    Renew { token: u64, lease_ms: u32 },
+    Release { token: u64 },
+    CancelWait,
+}
+
+/// The connection of a Nacos client.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LockConnection {
+    /// Unique in the process.
+    pub id: u64,
+    /// The client's address if it sent no owner; otherwise empty.
+    pub address: Box<str>,
+    /// Fencing tokens below this one were granted before the connection was set up.
+    pub first_token: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LockReply {
+    Outcome(Outcome),
+    Failed(LockError),
+    /// Nothing is sent to the client. A waiting call gets its response later, as a notice.
+    Pending,
+    /// A notice for a Nacos waiter: the lock is reserved for it.
+    Offer {
+        key: LockKey,
+        owner: Box<str>,
+    },
+    Keys(Vec<LockKey>),
+    /// Each lock with the number of all its waiters; an empty one if it is free.
+    Locks(Vec<(Lock, usize)>),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum LockError {
+    #[error("The lock name must have 1 to 512 bytes and must not be blank.")]
+    Name,
+    #[error("The lock owner must have 1 to 256 bytes.")]
+    Owner,
+    #[error("The cluster has reached its limit of 100000 lock holders and waiters.")]
+    TooManyClaims,
+    #[error("The lock has reached its limit of 1024 waiters.")]
+    TooManyWaiters,
+    #[error("The owner is no longer in the lock's queue, please try again.")]
+    Dequeued,
+    #[error(
+        "The cluster was restored from a backup; locks are unavailable for another {seconds} s, \
+         until earlier leases have ended."
+    )]
+    Restored { seconds: u64 },
+    #[error("{}", .0.sentence())]
+    Uncommitted(Uncommitted),
+}

@@ -1,0 +1,73 @@
+//! Locks with their holders and waiters: `/v3/console/nacre/locks`.
+
+use super::{Api, Refused, may_read};
+use crate::http_api::input::Input;
+use crate::http_api::unexpected;
+use nacre_shards::auth::resource::of_lock;
+use nacre_shards::durable::locks::claim::{Claim, Lock, LockKey};
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::{Call, Page};
+use nacre_shards::message::lock::{LockCall, LockReply};
+use serde_json::{Value, json};
+
+const PAGE_SIZE_DEFAULT: i64 = 100;
+const PAGE_SIZE_MAX: i64 = 500;
+
+/// Waiters listed for each lock; all are counted.
+const WAITERS_MAX: usize = 20;
+
+/// One page of the locks that the caller may read.
+pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
+    let (page_no, page_size) = input.page(PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)?;
+    let LockReply::Keys(mut keys) = ask(api, LockCall::Search(input.text("search").into())).await?
+    else {
+        return Err(unavailable());
+    };
+    keys.retain(|key| may_read(api, input, &of_lock(&key.name)));
+    let (total, (start, count)) = (keys.len(), Page { page_no, page_size }.range());
+    let keys: Vec<_> = keys.into_iter().skip(start).take(count).collect();
+    let describe = LockCall::Describe { keys: keys.clone(), waiters_max: WAITERS_MAX };
+    let LockReply::Locks(locks) = ask(api, describe).await? else { return Err(unavailable()) };
+    let now_ms = api.counted.1.unix_ms();
+    // A lock may have become free between the two calls.
+    let rows = keys.iter().zip(&locks).filter(|(_, (lock, _))| *lock != Lock::default());
+    Ok(json!({
+        "totalCount": total,
+        "pageNumber": page_no,
+        "pagesAvailable": total.div_ceil(count.max(1)),
+        "pageItems": rows.map(|(key, lock)| row(key, lock, now_ms)).collect::<Vec<_>>(),
+    }))
+}
+
+fn row(key: &LockKey, (lock, waiter_count): &(Lock, usize), now_ms: u64) -> Value {
+    let holder = |holder: &Claim| {
+        let elapsed_ms = now_ms.saturating_sub(holder.renewed_ms);
+        json!({
+            "owner": &*holder.owner,
+            "fencingToken": holder.number.to_string(),
+            "holdCount": holder.hold_count,
+            "leaseMs": holder.lease_ms,
+            "remainingMs": u64::from(holder.lease_ms).saturating_sub(elapsed_ms),
+            "acquiredTime": holder.since_ms,
+        })
+    };
+    let waiter = |waiter: &Claim| json!({ "owner": &*waiter.owner, "sinceTime": waiter.since_ms });
+    json!({
+        "name": &*key.name,
+        "type": key.lock_type.name(),
+        "holder": lock.holder.as_ref().map(holder),
+        "waiterCount": waiter_count,
+        "waiters": lock.waiters.iter().map(waiter).collect::<Vec<_>>(),
+    })
+}
+
+async fn ask(api: &Api, call: LockCall) -> Result<LockReply, Refused> {
+    match api.ask(Call::Lock(Box::new(call))).await? {
+        Answer::Lock(reply) => Ok(*reply),
+        other => Err(unexpected(&other)),
+    }
+}
+
+fn unavailable() -> Refused {
+    Refused::busy("The node is loading its state, please try again later.")
+}

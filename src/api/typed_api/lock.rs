@@ -1,0 +1,149 @@
+//! Distributed locks.
+
+use super::access::Caller;
+use super::refusal::Refusal;
+use super::{Outcome, given, read_flat};
+use nacre_proto::standard::Message;
+use nacre_proto::typed::lock::{
+    self as wire, AcquireLockRequest, AcquireLockResponse, GetLockRequest, GetLockResponse,
+    ReleaseLockRequest, ReleaseLockResponse, RenewLockRequest, RenewLockResponse,
+};
+use nacre_shards::auth::Action;
+use nacre_shards::auth::resource::of_lock;
+use nacre_shards::durable::answer::Uncommitted;
+use nacre_shards::durable::locks::change::Outcome as LockOutcome;
+use nacre_shards::durable::locks::claim::{LockKey, LockType};
+use nacre_shards::limits::{LOCK_LEASE_MS_DEFAULT, LOCK_LEASE_MS_MAX};
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::Call;
+use nacre_shards::message::lock::{LockAction, LockCall, LockError, LockReply, LockRequest};
+use nacre_transport::grpc::Status;
+
+pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let AcquireLockRequest { key, owner, lease_ms, wait_ms } = read_flat(message)?;
+    let action = LockAction::Acquire { lease_ms: lease(lease_ms)?, wait_ms, is_retry: false };
+    let response = match caller.request_lock(key, owner, action).await? {
+        LockOutcome::Held { token, lease_ms, .. } => {
+            AcquireLockResponse { acquired: true, fencing_token: token, lease_ms }
+        }
+        LockOutcome::TooManyClaims => return Err(LockError::TooManyClaims.into()),
+        LockOutcome::TooManyWaiters => return Err(LockError::TooManyWaiters.into()),
+        _ => AcquireLockResponse::default(),
+    };
+    Ok(response.encode_to_vec())
+}
+
+pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let RenewLockRequest { key, owner, fencing_token, lease_ms } = read_flat(message)?;
+    let action = LockAction::Renew { token: fencing_token, lease_ms: lease(lease_ms)? };
+    match caller.request_lock(key, owner, action).await? {
+        LockOutcome::Held { token, lease_ms, .. } => {
+            Ok(RenewLockResponse { fencing_token: token, lease_ms }.encode_to_vec())
+        }
+        _ => Err(Refusal::new(Status::NotFound, "the owner does not hold the lock")),
+    }
+}
+
+pub async fn release(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let ReleaseLockRequest { key, owner, fencing_token } = read_flat(message)?;
+    let action = LockAction::Release { token: fencing_token };
+    let outcome = caller.request_lock(key, owner, action).await?;
+    let released = matches!(outcome, LockOutcome::Released { .. });
+    Ok(ReleaseLockResponse { released }.encode_to_vec())
+}
+
+pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let key = caller.lock_key(Action::Read, read_flat::<GetLockRequest>(message)?.key).await?;
+    let call = LockCall::Describe { keys: vec![key], waiters_max: usize::MAX };
+    let answer = caller.api.shard_client.ask(Call::Lock(Box::new(call))).await;
+    let LockReply::Locks(mut locks) = reply(answer)? else { return Err(unexpected()) };
+    let (lock, _) = locks.pop().ok_or_else(unexpected)?;
+    let holder = lock.holder.map(|holder| wire::Holder {
+        owner: holder.owner.into(),
+        fencing_token: holder.number,
+        lease_ms: holder.lease_ms,
+        hold_count: holder.hold_count,
+        acquired_unix_ms: holder.since_ms,
+    });
+    let waiters = lock.waiters.into_iter();
+    let waiters =
+        waiters.map(|it| wire::Waiter { owner: it.owner.into(), since_unix_ms: it.since_ms });
+    Ok(GetLockResponse { holder, waiters: waiters.collect() }.encode_to_vec())
+}
+
+impl Caller<'_> {
+    /// The key of a request, if the caller has the permission.
+    async fn lock_key(&self, action: Action, key: Option<wire::Key>) -> Outcome<LockKey> {
+        let key = given("key", key)?;
+        let lock_type = match wire::LockType::try_from(key.r#type) {
+            Ok(wire::LockType::Unspecified | wire::LockType::Mutex) => LockType::Mutex,
+            Ok(wire::LockType::Reentrant) => LockType::Reentrant,
+            Ok(wire::LockType::NonReentrant) => LockType::NonReentrant,
+            Err(_) => return Err(Refusal::invalid("key.type", "unknown lock type")),
+        };
+        self.may(action, &of_lock(&key.name)).await?;
+        Ok(LockKey { name: key.name.into(), lock_type })
+    }
+
+    async fn request_lock(
+        &self,
+        key: Option<wire::Key>,
+        owner: String,
+        action: LockAction,
+    ) -> Outcome<LockOutcome> {
+        let key = self.lock_key(Action::Write, key).await?;
+        let request = LockRequest { key, owner: owner.into(), action, connection: None };
+        let call = Call::Lock(Box::new(LockCall::Request(request)));
+        let answer = match action {
+            LockAction::Acquire { wait_ms: 1.., .. } => {
+                let cancel = Call::Lock(Box::new(LockCall::Cancelled { release: true }));
+                self.api.shard_client.ask_held(call, cancel).await
+            }
+            _ => self.api.shard_client.ask(call).await,
+        };
+        match reply(answer)? {
+            LockReply::Outcome(outcome) => Ok(outcome),
+            _ => Err(unexpected()),
+        }
+    }
+}
+
+fn lease(lease_ms: u32) -> Outcome<u32> {
+    match lease_ms {
+        0 => Ok(LOCK_LEASE_MS_DEFAULT),
+        1..=LOCK_LEASE_MS_MAX => Ok(lease_ms),
+        _ => Err(Refusal::invalid("lease_ms", format!("lease_ms exceeds {LOCK_LEASE_MS_MAX}"))),
+    }
+}
+
+fn reply(answer: Answer) -> Outcome<LockReply> {
+    match answer {
+        Answer::Lock(reply) => match *reply {
+            LockReply::Failed(error) => Err(error.into()),
+            reply => Ok(reply),
+        },
+        Answer::Refused(refused) => Err(refused.into()),
+        _ => Err(unexpected()),
+    }
+}
+
+fn unexpected() -> Refusal {
+    Refusal::new(Status::Internal, "internal error: unexpected response type")
+}
+
+impl From<LockError> for Refusal {
+    fn from(error: LockError) -> Self {
+        let status = match error {
+            LockError::Name => return Self::invalid("key.name", error.to_string()),
+            LockError::Owner => return Self::invalid("owner", error.to_string()),
+            LockError::TooManyClaims
+            | LockError::TooManyWaiters
+            | LockError::Uncommitted(Uncommitted::Rejected(_)) => Status::ResourceExhausted,
+            LockError::Uncommitted(Uncommitted::ClusterVersion) => Status::FailedPrecondition,
+            LockError::Dequeued | LockError::Restored { .. } | LockError::Uncommitted(_) => {
+                Status::Unavailable
+            }
+        };
+        Self::new(status, error.to_string())
+    }
+}

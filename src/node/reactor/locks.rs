@@ -1,0 +1,348 @@
+//! The lock service (`docs/locks.md`). It runs on the Raft core: turns requests into commands,
+//! notifies this node's waiters, and on the leader proposes expiries. It has no timer while no lock
+//! is held.
+
+mod maintenance;
+mod sessions;
+mod timers;
+
+use super::replica::Durable;
+use crate::telemetry::counter::{Counter, Gauge};
+use crate::telemetry::metrics;
+use maintenance::Offer;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::executor::{self, within};
+use nacre_shards::budget::Rejection;
+use nacre_shards::durable::answer::{Answer as Decision, Uncommitted};
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::locks::change::{Acquire, Change, Operation, Outcome, Target};
+use nacre_shards::durable::locks::claim::{Api, Claim, Lock, LockKey, Session};
+use nacre_shards::durable::locks::{Event, Locks};
+use nacre_shards::limits::{
+    LOCK_CLAIMS_MAX, LOCK_NAME_BYTES_MAX, LOCK_OWNER_BYTES_MAX, LOCK_WAITERS_MAX,
+};
+use nacre_shards::message::Message;
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::lock::{LockAction, LockCall, LockError, LockReply, LockRequest};
+use nacre_shards::message::waiter::Waiter;
+use nacre_storage::raft::runtime::once;
+use sessions::Sessions;
+use std::cell::{Cell, RefCell};
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How long a waiter of the typed API stays queued after its node has stopped refreshing it.
+const QUEUE_MS: u32 = 6_000;
+
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Up to this many claims may use the memory that is reserved for small tenants.
+const FEW_CLAIMS: usize = 1_000;
+
+const STARTING: LockError = LockError::Uncommitted(Uncommitted::Starting);
+
+pub struct LockService {
+    durable: Rc<Durable>,
+    epoch: Epoch,
+    metrics: metrics::Core,
+    sessions: RefCell<Sessions>,
+    /// Offers to this node's connections that may still be open.
+    offers: RefCell<Vec<Offer>>,
+    is_maintained: Cell<bool>,
+}
+
+impl LockService {
+    /// Call it before the group is opened.
+    pub fn new(durable: Rc<Durable>, epoch: Epoch, metrics: metrics::Core) -> Rc<Self> {
+        let (sessions, offers, is_maintained) = Default::default();
+        let service = Rc::new(Self { durable, epoch, metrics, sessions, offers, is_maintained });
+        let weak = Rc::downgrade(&service);
+        service.durable.on_locks(move |locks, events| {
+            if let Some(service) = weak.upgrade() {
+                service.settled(locks, events);
+            }
+        });
+        service
+    }
+
+    /// Handles a call, which gets exactly one reply.
+    pub fn handle(self: &Rc<Self>, waiter: Waiter, call: LockCall) {
+        let (ended, release) = match call {
+            LockCall::Request(request) => return self.request(waiter, request),
+            LockCall::Search(text) => {
+                let reply = self.read(|locks| {
+                    let keys = locks.table().iter().map(|(key, _)| key);
+                    LockReply::Keys(keys.filter(|key| key.name.contains(&*text)).cloned().collect())
+                });
+                return self.reply(waiter, reply.unwrap_or_else(LockReply::Failed));
+            }
+            LockCall::Describe { keys, waiters_max } => {
+                let reply = self.read(|locks| {
+                    LockReply::Locks(
+                        keys.iter().map(|it| describe(locks, it, waiters_max)).collect(),
+                    )
+                });
+                return self.reply(waiter, reply.unwrap_or_else(LockReply::Failed));
+            }
+            LockCall::Disconnected { connection, release } => {
+                (self.sessions.borrow_mut().remove_connection(connection), release)
+            }
+            LockCall::Cancelled { release } => {
+                (self.sessions.borrow_mut().remove_call(waiter), release)
+            }
+        };
+        if let Some(session) = ended.filter(|_| release) {
+            // If it is not committed, the session's claims expire.
+            self.submit(Operation::EndSession { session }, |_| {});
+        }
+        self.reply(waiter, LockReply::Pending);
+    }
+
+    fn request(self: &Rc<Self>, waiter: Waiter, request: LockRequest) {
+        let action = request.action;
+        let cluster = match self.admit(&request) {
+            Ok(cluster) => cluster,
+            Err(error) => return self.reply(waiter, self.conclude(action, Err(error))),
+        };
+        let session = match (&request.connection, action) {
+            (Some(connection), _) => {
+                self.sessions.borrow_mut().add_connection(connection.id, waiter)
+            }
+            (None, LockAction::Acquire { wait_ms: wait_ms @ 1.., .. }) => {
+                return self.start_waiting(waiter, request, cluster, wait_ms);
+            }
+            (None, _) => Session::NONE,
+        };
+        let predecessor = self.predecessor(&request, session);
+        let service = self.clone();
+        let operation = operation(&request, predecessor.as_ref(), session, cluster);
+        self.submit(operation, move |result| {
+            service.reply(waiter, service.conclude(action, result));
+        });
+    }
+
+    /// Checks a request before it is proposed. Returns [`Acquire::cluster`].
+    fn admit(&self, request: &LockRequest) -> Result<u64, LockError> {
+        if request.key.name.trim().is_empty() || request.key.name.len() > LOCK_NAME_BYTES_MAX {
+            return Err(LockError::Name);
+        }
+        if request.owner.is_empty() || request.owner.len() > LOCK_OWNER_BYTES_MAX {
+            return Err(LockError::Owner);
+        }
+        let cluster = self.durable.group().ok_or(STARTING)?.identity().cluster as u64 | 1;
+        if matches!(request.action, LockAction::Release { .. } | LockAction::CancelWait) {
+            return Ok(cluster);
+        }
+        let (header, claims) = self.read(|locks| (locks.header(), locks.table().claims()))?;
+        // A backup lacks the grants that were made after it, whose holders may still be working.
+        if header.cluster != cluster {
+            let left_ms =
+                u64::from(header.longest_lease_ms).saturating_sub(self.epoch.elapsed_ms());
+            if left_ms > 0 {
+                return Err(LockError::Restored { seconds: left_ms.div_ceil(1_000) });
+            }
+        }
+        let budget = self.durable.tables.budget();
+        let is_acquire = matches!(request.action, LockAction::Acquire { .. });
+        if is_acquire && claims >= FEW_CLAIMS && budget.used() > budget.state_limit() {
+            let rejection = budget.count(Rejection::Memory);
+            return Err(LockError::Uncommitted(Uncommitted::Rejected(rejection)));
+        }
+        Ok(cluster)
+    }
+
+    /// The holder, if it appears to be an earlier connection of the same client. Clients before
+    /// Nacos 3.3 send no owner, so nothing else identifies them after a reconnect.
+    fn predecessor(&self, request: &LockRequest, session: Session) -> Option<Claim> {
+        let connection = request.connection.as_ref().filter(|it| !it.address.is_empty())?;
+        if !matches!(request.action, LockAction::Renew { .. } | LockAction::Release { .. }) {
+            return None;
+        }
+        let holder = self.read(|locks| locks.table().holder(&request.key).cloned()).ok()??;
+        let is_earlier = holder.number < connection.first_token
+            && self.sessions.borrow().connection(holder.session).is_none();
+        (holder.address == connection.address && (is_earlier || holder.session == session))
+            .then_some(holder)
+    }
+
+    /// Starts a blocking acquisition. Its response is a notice, because a pending reply would
+    /// occupy the queue between two cores.
+    fn start_waiting(
+        self: &Rc<Self>,
+        waiter: Waiter,
+        request: LockRequest,
+        cluster: u64,
+        wait_ms: u32,
+    ) {
+        let deadline = executor::now() + Duration::from_millis(wait_ms.into());
+        let (session, granted) = self.sessions.borrow_mut().add_call(waiter);
+        // Proposed before the task runs, so that a cancellation cannot overtake it.
+        let first = self.propose(operation(&request, None, session, cluster));
+        let service = self.clone();
+        let task = async move {
+            let mut result = first.await;
+            let (mut granted, mut is_replied) = (pin!(granted), false);
+            while let Ok(Outcome::Queued { .. }) = result {
+                if !std::mem::replace(&mut is_replied, true) {
+                    service.reply(waiter, LockReply::Pending);
+                }
+                let left = deadline.saturating_duration_since(executor::now());
+                result = match within(left.min(REFRESH_INTERVAL), &mut granted).await {
+                    Some(Ok(grant)) => Ok(grant),
+                    Some(Err(_cancelled)) => return,
+                    // This also releases a grant that is committed just before it.
+                    None if left <= REFRESH_INTERVAL => service
+                        .propose(Operation::EndSession { session })
+                        .await
+                        .and(Ok(Outcome::Busy)),
+                    None => service.refresh(&request, session, cluster).await,
+                };
+            }
+            let reply = match service.sessions.borrow_mut().finish_call(waiter, session) {
+                true => service.conclude(request.action, result),
+                false => LockReply::Pending,
+            };
+            if is_replied { service.notify(waiter, reply) } else { service.reply(waiter, reply) }
+        };
+        executor::spawn(task).detach();
+    }
+
+    /// Keeps a waiter queued. Also finds a grant that this node received in a snapshot.
+    async fn refresh(
+        &self,
+        request: &LockRequest,
+        session: Session,
+        cluster: u64,
+    ) -> Result<Outcome, LockError> {
+        let mut refresh = operation(request, None, session, cluster);
+        if let Operation::Acquire(acquire) = &mut refresh {
+            acquire.is_retry = true;
+        }
+        match self.propose(refresh).await? {
+            Outcome::NotFound => Err(LockError::Dequeued),
+            outcome => Ok(outcome),
+        }
+    }
+
+    /// Counts the result of a request and returns its reply.
+    fn conclude(&self, action: LockAction, result: Result<Outcome, LockError>) -> LockReply {
+        let counter = match (action, result) {
+            (_, Err(LockError::Name | LockError::Owner)) => Some(Counter::LockInvalid),
+            (_, Err(_)) => Some(Counter::LockUnavailable),
+            (_, Ok(Outcome::TooManyClaims)) => Some(Counter::LimitLockClaims),
+            (_, Ok(Outcome::TooManyWaiters)) => Some(Counter::LimitLockWaiters),
+            (LockAction::CancelWait, _) | (_, Ok(Outcome::Removed)) => None,
+            (LockAction::Renew { .. }, Ok(Outcome::Held { .. })) => Some(Counter::LockRenewed),
+            (_, Ok(Outcome::Held { .. })) => Some(Counter::LockAcquired),
+            (_, Ok(Outcome::Queued { .. } | Outcome::Busy)) => Some(Counter::LockBusy),
+            (_, Ok(Outcome::Released { .. })) => Some(Counter::LockReleased),
+            (_, Ok(Outcome::NotFound)) => Some(Counter::LockNotHeld),
+        };
+        counter.inspect(|counter| self.metrics.inc(*counter));
+        result.map_or_else(LockReply::Failed, LockReply::Outcome)
+    }
+
+    /// Called after commands were applied, before their proposers get the results.
+    fn settled(self: &Rc<Self>, locks: &Locks, events: Vec<Event>) {
+        for event in events {
+            match event {
+                Event::Granted { session, outcome } => {
+                    self.sessions.borrow_mut().grant(session, outcome);
+                }
+                Event::Offered { session, key, owner, version } => {
+                    let offer = Offer { session, key, owner, version, age: 0 };
+                    if self.push_offer(&offer, locks) {
+                        self.offers.borrow_mut().push(offer);
+                    }
+                }
+            }
+        }
+        let (claims, holders) = (locks.table().claims(), locks.table().holders());
+        self.metrics.gauge(Gauge::LocksHeld, holders as u64);
+        self.metrics.gauge(Gauge::LockWaiters, (claims - holders) as u64);
+        if claims > 0 && !self.is_maintained.replace(true) {
+            executor::spawn(self.clone().maintain()).detach();
+        }
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&Locks) -> T) -> Result<T, LockError> {
+        let group = self.durable.group().ok_or(STARTING)?;
+        group.try_with(|replica| read(replica.state().locks())).ok_or(STARTING)
+    }
+
+    fn submit(
+        &self,
+        operation: Operation<'_>,
+        then: impl FnOnce(Result<Outcome, LockError>) + 'static,
+    ) {
+        let command = Command::Lock(Change { at_ms: self.epoch.unix_ms(), operation }).encode();
+        self.durable.submit(command, move |result| {
+            then(match result {
+                Ok(Decision::Lock(outcome)) => Ok(outcome),
+                Ok(_) => Err(LockError::Uncommitted(Uncommitted::Unknown)),
+                Err(reason) => Err(LockError::Uncommitted(reason)),
+            });
+        });
+    }
+
+    /// Proposes immediately, not when the result is first polled.
+    fn propose(
+        &self,
+        operation: Operation<'_>,
+    ) -> impl Future<Output = Result<Outcome, LockError>> + use<> {
+        let (sender, receiver) = once();
+        self.submit(operation, move |result| {
+            // The task may have ended.
+            let _ = sender.put(result);
+        });
+        async { receiver.await.unwrap_or(Err(LockError::Uncommitted(Uncommitted::Stopping))) }
+    }
+
+    fn reply(&self, waiter: Waiter, reply: LockReply) {
+        let answer = Answer::Lock(Box::new(reply));
+        self.durable.send(Message::StateRead { to: waiter.conn.home.0, waiter, answer });
+    }
+
+    fn notify(&self, waiter: Waiter, reply: LockReply) {
+        self.durable.send(Message::LockNotice { waiter, reply: Box::new(reply) });
+    }
+}
+
+/// The command for a request. With a `predecessor` it applies to that grant only.
+fn operation<'a>(
+    request: &'a LockRequest,
+    predecessor: Option<&'a Claim>,
+    session: Session,
+    cluster: u64,
+) -> Operation<'a> {
+    let owner = predecessor.map_or(&request.owner, |holder| &holder.owner);
+    let target = Target { lock_type: request.key.lock_type, name: &request.key.name, owner };
+    let token_or = |token| predecessor.map_or(token, |holder| holder.number);
+    let api = if request.connection.is_some() { Api::Nacos } else { Api::Typed };
+    match request.action {
+        LockAction::Acquire { lease_ms, wait_ms, is_retry } => Operation::Acquire(Acquire {
+            target,
+            address: request.connection.as_ref().map_or("", |connection| &connection.address),
+            api,
+            session,
+            lease_ms,
+            queue_ms: if api == Api::Typed && wait_ms > 0 { QUEUE_MS } else { wait_ms },
+            is_retry,
+            cluster,
+            claims_max: LOCK_CLAIMS_MAX,
+            waiters_max: LOCK_WAITERS_MAX,
+        }),
+        LockAction::Renew { token, lease_ms } => {
+            Operation::Renew { target, token: token_or(token), lease_ms, session }
+        }
+        LockAction::Release { token } => Operation::Release { target, token: token_or(token), api },
+        LockAction::CancelWait => Operation::CancelWait { target },
+    }
+}
+
+fn describe(locks: &Locks, key: &LockKey, waiters_max: usize) -> (Lock, usize) {
+    let Some(Lock { holder, waiters }) = locks.table().get(key) else { return Default::default() };
+    let first = waiters.iter().take(waiters_max).cloned().collect();
+    (Lock { holder: holder.clone(), waiters: first }, waiters.len())
+}

@@ -1,0 +1,82 @@
+//! The periodic work of the lock service, while any lock has a holder or a waiter.
+
+use super::LockService;
+use super::timers::Timers;
+use crate::telemetry::counter::Counter;
+use nacre_runtime::executor::{now, sleep};
+use nacre_shards::durable::locks::Locks;
+use nacre_shards::durable::locks::change::{Operation, Outcome};
+use nacre_shards::durable::locks::claim::{LockKey, Session};
+use nacre_shards::message::lock::LockReply;
+use std::rc::Rc;
+use std::time::Duration;
+
+const TICK: Duration = Duration::from_millis(50);
+
+/// A lock that is reserved for a Nacos waiter.
+pub(super) struct Offer {
+    pub session: Session,
+    pub key: LockKey,
+    pub owner: Box<str>,
+    /// Of the waiter's claim.
+    pub version: u64,
+    /// Ticks since the first notification.
+    pub age: u64,
+}
+
+impl LockService {
+    /// Runs until there are no locks.
+    pub(super) async fn maintain(self: Rc<Self>) {
+        let (mut timers, mut term, mut last_tick) = (Timers::default(), None, now());
+        loop {
+            sleep(TICK).await;
+            let previous = std::mem::replace(&mut last_tick, now());
+            if self.read(|locks| locks.table().claims()) == Ok(0) {
+                break;
+            }
+            let leader_term = self.leader_term();
+            if std::mem::replace(&mut term, leader_term) != leader_term {
+                timers = Timers::default();
+            }
+            let expired = self.read(|locks| {
+                // The Java client drops a notification that arrives before it has begun to wait.
+                self.offers.borrow_mut().retain_mut(|offer| {
+                    offer.age += 1;
+                    !offer.age.is_power_of_two() || self.push_offer(offer, locks)
+                });
+                term.map(|_| timers.tick(last_tick - previous, locks.table()))
+            });
+            for version in expired.ok().flatten().unwrap_or_default() {
+                let metrics = self.metrics.clone();
+                self.submit(Operation::Expire { version }, move |result| {
+                    if result == Ok(Outcome::Removed) {
+                        metrics.inc(Counter::LockExpired);
+                    }
+                });
+            }
+        }
+        self.offers.take();
+        self.is_maintained.set(false);
+    }
+
+    /// The term, if this node is the leader, has a quorum and accepts renewals.
+    fn leader_term(&self) -> Option<u64> {
+        let status = self.durable.group()?.status();
+        let accepts_writes = status.state == nacre_storage::raft::group::State::Ok;
+        let is_serving = accepts_writes && self.durable.tables.is_ready();
+        (is_serving && status.leader == Some(status.node)).then_some(status.term)
+    }
+
+    /// Notifies the waiter. False if the offer has ended or the waiter is not connected here.
+    pub(super) fn push_offer(&self, offer: &Offer, locks: &Locks) -> bool {
+        let waiter = self.sessions.borrow().connection(offer.session);
+        let Some(waiter) = waiter.filter(|_| locks.table().key_of(offer.version).is_some()) else {
+            return false;
+        };
+        self.notify(
+            waiter,
+            LockReply::Offer { key: offer.key.clone(), owner: offer.owner.clone() },
+        );
+        true
+    }
+}

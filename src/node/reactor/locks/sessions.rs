@@ -1,0 +1,77 @@
+//! This node's lock sessions: Nacos connections, and waiting calls of the typed API.
+
+use ahash::AHashMap;
+use nacre_shards::durable::locks::change::Outcome;
+use nacre_shards::durable::locks::claim::Session;
+use nacre_shards::message::waiter::Waiter;
+use nacre_storage::raft::runtime::{OnceReceiver, OnceSender, once};
+use std::hash::{BuildHasher, RandomState};
+
+/// Bounded by the node's connections and pending calls. Connections have even ids, calls odd ones.
+pub struct Sessions {
+    process: u64,
+    calls_started: u64,
+    /// Where the notices of each connection go.
+    connections: AHashMap<Session, Waiter>,
+    calls: AHashMap<Waiter, Session>,
+    grants: AHashMap<Session, OnceSender<Outcome>>,
+}
+
+impl Default for Sessions {
+    fn default() -> Self {
+        Self {
+            process: RandomState::new().hash_one(0) | 1,
+            calls_started: 0,
+            connections: AHashMap::new(),
+            calls: AHashMap::new(),
+            grants: AHashMap::new(),
+        }
+    }
+}
+
+impl Sessions {
+    pub fn add_connection(&mut self, id: u64, waiter: Waiter) -> Session {
+        let session = Session { process: self.process, id: id << 1 };
+        self.connections.insert(session, waiter);
+        session
+    }
+
+    pub fn remove_connection(&mut self, id: u64) -> Option<Session> {
+        let session = Session { process: self.process, id: id << 1 };
+        self.connections.remove(&session).map(|_| session)
+    }
+
+    /// `None` if the session is not an open connection of this node.
+    pub fn connection(&self, session: Session) -> Option<Waiter> {
+        self.connections.get(&session).copied()
+    }
+
+    /// Returns the call's session, and its grant. The receiver fails when the call is removed.
+    pub fn add_call(&mut self, waiter: Waiter) -> (Session, OnceReceiver<Outcome>) {
+        self.calls_started += 1;
+        let session = Session { process: self.process, id: self.calls_started << 1 | 1 };
+        let (sender, receiver) = once();
+        self.calls.insert(waiter, session);
+        self.grants.insert(session, sender);
+        (session, receiver)
+    }
+
+    pub fn remove_call(&mut self, waiter: Waiter) -> Option<Session> {
+        let session = self.calls.remove(&waiter)?;
+        self.grants.remove(&session);
+        Some(session)
+    }
+
+    /// Removes a call that has its response. False if it was cancelled before; its ticket may
+    /// belong to another call by now.
+    pub fn finish_call(&mut self, waiter: Waiter, session: Session) -> bool {
+        self.calls.get(&waiter) == Some(&session) && self.remove_call(waiter).is_some()
+    }
+
+    pub fn grant(&mut self, session: Session, outcome: Outcome) {
+        if let Some(sender) = self.grants.remove(&session) {
+            // The call may be about to end.
+            let _ = sender.put(outcome);
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Measures the timeouts of lock holders and waiters on the leader.
+//!
+//! A timeout starts at the first tick after its claim was applied, which is later than the client's
+//! request was sent. So the leader never considers a lease over before the client does.
+
+use nacre_shards::durable::locks::table::LockTable;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::time::Duration;
+
+/// The most that one tick counts. The rest is a stall, during which clients could not renew.
+const TICK_MAX: Duration = Duration::from_millis(500);
+
+/// Delay before an expiry that was not committed is proposed again.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// Expiries proposed in one tick, so that they leave room in the write queue.
+const EXPIRIES_PER_TICK_MAX: usize = 512;
+
+/// The timers of one leader term. A new leader starts with none, which restarts every timeout.
+#[derive(Debug, Default)]
+pub struct Timers {
+    /// Monotonic time without stalls.
+    now: Duration,
+    /// Claims below this version have a timer.
+    next_version: u64,
+    /// Deadline and version. Entries of claims that have ended are removed lazily.
+    deadlines: BinaryHeap<Reverse<(Duration, u64)>>,
+}
+
+impl Timers {
+    /// Advances the time, and returns the versions of the claims that have expired.
+    pub fn tick(&mut self, elapsed: Duration, locks: &LockTable) -> Vec<u64> {
+        self.now += elapsed.min(TICK_MAX);
+        for (version, timeout_ms) in locks.timeouts_from(self.next_version) {
+            let deadline = self.now + Duration::from_millis(timeout_ms.into());
+            self.deadlines.push(Reverse((deadline, version)));
+            self.next_version = version + 1;
+        }
+        if self.deadlines.len() > 2 * locks.claims() {
+            self.deadlines.retain(|Reverse((_, version))| locks.key_of(*version).is_some());
+        }
+        let mut expired = Vec::new();
+        while let Some(&Reverse((deadline, version))) = self.deadlines.peek()
+            && deadline <= self.now
+            && expired.len() < EXPIRIES_PER_TICK_MAX
+        {
+            self.deadlines.pop();
+            if locks.key_of(version).is_some() {
+                expired.push(version);
+                self.deadlines.push(Reverse((self.now + RETRY, version)));
+            }
+        }
+        expired
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_shards::durable::command::Command;
+    use nacre_shards::durable::locks::change::{Acquire, Change, Operation, Target};
+    use nacre_shards::durable::locks::claim::{Api, LockType, Session};
+    use nacre_shards::durable::state::State;
+    use std::sync::Arc;
+
+    /// Acquires or renews a lease of 2 s.
+    fn acquire(state: &mut State) {
+        let operation = Operation::Acquire(Acquire {
+            target: Target { lock_type: LockType::Mutex, name: "k", owner: "a" },
+            address: "",
+            api: Api::Typed,
+            session: Session::NONE,
+            lease_ms: 2_000,
+            queue_ms: 0,
+            is_retry: false,
+            cluster: 1,
+            claims_max: 1,
+            waiters_max: 1,
+        });
+        state.apply(1, &Command::Lock(Change { at_ms: 0, operation }).encode(), &mut Vec::new());
+    }
+
+    fn ticks_until_expiry(timers: &mut Timers, state: &State, tick_ms: u64) -> Option<usize> {
+        let elapsed = Duration::from_millis(tick_ms);
+        (0..100).position(|_| !timers.tick(elapsed, state.locks().table()).is_empty())
+    }
+
+    #[test]
+    fn a_lease_runs_in_full_after_a_renewal_and_pauses_during_a_stall() {
+        let (mut state, mut timers) = (State::new(Arc::default()), Timers::default());
+        acquire(&mut state);
+        assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(20));
+        assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(9), "proposed again");
+        acquire(&mut state);
+        assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(20));
+        acquire(&mut state);
+        assert_eq!(ticks_until_expiry(&mut timers, &state, 60_000), Some(4));
+    }
+
+    #[test]
+    fn renewals_do_not_accumulate_timers() {
+        let (mut state, mut timers) = (State::new(Arc::default()), Timers::default());
+        for _ in 0..100 {
+            acquire(&mut state);
+            timers.tick(Duration::from_millis(1), state.locks().table());
+            assert!(timers.deadlines.len() <= 2);
+        }
+    }
+}
