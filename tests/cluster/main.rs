@@ -20,6 +20,7 @@ mod identity;
 mod instances;
 mod leadership;
 mod linearizable;
+mod locks;
 mod members;
 mod memory;
 mod nodes;

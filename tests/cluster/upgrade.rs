@@ -2,6 +2,8 @@
 //! provide and watch. `tests/cluster/build_release` builds the older one.
 
 use crate::clients::{Clients, Place, is_whole};
+use crate::locks::assert_rejected_by_version;
+use crate::locks::client::Typed;
 use crate::nodes::Nodes;
 use crate::server::{Server, binary, http_get};
 use crate::wait::until;
@@ -40,6 +42,9 @@ fn an_older_version_is_replaced_node_by_node() {
         }
         for upgraded in &nodes.nodes[..index] {
             assert_eq!(cluster_version(upgraded), Some(initial), "an old member remains");
+            if initial < 3 {
+                assert_rejected_by_version(&Typed::new(upgraded.grpc_address(), ""));
+            }
         }
         let node = &mut nodes.nodes[index];
         let began = Instant::now();
@@ -58,6 +63,8 @@ fn an_older_version_is_replaced_node_by_node() {
         nodes.nodes.iter().all(|node| cluster_version(node) == Some(VERSION))
     });
     until("all nodes are whole at the new version", || all_whole(4));
+    let locks = Typed::new(nodes.nodes[0].grpc_address(), "");
+    assert!(locks.acquire("k", "a", 1, 0).is_some());
     clients.finish();
     for node in 0..places.len() {
         for name in &written {

@@ -88,7 +88,8 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     let node = Node::open(&root.join("original")).await;
     let empty = node.dump();
     let answers = node.put_examples(kind).await;
-    assert!(answers.iter().all(|it| matches!(it, Answer::Done { .. })), "{name}: {answers:?}");
+    let is_applied = |it: &Answer| matches!(it, Answer::Done { .. } | Answer::Lock(_));
+    assert!(answers.iter().all(is_applied), "{name}: {answers:?}");
     let expected = node.dump();
     assert_ne!(expected.0, empty.0, "{name}");
     let (seed, chunks) = node.backup().await;

@@ -67,6 +67,8 @@ fn grpc_row(kind: Kind) -> Option<(&'static str, Value, bool)> {
     });
     Some(match kind {
         Kind::HealthCheck => return None,
+        // Locks are in no tenant's namespace; tests/cluster/locks.rs checks their permissions.
+        Kind::Lock => return None,
         Kind::BatchInstance => {
             let mut batch = naming;
             batch["type"] = "batchRegisterInstance".into();
@@ -174,7 +176,7 @@ fn is_named(path: &str) -> bool {
 
 /// Routes that the console needs for every user, whatever the user's rights.
 fn is_everybodys(path: &str) -> bool {
-    const OF_CONSOLE: [&str; 9] = [
+    const OF_CONSOLE: [&str; 10] = [
         "core/namespace/list",
         "core/namespace/exist",
         "ns/service/selector/types",
@@ -183,6 +185,7 @@ fn is_everybodys(path: &str) -> bool {
         "nacre/find",
         "nacre/me",
         "nacre/troubles",
+        "nacre/locks",
         "nacre/clients",
         "nacre/clients/one",
     ];

@@ -81,6 +81,20 @@ impl<R: Message + Default> Messages<R> {
         self.peer.send_frame(kind::DATA, flag::END_STREAM, STREAM, &[])
     }
 
+    /// The response of a unary call, or the status and its text if the call fails.
+    pub fn response(&mut self, timeout: Duration) -> Result<Result<R, String>, RawError> {
+        let answer = self.peer.answer(STREAM, timeout)?;
+        Ok(match answer.header("grpc-status").unwrap_or_default() {
+            "0" => {
+                let message = answer.data.get(PREFIX_BYTES..).unwrap_or_default();
+                Ok(R::decode(message).map_err(std::io::Error::other)?)
+            }
+            status => {
+                Err(format!("{status} {}", answer.header("grpc-message").unwrap_or_default()))
+            }
+        })
+    }
+
     /// The status with which the server ends the stream, and its text.
     pub fn status(&mut self, timeout: Duration) -> Result<String, RawError> {
         let answer = self.peer.answer(STREAM, timeout)?;

@@ -13,7 +13,7 @@ use hmac::{Hmac, Mac};
 use nacre_client::messages::Messages;
 use nacre_client::{Client, Profile};
 use nacre_proto::standard::Message;
-use nacre_proto::typed::{config, events, naming};
+use nacre_proto::typed::{config, events, lock, naming};
 use serde_json::{Value, json};
 
 const KEY: &[u8] = b"the token key of the store tests";
@@ -116,6 +116,10 @@ impl Node {
                 send(&mut call, &config::GetConfigRequest { key });
             }
             "WatchEvents" => send(&mut call, &events::WatchEventsRequest::default()),
+            "AcquireLock" | "RenewLock" | "ReleaseLock" | "GetLock" => {
+                let key = Some(lock::Key { name: "k".to_owned(), ..Default::default() });
+                send(&mut call, &lock::GetLockRequest { key });
+            }
             other => panic!("no request for the method {other}"),
         }
         call

@@ -6,10 +6,12 @@ import com.fasterxml.jackson.databind.node.NullNode;
 
 /** Fuzzy watches, since 3.0. */
 final class FuzzyWatchJudge implements Operations {
+    private final Operations locks = new LockJudge();
+
     @Override
     public JsonNode carryOut(JsonNode request) throws Exception {
         if (!"fuzzy_watch".equals(request.path("op").asText())) {
-            throw new UnsupportedOperationException();
+            return locks.carryOut(request);
         }
         String pattern = request.path("data_id").asText();
         String group = request.path("group").asText();

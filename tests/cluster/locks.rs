@@ -1,0 +1,229 @@
+//! Distributed locks on three nodes with authentication, and their limits on one node.
+
+pub mod client;
+mod standalone;
+
+use crate::testbed::{STABLE_LEADER, Testbed, throughout, wait_for, wait_until};
+use crate::wait::WAIT;
+use client::{LONG_MS, Nacos, Typed};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+const AUTHENTICATION: &str = "nacos.core.auth.enabled=true";
+
+fn post(bed: &Testbed, target: &str, token: &str) -> Value {
+    wait_for(target, || {
+        match bed[0].endpoint().post(&format!("/nacos{target}"), &[("accessToken", token)], "")? {
+            (200, body) => serde_json::from_str(&body).map_err(|error| error.to_string()),
+            other => Err(format!("{other:?}")),
+        }
+    })
+}
+
+fn login(bed: &Testbed, user: &str) -> String {
+    let response = post(bed, &format!("/v1/auth/login?username={user}&password=secret-1"), "");
+    response["accessToken"].as_str().expect("a token").to_owned()
+}
+
+/// An administrator's client for each node.
+fn administrators(bed: &Testbed) -> [Typed; 3] {
+    let created = bed[0].endpoint().post("/nacos/v3/auth/user/admin?password=secret-1", &[], "");
+    if !matches!(created, Ok((200, _))) {
+        post(bed, "/v3/auth/user/admin?password=secret-1", "");
+    }
+    let token = login(bed, "nacos");
+    let nodes = [0, 1, 2].map(|node| Typed::new(bed[node].endpoint().grpc(), &token));
+    wait_until("all nodes accept the token", || nodes.iter().all(|node| node.get("a").is_ok()));
+    wait_until("the cluster version allows locks", || {
+        nodes.iter().all(|node| node.try_acquire("version", "a", 1).is_ok())
+    });
+    nodes
+}
+
+#[test]
+fn locks_are_exclusive_fair_and_protected() {
+    let (bed, _) = Testbed::running(&[AUTHENTICATION, STABLE_LEADER]);
+    let nodes = administrators(&bed);
+    std::thread::scope(|scope| {
+        scope.spawn(|| a_waiter_that_never_retries_is_skipped(&nodes));
+        scope.spawn(|| typed_waiters_are_granted_in_order(&nodes));
+        nacos_waiters_are_notified_in_order(&nodes);
+        a_disconnect_releases_locks_and_positions(&nodes);
+        permissions_apply_to_both_apis_and_the_listing(&bed, &nodes[0]);
+    });
+}
+
+fn nacos_waiters_are_notified_in_order(nodes: &[Typed; 3]) {
+    let holder = Nacos::connect(&nodes[0], "holder");
+    let waiters = [0, 1, 2].map(|node| Nacos::connect(&nodes[node], &format!("waiter-{node}")));
+    assert_eq!(holder.count("ACQUIRE", "fifo"), Some(1));
+    assert_eq!(holder.count("ACQUIRE", "fifo"), Some(2));
+    for operation in ["ACQUIRE", "RELEASE", "RENEW"] {
+        assert_eq!(waiters[1].count(operation, "fifo"), None, "{operation}");
+    }
+    let leaver = Nacos::connect(&nodes[1], "leaver");
+    assert_eq!(leaver.wait("fifo", false), Some(0));
+    assert_eq!(leaver.count("CANCEL_WAIT", "fifo"), Some(0));
+    assert_eq!(waiters.each_ref().map(|it| it.wait("fifo", false)), [Some(0), Some(1), Some(2)]);
+    assert_eq!(holder.count("RELEASE", "fifo"), Some(1));
+    assert_eq!(waiters[0].wait("fifo", true), Some(0));
+    assert_eq!(holder.count("RELEASE", "fifo"), Some(0));
+    assert_eq!(holder.count("ACQUIRE", "fifo"), None, "it would overtake the waiters");
+    for waiter in &waiters {
+        waiter.expect_offer("fifo");
+        assert_eq!(waiter.wait("fifo", true), None);
+        assert_eq!(waiter.count("RELEASE", "fifo"), Some(0));
+    }
+    for lock_type in ["NACOS_LOCK", "NON_REENTRANT"] {
+        let acquire = || holder.call("ACQUIRE", "once", &json!({"lockType": lock_type}));
+        assert_eq!([&acquire()["result"], &acquire()["result"]], [true, false], "{lock_type}");
+    }
+}
+
+fn a_disconnect_releases_locks_and_positions(nodes: &[Typed; 3]) {
+    let [holder, gone, next] =
+        [0, 1, 2].map(|node| Nacos::connect(&nodes[node], &node.to_string()));
+    assert_eq!(holder.count("ACQUIRE", "crash"), Some(1));
+    assert_eq!([gone.wait("crash", false), next.wait("crash", false)], [Some(0), Some(1)]);
+    gone.client.close().expect("close");
+    wait_until("the waiter leaves the queue", || nodes[2].waiters("crash") == ["2"]);
+    holder.client.kill();
+    next.expect_offer("crash");
+    assert_eq!(next.wait("crash", true), None);
+}
+
+fn a_waiter_that_never_retries_is_skipped(nodes: &[Typed; 3]) {
+    let token = nodes[0].acquire("idle", "holder", LONG_MS, 0).expect("a free lock");
+    let idle = Nacos::connect(&nodes[1], "idle");
+    assert_eq!(idle.wait("idle", false), Some(0));
+    let mut next = nodes[2].enqueue("idle", "next");
+    assert!(nodes[0].release("idle", "holder", token));
+    idle.expect_offer("idle");
+    idle.expect_offer("idle");
+    assert!(next.next(WAIT).expect("a grant").fencing_token > token);
+}
+
+fn typed_waiters_are_granted_in_order(nodes: &[Typed; 3]) {
+    let mut token = nodes[0].acquire("typed", "holder", LONG_MS, 0).expect("a free lock");
+    assert_eq!(nodes[1].acquire("typed", "holder", 1, 0), Some(token), "a retry");
+    assert_eq!(nodes[1].acquire("typed", "other", LONG_MS, 0), None);
+    assert_eq!(nodes[1].acquire("typed", "other", LONG_MS, 20), None);
+    assert_eq!(nodes[2].renew("typed", "holder", token), Ok(token));
+    assert!(nodes[2].renew("typed", "other", 0).unwrap_err().starts_with("5 "));
+    assert!(!nodes[2].release("typed", "holder", token + 1));
+    drop(nodes[1].enqueue("typed", "cancelled"));
+    let calls = [0, 1, 2].map(|node| nodes[node].enqueue("typed", &node.to_string()));
+    wait_until("the queue is in order", || nodes[2].waiters("typed") == ["0", "1", "2"]);
+    let mut owner = "holder".to_owned();
+    for (node, mut call) in calls.into_iter().enumerate() {
+        assert!(nodes[(node + 1) % 3].release("typed", &owner, token));
+        let grant = call.next(WAIT).expect("a grant");
+        assert!(grant.acquired && grant.fencing_token > token, "{grant:?}");
+        (owner, token) = (node.to_string(), grant.fencing_token);
+    }
+}
+
+fn permissions_apply_to_both_apis_and_the_listing(bed: &Testbed, admin: &Typed) {
+    for target in [
+        "user?username=app&password=secret-1",
+        "role?role=jobs&username=app",
+        "permission?role=jobs&resource=public:*:lock/jobs/*&action=rw",
+    ] {
+        post(bed, &format!("/v3/auth/{target}"), &admin.token);
+    }
+    let (app, anonymous) =
+        (Typed::new(admin.address, &login(bed, "app")), Typed::new(admin.address, ""));
+    for (client, status) in [(&app, "7 "), (&anonymous, "16 ")] {
+        assert!(client.try_acquire("other", "a", 1).unwrap_err().starts_with(status));
+        assert!(client.get("other").unwrap_err().starts_with(status));
+        let response = Nacos::connect(client, "a").call("ACQUIRE", "other", &json!({}));
+        assert_eq!(response["errorCode"], 403, "{response}");
+    }
+    admin.acquire("other", "a", LONG_MS, 0).expect("a free lock");
+    app.acquire("jobs/a", "a", LONG_MS, 0).expect("a free lock");
+    let token = app.acquire("jobs/b", "a", LONG_MS, 0).expect("a free lock");
+    let waiter = Nacos::connect(&app, "b");
+    assert_eq!(waiter.wait("jobs/b", false), Some(0));
+    let list = |client: &Typed, query: &str| {
+        let path = format!("/nacos/v3/console/nacre/locks?{query}&accessToken={}", client.token);
+        let (_, body) = bed[0].endpoint().get(&path).expect("a response");
+        serde_json::from_str::<Value>(&body).expect("JSON")["data"].take()
+    };
+    assert_eq!(list(admin, "search=other")["totalCount"], 1);
+    let page = list(&app, "pageSize=1&pageNo=2");
+    assert_eq!([&page["totalCount"], &page["pagesAvailable"]], [2, 2], "{page}");
+    let row = &page["pageItems"][0];
+    let shown = [&row["name"], &row["holder"]["fencingToken"], &row["waiters"][0]["owner"]];
+    assert_eq!(shown, ["jobs/b", &*token.to_string(), "b"], "{page}");
+}
+
+#[test]
+fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
+    let mut bed = Testbed::new(3, &[AUTHENTICATION]);
+    bed.nodes.iter().for_each(|node| node.clock.enable());
+    let [first, second, _] = bed.start_three();
+    let nodes = administrators(&bed);
+    let token = nodes[first].acquire("typed", "a", LONG_MS, 0).expect("a free lock");
+    let (owned, legacy) = (Nacos::connect(&nodes[first], "a"), Nacos::connect(&nodes[first], ""));
+    let stranger = Nacos::connect(&nodes[second], "");
+    assert_eq!([owned.count("ACQUIRE", "owned"), legacy.count("ACQUIRE", "legacy")], [Some(1); 2]);
+    let are_held = |node: usize| {
+        for name in ["typed", "owned", "legacy"] {
+            assert_eq!(nodes[node].acquire(name, "other", LONG_MS, 0), None, "{name}");
+        }
+    };
+    bed.nodes.iter().for_each(|node| node.clock.shift(3_600));
+    throughout(Duration::from_secs(1), || are_held(second));
+
+    // The clients close their connections when they are told to move, as the Java client does.
+    bed[first].signal(Signal::TERM);
+    for Nacos { client, .. } in [owned, legacy] {
+        let _ = client.wait_push(WAIT, "a redirect", |push| push.kind == "ConnectResetRequest");
+        client.kill();
+    }
+    assert!(bed[first].wait_exit().success());
+    are_held(second);
+    bed[first].start();
+    bed.wait_healthy(&[0, 1, 2]);
+    assert_eq!(stranger.count("RELEASE", "legacy"), None, "it was connected before the grant");
+
+    let leader = bed.leader(&[0, 1, 2]);
+    let (survivor, last) = ((leader + 1) % 3, (leader + 2) % 3);
+    let crashed = Nacos::connect(&nodes[leader], "a");
+    assert_eq!(crashed.count("RENEW", "owned"), Some(1));
+    nodes[leader].acquire("short", "a", 3_000, 0).expect("a free lock");
+    let _gone = nodes[leader].enqueue("typed", "gone");
+    // Renewing makes sure that the lease is still running when the leader is killed.
+    let renewed = Instant::now();
+    let short = nodes[leader].acquire("short", "a", 3_000, 0).expect("the lock");
+    bed[leader].kill();
+    assert!(nodes[survivor].acquire("short", "b", LONG_MS, LONG_MS).expect("a grant") > short);
+    assert!(renewed.elapsed() >= Duration::from_secs(3), "the lease ended early");
+    are_held(survivor);
+    assert_eq!(Nacos::connect(&nodes[last], "a").count("RELEASE", "owned"), Some(0));
+    assert_eq!(Nacos::connect(&nodes[last], "").count("RELEASE", "legacy"), Some(0));
+    wait_until("the dead node's waiter expires", || nodes[last].waiters("typed").is_empty());
+    assert_eq!(nodes[last].renew("typed", "a", token), Ok(token));
+
+    let client = Nacos::connect(&nodes[survivor], "a");
+    bed[last].kill();
+    let response = client.call("ACQUIRE", "free", &json!({}));
+    assert_eq!((&response["errorCode"], &response["result"]), (&json!(503), &json!(false)));
+    wait_for("an error that names the cause", || {
+        match nodes[survivor].try_acquire("free", "b", 1) {
+            Err(status) if status.starts_with("14 ") && status.contains("no leader") => Ok(()),
+            Err(status) => Err(status),
+            Ok(granted) => panic!("a response without quorum: {granted:?}"),
+        }
+    });
+}
+
+/// Both APIs name the reason while the cluster version is too low.
+pub fn assert_rejected_by_version(node: &Typed) {
+    let status = node.try_acquire("k", "a", 1).unwrap_err();
+    assert!(status.starts_with("9 ") && status.contains("cluster version"), "{status}");
+    let response = Nacos::connect(node, "a").call("ACQUIRE", "k", &json!({}));
+    assert_eq!(response["errorCode"], 503, "{response}");
+    assert!(response["message"].to_string().contains("upgrade all members"), "{response}");
+}

@@ -1,0 +1,147 @@
+//! Locks on one node: invalid input, limits, stalls, restarts and restores.
+
+use super::client::{LONG_MS, Nacos, Typed};
+use crate::server::{Directory, Server, binary, http_get};
+use crate::testbed::{throughout, wait_for, wait_until};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+fn typed(server: &Server) -> Typed {
+    Typed::new(server.grpc_address(), "")
+}
+
+fn metric(server: &Server, series: &str) -> Option<f64> {
+    let page = http_get(server.http_port(), "/metrics")?;
+    page.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
+}
+
+/// Sends acquisitions from several connections until each is rejected. Returns the connections with
+/// their number of accepted requests and their rejection.
+fn fill(node: &Typed, request: impl Fn(String) -> Value + Sync) -> Vec<(Nacos, usize, Value)> {
+    let fill_one = |index: usize| {
+        let client = Nacos::connect(node, "");
+        let call = |number| client.call("ACQUIRE", "", &request(format!("{index}-{number}")));
+        let mut responses = (0..3_000).map(call).enumerate();
+        let rejected = responses.find(|(_, response)| response["resultCode"] != 200);
+        let (accepted, rejection) = rejected.expect("a rejection");
+        (client, accepted, rejection)
+    };
+    std::thread::scope(|scope| {
+        let fill_one = &fill_one;
+        let threads: Vec<_> = (0..32).map(|index| scope.spawn(move || fill_one(index))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a client")).collect()
+    })
+}
+
+/// Publishes configs until a few thousand locks exhaust the memory budget.
+fn use_most_memory(server: &Server, client: &Nacos) {
+    let bytes = |name: &str| metric(server, name).expect("a memory metric");
+    let free = || bytes("nacre_memory_state_limit_bytes") - bytes("nacre_memory_used_bytes");
+    for data_id in 0..(free() as u64).saturating_sub(5 << 20) >> 19 {
+        let config = json!({"dataId": data_id, "group": "g", "content": "x".repeat(1 << 19)});
+        let body = config.to_string();
+        // A rejection means that the budget is nearly exhausted, too.
+        client.client.call_raw("ConfigPublishRequest", body.as_bytes(), &[]).expect("a response");
+    }
+}
+
+#[test]
+fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
+    let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB"]);
+    let node = typed(&server);
+    let client = Nacos::connect(&node, "a");
+    for (operation, members, text) in [
+        ("ACQUIRE", json!({"key": "n".repeat(513)}), "512 bytes"),
+        ("ACQUIRE", json!({"key": null}), "512 bytes"),
+        ("ACQUIRE", json!({"owner": "o".repeat(257)}), "256 bytes"),
+        ("ACQUIRE", json!({"lockType": "OTHER"}), "lockType"),
+        ("ACQUIRE", json!({"expiredTime": 0}), "expiredTime"),
+        ("EXPIRE", json!({}), "no Handler"),
+    ] {
+        let response = client.call(operation, "k", &members);
+        assert_eq!([&response["resultCode"], &response["errorCode"]], [500, 400], "{response}");
+        assert!(response["message"].to_string().contains(text), "{response}");
+    }
+    for (name, owner, lease_ms) in [(" ", "a", 1), ("k", "", 1), ("k", "a", LONG_MS + 1)] {
+        assert!(node.try_acquire(name, owner, lease_ms).unwrap_err().starts_with("3 "));
+    }
+    assert_eq!(metric(&server, r#"nacre_lock_requests_total{outcome="invalid"}"#), Some(5.0));
+    for (name, given, lease_ms) in [("default", -1, 30_000), ("k", i64::MAX, LONG_MS)] {
+        assert_eq!(client.call("ACQUIRE", name, &json!({"expiredTime": given}))["result"], true);
+        assert_eq!(node.get(name).unwrap().holder.unwrap().lease_ms, lease_ms);
+    }
+
+    let waiters = fill(&node, |owner| json!({"key": "k", "owner": owner, "waitTime": LONG_MS}));
+    assert_eq!(waiters.iter().map(|(_, accepted, _)| accepted).sum::<usize>(), 1_024);
+    assert!(waiters[0].2["message"].to_string().contains("1024 waiters"), "{}", waiters[0].2);
+    assert_eq!(metric(&server, r#"nacre_limit_reached_total{limit="lock_waiters"}"#), Some(32.0));
+    assert_eq!(metric(&server, "nacre_lock_waiters "), Some(1_024.0));
+    drop(waiters);
+
+    use_most_memory(&server, &client);
+    let holders =
+        fill(&node, |id| json!({"key": format!("{id:512}"), "owner": format!("{id:256}")}));
+    assert!(holders[0].2["message"].to_string().contains("memory budget"), "{}", holders[0].2);
+    assert_eq!(client.count("RENEW", "k"), Some(1));
+    assert_eq!(client.count("RELEASE", "k"), Some(0));
+    drop((holders, client));
+    wait_until("all locks are released", || metric(&server, "nacre_locks_held ") == Some(0.0));
+    wait_for("memory for a lock", || node.try_acquire("k", "a", 1));
+}
+
+#[test]
+fn locks_are_rejected_below_their_cluster_version() {
+    let server = Server::start_with(&["-D", "nacre.cluster.max-version=2"]);
+    super::assert_rejected_by_version(&typed(&server));
+}
+
+#[test]
+fn a_client_that_leaves_during_a_stall_keeps_its_lock() {
+    let server = Server::start();
+    let node = typed(&server);
+    let client = Nacos::connect(&node, "a");
+    assert_eq!(client.count("ACQUIRE", "k"), Some(1));
+    let pid = Pid::from_raw(server.pid() as i32).expect("a pid");
+    kill_process(pid, Signal::STOP).expect("stop the server");
+    // The length of the stall, of which an idle core attributes up to a second to its sleep.
+    std::thread::sleep(Duration::from_secs(4));
+    client.client.kill();
+    kill_process(pid, Signal::CONT).expect("continue the server");
+    throughout(Duration::from_millis(500), || assert_eq!(node.holder("k").as_deref(), Some("a")));
+}
+
+fn run(command: &str, backup: &Path, data: &Path) {
+    let output = Command::new(binary()).arg(command).arg(backup).arg("--data").arg(data).output();
+    let output = output.expect("run nacre");
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
+    const LEASE_MS: u32 = 2_000;
+    let mut server = Server::start();
+    let first = typed(&server).acquire("k", "a", LEASE_MS, 0).expect("a free lock");
+    let backups = Directory::new("lock-backup");
+    let backup = backups.path().join("backup");
+    run("backup", &backup, &server.home().join("data"));
+    server.kill();
+    server.start_again();
+    let second = typed(&server).acquire("k", "b", LEASE_MS, LONG_MS).expect("a grant");
+    assert!(second > first);
+    server.kill();
+
+    let home = Directory::new("lock-restore");
+    run("restore", &backup, &home.path().join("data"));
+    let started = Instant::now();
+    let restored = Server::start_in(home, &[], &[]);
+    // The backup does not know this lock, but it may have been granted afterwards.
+    let third = wait_for("the end of the waiting period", || {
+        let result = typed(&restored).try_acquire("other", "c", LEASE_MS);
+        result.inspect_err(|status| assert!(status.contains("restored from a backup"), "{status}"))
+    });
+    assert!(started.elapsed() >= Duration::from_millis(LEASE_MS.into()));
+    assert!(third.expect("a free lock") > second);
+}

@@ -1,0 +1,74 @@
+//! The lock clients of Java 3.1 and 3.2, which send no owner and neither wait nor renew.
+
+use crate::judge::Judge;
+use crate::nodes::{Nodes, ask};
+use crate::prepared::has_sdk;
+use crate::server::http_get;
+use crate::wait::until;
+use serde_json::json;
+
+const LONG_MS: u32 = 1_800_000;
+
+fn connect(judge: &mut Judge, client: &str, server: &str) {
+    let login =
+        json!({"client": client, "server": server, "username": "nacos", "password": "secret-1"});
+    judge.must("connect_lock", login);
+    // A node may not have applied the user or the cluster version yet.
+    until("the client works", || call(judge, "unlock", client, "probe") == Ok(false));
+}
+
+fn call(judge: &mut Judge, op: &str, client: &str, key: &str) -> Result<bool, String> {
+    let request = json!({"client": client, "key": key, "lease_ms": LONG_MS});
+    judge.call(op, request).map(|result| result == true)
+}
+
+#[test]
+fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
+    if !has_sdk("java-3.1.1") || !has_sdk("java-3.2.1") {
+        return;
+    }
+    let [mut old, mut new] = ["java-3.1.1", "java-3.2.1"].map(Judge::start);
+    let settings = ["nacos.core.auth.enabled=true", crate::testbed::STABLE_LEADER];
+    let mut nodes = Nodes::start_with(3, &settings);
+    let [first, second, third] = [0, 1, 2].map(|node| nodes.nodes[node].address());
+    let post = |node: usize, target: &str| {
+        let response = ask(nodes.nodes[node].http_port(), "POST", target, "");
+        response.is_some_and(|response| response.starts_with("HTTP/1.1 200"))
+    };
+    until("an administrator", || post(0, "/nacos/v3/auth/user/admin?password=secret-1"));
+    let login = "/nacos/v1/auth/login?username=nacos&password=secret-1";
+    until("a login on each node", || (0..3).all(|node| post(node, login)));
+    for judge in [&mut old, &mut new] {
+        connect(judge, "holder", &format!("{first},{third}"));
+        connect(judge, "other", &second);
+    }
+    new.must("connect_lock", json!({"client": "anonymous", "server": second}));
+    let denied = call(&mut new, "lock", "anonymous", "new").unwrap_err();
+    assert!(denied.contains("403"), "{denied}");
+
+    for (judge, key) in [(&mut old, "old"), (&mut new, "new")] {
+        assert_eq!(call(judge, "lock", "holder", key), Ok(true));
+        assert_eq!(call(judge, "lock", "holder", key), Ok(false), "it is not reentrant");
+        assert_eq!(call(judge, "unlock", "other", key), Ok(false));
+    }
+    for node in [0, 2] {
+        assert!(nodes.nodes[node].terminate().success());
+        nodes.nodes[node].start_again();
+    }
+    until("both holders have moved", || {
+        let page = http_get(nodes.nodes[0].http_port(), "/metrics").unwrap_or_default();
+        page.contains("nacre_connections{module=\"lock\"} 2")
+    });
+    for (judge, key) in [(&mut old, "old"), (&mut new, "new")] {
+        assert_eq!(call(judge, "lock", "other", key), Ok(false), "the restart freed the lock");
+        assert_eq!(call(judge, "unlock", "holder", key), Ok(true));
+        let short = json!({"client": "other", "key": key, "lease_ms": 1});
+        assert_eq!(judge.must("lock", short), true);
+        until("the lease expires", || call(judge, "lock", "holder", key) == Ok(true));
+    }
+
+    new.must("close_lock", json!({"client": "holder"}));
+    until("a shutdown releases", || call(&mut old, "lock", "other", "new") == Ok(true));
+    drop(old);
+    until("a crash releases", || call(&mut new, "lock", "other", "old") == Ok(true));
+}
