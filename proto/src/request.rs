@@ -6,6 +6,7 @@ use crate::config::{
 };
 pub use crate::fault::ParseError;
 use crate::form::{self, Form};
+use crate::lock::LockOperationRequest;
 use crate::naming::{
     BatchInstanceRequest, FuzzyWatchRequest, InstanceRequest, ServiceListRequest,
     ServiceQueryRequest, SubscribeServiceRequest,
@@ -15,7 +16,7 @@ use crate::scan::Scan;
 /// The module that a request belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Module {
-    /// Connections, and what no module handles.
+    /// Connections, locks, and what no module handles: served in every function mode.
     Internal,
     Naming,
     Config,
@@ -44,7 +45,7 @@ macro_rules! requests {
             /// Any response type: acknowledges a push when it comes on the stream, 302 when unary.
             Response,
             /// Known to Nacos but without a handler here: requests of modules that are not built
-            /// (lock, AI), legacy ones (`PushAckRequest`), and types that only servers send
+            /// (AI), legacy ones (`PushAckRequest`), and types that only servers send
             /// (`SetupAckRequest`, pushes). 302 when unary, dropped on the stream.
             NoHandler,
             /// Unknown or missing name: 302 when unary, dropped on the stream.
@@ -209,6 +210,9 @@ requests! {
     NamingFuzzyWatch(FuzzyWatchRequest)
         "NamingFuzzyWatchRequest" => "NamingFuzzyWatchResponse",
         Naming, "", "";
+    Lock(LockOperationRequest)
+        "LockOperationRequest" => "LockOperationResponse",
+        Internal, "", r#","result":false"#;
     ConfigRemove(ConfigRemoveRequest)
         "ConfigRemoveRequest" => "ConfigRemoveResponse",
         Config, "ConfigRemove", "";
@@ -246,7 +250,7 @@ fn rare(type_name: &str) -> Kind {
         | "ClientConfigMetricRequest"
         | "ConfigFuzzyWatchSyncRequest"
         | "ConfigFuzzyWatchChangeNotifyRequest"
-        | "LockOperationRequest"
+        | "LockNotificationRequest"
         | "QueryMcpServerRequest"
         | "ReleaseMcpServerRequest"
         | "McpServerEndpointRequest" => Kind::NoHandler,
@@ -277,6 +281,7 @@ fn rare(type_name: &str) -> Kind {
         | "ConfigFuzzyWatchChangeNotifyResponse"
         | "ConfigChangeClusterSyncResponse"
         | "LockOperationResponse"
+        | "LockNotificationResponse"
         | "QueryMcpServerResponse"
         | "ReleaseMcpServerResponse"
         | "McpServerEndpointResponse" => Kind::Response,
@@ -327,7 +332,7 @@ mod tests {
             ("SetupAckRequest", Kind::NoHandler),
             ("NotifySubscriberRequest", Kind::NoHandler),
             ("ConfigChangeNotifyRequest", Kind::NoHandler),
-            ("LockOperationRequest", Kind::NoHandler),
+            ("LockNotificationRequest", Kind::NoHandler),
             ("McpServerEndpointRequest", Kind::NoHandler),
             ("ErrorResponse", Kind::Response),
             ("NamingFuzzyWatchChangeNotifyResponse", Kind::Response),

@@ -157,6 +157,10 @@ impl Shard {
                 self.publisher.answered(to, CoreReply::Opened { waiter, answer });
                 self.blocked_at = None;
             }
+            Message::LockNotice { waiter, reply } => {
+                self.publisher.notify(waiter.conn.home.0, CoreReply::LockNotice { waiter, reply });
+                self.blocked_at = None;
+            }
             Message::Acknowledged { from, number } => {
                 self.blocked_at = None;
                 self.owner.acknowledged(now, from, number);
@@ -219,7 +223,7 @@ impl Shard {
     pub fn stalled(&mut self, gap_ms: u64) {
         self.stalled_ms += gap_ms;
         self.owner.stalled_ms = self.stalled_ms;
-        self.has_lost_clients |= gap_ms >= FAILOVER_STALL_MS && self.home.settings.has_peers;
+        self.has_lost_clients |= gap_ms >= FAILOVER_STALL_MS;
     }
 
     /// When [`Shard::tick`] or [`Shard::drain`] next has something to do, in `tick_ms`.
@@ -348,6 +352,10 @@ fn respond(
         }
         CoreRequest::ReadState { waiter, question } => {
             turn.effects.push(Effect::ReadState { from, waiter, question });
+            None
+        }
+        CoreRequest::Lock { waiter, call } => {
+            turn.effects.push(Effect::Lock { waiter, call });
             None
         }
         CoreRequest::QueryClients { waiter, query } => {

@@ -248,7 +248,7 @@ impl Submission {
     /// Records the store's decision.
     pub fn finish(mut self, decision: Result<&Answer, Uncommitted>) {
         self.record(&match decision {
-            Ok(Answer::Done { .. }) => Outcome::from_status(200, ""),
+            Ok(Answer::Done { .. } | Answer::Lock(_)) => Outcome::from_status(200, ""),
             Ok(Answer::Refused(refused)) => {
                 let status = read::refused(refused.clone()).reason.number();
                 Outcome { status, result: "rejected", reason: &refused.text }
@@ -306,6 +306,7 @@ fn object(resource: &Resource<'_>) -> String {
             let part = |part, default| present(part).unwrap_or(default);
             let kind = match kind {
                 Kind::Config => "config",
+                Kind::Lock => "lock",
                 Kind::Naming => "naming",
                 Kind::Ai => "ai",
             };

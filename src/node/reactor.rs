@@ -14,6 +14,7 @@ mod history;
 mod incoming;
 pub mod limits;
 mod link;
+pub mod locks;
 pub mod node;
 pub mod parker;
 mod protocol_deadlines;

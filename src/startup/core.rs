@@ -7,6 +7,7 @@ use nacre_node::reactor::core_state::{CoreState, Shared};
 use nacre_node::reactor::datagram::Datagrams;
 use nacre_node::reactor::held::HeldCalls;
 use nacre_node::reactor::limits::PUSHES_IN_A_ROW;
+use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::node::Node;
 use nacre_node::reactor::parker::Parker;
 use nacre_node::reactor::read_barrier::ReadBarrier;
@@ -118,6 +119,8 @@ pub fn make(parts: Parts, settings: &Settings) -> Result<Turn, EngineError> {
     );
     core_state.datagrams = settings.http.first().and_then(|at| Datagrams::open(at.ip()).ok());
     let drain_ms = u64::from(settings.drain_ms);
+    let (epoch, metrics) = (core_state.clock.epoch(), core_state.metrics.clone());
+    let locks = durable.clone().map(|durable| LockService::new(durable, epoch, metrics));
     let report = Report::default();
     Ok(Turn {
         engine,
@@ -133,6 +136,7 @@ pub fn make(parts: Parts, settings: &Settings) -> Result<Turn, EngineError> {
         stopping_since_ms: None,
         tables,
         durable,
+        locks,
         started: None,
     })
 }

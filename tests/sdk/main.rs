@@ -15,6 +15,7 @@ mod encryption;
 #[allow(dead_code)]
 mod engine;
 mod judge;
+mod locks;
 mod maintainer;
 #[path = "../cluster/nodes.rs"]
 mod nodes;

@@ -1,6 +1,6 @@
 //! The resource that a request accesses, and the stored permissions that cover it (`auth.md` 3).
 
-use crate::key::{ConfigKey, ServiceKey};
+use crate::key::{ConfigKey, DEFAULT_GROUP, ServiceKey};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
@@ -14,6 +14,7 @@ pub enum Kind {
     Config,
     Naming,
     Ai,
+    Lock,
 }
 
 impl Kind {
@@ -22,6 +23,7 @@ impl Kind {
             Kind::Config => "config",
             Kind::Naming => "naming",
             Kind::Ai => "ai",
+            Kind::Lock => "lock",
         }
     }
 }
@@ -192,6 +194,12 @@ fn glob(pattern: &[u8], text: &Text<'_>) -> bool {
 pub fn of_service(key: &ServiceKey) -> Resource<'_> {
     let (namespace, group, name) = (key.namespace(), key.group(), key.service());
     Resource::Item { namespace, group, kind: Kind::Naming, name }
+}
+
+/// A lock as a resource of permissions. Locks have no namespace or group, so they count as part of
+/// the default ones.
+pub fn of_lock(name: &str) -> Resource<'_> {
+    Resource::Item { namespace: PUBLIC, group: DEFAULT_GROUP, kind: Kind::Lock, name }
 }
 
 /// A config as a resource of permissions.

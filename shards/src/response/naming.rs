@@ -304,7 +304,7 @@ pub fn exception(code: i32, text: &str) -> Body {
 pub fn proposed(purpose: Purpose, outcome: &Result<Answer, Uncommitted>) -> Body {
     match outcome {
         Ok(Answer::Done { .. }) if purpose == Purpose::Register => registered(),
-        Ok(Answer::Done { .. }) => deregistered(),
+        Ok(Answer::Done { .. } | Answer::Lock(_)) => deregistered(),
         Ok(Answer::Refused(refused)) if refused.code == Code::OverThreshold => {
             typed_error(Kind::PersistentInstance, Code::OverThreshold.number(), &refused.text)
         }

@@ -315,6 +315,7 @@ fn of_insight(op: console_api::Op) -> Words {
         Op::Clients => ("text doesNotRead:b from pageSize:i", ""),
         Op::Client => ("clientId!", ""),
         Op::ClientState => ("clientId! enabled!:b", ""),
+        Op::Locks => ("search pageNo:i pageSize:i", ""),
         Op::Troubles => ("namespaceId", ""),
         Op::History | Op::Rules | Op::EndConnections => ("", ""),
         Op::SetRule => ("pointName! maxCount!:i period monitorType", ""),

@@ -151,6 +151,7 @@ fn need(route: &Route, method: &Method) -> Need {
         Endpoint::ConsoleApi(
             console_api::Op::Me
             | console_api::Op::Troubles
+            | console_api::Op::Locks
             | console_api::Op::Clients
             | console_api::Op::Client
             | console_api::Op::ClientState,

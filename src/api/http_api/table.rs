@@ -372,6 +372,7 @@ pub static ROWS: &[Route] = &[
     row(Get, "/v3/console/nacre/health", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Health)),
     row(Get, "/v3/console/nacre/history", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::History)),
     row(Get, "/v3/console/nacre/changes", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Changes)),
+    row(Get, "/v3/console/nacre/locks", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Locks)),
     row(Get, "/v3/console/nacre/troubles", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Troubles)),
     row(Put, "/v3/console/nacre/instances", Unlabelled, WRITE_CONSOLE, ConsoleApi(Seen::Instances)),
     row(Get, "/v3/console/nacre/clients", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Clients)),

@@ -64,6 +64,7 @@ impl CoreState {
             Effect::ReadState { from, waiter, question } => {
                 self.outgoing.state_reads.push(ReadState { from, waiter, question: *question });
             }
+            Effect::Lock { waiter, call } => self.outgoing.lock_calls.push((waiter, *call)),
             Effect::CoreRequest { to, core_request } => {
                 self.outgoing.requests.push((to.0, core_request))
             }

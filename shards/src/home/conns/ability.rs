@@ -7,7 +7,7 @@
 pub const SERVER_ABILITIES: &[(&str, bool)] = &[
     ("supportPersistentInstanceByGrpc", true),
     ("fuzzyWatch", true),
-    ("lock", false),
+    ("lock", true),
     ("mcp", false),
     ("agent", false),
     ("agentCardV1", false),

@@ -17,6 +17,7 @@ use crate::settings::PlantedBug;
 use nacre_proto::link::ConnectionSetupRequest;
 use nacre_proto::quirks::Quirks;
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 
 impl Connection {
     /// Records activity of the client.
@@ -74,6 +75,10 @@ impl HomeState {
                     || client_ip.len() > CLIENT_IP_BYTES_MAX
                     || client_ip.parse() == Ok(connection.peer_ip());
                 connection.client_ip = (!known).then(|| client_ip.into());
+                if profile.module == Module::Lock {
+                    let first = NonZeroU64::MIN.saturating_add(self.config_tables.lock_counter());
+                    connection.links.get_or_insert_default().first_lock_token = Some(first);
+                }
                 self.counters.modules[place(profile.module)] += 1;
                 connection.profile = self.profiles.take(profile);
                 self.storm.arrival(turn.lived_ms);
@@ -93,6 +98,15 @@ impl HomeState {
     /// The transport is closed. Everything the connection holds is withdrawn, unless the server is
     /// stopping: then the server caused the disconnect, and service lists must not change.
     pub(crate) fn disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+        // A client that leaves because of this server keeps its locks, and uses them elsewhere.
+        let is_undisturbed =
+            self.phase == Phase::Serving && turn.lived_ms >= self.stall_window_until_ms;
+        let release_locks = self.table.get(conn).is_some_and(|connection| {
+            connection.stage == Stage::Registered
+                && connection.waiting != Waiting::Reset
+                && self.profiles.get(connection.profile).module == Module::Lock
+        });
+        self.end_lock_session(conn, is_undisturbed && release_locks, turn);
         self.release(conn, turn);
         self.table.remove(conn);
     }
@@ -112,6 +126,7 @@ impl HomeState {
             CloseReason::Revoked => &mut closes.revoked,
             CloseReason::Stopping => &mut closes.stopping,
         } += 1;
+        self.end_lock_session(conn, false, turn);
         self.release(conn, turn);
         turn.effects.push(Effect::Close { conn, reason });
     }
@@ -124,7 +139,7 @@ impl HomeState {
         let profile = std::mem::replace(&mut connection.profile, END);
         let user = std::mem::replace(&mut connection.user, END);
         let links = connection.links.take();
-        let is_stall_victim = turn.lived_ms < self.stall_window_until_ms;
+        let is_stall_victim = self.settings.has_peers && turn.lived_ms < self.stall_window_until_ms;
         let is_redirected = (connection.waiting == Waiting::Reset || is_stall_victim)
             && !self.settings.has_bug(PlantedBug::RedirectWithdraws);
         if profile != END {
