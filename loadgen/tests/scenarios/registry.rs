@@ -116,7 +116,6 @@ impl Registry {
                 sender.send(listener.local_addr().unwrap()).unwrap();
                 loop {
                     let (socket, peer) = listener.accept().await.unwrap();
-                    own.accepted.fetch_add(1, Ordering::SeqCst);
                     let mut state = shared.lock().unwrap();
                     state.connections += 1;
                     let id = state.connections;
@@ -201,8 +200,10 @@ struct Link {
 impl Link {
     async fn serve(self, socket: TcpStream) {
         socket.set_nodelay(true).unwrap();
+        // A connection counts as accepted only when it can no longer miss a hang-up.
+        let mut end = std::pin::pin!(self.node.hang_up.notified());
+        self.node.accepted.fetch_add(1, Ordering::SeqCst);
         if let Ok(mut connection) = h2::server::handshake(socket).await {
-            let mut end = std::pin::pin!(self.node.hang_up.notified());
             loop {
                 let accepted = std::future::poll_fn(|context| {
                     if end.as_mut().poll(context).is_ready() {
