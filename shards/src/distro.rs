@@ -18,6 +18,7 @@ pub mod message;
 pub mod peers;
 mod queue;
 pub mod registration;
+pub mod returns;
 
 use crate::distro::item::Items;
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest};

@@ -14,6 +14,7 @@ use nacre_node::telemetry::metrics;
 use nacre_runtime::executor::{now, run_blocking, sleep, spawn, within};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Items;
+use nacre_shards::distro::returns::Returns;
 use nacre_shards::distro::{Part, Peer, Reply, Request};
 use nacre_shards::key::{Core, Map};
 use nacre_shards::limits::SLOW_REDO_MS;
@@ -117,37 +118,54 @@ impl Remembered {
         self.forget_part(Part::All).await;
     }
 
-    /// Drops a part of them after a delay, but not while a member is unreachable: their clients may
-    /// be connected to it.
-    async fn expire(&self, delay: Duration, part: Part) {
+    /// Drops them when their clients had time to register again.
+    async fn expire(self) {
+        let (began, mut returns) = (now(), Returns::of(self.forget_part(Part::Moved).await));
+        loop {
+            self.wait(REDO).await;
+            let outstanding = self.forget_part(Part::Moved).await;
+            if !returns.continues(outstanding, (now() - began).as_millis() as u64) {
+                break;
+            }
+            tracing::info!(
+                target: "nacre::boot::remembered",
+                outstanding,
+                "retaining the instances of the previous run while their clients return"
+            );
+        }
+        self.forget_part(Part::PromptRedo).await;
+        self.wait(Duration::from_millis(SLOW_REDO_MS) - REDO).await;
+        self.forget().await;
+    }
+
+    /// Waits for a delay, and then while a member is unreachable: clients may be connected to it.
+    async fn wait(&self, delay: Duration) {
         sleep(delay).await;
         while self.ask(Core(0), Request::IsPartitioned).await == Reply::IsPartitioned(true) {
             sleep(PARTITION_POLL).await;
         }
-        self.forget_part(part).await;
     }
 
-    async fn forget_part(&self, part: Part) {
+    /// Returns the number of publications that are left.
+    async fn forget_part(&self, part: Part) -> u32 {
+        let mut left = 0;
         for core in (0..self.map.cores).map(Core) {
-            let mut next = Some(0);
-            while let Some(from) = next {
-                let forget = Request::Forget { peer: Peer::EARLIER, from, part };
-                let forgotten = self.ask(core, forget).await;
-                next = if let Reply::Forgotten { next, .. } = forgotten { next } else { None };
+            let mut page = Some(0);
+            while let Some(from) = page
+                && let Reply::Forgotten { next, kept, .. } =
+                    self.ask(core, Request::Forget { peer: Peer::EARLIER, from, part }).await
+            {
+                (page, left) = (next, left + kept);
             }
         }
+        left
     }
 
     /// Writes the file as long as the node runs. If it shows instances of the last run, drops them
     /// when their clients had time to register again, however long the writing takes.
     pub async fn keep(self, shows_earlier: bool, stop: Stop) {
         if shows_earlier {
-            let earlier = self.clone();
-            spawn(async move {
-                earlier.expire(REDO, Part::PromptRedo).await;
-                earlier.expire(Duration::from_millis(SLOW_REDO_MS) - REDO, Part::All).await;
-            })
-            .detach();
+            spawn(self.clone().expire()).detach();
         }
         self.save(&stop).await;
     }

@@ -1,4 +1,5 @@
-//! The limits of core links. The other limits of replication are in [`crate::limits`].
+//! The limits of core links and of returning clients. The other limits of replication are in
+//! [`crate::limits`].
 
 /// Bytes of changes that may wait for one link, if its share of
 /// [`FEED_BYTES_MAX`](crate::limits::FEED_BYTES_MAX) is less: two messages. Beyond it the link is
@@ -18,3 +19,13 @@ pub const LINK_HEARTBEAT_MS: u64 = 1_000;
 /// Milliseconds for which the links of a connected member may be down or failing before that is
 /// reported. Longer than [`SYNC_MS_MAX`](crate::limits::SYNC_MS_MAX), which a repair may take.
 pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
+
+/// Milliseconds of retention for each publication whose client has yet to return. It assumes that
+/// a cluster accepts at least 1,000 returning clients per second.
+pub const RETURN_MS: u64 = 1;
+
+/// Publications that must be superseded in one interval for the others to be retained for another.
+pub const RETURNING_MIN: u32 = 100;
+
+/// Milliseconds after which returning clients no longer extend a retention.
+pub const RETURN_WAIT_MS_MAX: u64 = 900_000;

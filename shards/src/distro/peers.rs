@@ -59,6 +59,8 @@ pub enum Act {
     Admit { connection: u64, core: Option<Core> },
     /// For the log: a link was closed because its queue was full.
     Overflowed { to: String },
+    /// For the log: the clients of a departed node are still returning, so its retention goes on.
+    Returning { node: u64, outstanding: u32 },
     /// For the log: services would lose too much with a node, so their removal waits.
     Spared { node: u64, services: u32 },
     /// For the log: what clients of a node published is dropped, and so many services lost much.

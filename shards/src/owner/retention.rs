@@ -6,6 +6,7 @@
 //! serves: its client may have registered elsewhere and deregistered since.
 
 use crate::distro::item::{self, Origin};
+use crate::distro::limits::{RETURN_MS, RETURN_WAIT_MS_MAX};
 use crate::distro::{NodeSet, Part, Reachability, Reply};
 use crate::key::{ClientKey, Peer, ServiceKey};
 use crate::limits::{
@@ -30,11 +31,19 @@ pub struct Retention {
     /// Nodes that are gone and whose clients' instances are still listed.
     departed: Vec<Peer>,
     /// By running time of the process in ms, and a sequence number.
-    deadlines: BTreeMap<(u64, u32), (ServiceId, ClientKey)>,
+    deadlines: BTreeMap<(u64, u32), Retained>,
     sequence: u32,
     /// Publications of slow SDKs that have superseded a retained one, and until when the end of
     /// their connection counts as part of the same move.
     resumed: HashMap<(ServiceId, ClientKey), u64>,
+}
+
+/// A publication with a deadline, and the running time at which it was retained.
+#[derive(Debug, Clone, Copy)]
+struct Retained {
+    id: ServiceId,
+    client: ClientKey,
+    since_ms: u64,
 }
 
 impl Retention {
@@ -43,9 +52,9 @@ impl Retention {
         self.sequence
     }
 
-    fn expire_at(&mut self, lived_ms: u64, id: ServiceId, client: ClientKey) {
+    fn expire_at(&mut self, lived_ms: u64, retained: Retained) {
         let sequence = self.next_sequence();
-        self.deadlines.insert((lived_ms, sequence), (id, client));
+        self.deadlines.insert((lived_ms, sequence), retained);
     }
 
     /// Notes which members are unreachable. Beats that clients send to them do not arrive here.
@@ -136,28 +145,32 @@ impl OwnerState {
         }
         if why == Retain::Disconnected {
             let least_ms = if Flags::SLOW_REDO.are_in(before) { SLOW_REDO_MS } else { 0 };
-            let until_ms = self.run_time_ms(now) + self.rules.redirect_grace_ms.max(least_ms);
-            self.retention.expire_at(until_ms, id, client);
+            let since_ms = self.run_time_ms(now);
+            let until_ms = since_ms + self.rules.redirect_grace_ms.max(least_ms);
+            self.retention.expire_at(until_ms, Retained { id, client, since_ms });
         }
     }
 
-    /// Removes publications whose grace period has ended, unless a member is unreachable.
+    /// Removes publications whose grace period has ended, unless a member is unreachable or so many
+    /// clients are moving that theirs may not have had its turn.
     pub(super) fn expire_retained(&mut self, now: Now) {
         let lived_ms = self.run_time_ms(now);
         self.retention.resumed.retain(|_, until_ms| lived_ms < *until_ms);
+        let moving = self.retention.deadlines.len() as u64 * u64::from(self.map.cores);
+        let turn_ms = (moving * RETURN_MS).min(RETURN_WAIT_MS_MAX);
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0
             && let Some(first) = self.retention.deadlines.first_entry()
             && first.key().0 <= lived_ms
         {
-            let (id, client) = first.remove();
+            let retained @ Retained { id, client, since_ms } = first.remove();
             let service = self.services.look(id);
             if service.is_none_or(|service| service.publishers.get(client).is_none()) {
                 continue;
             }
             left -= 1;
-            if self.retention.reachability.is_partitioned() {
-                self.retention.expire_at(lived_ms + DISTRO_COMPARE_MS, id, client);
+            if self.retention.reachability.is_partitioned() || lived_ms < since_ms + turn_ms {
+                self.retention.expire_at(lived_ms + DISTRO_COMPARE_MS, retained);
             } else if matches!(client, ClientKey::Remote { .. }) {
                 self.take(now, id, client, Cause::Node);
             } else {
@@ -254,7 +267,7 @@ impl OwnerState {
         if client.beats() || !may_move || self.retention.has_moved(service, client, publication) {
             return self.lose(now, id, client);
         }
-        let until_ms = self.run_time_ms(now) + DISTRO_COMPARE_MS;
+        let since_ms = self.run_time_ms(now);
         let slot = self.retention.next_sequence();
         let orphan = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
         let Some((distro, service)) = self.distro.as_mut().zip(self.services.get(id)) else {
@@ -267,7 +280,8 @@ impl OwnerState {
         self.unsaved.record(&service.key, client);
         distro.note(&service.key, client, version, 0);
         distro.note(&service.key, orphan, 0, retained);
-        self.retention.expire_at(until_ms, id, orphan);
+        self.retention
+            .expire_at(since_ms + DISTRO_COMPARE_MS, Retained { id, client: orphan, since_ms });
     }
 
     /// Drops a part of what a peer has sent, in the services of some positions.

@@ -218,6 +218,14 @@ impl Distro {
                     // The connection may have ended.
                     let _ = asked.map(|asked| asked.put(answer));
                 }
+                Act::Returning { node, outstanding } => {
+                    tracing::info!(
+                        target: "nacre::cluster::distro",
+                        member = format_args!("{node:016x}"),
+                        outstanding,
+                        "retaining a departed node's instances while its clients return"
+                    );
+                }
                 Act::Spared { node, services } => {
                     self.spared.set(self.spared.get() + u64::from(services));
                     tracing::warn!(

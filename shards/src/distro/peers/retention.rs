@@ -110,12 +110,13 @@ impl Peers {
         let lost = self.senders.iter_mut().filter(|(_, sender)| sender.is_lost(now_ms));
         let mut forgotten = Vec::new();
         for (peer, sender) in lost {
-            sender.is_dropped = true;
             let part = match sender.stage {
+                Stage::All if sender.returns.may_continue() => Part::Moved,
                 Stage::All => Part::Bearable,
                 Stage::Spared => Part::PromptRedo,
                 Stage::SlowRedo => Part::All,
             };
+            (sender.is_counted, sender.is_dropped) = (part == Part::Moved, part != Part::Moved);
             forgotten.push((*peer, part));
         }
         self.revoke_links(|sender| sender.is_dropped);
@@ -148,7 +149,11 @@ impl Peers {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         let node = sender.run.node;
         match part {
-            Part::Moved => {}
+            Part::Moved => {
+                if sender.counted(now_ms, kept) {
+                    self.acts.push_back(Act::Returning { node, outstanding: kept });
+                }
+            }
             Part::Bearable if services > 0 => {
                 sender.spare(now_ms);
                 self.acts.push_back(Act::Spared { node, services });

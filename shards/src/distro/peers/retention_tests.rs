@@ -16,6 +16,8 @@ struct Node {
     refusing: Vec<u64>,
     /// When the publications of each node were first dropped.
     dropped_ms: BTreeMap<u64, u64>,
+    /// The publications of a departed node that are not superseded.
+    outstanding: u32,
 }
 
 fn run(node: u64) -> Run {
@@ -28,7 +30,8 @@ impl Node {
         peers.start(1);
         peers.send_to(0, &["2".to_owned(), "3".to_owned()]);
         let heard = heard.iter().copied().map(run).collect();
-        Self { peers, now_ms: 0, heard, refusing: Vec::new(), dropped_ms: BTreeMap::new() }
+        let (refusing, dropped_ms) = Default::default();
+        Self { peers, now_ms: 0, heard, refusing, dropped_ms, outstanding: 0 }
     }
 
     /// One that serves, and has last heard both peers at `TICK_MS`.
@@ -62,6 +65,10 @@ impl Node {
         while let Some(act) = self.peers.next_act() {
             match act {
                 Act::Ask { request: Request::Changes, .. } => {}
+                Act::Ask { job, core, request: Request::Forget { part: Part::Moved, .. } } => {
+                    let reply = Reply::Forgotten { next: None, halved: 0, kept: self.outstanding };
+                    self.peers.replied(self.now_ms, job, core, reply)
+                }
                 Act::Ask { job, core, .. } => {
                     self.peers.replied(self.now_ms, job, core, Reply::Done)
                 }
@@ -117,6 +124,21 @@ fn a_member_that_is_down_expires_early() {
         reason(&mut node);
         assert_eq!(node.expiry_ms(), Some(DISTRO_FORGET_MS), "reason {number}");
     }
+}
+
+#[test]
+fn a_member_that_is_down_is_retained_while_its_clients_return() {
+    let mut node = Node::serving();
+    node.outstanding = 6_001;
+    node.lose(3);
+    node.refusing.push(3);
+    while node.outstanding > 1 {
+        node.run_for(3_000);
+        node.outstanding -= 200;
+    }
+    let returned_ms = node.now_ms;
+    let expiry_ms = node.expiry_ms().expect("the dead client's instance expires");
+    assert!((returned_ms..returned_ms + 2 * DISTRO_FORGET_MS).contains(&expiry_ms), "{expiry_ms}");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use crate::distro::Digests;
 use crate::distro::control::{Expiry, HeldEnd, Stage};
 use crate::distro::item::Run;
 use crate::distro::link::SlotRange;
+use crate::distro::returns::Returns;
 use crate::key::SLOTS;
 use crate::limits::{DISTRO_FORGET_MS, MEMBER_SILENCE_MS, SLOW_REDO_MS, SYNC_MS_MAX};
 
@@ -16,6 +17,10 @@ pub struct Sender {
     pub stage: Stage,
     until_ms: u64,
     slow_until_ms: u64,
+    /// The progress of its clients since it has departed.
+    pub returns: Returns,
+    /// Its retention has ended, and the cores count the publications that are left.
+    pub is_counted: bool,
     /// When it was last heard, and since when without an interruption.
     heard_ms: u64,
     pub since_ms: u64,
@@ -50,6 +55,8 @@ impl Sender {
             stage: Stage::All,
             until_ms: now_ms + DISTRO_FORGET_MS,
             slow_until_ms: now_ms + SLOW_REDO_MS,
+            returns: Returns::default(),
+            is_counted: false,
             heard_ms: now_ms,
             since_ms: now_ms,
             connection: 0,
@@ -157,7 +164,22 @@ impl Sender {
     }
 
     pub fn is_lost(&self, now_ms: u64) -> bool {
-        !self.is_dropped && now_ms >= self.until_ms
+        !self.is_dropped && !self.is_counted && now_ms >= self.until_ms
+    }
+
+    /// Notes how many of its publications are not superseded. Returns whether that has extended
+    /// their retention.
+    pub fn counted(&mut self, now_ms: u64, outstanding: u32) -> bool {
+        if !std::mem::take(&mut self.is_counted) || now_ms < self.until_ms {
+            self.returns = Returns::of(outstanding);
+            return false;
+        }
+        let continues = self.returns.continues(outstanding, now_ms.saturating_sub(self.heard_ms));
+        if continues {
+            self.until_ms = now_ms + DISTRO_FORGET_MS;
+            self.slow_until_ms += DISTRO_FORGET_MS;
+        }
+        continues
     }
 
     /// Its clients get that time once more to connect elsewhere.

@@ -353,6 +353,9 @@ impl World {
                     self.summary.spared += u64::from(services);
                     self.note(|_| format!("node {host} spares {services} services of {node}"));
                 }
+                Act::Returning { node, outstanding } => {
+                    self.note(|_| format!("node {host} waits for {outstanding} clients of {node}"));
+                }
                 Act::Unreachable { addresses } => {
                     self.note(|_| format!("node {host} cannot reach {addresses:?}"));
                 }

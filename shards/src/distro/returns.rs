@@ -1,0 +1,76 @@
+//! Whether the clients of retained publications are still returning.
+//!
+//! A few clients register again within seconds, but hundreds of thousands take minutes, because the
+//! remaining nodes accept only thousands per second.
+
+use super::limits::{RETURN_MS, RETURN_WAIT_MS_MAX, RETURNING_MIN};
+
+/// The progress of the clients of one departed node, or of this node's last run.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Returns {
+    /// The publications that were not superseded yet, when last counted.
+    outstanding: Option<u32>,
+}
+
+impl Returns {
+    /// Starts from a count.
+    pub fn of(outstanding: u32) -> Self {
+        Self { outstanding: Some(outstanding) }
+    }
+
+    /// Whether another count could postpone the expiry.
+    pub fn may_continue(self) -> bool {
+        self.outstanding.is_none_or(|count| count >= RETURNING_MIN)
+    }
+
+    /// Takes the count at the end of an interval. Returns whether to wait for another one: many
+    /// clients have returned in it, or the others cannot have had their turn in `waited_ms`.
+    pub fn continues(&mut self, outstanding: u32, waited_ms: u64) -> bool {
+        let returned = self.outstanding.map_or(outstanding, |it| it.saturating_sub(outstanding));
+        let is_early = waited_ms < u64::from(outstanding) * RETURN_MS;
+        let continues = outstanding > 0
+            && waited_ms < RETURN_WAIT_MS_MAX
+            && (returned >= RETURNING_MIN || is_early);
+        self.outstanding = Some(if continues { outstanding } else { 0 });
+        continues
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::DISTRO_FORGET_MS;
+
+    /// When the publications expire, in seconds, if `outstanding` gives their number at a time.
+    fn expiry(mut returns: Returns, outstanding: impl Fn(u32) -> u32) -> u32 {
+        let mut times = (1..).map(|interval| interval * DISTRO_FORGET_MS);
+        let end_ms = times.find(|ms| !returns.continues(outstanding(*ms as u32 / 1000), *ms));
+        assert!(!returns.may_continue());
+        end_ms.expect("it ends") as u32 / 1000
+    }
+
+    #[test]
+    fn few_clients_get_one_interval() {
+        assert_eq!(expiry(Returns::of(99), |_| 1), 15);
+        assert_eq!(expiry(Returns::of(10_000), |_| 10_000), 15);
+        assert_eq!(expiry(Returns::of(300_000), |_| 0), 15);
+    }
+
+    #[test]
+    fn the_wait_ends_one_interval_after_the_last_live_client_has_returned() {
+        let three_are_dead = |seconds: u32| 6_000u32.saturating_sub(100 * seconds) + 3;
+        assert_eq!(expiry(Returns::of(6_003), three_are_dead), 75);
+        assert_eq!(expiry(Returns::default(), three_are_dead), 75);
+    }
+
+    #[test]
+    fn many_clients_get_time_before_the_first_one_returns() {
+        assert_eq!(expiry(Returns::of(300_000), |_| 300_000), 300);
+    }
+
+    #[test]
+    fn the_wait_is_limited() {
+        let seconds = expiry(Returns::of(300_000), |seconds| 300_000 - 10 * seconds);
+        assert_eq!(u64::from(seconds) * 1000, RETURN_WAIT_MS_MAX);
+    }
+}
