@@ -84,3 +84,23 @@ fn instances_of_two_short_runs_are_shown() {
         assert_eq!(addresses(&info), ["10.0.0.1:1"], "{service:?}");
     }
 }
+
+#[test]
+fn instances_of_the_last_run_are_listed_while_their_providers_are_returning() {
+    let mut server = Server::start_with(&["-D", "nacre.log=nacre=info"]);
+    let services: Vec<_> = (0..300).map(|at| service(&format!("returning-{at}"))).collect();
+    let register = |server: &Server, count| {
+        let provider = client(server);
+        for service in &services[..count] {
+            provider.register(service, &instance("10.0.0.1", 1, &[])).unwrap();
+        }
+        provider
+    };
+    let _first = register(&server, 300);
+    assert_eq!(server.terminate().code(), Some(0));
+    server.start_again();
+    let _second = register(&server, 299);
+    until("the retention is extended", || server.log().contains("while their clients return"));
+    let info = client(&server).subscribe(&services[299], "").unwrap();
+    assert_eq!(addresses(&info), ["10.0.0.1:1"]);
+}

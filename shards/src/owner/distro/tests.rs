@@ -323,3 +323,20 @@ fn too_many_unsaved_changes_require_a_snapshot() {
         }
     }
 }
+
+#[test]
+fn many_redirected_clients_get_longer_than_the_grace_period() {
+    let listed_after = |clients: u32, ms: u64| {
+        let rules = Rules { redirect_grace_ms: 100, ..Rules::default() };
+        let mut owner = OwnerState::new(Core(0), CORES, 7, rules);
+        for n in 0..clients {
+            publish(&mut owner, n, n, 80);
+            owner.retain(now(0), &service(n), client(n), crate::message::Retain::Disconnected);
+        }
+        (100..=ms).step_by(100).for_each(|ms| owner.expire_retained(now(ms)));
+        owner.instances
+    };
+    assert_eq!(listed_after(10, 100), 0);
+    assert_eq!(listed_after(1_000, 900), 1_000);
+    assert_eq!(listed_after(1_000, 4_000), 0);
+}
