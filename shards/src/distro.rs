@@ -183,6 +183,8 @@ pub struct Reachability {
     pub has_started: bool,
     /// Members that may serve clients and are out of contact; [`NodeSet::ALL`] without a quorum.
     pub unreachable: NodeSet,
+    /// Many clients of a departed node are returning, and others may be waiting behind them.
+    pub awaits_clients: bool,
 }
 
 impl Reachability {

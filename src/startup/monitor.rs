@@ -293,7 +293,7 @@ async fn redirect_clients(node: Rc<Node>, group: Group<Replica>) {
         let own = node.me.clients.get();
         match node.shared.readiness.get() {
             State::Impaired if has_alternative => redirect(&node, |_| own, None).await,
-            State::Up if node.settings.balances => {
+            State::Up if node.settings.balances && !node.distro.awaits_clients() => {
                 // Clients may still be on their way to a node that has just started.
                 let others = cluster.peers().filter(|hello| hello.is_settled && is_eligible(hello));
                 let others: Vec<_> = others.map(|of| (of.address.clone(), of.clients)).collect();

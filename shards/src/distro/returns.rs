@@ -23,6 +23,11 @@ impl Returns {
         self.outstanding.is_none_or(|count| count >= RETURNING_MIN)
     }
 
+    /// Whether many were outstanding at the last count.
+    pub fn are_many(self) -> bool {
+        self.outstanding.is_some() && self.may_continue()
+    }
+
     /// Takes the count at the end of an interval. Returns whether to wait for another one: many
     /// clients have returned in it, or the others cannot have had their turn in `waited_ms`.
     pub fn continues(&mut self, outstanding: u32, waited_ms: u64) -> bool {

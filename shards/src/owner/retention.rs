@@ -157,7 +157,10 @@ impl OwnerState {
         let lived_ms = self.run_time_ms(now);
         self.retention.resumed.retain(|_, until_ms| lived_ms < *until_ms);
         let moving = self.retention.deadlines.len() as u64 * u64::from(self.map.cores);
-        let turn_ms = (moving * RETURN_MS).min(RETURN_WAIT_MS_MAX);
+        let turn_ms = match self.retention.reachability.awaits_clients {
+            true => RETURN_WAIT_MS_MAX,
+            false => (moving * RETURN_MS).min(RETURN_WAIT_MS_MAX),
+        };
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0
             && let Some(first) = self.retention.deadlines.first_entry()

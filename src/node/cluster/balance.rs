@@ -4,6 +4,10 @@
 /// Share of a node's clients that it sends away in a second, in percent.
 const PERCENT_A_SECOND: u64 = 1;
 
+/// Clients that a node redirects per second at most. A large node must not redirect them faster
+/// than another one accepts them.
+const PER_SECOND_MAX: u64 = 500;
+
 /// A node keeps its clients while it has less than this many percent more than the average.
 const TOLERATED_PERCENT: u64 = 10;
 
@@ -20,7 +24,7 @@ pub fn surplus(own: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64,
     if own <= average + tolerated {
         return None;
     }
-    let most = (own * PERCENT_A_SECOND * seconds).div_ceil(100);
+    let most = (own * PERCENT_A_SECOND * seconds).div_ceil(100).min(PER_SECOND_MAX * seconds);
     Some((most.min(own - average), emptiest))
 }
 
@@ -38,7 +42,7 @@ mod tests {
             (15, [0, 0], None),
             (16, [0, 0], Some((1, "a"))),
             (100_000, [88_000, 90_000], None),
-            (110_000, [80_000, 90_000], Some((1_100, "a"))),
+            (110_000, [80_000, 90_000], Some((500, "a"))),
             (0, [500, 0], None),
         ] {
             let others = [("a".to_owned(), others[0]), ("b".to_owned(), others[1])];

@@ -130,6 +130,11 @@ impl Distro {
         self.peers.borrow().differences()
     }
 
+    /// Whether many clients of a departed node have yet to return.
+    pub fn awaits_clients(&self) -> bool {
+        self.peers.borrow().awaits_clients()
+    }
+
     /// The members whose core links to this node stay down.
     pub fn links_down(&self) -> Vec<String> {
         self.peers.borrow().links_down()

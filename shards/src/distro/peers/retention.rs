@@ -22,6 +22,11 @@ impl Peers {
         self.reachability.is_partitioned()
     }
 
+    /// Whether many clients of a departed node have yet to return.
+    pub fn awaits_clients(&self) -> bool {
+        self.reachability.awaits_clients
+    }
+
     /// The addresses of connected members whose links have been down or failing for a while. They
     /// count as unreachable without a time limit, because they may be serving any client.
     pub fn links_down(&self) -> Vec<String> {
@@ -91,7 +96,9 @@ impl Peers {
         if self.has_bug(PlantedBug::UnreachableIsDown) {
             unreachable = NodeSet::EMPTY;
         }
-        let reachability = Reachability { has_started: !self.is_starting, unreachable };
+        let awaits_clients = self.senders.values().any(|of| of.is_gone && of.returns.are_many());
+        let reachability =
+            Reachability { has_started: !self.is_starting, unreachable, awaits_clients };
         let before = std::mem::replace(&mut self.reachability, reachability);
         if before != reachability {
             self.tell(|| Request::Reachability(reachability));

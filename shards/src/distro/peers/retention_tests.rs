@@ -137,6 +137,7 @@ fn a_member_that_is_down_is_retained_while_its_clients_return() {
         node.outstanding -= 200;
     }
     let returned_ms = node.now_ms;
+    assert!(node.peers.awaits_clients());
     let expiry_ms = node.expiry_ms().expect("the dead client's instance expires");
     assert!((returned_ms..returned_ms + 2 * DISTRO_FORGET_MS).contains(&expiry_ms), "{expiry_ms}");
 }
