@@ -18,6 +18,7 @@ pub mod message;
 pub mod peers;
 mod queue;
 pub mod registration;
+pub mod returns;
 
 use crate::distro::item::Items;
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest};
@@ -182,6 +183,8 @@ pub struct Reachability {
     pub has_started: bool,
     /// Members that may serve clients and are out of contact; [`NodeSet::ALL`] without a quorum.
     pub unreachable: NodeSet,
+    /// Many clients of a departed node are returning, and others may be waiting behind them.
+    pub awaits_clients: bool,
 }
 
 impl Reachability {

@@ -130,6 +130,11 @@ impl Distro {
         self.peers.borrow().differences()
     }
 
+    /// Whether many clients of a departed node have yet to return.
+    pub fn awaits_clients(&self) -> bool {
+        self.peers.borrow().awaits_clients()
+    }
+
     /// The members whose core links to this node stay down.
     pub fn links_down(&self) -> Vec<String> {
         self.peers.borrow().links_down()
@@ -217,6 +222,14 @@ impl Distro {
                     let asked = self.asked.borrow_mut().remove(&number);
                     // The connection may have ended.
                     let _ = asked.map(|asked| asked.put(answer));
+                }
+                Act::Returning { node, outstanding } => {
+                    tracing::info!(
+                        target: "nacre::cluster::distro",
+                        member = format_args!("{node:016x}"),
+                        outstanding,
+                        "retaining a departed node's instances while its clients return"
+                    );
                 }
                 Act::Spared { node, services } => {
                     self.spared.set(self.spared.get() + u64::from(services));

@@ -22,6 +22,11 @@ impl Peers {
         self.reachability.is_partitioned()
     }
 
+    /// Whether many clients of a departed node have yet to return.
+    pub fn awaits_clients(&self) -> bool {
+        self.reachability.awaits_clients
+    }
+
     /// The addresses of connected members whose links have been down or failing for a while. They
     /// count as unreachable without a time limit, because they may be serving any client.
     pub fn links_down(&self) -> Vec<String> {
@@ -91,7 +96,9 @@ impl Peers {
         if self.has_bug(PlantedBug::UnreachableIsDown) {
             unreachable = NodeSet::EMPTY;
         }
-        let reachability = Reachability { has_started: !self.is_starting, unreachable };
+        let awaits_clients = self.senders.values().any(|of| of.is_gone && of.returns.are_many());
+        let reachability =
+            Reachability { has_started: !self.is_starting, unreachable, awaits_clients };
         let before = std::mem::replace(&mut self.reachability, reachability);
         if before != reachability {
             self.tell(|| Request::Reachability(reachability));
@@ -110,12 +117,13 @@ impl Peers {
         let lost = self.senders.iter_mut().filter(|(_, sender)| sender.is_lost(now_ms));
         let mut forgotten = Vec::new();
         for (peer, sender) in lost {
-            sender.is_dropped = true;
             let part = match sender.stage {
+                Stage::All if sender.returns.may_continue() => Part::Moved,
                 Stage::All => Part::Bearable,
                 Stage::Spared => Part::PromptRedo,
                 Stage::SlowRedo => Part::All,
             };
+            (sender.is_counted, sender.is_dropped) = (part == Part::Moved, part != Part::Moved);
             forgotten.push((*peer, part));
         }
         self.revoke_links(|sender| sender.is_dropped);
@@ -148,7 +156,11 @@ impl Peers {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         let node = sender.run.node;
         match part {
-            Part::Moved => {}
+            Part::Moved => {
+                if sender.counted(now_ms, kept) {
+                    self.acts.push_back(Act::Returning { node, outstanding: kept });
+                }
+            }
             Part::Bearable if services > 0 => {
                 sender.spare(now_ms);
                 self.acts.push_back(Act::Spared { node, services });
