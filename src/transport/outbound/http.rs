@@ -3,7 +3,9 @@
 use super::Trust;
 use nacre_runtime::executor::{now, resolve_blocking};
 use rustls::crypto::ring;
+use std::fmt;
 use std::io::{self, ErrorKind};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use ureq::Timeout;
@@ -47,6 +49,18 @@ pub fn single_use(
     io_timeout: Duration,
     exchange_timeout: Duration,
 ) -> Agent {
+    single_use_restricted(trust, io_timeout, exchange_timeout, |_| true)
+}
+
+/// [`single_use`] for URLs from users: it connects only to addresses that `is_allowed`. The check
+/// is applied to the resolved addresses that the connection then uses. If none is allowed, the
+/// request fails with [`ErrorKind::PermissionDenied`].
+pub fn single_use_restricted(
+    trust: Option<&Trust>,
+    io_timeout: Duration,
+    exchange_timeout: Duration,
+    is_allowed: impl Fn(IpAddr) -> bool + Send + Sync + 'static,
+) -> Agent {
     let config = config(trust)
         .max_idle_connections(0)
         .timeout_connect(Some(io_timeout))
@@ -56,7 +70,7 @@ pub fn single_use(
         ().chain(TcpConnector::default())
             .chain(DeadlineConnector(exchange_timeout))
             .chain(RustlsConnector::default());
-    Agent::with_parts(config.build(), connector, BoundedResolver)
+    Agent::with_parts(config.build(), connector, BoundedResolver(Box::new(is_allowed)))
 }
 
 /// Reads a complete body.
@@ -67,18 +81,32 @@ pub fn read_body(response: Response<Body>, bytes_max: u64) -> Result<Vec<u8>, Er
     response.into_body().into_with_config().limit(bytes_max).read_to_vec()
 }
 
-/// Resolves names within the runtime's limits on duration and concurrency.
-#[derive(Debug)]
-struct BoundedResolver;
+/// Resolves names within the runtime's limits on duration and concurrency, and keeps only the
+/// allowed addresses.
+struct BoundedResolver(Box<dyn Fn(IpAddr) -> bool + Send + Sync>);
+
+impl fmt::Debug for BoundedResolver {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("BoundedResolver")
+    }
+}
 
 impl Resolver for BoundedResolver {
     fn resolve(&self, uri: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
         let default_port = if uri.scheme_str() == Some("https") { 443 } else { 80 };
-        let addresses = resolve_blocking(host, uri.port_u16().unwrap_or(default_port))?;
+        let mut addresses = resolve_blocking(host, uri.port_u16().unwrap_or(default_port))?;
+        if addresses.is_empty() {
+            return Err(Error::HostNotFound);
+        }
+        addresses.retain(|address| self.0(address.ip()));
+        if addresses.is_empty() {
+            let reason = format!("{host} has no allowed address");
+            return Err(io::Error::new(ErrorKind::PermissionDenied, reason).into());
+        }
         let mut resolved = self.empty();
         addresses.into_iter().take(ADDRESSES_MAX).for_each(|address| resolved.push(address));
-        if resolved.is_empty() { Err(Error::HostNotFound) } else { Ok(resolved) }
+        Ok(resolved)
     }
 }
 
