@@ -157,6 +157,8 @@ codes! {
     McpVersionNotFound = 50_001, "MCP server version not found";
     McpVersionExists = 50_002, "MCP server version has existed";
     McpEndpointNotFound = 50_003, "MCP endpoint service not found";
+    /// The endpoints of an AI client over HTTP have expired; it registers them again.
+    HttpClientNotFound = 50_404, "HTTP client not found";
 
     /// Too many distinct fuzzy watch patterns on this node.
     FuzzyWatchPatternOverLimit = 50_310, "fuzzy watch pattern over limit";
