@@ -46,3 +46,13 @@ fn clients() {
 fn rate_limits() {
     journeys("limits");
 }
+
+#[test]
+fn ai_registry() {
+    journeys("ai");
+}
+
+#[test]
+fn locks() {
+    journeys("locks");
+}

@@ -234,7 +234,7 @@ fn everybody_learns_what_he_may_do() {
         (answer.status, answer.json()["data"].take())
     };
     let read = json!({
-        "namespace": "prod", "name": "prod", "services": "r", "configs": "r", "some": [],
+        "namespace": "prod", "name": "prod", "services": "r", "configs": "r", "ai": "r", "some": [],
     });
     let (_, shown) = me(&reader, "");
     assert_eq!((&shown["username"], &shown["administrator"]), (&json!("reader"), &json!(false)));

@@ -54,6 +54,7 @@ pub async fn of(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
         "administrator": granted.as_ref().is_none_or(Granted::is_administrator),
         "loginsOn": api.authenticator.guards(Scope::Console),
         "functionMode": api.function_mode().name(),
+        "aiEnabled": api.has_ai(),
         "namespaces": namespaces,
     }))
 }
@@ -61,7 +62,7 @@ pub async fn of(api: &Api, input: &Input<'_>) -> Result<Value, Refused> {
 /// `None`: nothing in this namespace may be read or written.
 fn right(granted: Option<&Granted>, namespace: &str) -> Option<Value> {
     let Some(granted) = granted else {
-        return Some(json!({ "services": "rw", "configs": "rw", "some": [] }));
+        return Some(json!({ "services": "rw", "configs": "rw", "ai": "rw", "some": [] }));
     };
     let may = |kind, action| {
         let whole = Resource::Item { namespace, group: "", kind, name: "" };
@@ -73,7 +74,7 @@ fn right(granted: Option<&Granted>, namespace: &str) -> Option<Value> {
         (false, true) => "w",
         (false, false) => "",
     };
-    let (services, configs) = (of(Kind::Naming), of(Kind::Config));
+    let [services, configs, ai] = [Kind::Naming, Kind::Config, Kind::Ai].map(of);
     let some: Vec<Value> = match services.is_empty() || configs.is_empty() {
         true => {
             let rows = granted.within(namespace);
@@ -82,5 +83,5 @@ fn right(granted: Option<&Granted>, namespace: &str) -> Option<Value> {
         false => Vec::new(),
     };
     let is_nothing = services.is_empty() && configs.is_empty() && some.is_empty();
-    (!is_nothing).then(|| json!({ "services": services, "configs": configs, "some": some }))
+    (!is_nothing).then(|| json!({ "services": services, "configs": configs, "ai": ai, "some": some }))
 }

@@ -4,7 +4,9 @@
 import { ME_URL, api, send } from "./api";
 import { Store, useStore } from "./store";
 
-export type Module = "services" | "configs";
+export const MODULES = ["services", "configs", "ai"] as const;
+
+export type Module = (typeof MODULES)[number];
 
 export interface NamespaceAccess {
   namespace: string;
@@ -12,6 +14,7 @@ export interface NamespaceAccess {
   /** "r", "w", "rw" or "". */
   services: string;
   configs: string;
+  ai: string;
   /** Permissions for a part of the namespace. */
   some: { resource: string; action: string }[];
 }
@@ -21,6 +24,7 @@ interface MeResponse {
   administrator: boolean;
   loginsOn: boolean;
   functionMode: string | null;
+  aiEnabled: boolean;
   /** Users with a well-known password; reported to administrators only. */
   knownPasswords: string[];
   namespaces: NamespaceAccess[];
@@ -29,7 +33,7 @@ interface MeResponse {
 function withHelpers(me: MeResponse) {
   const find = (id: string) => me.namespaces.find(({ namespace }) => namespace === id);
   const isEnabled = (kind: Module) =>
-    me.functionMode !== (kind === "services" ? "config" : "naming");
+    kind === "ai" ? me.aiEnabled : me.functionMode !== (kind === "services" ? "config" : "naming");
   return {
     ...me,
     isEnabled,

@@ -10,7 +10,7 @@ import { openPalette } from "@/areas/search/Palette";
 import { unreachableSince } from "@/lib/api";
 import { formatClock } from "@/lib/format";
 import { liveQueries, pausedSince } from "@/lib/query";
-import { hasLocalPassword, useMe } from "@/lib/session";
+import { MODULES, hasLocalPassword, useMe } from "@/lib/session";
 import { useShortcut } from "@/lib/shortcuts";
 import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
@@ -83,7 +83,7 @@ export function Topbar({ namespace, onNamespace, onMenu }: TopbarProps) {
   // A namespace in the URL is listed even if it does not exist or is not readable.
   const ids = new Set([...me.namespaces.map((each) => each.namespace), namespace]);
   const options = [...ids].map((id) => ({ value: id, label: me.namespaceName(id) }));
-  const isReadOnly = !me.canWrite(namespace, "configs") && !me.canWrite(namespace, "services");
+  const isReadOnly = !MODULES.some((module) => me.canWrite(namespace, module));
   return (
     <header class="topbar">
       <span class="topbar-menu">

@@ -1,10 +1,12 @@
 import Trash from "~icons/trash";
+import Bot from "~icons/bot";
 import Boxes from "~icons/boxes";
 import FileCog from "~icons/file-cog";
 import Gauge from "~icons/gauge";
 import GitCompare from "~icons/git-compare";
 import Layers from "~icons/layers";
 import LayoutDashboard from "~icons/layout-dashboard";
+import Lock from "~icons/lock";
 import Plug from "~icons/plug";
 import Server from "~icons/server";
 import ShieldCheck from "~icons/shield-check";
@@ -27,7 +29,9 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   overview: { icon: LayoutDashboard, url: "#/" },
   services: { icon: Boxes, module: "services" },
   dependencies: { icon: Waypoints, module: "services" },
+  ai: { icon: Bot, module: "ai" },
   clients: { icon: Plug, url: "#/clients" },
+  locks: { icon: Lock, url: "#/locks" },
   configs: { icon: FileCog, module: "configs" },
   deleted: { icon: Trash, module: "configs" },
   compare: { icon: GitCompare, module: "configs" },
@@ -39,9 +43,9 @@ export const SECTIONS: Record<Section, SectionInfo> = {
 };
 
 export const GROUPS: { title: string; sections: Section[] }[] = [
-  { title: "", sections: ["overview", "clients"] },
+  { title: "", sections: ["overview", "clients", "locks"] },
   { title: t.configuration, sections: ["configs", "compare", "deleted"] },
-  { title: t.discovery, sections: ["services", "dependencies"] },
+  { title: t.discovery, sections: ["services", "dependencies", "ai"] },
   { title: t.administration, sections: ["namespaces", "cluster", "limits", "users", "roles"] },
 ];
 

@@ -1,0 +1,38 @@
+import { defineTexts } from "@/lib/i18n";
+
+export const t = defineTexts(
+  {
+    title: "Locks",
+    subtitle: "Distributed locks that are held or awaited. They belong to no namespace.",
+    type: "Type",
+    types: { NACOS_LOCK: "Mutex", REENTRANT: "Reentrant", NON_REENTRANT: "Non-reentrant" },
+    holder: "Holder",
+    handingOver: "Handing over",
+    holdCount: (count: number) => `Held ${count} times`,
+    acquired: "Acquired",
+    fencingToken: "Fencing token",
+    lease: "Lease",
+    remaining: (remaining: string, lease: string) => `${remaining} of ${lease} left`,
+    waiters: "Waiters",
+    more: (count: number) => `and ${count} more`,
+    none: "No locks are held",
+    noneHint: "A lock is listed while a client holds it or waits for it.",
+  },
+  {
+    title: "分布式锁",
+    subtitle: "正被持有或等待的分布式锁。锁不属于任何命名空间。",
+    type: "类型",
+    types: { NACOS_LOCK: "互斥锁", REENTRANT: "可重入锁", NON_REENTRANT: "不可重入锁" },
+    holder: "持有者",
+    handingOver: "交接中",
+    holdCount: (count) => `重入 ${count} 次`,
+    acquired: "获取时间",
+    fencingToken: "Fencing Token",
+    lease: "租约",
+    remaining: (remaining, lease) => `剩余 ${remaining} / ${lease}`,
+    waiters: "等待者",
+    more: (count) => `另有 ${count} 个`,
+    none: "当前没有被持有的锁",
+    noneHint: "客户端持有或等待某个锁时，它会显示在这里。",
+  },
+);
