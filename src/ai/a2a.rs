@@ -1,0 +1,223 @@
+//! A2A agent cards and their endpoints. A card has no drafts: a release is online immediately.
+
+mod card;
+mod endpoints;
+mod layout;
+
+use crate::Action::{Read, Write};
+use crate::Verb::{Delete, Get, Post, Put};
+use crate::lifecycle::{ResourceType, Resources};
+use crate::record::{Record, Version};
+use crate::store::{File, Key, Store};
+use crate::{Context, Error, Response, Result, Route, Rpc, search};
+use card::{Content, Registration};
+use serde_json::{Value, json};
+
+pub fn rpcs() -> Vec<Rpc> {
+    const NAME: &str = "agentName";
+    const ENDPOINT: &str = "AgentEndpointResponse";
+    vec![
+        Rpc::new("QueryAgentCardRequest", "QueryAgentCardResponse", Read, NAME, query_rpc),
+        Rpc::new("ReleaseAgentCardRequest", "ReleaseAgentCardResponse", Write, NAME, release),
+        Rpc::new("AgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::single).ephemeral(),
+        Rpc::new("BatchAgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::batch).ephemeral(),
+    ]
+}
+
+pub fn routes() -> Vec<Route> {
+    let named = [
+        Route::admin(Get, "/a2a", get).parameters("agentName! version registrationType"),
+        Route::admin(Post, "/a2a", create).parameters("&agentCard! agentName registrationType"),
+        Route::admin(Put, "/a2a", update)
+            .parameters("&agentCard! agentName registrationType setAsLatest:b"),
+        Route::admin(Delete, "/a2a", delete).parameters("agentName! version"),
+        Route::admin(Get, "/a2a/version/list", versions).parameters("agentName!"),
+    ];
+    let list =
+        Route::admin(Get, "/a2a/list", list).parameters("agentName search pageNo:i pageSize:i");
+    named.into_iter().map(|route| route.named("agentName")).chain([list.authenticated()]).collect()
+}
+
+pub(crate) struct Agent;
+
+impl ResourceType for Agent {
+    type Content = Content;
+    const KIND: &'static str = "agent";
+    const PATH: &'static str = "/a2a";
+    const NAME_FIELD: &'static str = "agentName";
+
+    fn version_files(record: &Record, version: &Version, content: &Content) -> Result<Vec<File>> {
+        Ok(vec![layout::card_file(record, version, content)])
+    }
+
+    fn index_keys(record: &Record) -> Vec<Key> {
+        vec![layout::index_key(&record.name)]
+    }
+
+    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<File>> {
+        Ok(Vec::from_iter(latest.map(|content| layout::index_file(record, content))))
+    }
+
+    fn foreign_names(store: &Store, namespace: &str) -> Vec<String> {
+        layout::names(store, namespace)
+    }
+
+    fn foreign_record(
+        store: &Store,
+        namespace: &str,
+        name: &str,
+        _: Option<&Record>,
+    ) -> Result<Option<Record>> {
+        layout::read_record(store, namespace, name)
+    }
+
+    fn foreign_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {
+        layout::read_content(store, record, version)
+    }
+
+    fn not_found(name: &str) -> Error {
+        Error::not_found(format!("agent `{name}` not found"))
+    }
+}
+
+/// An optional parameter. The Python maintainer SDK sends an absent one as `None`.
+fn optional<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
+    cx.param(name).filter(|value| *value != "None")
+}
+
+fn registration(cx: &Context) -> Result<Option<Registration>> {
+    optional(cx, "registrationType").map(Registration::parse).transpose()
+}
+
+/// Nacos' `AgentCardDetailInfo`.
+async fn query(cx: &Context) -> Result<Value> {
+    let (name, registration) = (cx.required("agentName")?, registration(cx)?);
+    let (resources, wanted) = (Resources::<Agent>::new(cx), optional(cx, "version"));
+    let record = resources.get(name).await?;
+    let version = record.resolve(wanted, None).ok_or_else(|| {
+        let version = wanted.unwrap_or("latest");
+        Error::not_found(format!("version `{version}` of agent `{name}` not found"))
+    })?;
+    let content = resources.content(&record, version).await?;
+    let mut card = content.to_json();
+    if registration.unwrap_or(content.registration) == Registration::Service {
+        endpoints::inject(cx, name, &version.version, &mut card).await?;
+    }
+    card["latestVersion"] = record.latest().is_some_and(|it| it.version == version.version).into();
+    Ok(card)
+}
+
+async fn query_rpc(cx: &Context) -> Result<Value> {
+    Ok(json!({"agentCardDetailInfo": query(cx).await?}))
+}
+
+async fn get(cx: &Context) -> Result<Response> {
+    Ok(Response::data(query(cx).await?))
+}
+
+/// Stores a version that does not exist yet. `check` may reject the agent's current state.
+async fn add_version(
+    cx: &Context,
+    content: Content,
+    as_latest: bool,
+    check: impl Fn(&Record) -> Result<()>,
+) -> Result<()> {
+    let (name, version) = (content.name().to_owned(), content.version().to_owned());
+    layout::check_keys(cx.store(), cx.namespace(), &name, &version)?;
+    let description = content.card["description"].clone();
+    let add = |record: &mut Record| {
+        check(record)?;
+        let added = record.add_online(&version, as_latest)?;
+        added.extra.insert("description".to_owned(), description.clone());
+        Ok(version.clone())
+    };
+    Resources::<Agent>::new(cx).save(&name, content, add).await.map(drop)
+}
+
+/// Every replica of an agent releases its card when it starts, so a version that exists is no
+/// error.
+async fn release(cx: &Context) -> Result<Value> {
+    let content = Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Service))?;
+    let (name, version) = (content.name().to_owned(), content.version().to_owned());
+    let as_latest = cx.flag("setAsLatest")?.unwrap_or(false);
+    match add_version(cx, content, as_latest, |_| Ok(())).await {
+        Err(error) if error.is_conflict() => {
+            let record = Resources::<Agent>::new(cx).find(&name).await?;
+            record.filter(|record| record.version(&version).is_some()).ok_or(error)?;
+        }
+        result => result?,
+    }
+    Ok(json!({}))
+}
+
+async fn create(cx: &Context) -> Result<Response> {
+    let content = Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Url))?;
+    let check = |record: &Record| match record.is_new() {
+        true => Ok(()),
+        false => Err(Error::conflict(format!("agent `{}` already exists", record.name))),
+    };
+    add_version(cx, content, true, check).await?;
+    Ok(Response::ok())
+}
+
+/// Adds a version, or changes the registration type or the latest mark of one. Cards are immutable.
+async fn update(cx: &Context) -> Result<Response> {
+    let mut content = Content::from_request(cx, Registration::Url)?;
+    let (name, version) = (content.name().to_owned(), content.version().to_owned());
+    let as_latest = cx.flag("setAsLatest")?.unwrap_or(false);
+    let resources = Resources::<Agent>::new(cx);
+    let record = resources.get(&name).await?;
+    let existing = record.version(&version);
+    let base = existing.or(record.latest()).ok_or_else(|| Agent::not_found(&name))?;
+    let base = resources.content(&record, base).await?;
+    content.registration = registration(cx)?.unwrap_or(base.registration);
+    if existing.is_none() {
+        add_version(cx, content, as_latest, |_| Ok(())).await?;
+        return Ok(Response::ok());
+    }
+    if content.card != base.card {
+        return Err(Error::conflict(format!(
+            "version `{version}` of agent `{name}` has a different card; publish a new version"
+        )));
+    }
+    let change = |record: &mut Record| {
+        record.version(&version).ok_or_else(|| Agent::not_found(&name))?;
+        if as_latest {
+            record.set_latest(&version)?;
+        }
+        Ok(version.clone())
+    };
+    resources.overwrite(&name, content, change).await?;
+    Ok(Response::ok())
+}
+
+/// As in Nacos, deleting what does not exist succeeds.
+async fn delete(cx: &Context) -> Result<Response> {
+    let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
+    let Some(record) = resources.find(name).await? else { return Ok(Response::ok()) };
+    match optional(cx, "version") {
+        None => resources.delete(name).await?,
+        Some(version) if record.version(version).is_some() => {
+            resources.update(name, |record| record.remove_version(version)).await?;
+        }
+        Some(_) => {}
+    }
+    Ok(Response::ok())
+}
+
+async fn versions(cx: &Context) -> Result<Response> {
+    let record = Resources::<Agent>::new(cx).get(cx.required("agentName")?).await?;
+    Ok(Response::data(layout::version_details(&record)))
+}
+
+async fn list(cx: &Context) -> Result<Response> {
+    let (page, records) = (cx.page(100)?, search::filter::<Agent>(cx).await?);
+    let resources = Resources::<Agent>::new(cx);
+    let (total, mut items) = (records.len(), Vec::new());
+    for record in page.slice(records) {
+        if let Some(latest) = record.latest() {
+            items.push(layout::summary(&record, &resources.content(&record, latest).await?));
+        }
+    }
+    Ok(Response::page(total, page, items))
+}

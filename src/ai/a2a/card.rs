@@ -1,0 +1,192 @@
+//! Agent cards of A2A 0.x and 1.0. A card is completed so that clients of either form can read it;
+//! no member that its publisher gave is changed.
+
+use crate::document::Shape::{self, Flag, List, Object, Text};
+use crate::document::{self, items, text};
+use crate::{Context, Error, Result};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+const INTERFACES: Shape = List(&Object(&[
+    ("url", Text),
+    ("transport", Text),
+    ("protocolBinding", Text),
+    ("protocolVersion", Text),
+    ("tenant", Text),
+]));
+const SKILL: Shape = Object(&[
+    ("id", Text),
+    ("name", Text),
+    ("description", Text),
+    ("tags", Shape::TEXTS),
+    ("examples", Shape::TEXTS),
+    ("inputModes", Shape::TEXTS),
+    ("outputModes", Shape::TEXTS),
+]);
+const CAPABILITIES: Shape = Object(&[
+    ("streaming", Flag),
+    ("pushNotifications", Flag),
+    ("stateTransitionHistory", Flag),
+    ("extendedAgentCard", Flag),
+    ("extensions", Shape::OBJECTS),
+]);
+const CARD: Shape = Object(&[
+    ("name", Text),
+    ("version", Text),
+    ("description", Text),
+    ("protocolVersion", Text),
+    ("url", Text),
+    ("preferredTransport", Text),
+    ("iconUrl", Text),
+    ("documentationUrl", Text),
+    ("supportsAuthenticatedExtendedCard", Flag),
+    ("supportedInterfaces", INTERFACES),
+    ("additionalInterfaces", INTERFACES),
+    ("capabilities", CAPABILITIES),
+    ("skills", List(&SKILL)),
+    ("provider", Object(&[("organization", Text), ("url", Text)])),
+    ("securitySchemes", Shape::OBJECT),
+    ("security", Shape::OBJECTS),
+    ("signatures", Shape::OBJECTS),
+    ("defaultInputModes", Shape::TEXTS),
+    ("defaultOutputModes", Shape::TEXTS),
+]);
+
+/// Where the addresses of a served card come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Registration {
+    /// The card as published.
+    Url,
+    /// The live endpoints of its version.
+    Service,
+}
+
+impl Registration {
+    pub fn parse(text: &str) -> Result<Self> {
+        match text.to_ascii_uppercase().as_str() {
+            "URL" => Ok(Self::Url),
+            "SERVICE" => Ok(Self::Service),
+            _ => Err(Error::invalid("`registrationType` must be `URL` or `SERVICE`")),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Content {
+    /// Always an object.
+    pub card: Value,
+    pub registration: Registration,
+}
+
+impl Content {
+    pub fn from_request(cx: &Context, registration: Registration) -> Result<Self> {
+        let card = CARD.read(cx, "agentCard")?.ok_or_else(|| Error::missing("agentCard"))?;
+        let name = text(&card["name"]).ok_or_else(|| Error::missing("agentCard.name"))?;
+        let version = text(&card["version"]).ok_or_else(|| Error::missing("agentCard.version"))?;
+        check_name(name)?;
+        document::check_version(version)?;
+        if cx.param("agentName").is_some_and(|given| given != name) {
+            return Err(Error::invalid("`agentName` differs from `agentCard.name`"));
+        }
+        Self::new(card, registration)
+    }
+
+    pub fn new(mut card: Value, registration: Registration) -> Result<Self> {
+        CARD.conform("agentCard", &mut card)?;
+        document::remove(&mut card, "registrationType");
+        document::remove(&mut card, "latestVersion");
+        complete_interfaces(&mut card)?;
+        fill(&mut card, "description", json!(""));
+        fill(&mut card, "capabilities", json!({}));
+        for name in ["skills", "defaultInputModes", "defaultOutputModes"] {
+            fill(&mut card, name, json!([]));
+        }
+        let old = card["supportsAuthenticatedExtendedCard"].clone();
+        fill(&mut card["capabilities"], "extendedAgentCard", old);
+        let new = card["capabilities"]["extendedAgentCard"].clone();
+        fill(&mut card, "supportsAuthenticatedExtendedCard", new);
+        Ok(Self { card, registration })
+    }
+
+    pub fn name(&self) -> &str {
+        self.card["name"].as_str().unwrap_or_default()
+    }
+
+    pub fn version(&self) -> &str {
+        self.card["version"].as_str().unwrap_or_default()
+    }
+
+    /// The card with its `registrationType`.
+    pub fn to_json(&self) -> Value {
+        let mut card = self.card.clone();
+        card["registrationType"] = json!(self.registration);
+        card
+    }
+}
+
+pub fn check_name(name: &str) -> Result<()> {
+    let is_printable = name.bytes().all(|byte| (b' '..=b'~').contains(&byte));
+    match is_printable && name.len() <= 64 {
+        true => Ok(()),
+        false => {
+            Err(Error::invalid("an agent's name must have 1 to 64 printable ASCII characters"))
+        }
+    }
+}
+
+/// Sets a member of an object if it is absent or empty.
+fn fill(object: &mut Value, name: &str, value: Value) {
+    if !value.is_null() && (object[name].is_null() || object[name] == "") {
+        object[name] = value;
+    }
+}
+
+/// Gives an interface both names of its transport, and the card's defaults.
+fn complete_interface(interface: &Value, card: &Value) -> Value {
+    let mut interface = interface.clone();
+    let transport = [&interface["protocolBinding"], &interface["transport"]]
+        .into_iter()
+        .chain([&card["preferredTransport"]])
+        .find_map(text);
+    let transport = json!(transport);
+    fill(&mut interface, "protocolBinding", transport.clone());
+    fill(&mut interface, "transport", transport);
+    fill(&mut interface, "protocolVersion", card["protocolVersion"].clone());
+    interface
+}
+
+fn complete_interfaces(card: &mut Value) -> Result<()> {
+    let complete = |list: &[Value]| -> Vec<Value> {
+        list.iter().map(|interface| complete_interface(interface, card)).collect()
+    };
+    let mut additional = complete(items(&card["additionalInterfaces"]));
+    let mut supported = complete(items(&card["supportedInterfaces"]));
+    if supported.is_empty() {
+        let main = complete_interface(&json!({"url": card["url"]}), card);
+        let others = additional.iter().filter(|interface| **interface != main).cloned();
+        supported = [main.clone()].into_iter().chain(others).collect();
+    } else if additional.is_empty() {
+        additional = supported[1..].to_vec();
+    }
+    let is_complete = |interface: &Value| {
+        ["url", "protocolBinding", "protocolVersion"]
+            .iter()
+            .all(|it| text(&interface[it]).is_some())
+    };
+    if !supported.iter().all(is_complete) {
+        return Err(Error::invalid(
+            "a card needs `agentCard.supportedInterfaces`, each with url, protocolBinding and \
+             protocolVersion, or `agentCard.url`, `agentCard.preferredTransport` and \
+             `agentCard.protocolVersion`",
+        ));
+    }
+    fill(card, "url", supported[0]["url"].clone());
+    fill(card, "preferredTransport", supported[0]["protocolBinding"].clone());
+    fill(card, "protocolVersion", supported[0]["protocolVersion"].clone());
+    // A second pass must change nothing, so the defaults that were just set are applied too.
+    card["additionalInterfaces"] =
+        additional.iter().map(|interface| complete_interface(interface, card)).collect();
+    card["supportedInterfaces"] = supported.into();
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! Live endpoints of an agent's version: ephemeral instances, described by their metadata.
+
+use super::{card, layout};
+use crate::document::Shape::{self, Flag, List, Object, Text};
+use crate::document::{self, compact, items, text};
+use crate::store::{Instance, Service};
+use crate::{Context, Error, Result};
+use nacre_transport::outbound::authority;
+use serde_json::{Value, json};
+
+const BATCH_MAX: usize = 1000;
+
+const ENDPOINT: Shape = Object(&[
+    ("version", Text),
+    ("transport", Text),
+    ("path", Text),
+    ("protocol", Text),
+    ("query", Text),
+    ("protocolVersion", Text),
+    ("tenant", Text),
+    ("supportTls", Flag),
+]);
+
+fn metadata_key(member: &str) -> String {
+    format!("__nacos.agent.endpoint.{member}__")
+}
+
+fn service(cx: &Context, name: &str, version: &str) -> Service {
+    let name = format!("{}::{version}", layout::encode(name));
+    Service::new(cx.namespace(), "agent-endpoints", name)
+}
+
+/// The service of an endpoint. As in Nacos, the card need not exist yet.
+fn service_of(cx: &Context, endpoint: &Value) -> Result<Service> {
+    let name = cx.required("agentName")?;
+    let version = text(&endpoint["version"]).ok_or_else(|| Error::missing("endpoint.version"))?;
+    card::check_name(name)?;
+    document::check_version(version)?;
+    Ok(service(cx, name, version))
+}
+
+fn instance(endpoint: &Value) -> Result<Instance> {
+    let host = document::host("endpoint.address", &endpoint["address"])?;
+    let mut instance = Instance::new(&host, document::port("endpoint.port", &endpoint["port"])?);
+    let tls = if endpoint["supportTls"] == true { "true" } else { "false" };
+    let transport = text(&endpoint["transport"]).unwrap_or("JSONRPC");
+    let optional = ["path", "protocol", "query", "protocolVersion", "tenant"]
+        .map(|member| (member, text(&endpoint[member]).unwrap_or_default()));
+    let members = optional.into_iter().chain([("supportTls", tls), ("transport", transport)]);
+    instance.metadata.extend(members.map(|(name, value)| (metadata_key(name), value.to_owned())));
+    Ok(instance)
+}
+
+/// Replaces or removes this connection's endpoints of one version.
+pub async fn single(cx: &Context) -> Result<Value> {
+    let endpoint = ENDPOINT.read(cx, "endpoint")?.ok_or_else(|| Error::missing("endpoint"))?;
+    let (service, kind) = (service_of(cx, &endpoint)?, cx.required("type")?);
+    match kind {
+        "registerEndpoint" => cx.register_endpoints(&service, vec![instance(&endpoint)?]).await?,
+        "deregisterEndpoint" => cx.deregister_endpoints(&service).await?,
+        _ => {
+            return Err(Error::invalid(
+                "`type` must be `registerEndpoint` or `deregisterEndpoint`",
+            ));
+        }
+    }
+    Ok(json!({"type": kind}))
+}
+
+/// Replaces this connection's endpoints of one version.
+pub async fn batch(cx: &Context) -> Result<Value> {
+    let endpoints = List(&ENDPOINT).read(cx, "endpoints")?.unwrap_or_default();
+    let endpoints = items(&endpoints);
+    let first = endpoints.first().ok_or_else(|| Error::missing("endpoints"))?;
+    if endpoints.len() > BATCH_MAX {
+        crate::metrics::limit_reached("agent_endpoints");
+        return Err(Error::invalid(format!("a batch can have {BATCH_MAX} endpoints")));
+    }
+    if endpoints.iter().any(|endpoint| endpoint["version"] != first["version"]) {
+        return Err(Error::invalid("all endpoints of a batch must have the same version"));
+    }
+    let instances = endpoints.iter().map(instance).collect::<Result<_>>()?;
+    cx.register_endpoints(&service_of(cx, first)?, instances).await?;
+    Ok(json!({"type": "batchRegisterEndpoint"}))
+}
+
+fn interface(instance: &Instance, card: &Value) -> Value {
+    let member = |name| {
+        instance.metadata.get(&metadata_key(name)).map(String::as_str).filter(|it| !it.is_empty())
+    };
+    let scheme = match member("protocol").unwrap_or("http").to_ascii_lowercase() {
+        scheme if scheme == "http" && member("supportTls") == Some("true") => "https".to_owned(),
+        scheme => scheme,
+    };
+    let mut url = format!("{scheme}://{}", authority(&instance.ip, Some(instance.port)));
+    for (separator, part) in [('/', member("path")), ('?', member("query"))] {
+        if let Some(part) = part {
+            url.push(separator);
+            url.push_str(part.strip_prefix(separator).unwrap_or(part));
+        }
+    }
+    let transport = member("transport").unwrap_or("JSONRPC");
+    compact(json!({
+        "url": url,
+        "transport": transport,
+        "protocolBinding": transport,
+        "protocolVersion": member("protocolVersion").or(card["protocolVersion"].as_str()),
+        "tenant": member("tenant"),
+    }))
+}
+
+/// Replaces the addresses of a card with its live endpoints, if there are any.
+pub async fn inject(cx: &Context, name: &str, version: &str, card: &mut Value) -> Result<()> {
+    let instances = cx.store().instances(&service(cx, name, version)).await?;
+    let healthy = instances.iter().filter(|instance| instance.healthy);
+    let mut interfaces: Vec<_> = healthy.map(|instance| interface(instance, card)).collect();
+    if interfaces.is_empty() {
+        return Ok(());
+    }
+    let preferred = card["preferredTransport"].as_str().unwrap_or_default();
+    let is_other = |interface: &Value| {
+        !interface["transport"].as_str().is_some_and(|own| own.eq_ignore_ascii_case(preferred))
+    };
+    // Clients of 1.0 use the first interface that they support.
+    interfaces.sort_by_cached_key(|interface| (is_other(interface), interface.to_string()));
+    interfaces.dedup();
+    // Clients of 0.x call `url`, so a random choice spreads them over the endpoints.
+    let candidates = interfaces.partition_point(|it| is_other(it) == is_other(&interfaces[0]));
+    let chosen = &interfaces[rand::random_range(0..candidates)];
+    let members = json!({
+        "url": chosen["url"],
+        "preferredTransport": chosen["transport"],
+        "protocolVersion": chosen["protocolVersion"],
+        "supportedInterfaces": interfaces,
+        "additionalInterfaces": interfaces,
+    });
+    document::merge(card, members);
+    Ok(())
+}

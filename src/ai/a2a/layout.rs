@@ -1,0 +1,135 @@
+//! The configs in which Nacos 3.1 and 3.2 store agent cards.
+
+use super::card::{Content, Registration};
+use crate::document::{self, date, items, parse_date, text};
+use crate::record::{Record, Version};
+use crate::store::{File, Key, Store};
+use crate::{Error, Result};
+use serde_json::{Value, json};
+
+const INDEX_GROUP: &str = "agent";
+const CARD_GROUP: &str = "agent-version";
+
+const ENCODED_PREFIX: &str = "____:";
+const DATA_ID_BYTES_MAX: usize = 255;
+
+/// A name as part of a data ID or service name: `Nacos Agent` becomes `____:Nacos_032Agent`.
+pub fn encode(name: &str) -> String {
+    let is_kept = |it: char| it.is_alphabetic() || "-.:".contains(it);
+    if name.chars().all(is_kept) {
+        return name.to_owned();
+    }
+    let one = |it: char| match is_kept(it) {
+        true => it.to_string(),
+        false => format!("_{:03}", u32::from(it)),
+    };
+    std::iter::once(ENCODED_PREFIX.to_owned()).chain(name.chars().map(one)).collect()
+}
+
+pub fn index_key(name: &str) -> Key {
+    Key::new(INDEX_GROUP, encode(name))
+}
+
+fn card_key(name: &str, version: &str) -> Key {
+    Key::new(CARD_GROUP, format!("{}-{version}", encode(name)))
+}
+
+fn file(record: &Record, key: Key, content: &Value) -> File {
+    let tags = format!("nacos.internal.config={}", key.group);
+    File { tags, app_name: record.name.clone(), ..File::json(key, content.to_string()) }
+}
+
+pub fn card_file(record: &Record, version: &Version, content: &Content) -> File {
+    file(record, card_key(&record.name, &version.version), &content.to_json())
+}
+
+pub fn index_file(record: &Record, latest: &Content) -> File {
+    file(record, index_key(&record.name), &summary(record, latest))
+}
+
+/// Nacos' `AgentCardVersionInfo`.
+pub fn summary(record: &Record, latest: &Content) -> Value {
+    const BASIC: &[&str] =
+        &["protocolVersion", "name", "description", "version", "iconUrl", "capabilities", "skills"];
+    let mut summary = document::pick(&latest.card, BASIC);
+    summary["latestPublishedVersion"] = latest.version().into();
+    summary["versionDetails"] = version_details(record);
+    summary["registrationType"] = json!(latest.registration);
+    summary
+}
+
+/// Java clients read `latest`, and the Python SDK reads `isLatest`.
+pub fn version_details(record: &Record) -> Value {
+    let detail = |version: &Version| {
+        let is_latest = record.latest().is_some_and(|latest| latest.version == version.version);
+        json!({
+            "version": version.version,
+            "createdAt": date(version.create_time),
+            "updatedAt": date(version.update_time),
+            "latest": is_latest,
+            "isLatest": is_latest,
+        })
+    };
+    record.online().map(detail).collect()
+}
+
+fn read(store: &Store, namespace: &str, key: &Key) -> Option<Value> {
+    Some(serde_json::from_str(&store.get(namespace, key)?.content).unwrap_or_default())
+}
+
+/// Checks that a version's configs would replace nothing else. Applications may use these group
+/// names too, and version `c` of `a-b` has the data ID of version `b-c` of `a`.
+pub fn check_keys(store: &Store, namespace: &str, name: &str, version: &str) -> Result<()> {
+    let keys = [(index_key(name), "versionDetails"), (card_key(name, version), "version")];
+    for (key, member) in keys {
+        let (data_id, group) = (&key.data_id, &key.group);
+        if data_id.len() > DATA_ID_BYTES_MAX {
+            return Err(Error::invalid(format!(
+                "the encoded name and version of the agent exceed {DATA_ID_BYTES_MAX} bytes"
+            )));
+        }
+        let is_other = |config: Value| config["name"] != name || config[member].is_null();
+        if read(store, namespace, &key).is_some_and(is_other) {
+            return Err(Error::conflict(format!(
+                "config {data_id} in group {group} exists and does not belong to agent `{name}`"
+            )));
+        }
+    }
+    Ok(())
+}
+
+pub fn names(store: &Store, namespace: &str) -> Vec<String> {
+    let name = |key: &Key| {
+        let index = read(store, namespace, key)?;
+        text(&index["name"]).filter(|name| encode(name) == key.data_id).map(str::to_owned)
+    };
+    store.list(namespace, INDEX_GROUP).iter().filter_map(name).collect()
+}
+
+pub fn read_record(store: &Store, namespace: &str, name: &str) -> Result<Option<Record>> {
+    let index = read(store, namespace, &index_key(name)).filter(|index| index["name"] == name);
+    let Some(index) = index else { return Ok(None) };
+    let mut record = Record::new(name);
+    namespace.clone_into(&mut record.namespace);
+    for detail in items(&index["versionDetails"]) {
+        if let Some(name) = text(&detail["version"]).filter(|it| record.version(it).is_none()) {
+            let version = record.add_online(name, index["latestPublishedVersion"] == name)?;
+            version.create_time = parse_date(&detail["createdAt"]).unwrap_or_default();
+            version.update_time = parse_date(&detail["updatedAt"]).unwrap_or_default();
+            version.publish_time = version.create_time;
+        }
+    }
+    Ok((!record.versions.is_empty()).then_some(record))
+}
+
+pub fn read_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {
+    let key = card_key(&record.name, &version.version);
+    let card = read(store, &record.namespace, &key).unwrap_or_default();
+    let registration = text(&card["registrationType"]).and_then(|it| Registration::parse(it).ok());
+    Content::new(card, registration.unwrap_or(Registration::Url)).map_err(|error| {
+        let (id, reason) = (&key.data_id, error.message);
+        Error::internal(format!(
+            "config {id} in group {CARD_GROUP} is missing or invalid: {reason}"
+        ))
+    })
+}

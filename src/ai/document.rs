@@ -1,0 +1,137 @@
+//! Users' JSON documents. They are kept as trees, so that unknown members are preserved; the
+//! members that typed clients parse are checked, because one bad document would fail their lists.
+
+use crate::{Context, Error, Result};
+use chrono::{DateTime, SecondsFormat};
+use serde_json::Value;
+
+/// The expected type of a member. Null counts as absent.
+#[derive(Debug, Clone, Copy)]
+pub enum Shape {
+    Text,
+    Flag,
+    Object(&'static [(&'static str, Shape)]),
+    List(&'static Shape),
+    /// An object with arbitrary keys.
+    Map(&'static Shape),
+}
+
+impl Shape {
+    pub const OBJECT: Self = Self::Object(&[]);
+    pub const OBJECTS: Self = Self::List(&Self::OBJECT);
+    pub const TEXTS: Self = Self::List(&Self::Text);
+
+    /// Checks `value`, and removes the null members of the objects that the shape describes.
+    pub fn conform(self, path: &str, value: &mut Value) -> Result<()> {
+        match (self, value) {
+            (Self::Text, Value::String(_)) | (Self::Flag, Value::Bool(_)) => Ok(()),
+            // The members of an undescribed object, such as a JSON schema, may need their nulls.
+            (Self::Object([]), Value::Object(_)) => Ok(()),
+            (Self::Object(members), Value::Object(object)) => {
+                object.retain(|_, member| !member.is_null());
+                members.iter().try_for_each(|(name, shape)| match object.get_mut(*name) {
+                    Some(member) => shape.conform(&format!("{path}.{name}"), member),
+                    None => Ok(()),
+                })
+            }
+            (Self::List(shape), Value::Array(items)) => {
+                let path = format!("{path}[]");
+                items.iter_mut().try_for_each(|item| shape.conform(&path, item))
+            }
+            (Self::Map(shape), Value::Object(object)) => {
+                let path = format!("{path}.*");
+                object.values_mut().try_for_each(|item| shape.conform(&path, item))
+            }
+            (shape, _) => {
+                let expected = match shape {
+                    Self::Text => "a string",
+                    Self::Flag => "a boolean",
+                    Self::Object(_) | Self::Map(_) => "an object",
+                    Self::List(_) => "an array",
+                };
+                Err(Error::invalid(format!("`{path}` must be {expected}")))
+            }
+        }
+    }
+
+    /// Reads and checks a JSON parameter.
+    pub fn read(self, cx: &Context, name: &str) -> Result<Option<Value>> {
+        let mut value = cx.json::<Value>(name)?.filter(|value| !value.is_null());
+        value.as_mut().map(|value| self.conform(name, value)).transpose()?;
+        Ok(value)
+    }
+}
+
+/// A string that is not blank.
+pub fn text(value: &Value) -> Option<&str> {
+    value.as_str().filter(|text| !text.trim().is_empty())
+}
+
+/// The items of an array; none for any other value.
+pub fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Removes a member of an object, and returns it or null.
+pub fn remove(object: &mut Value, name: &str) -> Value {
+    object.as_object_mut().and_then(|object| object.remove(name)).unwrap_or_default()
+}
+
+/// Copies the members of `members` that are not null into `object`.
+pub fn merge(object: &mut Value, members: Value) {
+    if let (Value::Object(object), Value::Object(members)) = (object, members) {
+        object.extend(members.into_iter().filter(|(_, value)| !value.is_null()));
+    }
+}
+
+/// An object with the members of `members` that are not null.
+pub fn compact(members: Value) -> Value {
+    let mut object = Value::Object(serde_json::Map::new());
+    merge(&mut object, members);
+    object
+}
+
+/// An object with those of the named members that `object` has.
+pub fn pick(object: &Value, names: &[&str]) -> Value {
+    compact(names.iter().map(|name| (*name, object[name].clone())).collect())
+}
+
+/// A port, given as a number or as text.
+pub fn port(path: &str, value: &Value) -> Result<u16> {
+    let number = value.as_u64().or_else(|| value.as_str()?.trim().parse().ok());
+    let port = number.and_then(|number| u16::try_from(number).ok()).filter(|port| *port != 0);
+    port.ok_or_else(|| Error::invalid(format!("`{path}` must be a port from 1 to 65535")))
+}
+
+/// A host name or an IP address; an IPv6 address loses its brackets.
+pub fn host(path: &str, value: &Value) -> Result<String> {
+    let host = text(value).ok_or_else(|| Error::missing(path))?.trim_matches(['[', ']']);
+    let is_name = (1..=253).contains(&host.len())
+        && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+    match is_name || host.parse::<std::net::IpAddr>().is_ok() {
+        true => Ok(host.to_owned()),
+        false => Err(Error::invalid(format!("`{path}` must be a host name or an IP address"))),
+    }
+}
+
+/// Checks a version that becomes part of a data ID and of the service name `name::version`.
+pub fn check_version(version: &str) -> Result<()> {
+    let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    match (1..=64).contains(&version.len()) && version.bytes().all(is_valid) {
+        true => Ok(()),
+        false => {
+            Err(Error::invalid("a version must have 1 to 64 letters, digits, `-`, `.` or `_`"))
+        }
+    }
+}
+
+/// Formats milliseconds since the epoch as `2025-01-31T12:00:00Z`.
+pub fn date(ms: u64) -> String {
+    let time = DateTime::from_timestamp_millis(ms as i64).unwrap_or_default();
+    time.to_rfc3339_opts(SecondsFormat::Secs, true)
+}
+
+/// The inverse of [`date`].
+pub fn parse_date(value: &Value) -> Option<u64> {
+    DateTime::parse_from_rfc3339(value.as_str()?).ok()?.timestamp_millis().try_into().ok()
+}

@@ -1,0 +1,172 @@
+//! The routes that search a registry and copy MCP servers from it.
+
+use super::source::{self, SOURCES, Source};
+use crate::document::{self, compact, items, text};
+use crate::lifecycle::Resources;
+use crate::mcp::Mcp;
+use crate::mcp::spec::Specification;
+use crate::mcp::write::{self, Mode};
+use crate::registry::server_json;
+use crate::{Context, Error, Response, Result};
+use serde_json::{Value, json};
+
+const ITEMS_MAX: usize = 500;
+
+pub async fn sources(cx: &Context) -> Result<Response> {
+    let is_wanted = cx.param("resourceType").is_none_or(|kind| kind == "mcp");
+    let configured = &crate::settings().import_endpoints;
+    let enabled = SOURCES.iter().filter(|(id, _)| is_wanted && configured.contains_key(*id));
+    let describe = |(id, name): &(&str, &str)| {
+        json!({
+            "sourceId": id,
+            "pluginName": id,
+            "displayName": name,
+            "description": "MCP servers from a registry with the community's API",
+            "resourceTypes": ["mcp"],
+            "enabled": true,
+            "capabilities": ["search", "validate", "execute"],
+        })
+    };
+    Ok(Response::data(enabled.map(describe).collect::<Vec<_>>()))
+}
+
+pub async fn search(cx: &Context) -> Result<Response> {
+    let source = Source::from_request(cx)?;
+    let limit = cx.integer("limit")?.unwrap_or(30).clamp(1, 100);
+    let mut query = vec![("limit", limit.to_string()), ("version", "latest".to_owned())];
+    query.extend(cx.param("query").map(|search| ("search", search.to_owned())));
+    query.extend(cx.param("cursor").map(|cursor| ("cursor", cursor.to_owned())));
+    let page = source.search(query).await?;
+    let describe = |entry: &Value| {
+        let server = source::server(entry);
+        let mut item = document::pick(server, &["name", "version", "description"]);
+        item["externalId"] = text(&server["name"])?.into();
+        item["metadata"] = compact(json!({"repository": server["repository"]["url"].as_str()}));
+        Some(item)
+    };
+    let found: Vec<_> = items(&page["servers"]).iter().filter_map(describe).collect();
+    // Nacos' registry also sends a cursor with its last page.
+    let cursor = text(&page["metadata"]["nextCursor"]).filter(|_| !found.is_empty());
+    let data = json!({"items": found, "nextCursor": cursor, "hasMore": cursor.is_some()});
+    Ok(Response::data(compact(data)))
+}
+
+/// What an import would do with one selected server.
+enum Verdict {
+    Add(Specification),
+    Replace(Specification),
+    Conflict,
+    Invalid(Error),
+}
+
+struct Plan {
+    /// Each server's name and version, and its verdict.
+    items: Vec<(Value, Verdict)>,
+    /// A digest of what the source sent.
+    token: String,
+}
+
+fn selected(cx: &Context) -> Result<Vec<(String, String)>> {
+    let selected: Vec<Value> = cx.required_json("selectedItems")?;
+    if selected.len() > ITEMS_MAX {
+        crate::metrics::limit_reached("import_items");
+        return Err(Error::invalid(format!("an import can have {ITEMS_MAX} items")));
+    }
+    let address = |item: &Value| {
+        let name = text(&item["externalId"]).or(text(&item["name"]));
+        let name = name.ok_or_else(|| Error::missing("selectedItems[].externalId"))?;
+        let version = text(&item["version"]).unwrap_or("latest");
+        // Both become path segments, which must not lead out of the registry's API.
+        if [name, version].iter().any(|segment| segment.split('/').any(|it| it == "..")) {
+            return Err(Error::invalid("`selectedItems` must not contain `..`"));
+        }
+        Ok((name.to_owned(), version.to_owned()))
+    };
+    selected.iter().map(address).collect()
+}
+
+async fn plan(cx: &Context) -> Result<Plan> {
+    let (source, wanted) = (Source::from_request(cx)?, selected(cx)?);
+    let overwrite = cx.flag("overwriteExisting")?.unwrap_or(false);
+    let servers = source.read(wanted.clone()).await?;
+    let token = crate::naming::sha256_hex(json!(servers).to_string().as_bytes());
+    let mut items = Vec::new();
+    for ((name, version), server) in wanted.into_iter().zip(servers) {
+        let mut item = json!({"externalId": name, "name": name, "version": version});
+        let server = server.filter(|server| server["name"] == name.as_str());
+        let server = server.ok_or_else(|| Error::not_found("the source has no such server"));
+        let verdict = match server.and_then(|it| server_json::specification(cx.namespace(), it)) {
+            Err(error) => Verdict::Invalid(error),
+            Ok(spec) => {
+                item["version"] = spec.version.as_str().into();
+                let record = Resources::<Mcp>::new(cx).find(&spec.name).await?;
+                match record.is_some_and(|record| record.version(&spec.version).is_some()) {
+                    false => Verdict::Add(spec),
+                    true if overwrite => Verdict::Replace(spec),
+                    true => Verdict::Conflict,
+                }
+            }
+        };
+        items.push((item, verdict));
+    }
+    Ok(Plan { items, token })
+}
+
+const EXISTS: &str = "this version exists";
+
+pub async fn validate(cx: &Context) -> Result<Response> {
+    let Plan { items, token } = plan(cx).await?;
+    let describe = |(mut item, verdict): (Value, Verdict)| {
+        let members = match verdict {
+            Verdict::Add(_) => json!({"status": "VALID"}),
+            Verdict::Replace(_) => json!({"status": "WARNING", "warnings": [EXISTS]}),
+            Verdict::Conflict => json!({"status": "CONFLICT", "errors": [EXISTS]}),
+            Verdict::Invalid(error) => json!({"status": "INVALID", "errors": [error.message]}),
+        };
+        document::merge(&mut item, members);
+        item
+    };
+    let items: Vec<_> = items.into_iter().map(describe).collect();
+    Ok(Response::data(json!({"validationToken": token, "items": items})))
+}
+
+pub async fn execute(cx: &Context) -> Result<Response> {
+    let skip_invalid = cx.flag("skipInvalid")?.unwrap_or(false);
+    let Plan { items, token } = plan(cx).await?;
+    if cx.param("validationToken").is_some_and(|given| given != token) {
+        return Err(Error::conflict("the selected servers have changed; validate them again"));
+    }
+    for (item, verdict) in items.iter().filter(|_| !skip_invalid) {
+        if let Verdict::Invalid(error) = verdict {
+            let (name, reason) = (&item["name"], &error.message);
+            return Err(Error::invalid(format!("nothing was imported: {name}: {reason}")));
+        }
+    }
+    let mut results = Vec::new();
+    for (mut item, verdict) in items {
+        let (status, reason) = match verdict {
+            Verdict::Add(spec) => store(cx, spec, Mode::Release).await,
+            Verdict::Replace(spec) => store(cx, spec, Mode::Update { as_latest: false }).await,
+            Verdict::Conflict => ("SKIPPED", Some(EXISTS.to_owned())),
+            Verdict::Invalid(error) => ("SKIPPED", Some(error.message)),
+        };
+        document::merge(&mut item, json!({"status": status, "errorMessage": reason}));
+        results.push(item);
+    }
+    let count = |status: &str| results.iter().filter(|item| item["status"] == status).count();
+    Ok(Response::data(json!({
+        "success": count("FAILED") == 0,
+        "totalCount": results.len(),
+        "successCount": count("SUCCESS"),
+        "failedCount": count("FAILED"),
+        "skippedCount": count("SKIPPED"),
+        "results": results,
+    })))
+}
+
+async fn store(cx: &Context, spec: Specification, mode: Mode) -> (&'static str, Option<String>) {
+    match write::save(cx, spec, mode).await {
+        Ok(_) => ("SUCCESS", None),
+        Err(error) => ("FAILED", Some(error.message)),
+    }
+}

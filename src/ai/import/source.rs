@@ -1,0 +1,87 @@
+//! A registry from which MCP servers are imported. Only the operator can configure one.
+
+use super::fetch::{self, Client, FetchError};
+use crate::{Context, Error, Result};
+use nacre_transport::outbound::Endpoint;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+
+/// The IDs and display names of the sources. Both speak the community's registry API.
+pub const SOURCES: [(&str, &str); 2] =
+    [("mcp-official", "Official MCP registry"), ("mcp-registry-protocol", "MCP registry")];
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+
+pub struct Source(Endpoint);
+
+impl Source {
+    /// The source that `resourceType` and `sourceId` select.
+    pub fn from_request(cx: &Context) -> Result<Self> {
+        let (kind, id) = (cx.required("resourceType")?, cx.required("sourceId")?);
+        if kind != "mcp" {
+            return Err(Error::unsupported("only the resource type `mcp` can be imported"));
+        }
+        if !SOURCES.iter().any(|(known, _)| *known == id) {
+            return Err(Error::not_found(format!("import source `{id}` not found")));
+        }
+        let setting = if id == "mcp-official" { "enabled" } else { "endpoint" };
+        let key = format!("nacos.plugin.ai-resource-import.{id}.{setting}");
+        let url = crate::settings().import_endpoints.get(id).ok_or_else(|| {
+            Error::not_found(format!("import source `{id}` is disabled; set {key}"))
+        })?;
+        let url = Endpoint::parse(url).ok().filter(Endpoint::is_http);
+        url.map(Self).ok_or_else(|| Error::internal(format!("{key} is no http or https URL")))
+    }
+
+    /// One page of the latest versions.
+    pub async fn search(self, query: Vec<(&'static str, String)>) -> Result<Value> {
+        let page = fetch::run(self.0, None, move |client| get(client, &[], &query)).await?;
+        match page["servers"].is_array() {
+            true => Ok(page),
+            false => Err(FetchError::Protocol("the list has no servers".to_owned()).into()),
+        }
+    }
+
+    /// The `server.json` of each name and version; `None` if the source does not have it.
+    pub async fn read(self, wanted: Vec<(String, String)>) -> Result<Vec<Option<Value>>> {
+        let read_all = move |client: &Client| {
+            let read = |(name, version): &(String, String)| match get(
+                client,
+                &[name, "versions", version],
+                &[],
+            ) {
+                Ok(entry) => Ok(Some(server(&entry).clone())),
+                Err(FetchError::Status(404)) => Ok(None),
+                Err(error) => Err(error),
+            };
+            wanted.iter().map(read).collect()
+        };
+        Ok(fetch::run(self.0, None, read_all).await?)
+    }
+}
+
+/// The `server.json` of an entry. Early registries do not wrap it.
+pub fn server(entry: &Value) -> &Value {
+    entry.get("server").unwrap_or(entry)
+}
+
+/// Requests a path below the list of servers. The configured URL is that list or the registry's
+/// root, and its query is sent with every request.
+fn get(client: &Client, segments: &[&str], query: &[(&str, String)]) -> Result<Value, FetchError> {
+    let target = &client.server.target;
+    let (path, fixed) = target.split_once('?').unwrap_or((target, ""));
+    let mut target = path.trim_end_matches('/').to_owned();
+    if !target.ends_with("/servers") {
+        target.push_str("/v0/servers");
+    }
+    for segment in segments {
+        target.push('/');
+        target.extend(utf8_percent_encode(segment, ESCAPED));
+    }
+    if !fixed.is_empty() {
+        target.extend(["?", fixed]);
+    }
+    let request = client.agent()?.get(client.url(&target)).header("accept", "application/json");
+    let request = query.iter().fold(request, |request, (name, value)| request.query(name, value));
+    client.json(request.call()?)
+}

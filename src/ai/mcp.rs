@@ -1,0 +1,161 @@
+//! MCP servers: their versions, tools, resources and endpoints.
+
+mod admin;
+mod client;
+pub(crate) mod endpoints;
+mod layout;
+mod publisher;
+pub(crate) mod spec;
+pub(crate) mod write;
+
+use crate::document::{self, date};
+use crate::lifecycle::{ResourceType, Resources, Transition};
+use crate::record::{Record, Version};
+use crate::store::{File, FixedService, Key, Store};
+use crate::{Context, Error, Result, Route};
+use nacre_proto::code::Code;
+use serde_json::{Value, json};
+
+pub use client::rpcs;
+pub(crate) use layout::{published_namespaces, published_summary};
+use spec::Content;
+
+pub fn routes() -> Vec<Route> {
+    let mut routes = admin::routes();
+    routes.extend(client::routes());
+    routes.extend(publisher::routes());
+    routes.extend(crate::lifecycle::routes::<Mcp>());
+    routes
+}
+
+pub(crate) struct Mcp;
+
+impl ResourceType for Mcp {
+    type Content = Content;
+    const KIND: &'static str = "mcp";
+    const PATH: &'static str = "/mcp";
+    const NAME_FIELD: &'static str = "mcpName";
+
+    fn version_files(record: &Record, version: &Version, content: &Content) -> Result<Vec<File>> {
+        Ok(layout::version_files(record, version, content))
+    }
+
+    fn version_service(
+        record: &Record,
+        version: &Version,
+        content: &Content,
+    ) -> Option<FixedService> {
+        endpoints::fixed_service(record, version, content)
+    }
+
+    fn index_keys(record: &Record) -> Vec<Key> {
+        vec![layout::versions_key(id(record))]
+    }
+
+    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<File>> {
+        let latest = record.latest().zip(latest);
+        Ok(Vec::from_iter(latest.map(|(it, content)| layout::versions_file(record, it, content))))
+    }
+
+    fn foreign_names(store: &Store, namespace: &str) -> Vec<String> {
+        layout::names(store, namespace)
+    }
+
+    fn foreign_record(
+        store: &Store,
+        namespace: &str,
+        name: &str,
+        known: Option<&Record>,
+    ) -> Result<Option<Record>> {
+        layout::read_record(store, namespace, name, known.map(id))
+    }
+
+    fn foreign_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {
+        layout::read_content(store, record, version)
+    }
+
+    fn transition_data(record: &Record, version: &str, _: Transition) -> Value {
+        record.version(version).map_or(Value::Null, |version| version_summary(record, version))
+    }
+
+    fn not_found(name: &str) -> Error {
+        Error::not_found(format!("MCP server `{name}` not found"))
+            .with_code(Code::McpServerNotFound)
+    }
+}
+
+/// The ID that names the server's configs.
+pub(crate) fn id(record: &Record) -> &str {
+    record.extra.get("id").and_then(Value::as_str).unwrap_or_default()
+}
+
+fn version_not_found(record: &Record, version: Option<&str>) -> Error {
+    let (name, version) = (&record.name, version.unwrap_or("latest"));
+    Error::not_found(format!("version `{version}` of MCP server `{name}` not found"))
+        .with_code(Code::McpVersionNotFound)
+}
+
+pub(crate) fn is_latest(record: &Record, version: &Version) -> bool {
+    record.latest().is_some_and(|latest| latest.version == version.version)
+}
+
+/// Nacos' `ServerVersionDetail`.
+fn version_detail(record: &Record, version: &Version) -> Value {
+    document::compact(json!({
+        "version": version.version,
+        "release_date": (version.publish_time != 0).then(|| date(version.publish_time)),
+        "is_latest": is_latest(record, version),
+    }))
+}
+
+fn online_versions(record: &Record) -> Value {
+    record.online().map(|version| version_detail(record, version)).collect()
+}
+
+/// Nacos' `McpServerVersionSummary`.
+fn version_summary(record: &Record, version: &Version) -> Value {
+    json!({
+        "version": version.version,
+        "status": version.status,
+        "author": version.author,
+        "description": version.commit_message,
+        "latest": is_latest(record, version),
+        "createTime": version.create_time,
+        "updateTime": version.update_time,
+    })
+}
+
+/// Nacos' `McpServerBasicInfo`.
+fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
+    let mut info = content.server.clone();
+    let mut detail = document::compact(document::remove(&mut info, "versionDetail"));
+    document::merge(&mut detail, version_detail(record, version));
+    let members = json!({
+        "namespaceId": record.namespace,
+        "id": id(record),
+        "name": record.name,
+        "version": version.version,
+        "versionDetail": detail,
+        "enabled": record.enabled,
+    });
+    document::merge(&mut info, members);
+    info
+}
+
+/// Nacos' `McpServerDetailInfo`, with the current endpoints.
+async fn detail(cx: &Context, record: &Record, version: &Version) -> Result<Value> {
+    let content = Resources::<Mcp>::new(cx).content(record, version).await?;
+    let mut info = basic_info(record, version, &content);
+    if !content.is_local() {
+        let (backend, frontend) = endpoints::list(cx, record, &content).await?;
+        let members = json!({"backendEndpoints": backend, "frontendEndpoints": frontend});
+        document::merge(&mut info, members);
+    }
+    let members = json!({
+        "allVersions": online_versions(record),
+        "toolSpec": content.tools,
+        "resourceSpec": content.resources,
+    });
+    document::merge(&mut info, members);
+    Ok(info)
+}

@@ -1,0 +1,168 @@
+//! The admin and console routes of MCP servers, apart from the common lifecycle.
+
+use super::spec::Specification;
+use super::write::{self, Mode};
+use super::{Mcp, basic_info, detail, endpoints, id, layout, version_not_found, version_summary};
+use crate::Verb::{Delete, Get, Post, Put};
+use crate::document;
+use crate::lifecycle::{self, ResourceType, Resources};
+use crate::record::{Record, Version};
+use crate::{Context, Error, Response, Result, Route, search};
+use serde_json::{Value, json};
+
+pub fn routes() -> Vec<Route> {
+    const SERVER: &str = "mcpName mcpId version";
+    const CONTENT: &str = "&serverSpecification! mcpName version &toolSpecification \
+        &resourceSpecification &endpointSpecification";
+    const UPDATE: &str = "&serverSpecification! mcpName &toolSpecification &resourceSpecification \
+        &endpointSpecification latest:b";
+    let named = [
+        Route::admin(Get, "/mcp", get).parameters(SERVER),
+        Route::admin(Post, "/mcp", create).parameters(CONTENT),
+        Route::admin(Put, "/mcp", update).parameters(UPDATE),
+        Route::admin(Delete, "/mcp", delete).parameters(SERVER),
+        Route::admin(Get, "/mcp/versions", versions)
+            .parameters("mcpName! status pageNo:i pageSize:i"),
+        Route::admin(Get, "/mcp/version", version).parameters("mcpName! version!"),
+        Route::admin(Post, "/mcp/draft", create_draft).parameters(CONTENT),
+        Route::admin(Put, "/mcp/draft", update_draft).parameters(CONTENT),
+    ];
+    let list = Route::admin(Get, "/mcp/list", list)
+        .parameters("mcpName search scope owner pageNo:i pageSize:i");
+    named.into_iter().map(|route| route.named("mcpName")).chain([list.authenticated()]).collect()
+}
+
+/// The server that `mcpName` or `mcpId` names. If both are given, they must agree.
+async fn addressed(cx: &Context) -> Result<Record> {
+    let resources = Resources::<Mcp>::new(cx);
+    let (name, wanted) = (cx.param("mcpName"), cx.param("mcpId"));
+    let record = match (name, wanted) {
+        (Some(name), _) => resources.find(name).await?,
+        (None, Some(wanted)) => match layout::name_by_id(cx.store(), cx.namespace(), wanted) {
+            Some(name) => resources.find(&name).await?,
+            None => resources.list().await?.into_iter().find(|record| id(record) == wanted),
+        },
+        (None, None) => return Err(Error::missing("mcpName")),
+    };
+    let record = record.filter(|record| wanted.is_none_or(|wanted| wanted == id(record)));
+    record.ok_or_else(|| Mcp::not_found(wanted.or(name).unwrap_or_default()))
+}
+
+/// The latest version, or the newest if none is online.
+fn default_version(record: &Record) -> Option<&Version> {
+    record.latest().or(record.versions.last())
+}
+
+async fn get(cx: &Context) -> Result<Response> {
+    let (record, wanted) = (addressed(cx).await?, cx.param("version"));
+    let version = wanted.map_or(default_version(&record), |version| record.version(version));
+    let version = version.ok_or_else(|| version_not_found(&record, wanted))?;
+    Ok(Response::data(detail(cx, &record, version).await?))
+}
+
+async fn list(cx: &Context) -> Result<Response> {
+    let (page, records) = (cx.page(100)?, search::filter::<Mcp>(cx).await?);
+    let resources = Resources::<Mcp>::new(cx);
+    let (total, mut items) = (records.len(), Vec::new());
+    for record in page.slice(records) {
+        let mut item = Value::Object(lifecycle::summary(cx, &record));
+        if let Some(summary) = layout::published_summary(cx.store(), &record) {
+            document::merge(&mut item, summary);
+        } else if let Some(version) = default_version(&record) {
+            let content = resources.content(&record, version).await?;
+            document::merge(&mut item, basic_info(&record, version, &content));
+        }
+        items.push(item);
+    }
+    Ok(Response::page(total, page, items))
+}
+
+/// The specification of the forms that publish directly, which need an endpoint.
+fn direct_specification(cx: &Context) -> Result<Specification> {
+    let spec = Specification::from_request(cx)?;
+    match spec.has_endpoint || spec.content.is_local() {
+        true => Ok(spec),
+        false => Err(Error::missing("endpointSpecification")),
+    }
+}
+
+async fn create(cx: &Context) -> Result<Response> {
+    Ok(Response::data(id(&write::save(cx, direct_specification(cx)?, Mode::Create).await?)))
+}
+
+async fn update(cx: &Context) -> Result<Response> {
+    let mode = Mode::Update { as_latest: cx.flag("latest")?.unwrap_or(true) };
+    write::save(cx, direct_specification(cx)?, mode).await?;
+    Ok(Response::ok())
+}
+
+async fn delete(cx: &Context) -> Result<Response> {
+    let (record, resources) = (addressed(cx).await?, Resources::<Mcp>::new(cx));
+    match cx.param("version") {
+        None => resources.delete(&record.name).await?,
+        Some(version) if record.version(version).is_none() => {
+            return Err(version_not_found(&record, Some(version)));
+        }
+        Some(version) => {
+            resources.update(&record.name, |record| record.remove_version(version)).await?;
+        }
+    }
+    Ok(Response::ok())
+}
+
+async fn versions(cx: &Context) -> Result<Response> {
+    let (name, page, status) = (cx.required("mcpName")?, cx.page(100)?, cx.param("status"));
+    let record = Resources::<Mcp>::new(cx).get(name).await?;
+    let matches = |version: &&Version| {
+        status.is_none_or(|status| status.eq_ignore_ascii_case(version.status.as_str()))
+    };
+    let versions = record.versions.iter().rev().filter(matches);
+    let versions: Vec<_> = versions.map(|version| version_summary(&record, version)).collect();
+    let total = versions.len();
+    let items = page.slice(versions);
+    Ok(Response::page(total, page, items))
+}
+
+async fn version(cx: &Context) -> Result<Response> {
+    let (name, version) = (cx.required("mcpName")?, cx.required("version")?);
+    version_response(cx, &Resources::<Mcp>::new(cx).get(name).await?, version).await
+}
+
+async fn create_draft(cx: &Context) -> Result<Response> {
+    save_draft(cx, Mode::CreateDraft).await
+}
+
+async fn update_draft(cx: &Context) -> Result<Response> {
+    save_draft(cx, Mode::UpdateDraft).await
+}
+
+async fn save_draft(cx: &Context, mode: Mode) -> Result<Response> {
+    let spec = Specification::from_request(cx)?;
+    let version = spec.version.clone();
+    version_response(cx, &write::save(cx, spec, mode).await?, &version).await
+}
+
+/// Nacos' `McpServerVersionDetail`, and the endpoint specification that an editor needs.
+async fn version_response(cx: &Context, record: &Record, name: &str) -> Result<Response> {
+    let version = record.version(name).ok_or_else(|| version_not_found(record, Some(name)))?;
+    let content = Resources::<Mcp>::new(cx).content(record, version).await?;
+    let mut detail = version_summary(record, version);
+    let members = json!({
+        "namespaceId": record.namespace,
+        "mcpName": record.name,
+        "serverSpecification": basic_info(record, version, &content),
+        "toolSpecification": content.tools,
+        "resourceSpecification": content.resources,
+        "endpointSpecification": endpoints::specification(&content),
+        "resourceStatus": if record.enabled { "enable" } else { "disable" },
+        "owner": record.owner,
+        "scope": record.scope.as_str(),
+        "labels": record.labels,
+        "editingVersion": record.editing().map(|version| &version.version),
+        "reviewingVersion": record.reviewing().map(|version| &version.version),
+        "onlineCount": record.online().count(),
+        "writable": cx.is_writable(record),
+    });
+    document::merge(&mut detail, members);
+    Ok(Response::data(detail))
+}

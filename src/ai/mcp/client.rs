@@ -1,0 +1,186 @@
+//! What applications call: the gRPC requests and the client HTTP routes.
+
+use super::spec::Specification;
+use super::write::{self, Mode};
+use super::{Mcp, detail, endpoints, id, published_summary, version_not_found};
+use crate::Action::{Read, Write};
+use crate::Verb::{Get, Post};
+use crate::document::{self, items};
+use crate::lifecycle::Resources;
+use crate::record::Record;
+use crate::store::{Instance, Service};
+use crate::{Context, Error, Response, Result, Route, Rpc, search};
+use nacre_proto::code::Code;
+use serde_json::{Value, json};
+
+const FILTER_VALUES_MAX: usize = 32;
+
+pub fn rpcs() -> Vec<Rpc> {
+    vec![
+        Rpc::new("QueryMcpServerRequest", "QueryMcpServerResponse", Read, "mcpName", query_rpc),
+        Rpc::new(
+            "ReleaseMcpServerRequest",
+            "ReleaseMcpServerResponse",
+            Write,
+            "mcpName",
+            release_rpc,
+        ),
+        Rpc::new(
+            "McpServerEndpointRequest",
+            "McpServerEndpointResponse",
+            Write,
+            "mcpName",
+            endpoint,
+        )
+        .ephemeral(),
+    ]
+}
+
+pub fn routes() -> Vec<Route> {
+    vec![
+        Route::client(Get, "/mcp", query_http).named("mcpName").parameters("mcpName! version"),
+        Route::client(Post, "/mcp", release_http).named("mcpName").parameters(
+            "&serverSpecification! mcpName &toolSpecification &resourceSpecification \
+             &endpointSpecification createDraft:b",
+        ),
+        Route::client(Get, "/mcp/search", find)
+            .authenticated()
+            .parameters("query tagsAll protocolsAny capabilitiesAny pageNo:i pageSize:i"),
+    ]
+}
+
+async fn query(cx: &Context) -> Result<Value> {
+    let record = Resources::<Mcp>::new(cx).get(cx.required("mcpName")?).await?;
+    let wanted = cx.param("version");
+    let version = record.resolve(wanted, None).ok_or_else(|| version_not_found(&record, wanted))?;
+    detail(cx, &record, version).await
+}
+
+async fn query_rpc(cx: &Context) -> Result<Value> {
+    Ok(json!({"mcpServerDetailInfo": query(cx).await?}))
+}
+
+async fn query_http(cx: &Context) -> Result<Response> {
+    Ok(Response::data(query(cx).await?))
+}
+
+async fn release(cx: &Context) -> Result<Record> {
+    let mode =
+        if cx.flag("createDraft")? == Some(true) { Mode::CreateDraft } else { Mode::Release };
+    write::save(cx, Specification::from_request(cx)?, mode).await
+}
+
+async fn release_rpc(cx: &Context) -> Result<Value> {
+    Ok(json!({"mcpId": id(&release(cx).await?)}))
+}
+
+async fn release_http(cx: &Context) -> Result<Response> {
+    Ok(Response::data(id(&release(cx).await?)))
+}
+
+/// The server and the address of a request about an endpoint.
+pub(super) async fn endpoint_request(cx: &Context) -> Result<(Record, Instance)> {
+    let name = cx.required("mcpName")?;
+    let host = document::host("address", &cx.param("address").into())?;
+    let port = document::port("port", &cx.integer("port")?.into())?;
+    Ok((Resources::<Mcp>::new(cx).get(name).await?, Instance::new(host, port)))
+}
+
+async fn endpoint(cx: &Context) -> Result<Value> {
+    let kind = cx.required("type")?;
+    let (record, mut instance) = endpoint_request(cx).await?;
+    match kind {
+        "registerEndpoint" => {
+            let service = registration(cx, &record, &mut instance).await?;
+            cx.register_endpoints(&service, vec![instance]).await?;
+        }
+        "deregisterEndpoint" => {
+            for service in registered_services(cx, &record, &instance).await? {
+                cx.deregister_endpoints(&service).await?;
+            }
+        }
+        _ => {
+            return Err(Error::invalid(
+                "`type` must be `registerEndpoint` or `deregisterEndpoint`",
+            ));
+        }
+    }
+    Ok(json!({"type": kind}))
+}
+
+fn no_service(record: &Record) -> Error {
+    Error::not_found(format!("MCP server `{}` has no service for endpoints", record.name))
+        .with_code(Code::McpEndpointNotFound)
+}
+
+/// Completes the metadata of an endpoint, and returns its service.
+///
+/// Any existing version accepts endpoints, so that they are ready when it goes online, and so that
+/// a client can register again after a reconnect while its version is offline.
+pub(super) async fn registration(
+    cx: &Context,
+    record: &Record,
+    instance: &mut Instance,
+) -> Result<Service> {
+    let wanted = cx.param("version");
+    let version = wanted.map_or(record.latest(), |version| record.version(version));
+    let version = version.ok_or_else(|| version_not_found(record, wanted))?;
+    let content = Resources::<Mcp>::new(cx).content(record, version).await?;
+    let service = endpoints::registration_service(cx.namespace(), &content);
+    let service = service.ok_or_else(|| no_service(record))?;
+    endpoints::authorize(cx, Write, &record.name, &service).await?;
+    instance.metadata.extend(wanted.map(|it| ("_mcp_server_version".to_owned(), it.to_owned())));
+    Ok(service)
+}
+
+/// The services from which to deregister an endpoint. The SDKs send no version, and the latest may
+/// have changed since the registration, so these are the services of all versions that list it.
+pub(super) async fn registered_services(
+    cx: &Context,
+    record: &Record,
+    instance: &Instance,
+) -> Result<Vec<Service>> {
+    let wanted = cx.param("version");
+    let mut services: Vec<Service> = Vec::new();
+    for version in record.versions.iter().filter(|it| wanted.is_none_or(|v| v == it.version)) {
+        let content = Resources::<Mcp>::new(cx).content(record, version).await?;
+        services.extend(endpoints::registration_service(cx.namespace(), &content));
+    }
+    if services.is_empty() {
+        return Err(no_service(record));
+    }
+    let mut listing = Vec::new();
+    for service in &services {
+        let instances = cx.store().instances(service).await?;
+        if instances.iter().any(|it| it.ip == instance.ip && it.port == instance.port) {
+            listing.push(service.clone());
+        }
+    }
+    // An instance that an operator has disabled is not listed.
+    if listing.is_empty() {
+        listing.extend(services.pop());
+    }
+    Ok(listing)
+}
+
+async fn find(cx: &Context) -> Result<Response> {
+    let page = cx.page(100)?;
+    let [protocols, capabilities] = ["protocolsAny", "capabilitiesAny"].map(|name| cx.params(name));
+    if protocols.len().max(capabilities.len()) > FILTER_VALUES_MAX {
+        return Err(Error::invalid(format!("a filter has more than {FILTER_VALUES_MAX} values")));
+    }
+    let has_any = |wanted: &[&str], own: &[Value]| {
+        let has = |value: &Value| {
+            value.as_str().is_some_and(|own| wanted.iter().any(|it| it.eq_ignore_ascii_case(own)))
+        };
+        wanted.is_empty() || own.iter().any(has)
+    };
+    let matches = |summary: &Value| {
+        has_any(&protocols, &[summary["protocol"].clone(), summary["frontProtocol"].clone()])
+            && has_any(&capabilities, items(&summary["capabilities"]))
+    };
+    let records = search::online::<Mcp>(cx, "query").await?;
+    let summaries = records.iter().filter_map(|record| published_summary(cx.store(), record));
+    let found: Vec<_> = summaries.filter(matches).collect();
+    Ok(Response::page(found.len(), page, page.slice(found)))
+}

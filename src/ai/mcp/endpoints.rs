@@ -1,0 +1,213 @@
+//! The endpoints of an MCP server, which are the instances of a service.
+
+use super::spec::Content;
+use crate::document::{self, compact, text};
+use crate::record::{Record, Version};
+use crate::store::{FixedService, Instance, Service};
+use crate::{Action, Context, Error, Result};
+use serde_json::{Value, json};
+
+const GROUP: &str = "mcp-endpoints";
+
+/// Marks a service that holds a fixed address.
+const FIXED_METADATA: &[(&str, &str)] = &[("__nacos.ai.mcp.service__", "true")];
+
+fn own_service(namespace: &str, name: &str, version: &str) -> Service {
+    Service::new(namespace, GROUP, format!("{name}::{version}"))
+}
+
+/// The service that a reference names. References never leave the server's namespace.
+fn referenced(namespace: &str, reference: &Value) -> Option<Service> {
+    let group = text(&reference["groupName"]).unwrap_or("DEFAULT_GROUP");
+    let is_inside = text(&reference["namespaceId"]).is_none_or(|named| named == namespace);
+    let name = text(&reference["serviceName"]).filter(|_| is_inside)?;
+    Some(Service::new(namespace, group, name))
+}
+
+/// Applies an endpoint specification. Without one, a remote server gets its own service.
+pub(super) fn attach(
+    namespace: &str,
+    name: &str,
+    version: &str,
+    endpoint: &Value,
+    content: &mut Content,
+) -> Result<()> {
+    if content.is_local() {
+        if let Some(config) = content.server.get_mut("remoteServerConfig") {
+            document::remove(config, "serviceRef");
+        }
+        return Ok(());
+    }
+    let data = &endpoint["data"];
+    let service = match text(&endpoint["type"]).map(str::to_ascii_uppercase).as_deref() {
+        None => own_service(namespace, name, version),
+        Some("DIRECT") => {
+            let host = document::host("endpointSpecification.data.address", &data["address"])?;
+            let port = document::port("endpointSpecification.data.port", &data["port"])?;
+            content.address = Some((host, port));
+            own_service(namespace, name, version)
+        }
+        // As in Nacos, the given namespace is ignored.
+        Some("REF") => referenced(namespace, &document::pick(data, &["groupName", "serviceName"]))
+            .ok_or_else(|| Error::missing("endpointSpecification.data.serviceName"))?,
+        Some(_) => {
+            return Err(Error::invalid("`endpointSpecification.type` must be `REF` or `DIRECT`"));
+        }
+    };
+    content.server["remoteServerConfig"]["serviceRef"] = compact(json!({
+        "namespaceId": namespace,
+        "groupName": service.group,
+        "serviceName": service.name,
+        "transportProtocol": data["transportProtocol"],
+    }));
+    content.front_endpoints().iter().try_for_each(|it| Front::new(namespace, it).map(drop))
+}
+
+/// The source of a frontend endpoint's addresses.
+enum Front {
+    Service(Service),
+    Address(String, u16),
+    Backend,
+}
+
+impl Front {
+    fn new(namespace: &str, config: &Value) -> Result<Self> {
+        const PATH: &str = "frontEndpointConfigList[].endpointData";
+        let data = &config["endpointData"];
+        match config["endpointType"].as_str() {
+            Some("REF") => referenced(namespace, data).map(Self::Service).ok_or_else(|| {
+                Error::invalid(format!("`{PATH}` must name a service in the server's namespace"))
+            }),
+            Some("DIRECT") => {
+                let address = data.as_str().unwrap_or_default();
+                let has_port =
+                    |(host, _): &(&str, &str)| host.ends_with(']') || !host.contains(':');
+                let default = if config["protocol"] == "http" { "80" } else { "443" };
+                let (host, port) =
+                    address.rsplit_once(':').filter(has_port).unwrap_or((address, default));
+                let host = document::host(PATH, &host.into())?;
+                Ok(Self::Address(host, document::port(PATH, &port.into())?))
+            }
+            _ => Ok(Self::Backend),
+        }
+    }
+}
+
+fn front_services<'a>(namespace: &'a str, content: &'a Content) -> impl Iterator<Item = Service> {
+    content.front_endpoints().iter().filter_map(|config| match Front::new(namespace, config) {
+        Ok(Front::Service(service)) => Some(service),
+        _ => None,
+    })
+}
+
+/// Checks the naming permission for a service, unless it is one of server `name`'s own.
+pub(super) async fn authorize(
+    cx: &Context,
+    action: Action,
+    name: &str,
+    service: &Service,
+) -> Result<()> {
+    let is_own = service.name.strip_prefix(name).is_some_and(|rest| rest.starts_with("::"));
+    match is_own && service.group == GROUP {
+        true => Ok(()),
+        false => cx.authorize_service(action, service).await,
+    }
+}
+
+/// Checks that the caller may read the services whose instances the version would expose.
+pub(super) async fn authorize_references(
+    cx: &Context,
+    name: &str,
+    content: &Content,
+) -> Result<()> {
+    let backend = referenced(cx.namespace(), content.service_ref());
+    for service in front_services(cx.namespace(), content).chain(backend) {
+        authorize(cx, Action::Read, name, &service).await?;
+    }
+    Ok(())
+}
+
+/// The service in which running servers register. For a REST API behind a gateway, they are the
+/// gateways.
+pub(super) fn registration_service(namespace: &str, content: &Content) -> Option<Service> {
+    match content.server["protocol"] == "http" {
+        true => front_services(namespace, content).next(),
+        false => referenced(namespace, content.service_ref()),
+    }
+}
+
+/// The persistent service of a version. It has no instances if the version refers to its own
+/// service without a known address, as versions written by Nacos do.
+pub(super) fn fixed_service(
+    record: &Record,
+    version: &Version,
+    content: &Content,
+) -> Option<FixedService> {
+    let service = own_service(&record.namespace, &record.name, &version.version);
+    let backend = referenced(&record.namespace, content.service_ref())?;
+    let instances = content.address.iter().map(|(host, port)| Instance::new(host, *port)).collect();
+    (backend.group == service.group && backend.name == service.name).then_some(FixedService {
+        service,
+        metadata: FIXED_METADATA,
+        instances,
+    })
+}
+
+/// The endpoint specification from which the content was made.
+pub(super) fn specification(content: &Content) -> Value {
+    match (&content.address, content.service_ref()) {
+        (_, Value::Null) => Value::Null,
+        (None, reference) => json!({"type": "REF", "data": reference}),
+        (Some((host, port)), reference) => {
+            let protocol = &reference["transportProtocol"];
+            let data =
+                json!({"address": host, "port": port.to_string(), "transportProtocol": protocol});
+            json!({"type": "DIRECT", "data": compact(data)})
+        }
+    }
+}
+
+async fn healthy(cx: &Context, service: &Service) -> Result<Vec<(String, u16)>> {
+    let instances = cx.store().instances(service).await?;
+    let mut addresses: Vec<_> =
+        instances.into_iter().filter(|it| it.healthy).map(|it| (it.ip, it.port)).collect();
+    // Subscribers compare whole responses, so the order must be stable.
+    addresses.sort();
+    addresses.dedup();
+    Ok(addresses)
+}
+
+/// The backend and the frontend endpoints, each as Nacos' `McpEndpointInfo`.
+pub(crate) async fn list(
+    cx: &Context,
+    record: &Record,
+    content: &Content,
+) -> Result<(Vec<Value>, Vec<Value>)> {
+    let describe = |addresses: Vec<(String, u16)>, common: Value| -> Vec<Value> {
+        let one = |(host, port): (String, u16)| {
+            let mut endpoint = json!({"address": host, "port": port});
+            document::merge(&mut endpoint, common.clone());
+            endpoint
+        };
+        addresses.into_iter().map(one).collect()
+    };
+    let addresses = match referenced(&record.namespace, content.service_ref()) {
+        Some(service) => healthy(cx, &service).await?,
+        None => Vec::new(),
+    };
+    let path = &content.server["remoteServerConfig"]["exportPath"];
+    let protocol = &content.service_ref()["transportProtocol"];
+    let backend = describe(addresses, json!({"protocol": protocol, "path": path}));
+    let mut frontend = Vec::new();
+    for config in content.front_endpoints() {
+        let common = document::pick(config, &["type", "protocol", "path", "headers"]);
+        frontend.extend(match Front::new(&record.namespace, config) {
+            Ok(Front::Service(service)) => describe(healthy(cx, &service).await?, common),
+            Ok(Front::Address(host, port)) => describe(vec![(host, port)], common),
+            Ok(Front::Backend) => backend.clone(),
+            // Only configs that another program wrote are unchecked.
+            Err(_) => Vec::new(),
+        });
+    }
+    Ok((backend, frontend))
+}

@@ -1,0 +1,152 @@
+//! MCP endpoints of clients without a connection, kept alive by HTTP heartbeats.
+//!
+//! An endpoint is an ordinary ephemeral instance. A heartbeat names only the client and may reach
+//! any node, so each client also has an index service with one instance per endpoint. The index is
+//! replicated and expires like the endpoints.
+
+use super::client::{endpoint_request, registered_services, registration};
+use crate::Action::{Read, Write};
+use crate::Verb::{Delete, Post, Put};
+use crate::store::{Instance, Service};
+use crate::{Context, Error, Response, Result, Route, naming};
+use nacre_proto::code::Code;
+use nacre_shards::message::answer::Answer;
+use nacre_shards::message::call::{Address, Call, Name};
+use serde_json::json;
+
+/// The namespace of the index services, on which tenants have no permission.
+const INDEX_NAMESPACE: &str = "nacre-ai-clients";
+
+const ENDPOINTS_MAX: usize = 100;
+
+pub fn routes() -> Vec<Route> {
+    const ENDPOINT: &str = "mcpName! address! port!:i version @X-Nacos-Client-Id!";
+    vec![
+        Route::client(Post, "/mcp/endpoints", register).named("mcpName").parameters(ENDPOINT),
+        Route::client(Delete, "/mcp/endpoints", deregister).named("mcpName").parameters(ENDPOINT),
+        // As a read it needs no quorum. The handler checks the write permission per endpoint.
+        Route::client(Put, "/mcp/endpoints/heartbeat", heartbeat)
+            .action(Read)
+            .authenticated()
+            .parameters("@X-Nacos-Client-Id!"),
+    ]
+}
+
+/// The index service of the calling client. Equal IDs of different users are different clients.
+fn index(cx: &Context) -> Result<Service> {
+    let id = cx.header("x-nacos-client-id").ok_or_else(|| Error::missing("X-Nacos-Client-Id"))?;
+    let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte);
+    if id.len() > 256 || !id.bytes().all(is_valid) {
+        let reason = "X-Nacos-Client-Id must have 1 to 256 letters, digits, `.`, `_`, `:` or `-`";
+        return Err(Error::invalid(reason));
+    }
+    let name = naming::sha256_hex(format!("{id} {}", cx.user()).as_bytes());
+    Ok(Service::new(INDEX_NAMESPACE, "mcp", name))
+}
+
+/// The index entry of an endpoint. Its cluster identifies the endpoint's service.
+fn entry(server: &str, service: &Service, endpoint: &Instance) -> Instance {
+    let target = json!([server, service.namespace, service.group, service.name]).to_string();
+    let mut entry = Instance::new(&endpoint.ip, endpoint.port);
+    entry.cluster = naming::md5_hex(target.as_bytes());
+    entry.metadata.insert("target".to_owned(), target);
+    entry
+}
+
+/// The server, service and endpoint of an index entry.
+fn target(entry: &Instance) -> Option<(String, Service, Instance)> {
+    let [server, namespace, group, name]: [String; 4] =
+        serde_json::from_str(entry.metadata.get("target")?).ok()?;
+    Some((server, Service::new(namespace, group, name), Instance::new(&entry.ip, entry.port)))
+}
+
+fn liveness() -> Response {
+    Response::data(json!({
+        "heartbeatIntervalMillis": 5_000,
+        "unhealthyTimeoutMillis": 15_000,
+        "expireTimeoutMillis": 30_000,
+    }))
+}
+
+/// Replaces the client's endpoint in the version's service.
+async fn register(cx: &Context) -> Result<Response> {
+    let (index, (record, mut endpoint)) = (index(cx)?, endpoint_request(cx).await?);
+    let service = registration(cx, &record, &mut endpoint).await?;
+    let entry = entry(&record.name, &service, &endpoint);
+    let (replaced, others): (Vec<_>, Vec<_>) =
+        cx.store().instances(&index).await?.into_iter().partition(|it| it.cluster == entry.cluster);
+    if others.len() >= ENDPOINTS_MAX {
+        crate::metrics::limit_reached("mcp_client_endpoints");
+        return Err(Error::invalid(format!("a client can have {ENDPOINTS_MAX} endpoints")));
+    }
+    for (service, instance) in [(&service, &endpoint), (&index, &entry)] {
+        ask(cx, Call::Register { name: name(service), instance: instance.to_wire(true) }).await?;
+    }
+    for old in replaced.iter().filter(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
+        remove(cx, &index, old).await?;
+        remove(cx, &service, &Instance::new(&old.ip, old.port)).await?;
+    }
+    Ok(liveness())
+}
+
+async fn deregister(cx: &Context) -> Result<Response> {
+    let (index, (record, endpoint)) = (index(cx)?, endpoint_request(cx).await?);
+    for service in registered_services(cx, &record, &endpoint).await? {
+        super::endpoints::authorize(cx, Write, &record.name, &service).await?;
+        remove(cx, &index, &entry(&record.name, &service, &endpoint)).await?;
+        remove(cx, &service, &endpoint).await?;
+    }
+    Ok(Response::data(()))
+}
+
+/// Renews all endpoints of the client. If one has expired, the client must register again.
+async fn heartbeat(cx: &Context) -> Result<Response> {
+    let index = index(cx)?;
+    let entries = cx.store().instances(&index).await?;
+    let mut is_complete = !entries.is_empty();
+    for entry in &entries {
+        let Some((server, service, endpoint)) = target(entry) else { continue };
+        // An endpoint whose permission was revoked expires, and does not affect the others.
+        if cx.in_namespace(&service.namespace).authorize(Write, &server).await.is_err() {
+            continue;
+        }
+        if !(renew(cx, &service, &endpoint).await? && renew(cx, &index, entry).await?) {
+            remove(cx, &index, entry).await?;
+            is_complete = false;
+        }
+    }
+    let unknown = || {
+        Error::not_found("the client's endpoints have expired; register them again")
+            .with_code(Code::HttpClientNotFound)
+    };
+    is_complete.then(liveness).ok_or_else(unknown)
+}
+
+/// Returns false if the instance does not exist.
+async fn renew(cx: &Context, service: &Service, instance: &Instance) -> Result<bool> {
+    let call = Call::Beat { name: name(service), address: address(instance), instance: None };
+    Ok(!matches!(ask(cx, call).await?, Answer::UnknownInstance))
+}
+
+async fn remove(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
+    let call =
+        Call::Deregister { name: name(service), address: address(instance), ephemeral: true };
+    ask(cx, call).await.map(drop)
+}
+
+async fn ask(cx: &Context, call: Call) -> Result<Answer> {
+    match cx.store().backend().shard_client.ask(call).await {
+        Answer::Refused(refused) => Err(refused.into()),
+        answer => Ok(answer),
+    }
+}
+
+fn name(service: &Service) -> Name {
+    let Service { namespace, group, name } = service.clone();
+    Name { namespace, group, service: name }
+}
+
+fn address(instance: &Instance) -> Address {
+    let Instance { ip, port, cluster, .. } = instance.clone();
+    Address { ip, port: port.into(), cluster }
+}

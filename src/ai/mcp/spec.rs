@@ -1,0 +1,211 @@
+//! The content of an MCP server's version, and its validation.
+
+use super::endpoints;
+use crate::document::Shape::{self, Flag, List, Map, Object, Text};
+use crate::document::{self, items, text};
+use crate::{Context, Error, Result};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// Nacos' schema limits a tag, here `mcpServerName=NAME`, to 128 characters.
+const NAME_CHARS_MAX: usize = 114;
+
+/// Each may cost a service lookup per query.
+const FRONT_ENDPOINTS_MAX: usize = 32;
+
+const REPOSITORY: Shape =
+    Object(&[("url", Text), ("source", Text), ("id", Text), ("subfolder", Text)]);
+const INPUTS: Shape = List(&Object(&[("name", Text), ("value", Text), ("description", Text)]));
+const PACKAGE: Shape = Object(&[
+    ("registryType", Text),
+    ("identifier", Text),
+    ("version", Text),
+    ("runtimeArguments", Shape::OBJECTS),
+    ("packageArguments", Shape::OBJECTS),
+    ("environmentVariables", INPUTS),
+]);
+const FRONT_ENDPOINT: Shape = Object(&[
+    ("type", Text),
+    ("protocol", Text),
+    ("endpointType", Text),
+    ("path", Text),
+    ("headers", INPUTS),
+]);
+const SERVER: Shape = Object(&[
+    ("id", Text),
+    ("name", Text),
+    ("protocol", Text),
+    ("frontProtocol", Text),
+    ("description", Text),
+    ("websiteUrl", Text),
+    ("status", Text),
+    ("version", Text),
+    ("versionDetail", Object(&[("version", Text)])),
+    ("enabled", Flag),
+    ("repository", REPOSITORY),
+    ("packages", List(&PACKAGE)),
+    ("icons", Shape::OBJECTS),
+    ("capabilities", Shape::TEXTS),
+    ("localServerConfig", Shape::OBJECT),
+    (
+        "remoteServerConfig",
+        Object(&[("exportPath", Text), ("frontEndpointConfigList", List(&FRONT_ENDPOINT))]),
+    ),
+]);
+const TOOL: Shape = Object(&[
+    ("name", Text),
+    ("description", Text),
+    ("inputSchema", Shape::OBJECT),
+    ("outputSchema", Shape::OBJECT),
+]);
+const TOOLS: Shape = Object(&[
+    ("tools", List(&TOOL)),
+    ("toolsMeta", Map(&Object(&[("enabled", Flag)]))),
+    ("securitySchemes", Shape::OBJECTS),
+]);
+const RESOURCES: Shape =
+    Object(&[("resources", Shape::OBJECTS), ("resourceTemplates", Shape::OBJECTS)]);
+const ENDPOINT: Shape = Object(&[("type", Text), ("data", Object(&[("transportProtocol", Text)]))]);
+
+/// Members of a server specification that the registry computes. Clients that edit a response and
+/// send it back include them.
+const COMPUTED: &[&str] = &[
+    "namespaceId",
+    "id",
+    "name",
+    "version",
+    "enabled",
+    "allVersions",
+    "backendEndpoints",
+    "frontendEndpoints",
+    "toolSpec",
+    "resourceSpec",
+    "latestPublishedVersion",
+    "versionDetails",
+    "toolsDescriptionRef",
+    "resourceDescriptionRef",
+];
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Content {
+    /// The server specification without the computed members; always an object.
+    pub server: Value,
+    pub tools: Option<Value>,
+    pub resources: Option<Value>,
+    /// The host and port of a `DIRECT` endpoint.
+    pub address: Option<(String, u16)>,
+}
+
+impl Content {
+    pub fn new(mut server: Value, tools: Option<Value>, resources: Option<Value>) -> Self {
+        for name in COMPUTED {
+            document::remove(&mut server, name);
+        }
+        if let Some(detail) = server.get_mut("versionDetail") {
+            for name in ["version", "release_date", "is_latest"] {
+                document::remove(detail, name);
+            }
+        }
+        Self { server, tools, resources, address: None }
+    }
+
+    pub fn is_local(&self) -> bool {
+        self.server["protocol"].as_str().is_some_and(|it| it.eq_ignore_ascii_case("stdio"))
+    }
+
+    pub fn service_ref(&self) -> &Value {
+        &self.server["remoteServerConfig"]["serviceRef"]
+    }
+
+    pub fn front_endpoints(&self) -> &[Value] {
+        items(&self.server["remoteServerConfig"]["frontEndpointConfigList"])
+    }
+}
+
+/// A validated request to store one version.
+#[derive(Debug)]
+pub struct Specification {
+    pub name: String,
+    pub version: String,
+    /// The ID that the client proposes.
+    pub id: Option<String>,
+    pub enabled: Option<bool>,
+    pub content: Content,
+    pub has_endpoint: bool,
+}
+
+impl Specification {
+    /// Reads the four specifications of a form or gRPC request.
+    pub fn from_request(cx: &Context) -> Result<Self> {
+        let server = SERVER.read(cx, "serverSpecification")?;
+        let mut server = server.ok_or_else(|| Error::missing("serverSpecification"))?;
+        if let Some(version) = text(&server["versionDetail"]["version"]) {
+            server["version"] = json!(version);
+        }
+        for (parameter, member) in [("mcpName", "name"), ("version", "version")] {
+            match (cx.param(parameter), text(&server[member])) {
+                (Some(given), None) => server[member] = given.into(),
+                (Some(given), Some(own)) if given != own => {
+                    let reason = format!("`{parameter}` differs from the {member} of the server");
+                    return Err(Error::invalid(reason));
+                }
+                _ => {}
+            }
+        }
+        let tools = TOOLS.read(cx, "toolSpecification")?;
+        let resources = RESOURCES.read(cx, "resourceSpecification")?;
+        let endpoint = ENDPOINT.read(cx, "endpointSpecification")?.unwrap_or_default();
+        Self::new(cx.namespace(), server, tools, resources, &endpoint)
+    }
+
+    pub fn new(
+        namespace: &str,
+        mut server: Value,
+        tools: Option<Value>,
+        resources: Option<Value>,
+        endpoint: &Value,
+    ) -> Result<Self> {
+        SERVER.conform("serverSpecification", &mut server)?;
+        let member = |name| text(&server[name]).map(str::to_owned);
+        let name = member("name").ok_or_else(|| Error::missing("serverSpecification.name"))?;
+        let version = member("version")
+            .ok_or_else(|| Error::missing("serverSpecification.versionDetail.version"))?;
+        let (id, enabled) = (member("id"), server["enabled"].as_bool());
+        check_name(&name)?;
+        document::check_version(&version)?;
+
+        let (tools, resources) = (tools.filter(has_content), resources.filter(has_content));
+        let has_prompts = items(&server["capabilities"]).iter().any(|it| it == "PROMPT");
+        let capabilities =
+            [("TOOL", tools.is_some()), ("PROMPT", has_prompts), ("RESOURCE", resources.is_some())];
+        server["capabilities"] = capabilities.iter().filter(|it| it.1).map(|it| it.0).collect();
+        server["status"] = json!(text(&server["status"]).unwrap_or("active"));
+
+        let mut content = Content::new(server, tools, resources);
+        if content.front_endpoints().len() > FRONT_ENDPOINTS_MAX {
+            crate::metrics::limit_reached("mcp_front_endpoints");
+            let reason = format!("a version can have {FRONT_ENDPOINTS_MAX} frontend endpoints");
+            return Err(Error::invalid(reason));
+        }
+        endpoints::attach(namespace, &name, &version, endpoint, &mut content)?;
+        let has_endpoint = text(&endpoint["type"]).is_some();
+        Ok(Self { name, version, id, enabled, content, has_endpoint })
+    }
+}
+
+/// Java clients send empty collections for a specification without tools or resources.
+fn has_content(specification: &Value) -> bool {
+    let is_empty = |member: &Value| *member == json!([]) || *member == json!({});
+    specification.as_object().is_some_and(|members| !members.values().all(is_empty))
+}
+
+fn check_name(name: &str) -> Result<()> {
+    let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte);
+    if name.len() <= NAME_CHARS_MAX && name.bytes().all(is_valid) {
+        return Ok(());
+    }
+    Err(Error::invalid(format!(
+        "the name of an MCP server must have 1 to {NAME_CHARS_MAX} letters, digits, `-`, `_`, `.` \
+         or `/`"
+    )))
+}

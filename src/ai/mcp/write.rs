@@ -1,0 +1,100 @@
+//! Stores a version of an MCP server.
+
+use super::spec::Specification;
+use super::{Mcp, endpoints, id, layout};
+use crate::lifecycle::{ResourceType, Resources};
+use crate::record::{Record, Status};
+use crate::{Context, Error, Result};
+use nacre_proto::code::Code;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// A new server with an online version.
+    Create,
+    /// A new online version, which becomes the latest.
+    Release,
+    /// A new or replaced online version of an existing server.
+    Update {
+        as_latest: bool,
+    },
+    CreateDraft,
+    UpdateDraft,
+}
+
+pub async fn save(cx: &Context, spec: Specification, mode: Mode) -> Result<Record> {
+    let resources = Resources::<Mcp>::new(cx);
+    let exists = resources.find(&spec.name).await?.is_some();
+    endpoints::authorize_references(cx, &spec.name, &spec.content).await?;
+    let new_id = match &spec.id {
+        // A draft has no configs by which a second use of its ID could be detected.
+        Some(id) if !exists && matches!(mode, Mode::Create | Mode::Release) => check_id(cx, id)?,
+        _ => random_id(),
+    };
+    let Specification { name, version, enabled, content, .. } = spec;
+    let description = content.server["description"].as_str().unwrap_or_default().to_owned();
+    let change = |record: &mut Record| {
+        let is_new = record.is_new();
+        add_version(record, &version, mode)?;
+        if id(record).is_empty() {
+            record.extra.insert("id".to_owned(), new_id.as_str().into());
+        }
+        if let Some(saved) = record.version_mut(&version) {
+            saved.extra.insert("description".to_owned(), description.as_str().into());
+        }
+        // A client's release must not enable a server that an administrator has disabled.
+        if is_new || mode == (Mode::Update { as_latest: true }) {
+            record.enabled = enabled.unwrap_or(record.enabled);
+        }
+        Ok(version.clone())
+    };
+    let (record, _) = match mode {
+        Mode::Update { .. } => resources.overwrite(&name, content, change).await?,
+        _ => resources.save(&name, content, change).await?,
+    };
+    Ok(record)
+}
+
+fn add_version(record: &mut Record, version: &str, mode: Mode) -> Result<()> {
+    let name = &record.name;
+    let status = record.version(version).map(|version| version.status);
+    match (mode, status) {
+        (Mode::Update { .. } | Mode::UpdateDraft, _) if record.is_new() => {
+            Err(Mcp::not_found(name))
+        }
+        (Mode::Create, _) if !record.is_new() => {
+            Err(Error::conflict(format!("MCP server `{name}` already exists; update it instead")))
+        }
+        (Mode::Release | Mode::CreateDraft, Some(_)) => {
+            let reason = format!("version `{version}` of MCP server `{name}` already exists");
+            Err(Error::conflict(reason).with_code(Code::McpVersionExists))
+        }
+        (Mode::Create | Mode::Release, _) => record.add_online(version, true).map(drop),
+        (Mode::Update { as_latest }, None) => record.add_online(version, as_latest).map(drop),
+        (Mode::Update { as_latest: true }, Some(Status::Online)) => record.set_latest(version),
+        (Mode::Update { .. }, Some(Status::Online)) => Ok(()),
+        (Mode::Update { .. }, Some(status)) => Err(Error::conflict(format!(
+            "version `{version}` is {}; only an online version can be updated directly",
+            status.as_str()
+        ))),
+        (Mode::CreateDraft, None) => record.add_draft(version).map(drop),
+        (Mode::UpdateDraft, _) => record.require_draft(Some(version)).map(drop),
+    }
+}
+
+fn check_id(cx: &Context, id: &str) -> Result<String> {
+    let has_lengths = id.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+    if !has_lengths || !id.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit()) {
+        return Err(Error::invalid("`serverSpecification.id` must be a UUID"));
+    }
+    if layout::is_id_in_use(cx.store(), cx.namespace(), id) {
+        return Err(Error::invalid("`serverSpecification.id` belongs to another MCP server"));
+    }
+    Ok(id.to_owned())
+}
+
+/// A UUID of version 4.
+fn random_id() -> String {
+    let bits = (rand::random::<u128>() & !(0xf << 76 | 0x3 << 62)) | 0x4 << 76 | 0x2 << 62;
+    let hex = format!("{bits:032x}");
+    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+}

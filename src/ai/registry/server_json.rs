@@ -1,0 +1,149 @@
+//! Converts between Nacos' server specification and the community's `server.json`.
+
+use crate::document::{self, compact, date, items, text};
+use crate::mcp::spec::{Content, Specification};
+use crate::record::{Record, Version};
+use crate::{Error, Result};
+use nacre_transport::outbound::{Endpoint, authority};
+use serde_json::{Value, json};
+
+const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
+
+/// The members that both formats share.
+const SHARED: &[&str] =
+    &["$schema", "title", "description", "websiteUrl", "icons", "repository", "packages", "_meta"];
+
+/// Each transport's name in Nacos and in `server.json`.
+const TRANSPORTS: [(&str, &str); 2] = [("mcp-sse", "sse"), ("mcp-streamable", "streamable-http")];
+
+fn transport(name: &Value) -> Option<(&'static str, &'static str)> {
+    TRANSPORTS.into_iter().find(|(nacos, community)| name == nacos || name == community)
+}
+
+/// A version with the registry's metadata.
+pub fn entry(
+    record: &Record,
+    version: &Version,
+    content: &Content,
+    backend: &[Value],
+    frontend: &[Value],
+) -> Value {
+    let mut server = json!({"name": record.name, "version": version.version, "description": ""});
+    document::merge(&mut server, document::pick(&content.server, SHARED));
+    let own = transport(&content.server["protocol"]);
+    // The backend of a server that a gateway translates does not speak MCP.
+    let (endpoints, default) = match frontend.is_empty() {
+        true => (backend, own),
+        false => (frontend, transport(&content.server["frontProtocol"]).or(own)),
+    };
+    let remote = |endpoint: &Value| {
+        let (_, kind) = transport(&endpoint["type"]).or(default)?;
+        Some(compact(json!({"type": kind, "url": url(endpoint)?, "headers": endpoint["headers"]})))
+    };
+    let remotes: Vec<_> = endpoints.iter().filter_map(remote).collect();
+    if !remotes.is_empty() {
+        server["remotes"] = remotes.into();
+    }
+    remove_secrets(&mut server);
+    let official = json!({
+        "status": text(&content.server["status"]).unwrap_or("active"),
+        "publishedAt": date(version.publish_time),
+        "updatedAt": date(version.update_time),
+        "isLatest": crate::mcp::is_latest(record, version),
+    });
+    json!({"server": server, "_meta": {OFFICIAL: official}})
+}
+
+fn url(endpoint: &Value) -> Option<String> {
+    let port = u16::try_from(endpoint["port"].as_u64()?).ok()?;
+    let scheme = match text(&endpoint["protocol"]) {
+        Some(scheme @ ("http" | "https")) => scheme,
+        _ if port == 443 => "https",
+        _ => "http",
+    };
+    let port = (port != default_port(scheme)).then_some(port);
+    let path = text(&endpoint["path"]).unwrap_or_default().trim_start_matches('/');
+    Some(format!("{scheme}://{}/{path}", authority(endpoint["address"].as_str()?, port)))
+}
+
+fn default_port(scheme: &str) -> u16 {
+    if scheme == "https" { 443 } else { 80 }
+}
+
+/// Removes the values of inputs that are marked as secret. A value with `variables` is a template.
+fn remove_secrets(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(remove_secrets),
+        Value::Object(members) => {
+            let is_set = |name| members.get(name) == Some(&Value::Bool(true));
+            if is_set("isSecret") || is_set("is_secret") {
+                let is_template = members.contains_key("variables");
+                members.retain(|name, _| match name.as_str() {
+                    "value" => is_template,
+                    name => !name.starts_with("default"),
+                });
+            }
+            members.values_mut().for_each(remove_secrets);
+        }
+        _ => {}
+    }
+}
+
+/// The specification of a `server.json`. Its first remote becomes the fixed address.
+pub fn specification(namespace: &str, mut server: Value) -> Result<Specification> {
+    if !server.is_object() {
+        return Err(Error::invalid("the source's entry is not a JSON object"));
+    }
+    // Members of Nacos' format must come from this conversion, not from the source.
+    for name in ["id", "enabled", "versionDetail", "remoteServerConfig", "localServerConfig"] {
+        document::remove(&mut server, name);
+    }
+    let remotes = document::remove(&mut server, "remotes");
+    let remotes: Vec<_> = items(&remotes).iter().filter_map(Remote::new).collect();
+    let (protocol, endpoint) = match remotes.first() {
+        Some(first) => {
+            let configs: Vec<_> = remotes.iter().map(Remote::front_endpoint).collect();
+            server["remoteServerConfig"] =
+                json!({"exportPath": first.url.target, "frontEndpointConfigList": configs});
+            let Endpoint { host, scheme, .. } = &first.url;
+            let data = json!({"address": host, "port": first.port(), "transportProtocol": scheme});
+            (first.transport.0, json!({"type": "DIRECT", "data": data}))
+        }
+        None if items(&server["packages"]).is_empty() => {
+            return Err(Error::invalid("the server has no package and no remote with a fixed URL"));
+        }
+        None => ("stdio", Value::Null),
+    };
+    document::merge(&mut server, json!({"protocol": protocol, "frontProtocol": protocol}));
+    Specification::new(namespace, server, None, None, &endpoint)
+}
+
+struct Remote<'a> {
+    transport: (&'static str, &'static str),
+    url: Endpoint,
+    headers: &'a Value,
+}
+
+impl<'a> Remote<'a> {
+    /// `None` for an unknown transport, and for a URL that is a template.
+    fn new(remote: &'a Value) -> Option<Self> {
+        let url = text(&remote["url"]).filter(|url| !url.contains('{'))?;
+        let url = Endpoint::parse(url).ok().filter(Endpoint::is_http)?;
+        Some(Self { transport: transport(&remote["type"])?, url, headers: &remote["headers"] })
+    }
+
+    fn port(&self) -> u16 {
+        self.url.port.unwrap_or(default_port(&self.url.scheme))
+    }
+
+    fn front_endpoint(&self) -> Value {
+        compact(json!({
+            "type": self.transport.1,
+            "protocol": self.url.scheme,
+            "endpointType": "DIRECT",
+            "endpointData": authority(&self.url.host, Some(self.port())),
+            "path": self.url.target,
+            "headers": self.headers,
+        }))
+    }
+}

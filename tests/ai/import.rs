@@ -1,0 +1,216 @@
+//! Imports of tools from a mock MCP server, and of servers from another node, all on loopback.
+
+use crate::mcp::{column, put_direct, server};
+use crate::support::*;
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::thread::Builder;
+
+const ALLOWED: &str = "nacos.console.ai.mcp.import.allowed-private-addresses=127.0.0.1";
+const EVENTS: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n";
+
+/// An MCP server whose behaviour depends on the path. It runs until the test process ends.
+struct Mock {
+    port: u16,
+    connections: Arc<AtomicUsize>,
+}
+
+impl Mock {
+    fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (port, connections) = (listener.local_addr().unwrap().port(), Arc::default());
+        let mock = Self { port, connections: Arc::clone(&connections) };
+        let serve = move || {
+            let mut held = Vec::new();
+            for stream in listener.incoming().flatten() {
+                connections.fetch_add(1, SeqCst);
+                // The client closes early when it rejects a response.
+                let _ = respond(stream, &mut held);
+            }
+        };
+        Builder::new().spawn(serve).unwrap();
+        mock
+    }
+
+    fn import(&self, console: &Http, host: &str, transport: &str, path: &str) -> Reply {
+        let base = format!("http://{host}:{}", self.port);
+        let parameters = [
+            ("transportType", transport),
+            ("baseUrl", &base),
+            ("endpoint", path),
+            ("authToken", "secret"),
+        ];
+        console.get("/v3/console/ai/mcp/importToolsFromMcp", &parameters)
+    }
+}
+
+/// `held` has the connections that stay open; the last is the SSE stream.
+fn respond(mut stream: TcpStream, held: &mut Vec<TcpStream>) -> std::io::Result<()> {
+    let (mut reader, mut head) = (BufReader::new(&stream), String::new());
+    while reader.read_line(&mut head)? > 2 {}
+    let head = head.to_lowercase();
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
+    let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
+    reader.read_exact(&mut body)?;
+    let request: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let path = head.split(' ').nth(1).unwrap_or_default();
+    let result = match (request["method"].as_str(), request["params"]["cursor"].as_str()) {
+        (Some("initialize"), _) => json!({"protocolVersion": "2025-03-26"}),
+        _ if path == "/many" => json!({"tools": vec![json!({"name": "a"}); 1001]}),
+        (_, None) => json!({"tools": [{"name": "a", "x-cost": 1}], "nextCursor": "2"}),
+        (_, Some(_)) => json!({"tools": [{"name": "b"}]}),
+    };
+    let message = json!({"jsonrpc": "2.0", "id": request["id"], "result": result});
+    let has_session = request["method"] == "initialize" || head.contains("mcp-session-id: 7");
+    let mut status =
+        |status: &str| write!(stream, "HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n");
+    match path {
+        _ if !head.contains("authorization: bearer secret") => status("401 Unauthorized"),
+        "/redirect" => status("307 Temporary Redirect\r\nLocation: /json"),
+        "/sse" | "/elsewhere" | "/stall" => {
+            let target = if path == "/sse" { "/messages?id=7" } else { "http://127.0.0.1:0/" };
+            if path != "/stall" {
+                write!(stream, "{EVENTS}event: endpoint\r\ndata: {target}\r\n\r\n")?;
+            }
+            held.push(stream);
+            Ok(())
+        }
+        "/release" => {
+            held.clear();
+            Ok(())
+        }
+        _ if request["id"].is_null() => status("202 Accepted"),
+        "/messages?id=7" => {
+            status("202 Accepted")?;
+            write!(held.last().unwrap(), "event: message\r\ndata: {message}\r\n\r\n")
+        }
+        _ if !has_session => status("400 Bad Request"),
+        "/large" => write!(stream, "{EVENTS}{}", ":".repeat(11 << 20)),
+        "/html" => write!(stream, "HTTP/1.1 200 OK\r\n\r\n<p>internal</p>"),
+        "/stream" => write!(
+            stream,
+            "HTTP/1.1 200 OK\r\nMcp-Session-Id: 7\r\nContent-Type: text/event-stream\r\n\r\n\
+             data: {message}\n\n"
+        ),
+        _ => write!(stream, "HTTP/1.1 200 OK\r\nMcp-Session-Id: 7\r\n\r\n{message}"),
+    }
+}
+
+#[track_caller]
+fn assert_fails(reply: &Reply, expected: &str) {
+    let text = reply.text();
+    assert!(reply.status == 200 && reply.code() != 0 && text.contains(expected), "{text}");
+}
+
+#[test]
+fn a_private_address_is_refused_by_default() {
+    let (mock, console) = (Mock::start(), shared().console(0));
+    for host in ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]"] {
+        for transport in ["mcp-sse", "mcp-streamable"] {
+            assert_fails(&mock.import(&console, host, transport, "/json"), "private or local");
+        }
+    }
+    let url = format!("http://127.0.0.1:{}/json", mock.port);
+    for path in [&url, &url["http:".len()..]] {
+        assert_fails(&mock.import(&console, "127.0.0.1", "mcp-sse", path), "must be a path");
+    }
+    assert_fails(&mock.import(&console, "a:b@127.0.0.1", "mcp-sse", "/sse"), "credentials");
+    assert_fails(&mock.import(&console, "127.0.0.1", "stdio", "/sse"), "transportType");
+    assert_eq!(mock.connections.load(SeqCst), 0);
+}
+
+#[test]
+fn tools_are_imported_from_an_allowed_address_within_limits() {
+    let (mock, node) = (Mock::start(), Fixture::node(&[ALLOWED]));
+    let console = node.console(0);
+    let import = |transport, path| mock.import(&console, "127.0.0.1", transport, path);
+    for (transport, path) in
+        [("mcp-streamable", "/json"), ("mcp-streamable", "stream"), ("mcp-sse", "/sse")]
+    {
+        assert_eq!(
+            import(transport, path).data(),
+            json!([{"name": "a", "x-cost": 1}, {"name": "b"}])
+        );
+    }
+    assert_fails(&import("mcp-streamable", "/redirect"), "redirects are not followed");
+    assert_fails(&import("mcp-streamable", "/large"), "exceed 10485760 bytes");
+    assert_fails(&import("mcp-streamable", "/many"), "more than 1000 tools");
+    assert_fails(&import("mcp-streamable", "/html"), "not JSON");
+    assert_fails(&import("mcp-sse", "/elsewhere"), "another server");
+
+    let stalled = mock.connections.load(SeqCst) + 4;
+    std::thread::scope(|scope| {
+        let imports = [(); 4].map(|()| scope.spawn(|| import("mcp-sse", "/stall")));
+        until("four imports have connected", || mock.connections.load(SeqCst) == stalled);
+        assert_fails(&import("mcp-streamable", "/json"), "4 imports are in progress");
+        // The node's own limit would take 10 s.
+        let mut release = TcpStream::connect(("127.0.0.1", mock.port)).unwrap();
+        write!(release, "GET /release HTTP/1.1\r\nAuthorization: Bearer secret\r\n\r\n").unwrap();
+        for import in imports {
+            assert_fails(&import.join().unwrap(), "import failed");
+        }
+    });
+    import("mcp-streamable", "/json").data();
+}
+
+#[test]
+fn no_source_is_enabled_by_default() {
+    let admin = shared().admin(0);
+    assert_eq!(admin.get("/v3/admin/ai/import/sources", &[]).data(), json!([]));
+    for source in ["mcp-registry-protocol", "other"] {
+        let fields = [("resourceType", "mcp"), ("sourceId", source)];
+        assert_eq!(admin.post("/v3/admin/ai/import/search", &fields).status, 404);
+    }
+}
+
+#[test]
+fn servers_are_imported_from_the_configured_registry() {
+    let source = shared().admin(0);
+    put_direct(&source, &server("copied/remote", "1.0.0", "mcp-streamable"), 81);
+    let mut local = server("copied/local", "2.0.0", "stdio");
+    local["packages"] = json!([{"registryType": "npm", "identifier": "a", "x-note": 1}]);
+    put_direct(&source, &local, 81);
+    let node = Fixture::node(&[&format!(
+        "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
+        shared().registry(0).port
+    )]);
+    let admin = node.admin(0);
+    let call = |action: &str, fields: &[(&str, &str)]| {
+        let source = [("resourceType", "mcp"), ("sourceId", "mcp-registry-protocol")];
+        admin.post(&format!("/v3/admin/ai/import/{action}"), &[&source, fields].concat())
+    };
+    let sources = admin.get("/v3/admin/ai/import/sources", &[]).data();
+    assert_eq!(column(&sources, "sourceId"), json!(["mcp-registry-protocol"]));
+    let first = call("search", &[("query", "copied/"), ("limit", "1")]).data();
+    let cursor = first["nextCursor"].as_str().unwrap();
+    let second = call("search", &[("query", "copied/"), ("cursor", cursor)]).data();
+    assert_eq!(second["hasMore"], false);
+
+    let items = json!([first["items"][0], second["items"][0], {"externalId": "copied/none"}]);
+    let items = items.to_string();
+    let selected = ("selectedItems", items.as_str());
+    let validated = call("validate", &[selected]).data();
+    assert_eq!(column(&validated["items"], "status"), json!(["VALID", "VALID", "INVALID"]));
+    assert_eq!(call("execute", &[selected]).status, 400);
+    let token = ("validationToken", validated["validationToken"].as_str().unwrap());
+    let execute = |more| call("execute", &[selected, token, ("skipInvalid", "true"), more]);
+    let statuses = |more| column(&execute(more).data()["results"], "status");
+    assert_eq!(statuses(("overwriteExisting", "false")), json!(["SUCCESS", "SUCCESS", "SKIPPED"]));
+    assert_eq!(statuses(("overwriteExisting", "false")), json!(["SKIPPED", "SKIPPED", "SKIPPED"]));
+    assert_eq!(statuses(("overwriteExisting", "true")), json!(["SUCCESS", "SUCCESS", "SKIPPED"]));
+
+    let get = |name| admin.get("/v3/admin/ai/mcp", &[("mcpName", name)]).data();
+    assert_eq!(get("copied/local")["packages"], local["packages"]);
+    let backend = json!([{"address": "127.0.0.1", "port": 81, "path": "/mcp", "protocol": "http"}]);
+    until("the address is listed", || get("copied/remote")["backendEndpoints"] == backend);
+
+    local["description"] = "changed".into();
+    put_direct(&source, &local, 81);
+    assert_eq!(execute(("overwriteExisting", "true")).status, 409);
+    for items in [Value::from(vec![json!({"name": "a"}); 501]), json!([{"name": ".."}])] {
+        assert_eq!(call("validate", &[("selectedItems", &items.to_string())]).status, 400);
+    }
+}

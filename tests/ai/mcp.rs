@@ -1,0 +1,489 @@
+//! MCP servers: releases, the lifecycle, endpoints and the configs that gateways read.
+
+use crate::support::*;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+const MCP: &str = "/v3/admin/ai/mcp";
+const ENDPOINTS: &str = "/v3/client/ai/mcp/endpoints";
+const CLIENT_ID: &str = "X-Nacos-Client-Id";
+const UUID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
+
+pub fn server(name: &str, version: &str, protocol: &str) -> Value {
+    json!({
+        "name": name,
+        "protocol": protocol,
+        "frontProtocol": protocol,
+        "description": format!("version {version}"),
+        "versionDetail": {"version": version},
+        "remoteServerConfig": {"exportPath": "/mcp"},
+    })
+}
+
+fn tools() -> Value {
+    let schema = json!({"type": "object", "properties": {"city": {"default": null}}});
+    json!({"tools": [{"name": "forecast", "inputSchema": schema, "x-cost": 3}], "x-team": "a"})
+}
+
+pub fn direct(port: u16) -> String {
+    let data =
+        json!({"address": "127.0.0.1", "port": port.to_string(), "transportProtocol": "http"});
+    json!({"type": "DIRECT", "data": data}).to_string()
+}
+
+#[track_caller]
+pub fn succeeded(response: Value) -> Value {
+    assert_eq!(response["resultCode"], 200, "{response}");
+    response
+}
+
+fn try_release(grpc: &Grpc, server: &Value, mut request: Value) -> Value {
+    request["mcpName"] = server["name"].clone();
+    request["serverSpecification"] = server.clone();
+    grpc.call("ReleaseMcpServerRequest", request)
+}
+
+/// Releases a remote server with tools, and returns its ID.
+#[track_caller]
+fn release(grpc: &Grpc, name: &str, version: &str) -> String {
+    let server = server(name, version, "mcp-sse");
+    let response = succeeded(try_release(grpc, &server, json!({"toolSpecification": tools()})));
+    response["mcpId"].as_str().unwrap().to_owned()
+}
+
+fn try_query(grpc: &Grpc, name: &str, version: &str) -> Value {
+    grpc.call("QueryMcpServerRequest", json!({"mcpName": name, "version": version}))
+}
+
+#[track_caller]
+fn query(grpc: &Grpc, name: &str, version: &str) -> Value {
+    succeeded(try_query(grpc, name, version))["mcpServerDetailInfo"].take()
+}
+
+fn endpoint(grpc: &Grpc, kind: &str, name: &str, version: Option<&str>, port: u16) -> Value {
+    let request = json!({
+        "mcpName": name, "type": kind, "version": version, "address": "127.0.0.1", "port": port,
+    });
+    grpc.call("McpServerEndpointRequest", request)
+}
+
+/// One member of each item of an array.
+pub fn column(items: &Value, member: &str) -> Value {
+    items.as_array().unwrap().iter().map(|item| item[member].clone()).collect()
+}
+
+fn ports(grpc: &Grpc, name: &str, version: &str) -> Value {
+    column(&query(grpc, name, version)["backendEndpoints"], "port")
+}
+
+pub fn config(http: &Http, group: &str, data_id: &str) -> Option<Value> {
+    http.config(group, data_id).map(|content| serde_json::from_str(&content).unwrap())
+}
+
+fn versions_file(http: &Http, id: &str) -> Option<Value> {
+    config(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"))
+}
+
+pub fn publish_config(http: &Http, group: &str, data_id: &str, content: &Value) {
+    http.set_config(group, data_id, &content.to_string());
+}
+
+pub fn instances(http: &Http, group: &str, service: &str) -> Value {
+    let service = [("groupName", group), ("serviceName", service)];
+    http.get("/v3/client/ns/instance/list", &service).data()
+}
+
+/// Creates a server, or adds or replaces a version, with a fixed address.
+#[track_caller]
+pub fn put_direct(http: &Http, server: &Value, port: u16) {
+    let name = server["name"].as_str().unwrap();
+    let (server, endpoint) = (server.to_string(), direct(port));
+    let fields = [("serverSpecification", &*server), ("endpointSpecification", &endpoint)];
+    match http.get(MCP, &[("mcpName", name)]).status {
+        404 => http.post(MCP, &fields).data(),
+        _ => http.put(MCP, &fields).data(),
+    };
+}
+
+#[track_caller]
+fn transition(http: &Http, action: &str, name: &str, version: &str) -> Value {
+    http.post(&format!("{MCP}/{action}"), &[("mcpName", name), ("version", version)]).data()
+}
+
+#[test]
+fn a_release_is_queried_whole_and_a_new_version_becomes_the_latest() {
+    let (http, name) = (shared().admin(0), "mcp-release");
+    let grpc = http.grpc();
+    assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
+    let mut first = server(name, "1.0.0", "mcp-sse");
+    first["x-owner"] = json!({"team": "a"});
+    let parts = json!({
+        "toolSpecification": tools(),
+        "resourceSpecification": {"resources": [{"uri": "file:///a"}]},
+    });
+    let id = succeeded(try_release(&grpc, &first, parts.clone()))["mcpId"].take();
+    assert_eq!(try_release(&grpc, &first, json!({}))["errorCode"], 409);
+
+    let detail = query(&grpc, name, "");
+    assert_eq!((&detail["id"], &detail["x-owner"]), (&id, &first["x-owner"]));
+    assert_eq!(detail["toolSpec"], tools());
+    assert_eq!(detail["resourceSpec"], parts["resourceSpecification"]);
+    assert_eq!(detail["capabilities"], json!(["TOOL", "RESOURCE"]));
+    assert_eq!(detail["remoteServerConfig"]["serviceRef"]["serviceName"], "mcp-release::1.0.0");
+
+    assert_eq!(release(&grpc, name, "0.9.0"), id);
+    let (latest, old) = (query(&grpc, name, ""), query(&grpc, name, "1.0.0"));
+    assert_eq!(latest["version"], "0.9.0");
+    assert_eq!(column(&latest["allVersions"], "is_latest"), json!([false, true]));
+    assert_eq!(old["versionDetail"]["is_latest"], false);
+    assert_eq!(old["description"], "version 1.0.0");
+    assert_eq!(try_query(&grpc, name, "3")["errorCode"], 404);
+    assert_eq!(http.get(MCP, &[("mcpId", id.as_str().unwrap())]).data(), latest);
+    assert_eq!(http.get("/v3/client/ai/mcp", &[("mcpName", name)]).data(), latest);
+}
+
+#[test]
+fn the_configs_have_nacos_layout_and_a_listener_is_notified() {
+    let (http, name) = (shared().admin(0), "mcp-layout");
+    let grpc = http.grpc();
+    let id = release(&grpc, name, "1.0.0");
+    let stored = |group: &str, data_id: &str| {
+        http.get("/v3/admin/cs/config", &[("groupName", group), ("dataId", data_id)]).data()
+    };
+    let (versions_id, tools_id) =
+        (format!("{id}-mcp-versions.json"), format!("{id}-1.0.0-mcp-tools.json"));
+    let versions = stored("mcp-server-versions", &versions_id);
+    assert_eq!(versions["configTags"], "nacos.internal.config=mcp,mcpServerName=mcp-layout");
+    assert_eq!((&versions["type"], &versions["appName"]), (&json!("json"), &json!(name)));
+    assert_eq!(stored("mcp-tools", &tools_id)["configTags"], "nacos.internal.config=mcp");
+    assert_eq!(config(&http, "mcp-tools", &tools_id), Some(tools()));
+    let first = config(&http, "mcp-server", &format!("{id}-1.0.0-mcp-server.json")).unwrap();
+    assert_eq!(first["toolsDescriptionRef"], tools_id);
+    assert_eq!(first["remoteServerConfig"]["serviceRef"]["groupName"], "mcp-endpoints");
+
+    let watched = json!({
+        "group": "mcp-server-versions", "dataId": versions_id, "tenant": "", "md5": versions["md5"],
+    });
+    let request = json!({"listen": true, "configListenContexts": [watched]});
+    succeeded(grpc.call("ConfigBatchListenRequest", request));
+    release(&grpc, name, "2.0.0");
+    assert_eq!(grpc.client.next_push(WAIT).unwrap().kind, "ConfigChangeNotifyRequest");
+    let versions = versions_file(&http, &id).unwrap();
+    assert_eq!(versions["latestPublishedVersion"], "2.0.0");
+    assert_eq!(column(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
+    let date = versions["versionDetails"][1]["release_date"].as_str().unwrap();
+    assert!(date.len() == 20 && date.starts_with("20") && date.ends_with('Z'), "{date}");
+}
+
+#[test]
+fn an_endpoint_lasts_as_long_as_its_connection() {
+    let (http, name) = (shared().admin(0), "mcp-endpoint");
+    let (reader, provider) = (http.grpc(), http.grpc());
+    assert_eq!(endpoint(&provider, "registerEndpoint", name, None, 81)["errorCode"], 404);
+    release(&reader, name, "1");
+    let response = succeeded(endpoint(&provider, "registerEndpoint", name, Some("1"), 81));
+    assert_eq!(response["type"], "registerEndpoint");
+    let expected = json!([{"address": "127.0.0.1", "port": 81, "path": "/mcp"}]);
+    assert_eq!(query(&reader, name, "")["backendEndpoints"], expected);
+    let listed = instances(&http, "mcp-endpoints", "mcp-endpoint::1");
+    assert_eq!(listed[0]["metadata"], json!({"_mcp_server_version": "1"}));
+    provider.client.kill();
+    until("the endpoint is removed", || ports(&reader, name, "") == json!([]));
+
+    // The SDKs deregister without a version, also after the latest has changed.
+    let provider = http.grpc();
+    succeeded(endpoint(&provider, "registerEndpoint", name, None, 82));
+    release(&reader, name, "2");
+    succeeded(endpoint(&provider, "registerEndpoint", name, None, 83));
+    assert_eq!(ports(&reader, name, "1"), json!([82]));
+    succeeded(endpoint(&provider, "deregisterEndpoint", name, None, 82));
+    assert_eq!((ports(&reader, name, "1"), ports(&reader, name, "2")), (json!([]), json!([83])));
+
+    assert_eq!(endpoint(&provider, "other", name, None, 82)["errorCode"], 400);
+    assert_eq!(endpoint(&provider, "registerEndpoint", name, None, 0)["errorCode"], 400);
+    assert_eq!(endpoint(&provider, "registerEndpoint", name, Some("3"), 82)["errorCode"], 404);
+    succeeded(try_release(&reader, &server("mcp-local", "1", "stdio"), json!({})));
+    assert_eq!(endpoint(&provider, "registerEndpoint", "mcp-local", None, 82)["errorCode"], 404);
+}
+
+fn publish(http: &Http, name: &str, port: &str) -> Reply {
+    http.post(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
+}
+
+fn heartbeat(http: &Http) -> Reply {
+    http.put(&format!("{ENDPOINTS}/heartbeat"), &[])
+}
+
+#[test]
+fn an_http_client_registers_again_when_an_endpoint_is_gone() {
+    let (admin, name) = (shared().admin(0), "mcp-http");
+    let (grpc, http) = (admin.grpc(), shared().admin(0).with_header(CLIENT_ID, "client-1"));
+    release(&grpc, name, "1");
+    assert_eq!(publish(&admin, name, "81").status, 400);
+    assert_eq!((heartbeat(&http).status, heartbeat(&http).code()), (404, 50404));
+    assert_eq!(publish(&http, name, "81").data()["heartbeatIntervalMillis"], 5000);
+    publish(&http, name, "82").data();
+    heartbeat(&http).data();
+    assert_eq!(ports(&grpc, name, ""), json!([82]));
+    let other = shared().user(0, "mcp-http", &[("public:*:ai/*", "rw")]);
+    assert_eq!(heartbeat(&other.with_header(CLIENT_ID, "client-1")).code(), 50404);
+
+    let service = [("groupName", "mcp-endpoints"), ("serviceName", "mcp-http::1")];
+    let instance = [service, [("ip", "127.0.0.1"), ("port", "82")]].concat();
+    admin.delete("/v3/admin/ns/instance", &instance).data();
+    assert_eq!(heartbeat(&http).code(), 50404);
+    publish(&http, name, "82").data();
+    heartbeat(&http).data();
+    http.delete(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", "82")]).data();
+    assert_eq!(ports(&grpc, name, ""), json!([]));
+    assert_eq!(heartbeat(&http).code(), 50404);
+}
+
+#[test]
+fn the_endpoints_of_an_http_client_are_limited() {
+    let (http, name) = (shared().admin(0).with_header(CLIENT_ID, "full"), "mcp-full");
+    let grpc = http.grpc();
+    release(&grpc, name, "1");
+    // Filling the client's index directly is faster than releasing 100 servers.
+    let entries: Vec<_> = (1..=100).map(|port| json!({"ip": "127.0.0.1", "port": port})).collect();
+    let request = json!({
+        "namespace": "nacre-ai-clients",
+        "groupName": "mcp",
+        "serviceName": format!("{:x}", Sha256::digest("full nacos")),
+        "type": "batchRegisterInstance",
+        "instances": entries,
+    });
+    succeeded(grpc.call("BatchInstanceRequest", request));
+    assert!(publish(&http, name, "81").text().contains("100 endpoints"));
+    assert_eq!(http.metric(r#"nacre_ai_limits_total{limit="mcp_client_endpoints"}"#), 1);
+}
+
+#[test]
+fn a_fixed_address_is_a_persistent_instance_and_is_deleted_with_its_version() {
+    let http = shared().admin(0);
+    let (grpc, name, neighbour) = (http.grpc(), "mcp-fixed", "mcp-fixed-2");
+    put_direct(&http, &server(name, "1", "mcp-sse"), 80);
+    put_direct(&http, &server(name, "1", "mcp-sse"), 81);
+    put_direct(&http, &server(name, "2", "mcp-sse"), 82);
+    put_direct(&http, &server(neighbour, "1", "mcp-sse"), 83);
+    let listed = |service| instances(&http, "mcp-endpoints", service);
+    until("the address is replaced", || column(&listed("mcp-fixed::1"), "port") == json!([81]));
+    assert_eq!(listed("mcp-fixed::1")[0]["ephemeral"], false);
+    let service = [("groupName", "mcp-endpoints"), ("serviceName", "mcp-fixed::1")];
+    let metadata = http.get("/v3/admin/ns/service", &service).data()["metadata"].take();
+    assert_eq!(metadata, json!({"__nacos.ai.mcp.service__": "true"}));
+    let id = query(&grpc, name, "")["id"].as_str().unwrap().to_owned();
+
+    http.delete(MCP, &[("mcpName", name), ("version", "2")]).data();
+    until("version 2 has no address", || listed("mcp-fixed::2") == json!([]));
+    assert_eq!(ports(&grpc, name, ""), json!([81]));
+    assert_eq!(versions_file(&http, &id).unwrap()["latestPublishedVersion"], "1");
+    http.delete(MCP, &[("mcpId", &id)]).data();
+    until("version 1 has no address", || listed("mcp-fixed::1") == json!([]));
+    assert_eq!(versions_file(&http, &id), None);
+    assert_eq!(config(&http, "mcp-server", &format!("{id}-1-mcp-server.json")), None);
+    assert_eq!(http.delete(MCP, &[("mcpName", name)]).status, 404);
+    assert_eq!(ports(&grpc, neighbour, ""), json!([83]));
+}
+
+#[test]
+fn live_instances_survive_a_deletion_and_exclude_a_fixed_address() {
+    let (http, name) = (shared().admin(0), "mcp-live");
+    let grpc = http.grpc();
+    release(&grpc, name, "1");
+    succeeded(endpoint(&grpc, "registerEndpoint", name, None, 81));
+    http.delete(MCP, &[("mcpName", name)]).data();
+    release(&grpc, name, "1");
+    assert_eq!(ports(&grpc, name, ""), json!([81]));
+
+    let (server, address) = (server(name, "1", "mcp-streamable").to_string(), direct(82));
+    let fields = [("serverSpecification", &*server), ("endpointSpecification", &address)];
+    assert_eq!(http.put(MCP, &fields).status, 409);
+    assert_eq!(query(&grpc, name, "")["protocol"], "mcp-sse");
+}
+
+#[test]
+fn a_draft_is_invisible_until_it_is_submitted() {
+    let (http, name) = (shared().admin(0), "mcp-draft");
+    let (grpc, mut draft) = (http.grpc(), server(name, "1.0.0", "mcp-sse"));
+    let id = succeeded(try_release(&grpc, &draft, json!({"createDraft": true})))["mcpId"].take();
+    let id = id.as_str().unwrap();
+    draft["description"] = "edited".into();
+    let (draft, address) = (draft.to_string(), direct(81));
+    let fields = [("serverSpecification", &*draft), ("endpointSpecification", &address)];
+    let detail = http.put(&format!("{MCP}/draft"), &fields).data();
+    assert_eq!((&detail["status"], &detail["editingVersion"]), (&json!("draft"), &json!("1.0.0")));
+    assert_eq!(detail["endpointSpecification"].to_string(), address);
+    assert_eq!(http.put(MCP, &fields).status, 409);
+
+    assert_eq!(try_query(&grpc, name, "1.0.0")["errorCode"], 404);
+    assert_eq!(versions_file(&http, id), None);
+    assert_eq!(instances(&http, "mcp-endpoints", "mcp-draft::1.0.0"), json!([]));
+    let found = |path: &str, field| http.get(path, &[(field, name)]).data()["pageItems"].take();
+    assert_eq!(found("/v3/client/ai/mcp/search", "query"), json!([]));
+    assert_eq!(column(&found(&format!("{MCP}/list"), "mcpName"), "id"), json!([id]));
+
+    assert_eq!(transition(&http, "submit", name, "1.0.0")["status"], "online");
+    assert_eq!(query(&grpc, name, "")["description"], "edited");
+    until("the address is listed", || ports(&grpc, name, "") == json!([81]));
+    assert_eq!(http.put(&format!("{MCP}/draft"), &fields).status, 404);
+
+    let second = server(name, "2.0.0", "stdio").to_string();
+    http.post(&format!("{MCP}/draft"), &[("serverSpecification", &second)]).data();
+    assert_eq!(
+        column(&versions_file(&http, id).unwrap()["versionDetails"], "version"),
+        json!(["1.0.0"])
+    );
+    let statuses = column(&found(&format!("{MCP}/versions"), "mcpName"), "status");
+    assert_eq!(statuses, json!(["draft", "online"]));
+}
+
+#[test]
+fn only_the_lifecycle_moves_the_latest_version() {
+    let (http, name) = (shared().admin(0), "mcp-latest");
+    let grpc = http.grpc();
+    let [id, ..] = ["1.10.0", "1.9.0", "2.0.0"].map(|version| release(&grpc, name, version));
+    let labels = r#"{"latest":"1.9.0","stable":"1.9.0"}"#;
+    http.put(&format!("{MCP}/labels"), &[("mcpName", name), ("labels", labels)]).data();
+    assert_eq!(query(&grpc, name, "")["version"], "2.0.0");
+
+    transition(&http, "offline", name, "2.0.0");
+    assert_eq!(query(&grpc, name, "")["version"], "1.10.0");
+    assert_eq!(try_query(&grpc, name, "2.0.0")["errorCode"], 404);
+    let versions = versions_file(&http, &id).unwrap();
+    assert_eq!(column(&versions["versionDetails"], "version"), json!(["1.10.0", "1.9.0"]));
+    transition(&http, "online", name, "2.0.0");
+    assert_eq!(query(&grpc, name, "")["toolSpec"], tools());
+
+    http.put(&format!("{MCP}/status"), &[("mcpName", name), ("enabled", "false")]).data();
+    let mut next = server(name, "3.0.0", "stdio");
+    next["enabled"] = true.into();
+    succeeded(try_release(&grpc, &next, json!({})));
+    assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
+    assert_eq!(versions_file(&http, &id).unwrap()["enabled"], false);
+}
+
+#[test]
+fn a_server_in_nacos_configs_is_served_extended_and_deleted() {
+    let (http, name) = (shared().admin(0), "mcp-foreign");
+    let (grpc, mut stored) = (http.grpc(), server(name, "1.0.0", "stdio"));
+    stored["toolsDescriptionRef"] = "old-1.0.0-mcp-tools.json".into();
+    publish_config(&http, "mcp-tools", "old-1.0.0-mcp-tools.json", &tools());
+    publish_config(&http, "mcp-server", "old-1.0.0-mcp-server.json", &stored);
+    let details = json!([{"version": "1.0.0", "release_date": "2025-06-01T10:00:00Z"}]);
+    let versions =
+        json!({"name": name, "latestPublishedVersion": "1.0.0", "versionDetails": details});
+    publish_config(&http, "mcp-server-versions", "old-mcp-versions.json", &versions);
+
+    let detail = query(&grpc, name, "");
+    assert_eq!((&detail["id"], &detail["toolSpec"]), (&json!("old"), &tools()));
+    assert_eq!(detail["versionDetail"]["release_date"], "2025-06-01T10:00:00Z");
+    let listed = http.get(&format!("{MCP}/list"), &[("mcpName", "P-FOREI"), ("search", "blur")]);
+    assert_eq!(column(&listed.data()["pageItems"], "version"), json!(["1.0.0"]));
+
+    assert_eq!(release(&grpc, name, "2.0.0"), "old");
+    assert_eq!(query(&grpc, name, "1.0.0")["toolSpec"], tools());
+    let versions = versions_file(&http, "old").unwrap();
+    assert_eq!(column(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
+    http.delete(MCP, &[("mcpName", name)]).data();
+    assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
+    assert_eq!(config(&http, "mcp-tools", "old-1.0.0-mcp-tools.json"), None);
+}
+
+#[test]
+fn client_http_releases_and_searches() {
+    let http = shared().admin(0);
+    for (name, protocol, tools) in
+        [("mcp-search-a", "stdio", json!(null)), ("mcp-search-b", "mcp-sse", tools())]
+    {
+        let (server, tools) = (server(name, "1", protocol).to_string(), tools.to_string());
+        let fields = [("serverSpecification", &*server), ("toolSpecification", &tools)];
+        assert_eq!(http.post("/v3/client/ai/mcp", &fields).data().as_str().unwrap().len(), 36);
+    }
+    let search = |filter: (&str, &str)| {
+        http.get("/v3/client/ai/mcp/search", &[("query", "MCP-search"), filter])
+    };
+    let names = |filter| column(&search(filter).data()["pageItems"], "name");
+    assert_eq!(names(("pageSize", "1")), json!(["mcp-search-a"]));
+    assert_eq!(names(("protocolsAny", "mcp-sse")), json!(["mcp-search-b"]));
+    assert_eq!(names(("capabilitiesAny", "tool")), json!(["mcp-search-b"]));
+    assert_eq!(names(("tagsAll", "none")), json!([]));
+    assert_eq!(http.get("/v3/client/ai/mcp/search", &[("tagsAll", "a"); 33]).status, 400);
+    assert_eq!(http.get("/v3/client/ai/mcp/search", &[("query", &"a".repeat(1025))]).status, 400);
+}
+
+#[test]
+fn an_invalid_specification_is_rejected_and_stores_nothing() {
+    let (http, name) = (shared().admin(0), "mcp-invalid");
+    let create = |change: &Value, endpoint: &str| {
+        let mut server = server(name, "1", "mcp-sse");
+        server.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+        let server = server.to_string();
+        http.post(MCP, &[("serverSpecification", &server), ("endpointSpecification", endpoint)])
+    };
+    let front = |list: Value| json!({"remoteServerConfig": {"frontEndpointConfigList": list}});
+    let elsewhere = json!({"namespaceId": "other", "serviceName": "a"});
+    for (change, expected) in [
+        (json!({"name": "a,b"}), "name"),
+        (json!({"name": "a".repeat(115)}), "114"),
+        (json!({"versionDetail": null}), "version"),
+        (json!({"versionDetail": {"version": "1::2"}}), "version"),
+        (json!({"description": 7}), "serverSpecification.description"),
+        (json!({"id": "../a"}), "UUID"),
+        (front(json!([{"endpointType": "DIRECT", "endpointData": "a:b"}])), "port"),
+        (front(json!([{"endpointType": "REF", "endpointData": elsewhere}])), "namespace"),
+        (front(vec![json!({}); 33].into()), "32"),
+    ] {
+        let reply = create(&change, &direct(81));
+        assert!(reply.status == 400 && reply.text().contains(expected), "{}", reply.text());
+    }
+    for endpoint in ["", "{", "[]", r#"{"type":"REF"}"#, r#"{"type":"X"}"#, &direct(0)] {
+        assert_eq!(create(&json!({}), endpoint).status, 400, "{endpoint}");
+    }
+    assert_eq!(http.get(MCP, &[("mcpName", name)]).status, 404);
+
+    assert_eq!(create(&json!({"id": UUID}), &direct(81)).data(), UUID);
+    let again = create(&json!({"versionDetail": {"version": "2"}}), &direct(82));
+    assert_eq!((again.status, again.code()), (409, 20005));
+    assert_eq!(create(&json!({"id": UUID, "name": "mcp-same-id"}), &direct(82)).status, 400);
+    assert_eq!(versions_file(&http, UUID).unwrap()["name"], name);
+}
+
+#[test]
+fn a_reference_to_another_service_needs_the_permission_for_that_service() {
+    let grpc = shared().user(0, "mcp-only", &[("public:*:ai/*", "rw")]).grpc();
+    let reference = json!({"type": "REF", "data": {"groupName": "G", "serviceName": "payments"}});
+    let request = json!({"endpointSpecification": reference});
+    let server = server("mcp-reference", "1", "mcp-sse");
+    assert_eq!(try_release(&grpc, &server, request.clone())["errorCode"], 403);
+    succeeded(try_release(&shared().admin(0).grpc(), &server, request));
+    assert_eq!(endpoint(&grpc, "registerEndpoint", "mcp-reference", None, 81)["errorCode"], 403);
+    release(&grpc, "mcp-own-service", "1");
+    succeeded(endpoint(&grpc, "registerEndpoint", "mcp-own-service", None, 81));
+}
+
+#[test]
+fn concurrent_releases_on_three_nodes_share_one_id_and_lose_no_version() {
+    let (cluster, name) = (Fixture::cluster(&[]), "mcp-cluster");
+    let clients = [0, 1, 2].map(|node| cluster.admin(node).grpc());
+    let ids = std::thread::scope(|scope| {
+        let threads = [(0, "1"), (1, "2"), (2, "3")].map(|(node, version)| {
+            let http = cluster.admin(node);
+            scope.spawn(move || release(&http.grpc(), name, version))
+        });
+        threads.map(|thread| thread.join().unwrap())
+    });
+    assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
+    succeeded(endpoint(&clients[0], "registerEndpoint", name, Some("1"), 81));
+    publish(&cluster.admin(0).with_header(CLIENT_ID, "a"), name, "82").data();
+    for (node, grpc) in clients.iter().enumerate() {
+        let http = cluster.admin(node).with_header(CLIENT_ID, "a");
+        until("the node accepts the heartbeat", || heartbeat(&http).status == 200);
+        until("the versions file lists all versions", || {
+            versions_file(&http, &ids[0]).is_some_and(|file| file["versionDetails"][2].is_object())
+        });
+        until("the node lists the endpoint", || {
+            ports(grpc, name, "1").as_array().unwrap().contains(&json!(81))
+        });
+    }
+}

@@ -1,0 +1,82 @@
+//! The community's MCP registry API.
+
+use crate::mcp::{column, put_direct, server};
+use crate::support::*;
+use serde_json::{Value, json};
+
+const MCP: &str = "/v3/admin/ai/mcp";
+const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
+
+#[test]
+fn pages_hold_every_public_server_once() {
+    let (admin, registry) = (shared().admin(0), shared().registry(0));
+    let create = |path: &str, namespace: &str, name: &str| {
+        let server = server(&format!("paged/{name}"), "1", "stdio").to_string();
+        admin.post(path, &[("namespaceId", namespace), ("serverSpecification", &server)]).data();
+    };
+    for name in ["d", "b", "a", "c", "private", "disabled", "offline"] {
+        create(MCP, "public", name);
+    }
+    create(MCP, "paged", "e");
+    create(&format!("{MCP}/draft"), "public", "draft");
+    admin
+        .put(&format!("{MCP}/scope"), &[("mcpName", "paged/private"), ("scope", "PRIVATE")])
+        .data();
+    admin
+        .put(&format!("{MCP}/status"), &[("mcpName", "paged/disabled"), ("enabled", "false")])
+        .data();
+    admin.post(&format!("{MCP}/offline"), &[("mcpName", "paged/offline"), ("version", "1")]).data();
+
+    for path in ["/v0/servers", "/v0.1/servers"] {
+        let (mut pages, mut cursor) = (Vec::new(), Some(String::new()));
+        while let Some(at) = cursor.filter(|_| pages.len() < 9) {
+            let page =
+                registry.get(path, &[("search", "paged/"), ("limit", "2"), ("cursor", &at)]).json();
+            pages.push(column(&column(&page["servers"], "server"), "name"));
+            cursor = page["metadata"]["nextCursor"].as_str().map(str::to_owned);
+        }
+        let expected = json!([["paged/a", "paged/b"], ["paged/c", "paged/d"], ["paged/e"]]);
+        assert_eq!(Value::from(pages), expected);
+    }
+    assert_eq!(
+        registry.get("/v0/servers", &[("namespaceId", "paged")]).json()["metadata"]["count"],
+        1
+    );
+    for name in ["private", "disabled", "offline", "draft", "missing"] {
+        for rest in ["versions", "versions/1"] {
+            let reply = registry.get(&format!("/v0/servers/paged%2F{name}/{rest}"), &[]);
+            assert_eq!((reply.status, reply.json()), (404, json!({"error": "Server not found"})));
+        }
+    }
+    for parameter in [("cursor", "-1"), ("cursor", "a"), ("limit", "0")] {
+        assert_eq!(registry.get("/v0/servers", &[parameter]).status, 400, "{parameter:?}");
+    }
+}
+
+#[test]
+fn a_version_has_its_remotes_and_no_secrets() {
+    let (admin, registry) = (shared().admin(0), shared().registry(0));
+    put_direct(&admin, &server("remote/a", "1", "mcp-sse"), 81);
+    let mut second = server("remote/a", "2", "mcp-streamable");
+    let header = json!({"name": "X-Key", "value": "hidden", "isSecret": true});
+    second["localServerConfig"] = json!({"env": "hidden"});
+    second["remoteServerConfig"]["frontEndpointConfigList"] = json!([{
+        "endpointType": "DIRECT", "endpointData": "gateway.invalid", "protocol": "https",
+        "path": "/a", "headers": [header],
+    }]);
+    put_direct(&admin, &second, 82);
+
+    let get = |rest: &str| registry.get(&format!("/v0/servers/remote%2Fa/{rest}"), &[]);
+    let remotes = json!([{"type": "sse", "url": "http://127.0.0.1:81/mcp"}]);
+    until("the address is listed", || get("versions/1").json()["server"]["remotes"] == remotes);
+    let latest = get("versions/latest").json();
+    let headers = json!([{"name": "X-Key", "isSecret": true}]);
+    let remote =
+        json!({"type": "streamable-http", "url": "https://gateway.invalid/a", "headers": headers});
+    assert_eq!(latest["server"]["remotes"], json!([remote]));
+    let all = get("versions");
+    assert!(!all.text().contains("hidden"));
+    let official = column(&column(&all.json()["servers"], "_meta"), OFFICIAL);
+    assert_eq!(column(&official, "isLatest"), json!([false, true]));
+    assert_eq!(get("versions/3").status, 404);
+}
