@@ -48,6 +48,14 @@ impl fmt::Display for Name {
     }
 }
 
+/// Which configs a list has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Listing {
+    Visible,
+    /// Also the groups in which nacre keeps its AI registry. Nacos ignores this.
+    WithInternal,
+}
+
 /// One row of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
@@ -157,11 +165,12 @@ impl Side {
     pub fn each_config<E: From<Fault>>(
         &self,
         namespace: &str,
+        listing: Listing,
         page: &mut dyn FnMut(Vec<Row>, u64) -> Result<(), E>,
     ) -> Result<(), E> {
         let (mut from, mut size) = (0, PAGE_ROWS);
         loop {
-            let (rows, total) = match self.config_page(namespace, from / size + 1, size) {
+            let (rows, total) = match self.listed_page(namespace, listing, from / size + 1, size) {
                 Err(fault) if fault.is_too_large() && size > 1 => {
                     // The smaller pages begin where the larger one did.
                     size = if size % 2 == 0 { size / 2 } else { 1 };
@@ -193,8 +202,18 @@ impl Side {
         number: usize,
         size: usize,
     ) -> Result<(Vec<Row>, u64), Fault> {
+        self.listed_page(namespace, Listing::Visible, number, size)
+    }
+
+    fn listed_page(
+        &self,
+        namespace: &str,
+        listing: Listing,
+        number: usize,
+        size: usize,
+    ) -> Result<(Vec<Row>, u64), Fault> {
         let (number, size) = (number.to_string(), size.to_string());
-        let pairs = [
+        let mut pairs = vec![
             ("search", "blur"),
             ("dataId", ""),
             self.group(""),
@@ -202,6 +221,7 @@ impl Side {
             ("pageNo", &*number),
             ("pageSize", &*size),
         ];
+        pairs.extend((listing == Listing::WithInternal).then_some(("includeInternal", "true")));
         let page = self.get(LIST, &pairs)?;
         let total = page["totalCount"].as_u64().unwrap_or(0);
         let mut found = Vec::new();
@@ -248,7 +268,7 @@ impl Side {
         if self.generation == Generation::Third {
             return Ok(found);
         }
-        let listed = self.each_config(ALL_NAMESPACES, &mut |rows, _| {
+        let listed = self.each_config(ALL_NAMESPACES, Listing::Visible, &mut |rows, _| {
             found.extend(rows.into_iter().map(|row| row.name.namespace));
             Ok::<(), Fault>(())
         });

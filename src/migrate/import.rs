@@ -1,5 +1,6 @@
 //! `nacre import`: shows what will come, copies it, and compares both sides.
 
+use super::ai;
 use super::configs::Name;
 use super::copy_configs::{self, Copied, Copier, NAMED_MAX, Policy, STOPPED};
 use super::copy_services::{self, Writer};
@@ -59,6 +60,8 @@ pub struct Plan {
     people: People,
     /// What will not come, and what to do instead.
     cannot: Vec<String>,
+    /// AI resources that the target lacks and no import can copy. The import is incomplete then.
+    ai_missing: Vec<String>,
     /// What cannot be compared, with the reason. The import is incomplete then.
     failures: Vec<String>,
     warnings: Vec<String>,
@@ -119,6 +122,7 @@ impl Import<'_> {
             Source::Server(source) => {
                 let people = self.plan_people(source, &mut plan);
                 self.plan_limits(source, &mut plan);
+                self.plan_ai(source, &mut plan)?;
                 self.plan_removals(source, people.as_ref(), &mut plan)?;
                 let extra = people.iter().flat_map(|[source, target]| target.difference(source));
                 let extra = extra.filter(|item| !plan.removed.contains(item));
@@ -259,6 +263,15 @@ impl Import<'_> {
         self.save(&imported)
     }
 
+    fn plan_ai(&self, source: &Side, plan: &mut Plan) -> Result<(), Fault> {
+        let namespaces = plan.namespaces.iter().map(|namespace| &*namespace.id);
+        let remainder = ai::remainder([source, self.target], namespaces)?;
+        plan.ai_missing = remainder.missing;
+        plan.cannot.extend(remainder.notes);
+        plan.failures.extend(remainder.failures);
+        Ok(())
+    }
+
     /// Lists what no import can find, and checks whether the source's tokens are valid here.
     fn plan_limits(&self, source: &Side, plan: &mut Plan) {
         let beta =
@@ -268,6 +281,9 @@ impl Import<'_> {
         if source.generation == Generation::Third {
             let text = "namespaces that were never created: Nacos 3.x may not list them; specify \
                         them with --namespace";
+            plan.cannot.push(text.to_owned());
+            let text = "held locks: the servers do not exclude each other's holders, so switch \
+                        all clients of a lock together";
             plan.cannot.push(text.to_owned());
         }
         // nacre itself writes such rows to a shared database.
@@ -437,6 +453,11 @@ impl Import<'_> {
         list(&mut text, &format!("rejected by the new server: {refusals}"), &refused);
         let (is_complete, absent) = self.compare(plan, &mut text)?;
         self.save_copied(plan, &absent, refusals > 0)?;
+        if !plan.ai_missing.is_empty() {
+            let count = plan.ai_missing.len();
+            let _ = writeln!(text, "AI resources that were not imported: {count}; see the plan");
+        }
+        let is_complete = is_complete && plan.ai_missing.is_empty();
         let is_kept = policy != Policy::Overwrite && plan.conflicts();
         Ok((text, is_complete && refusals == 0 && !is_kept && !plan.has_failures()))
     }
@@ -514,6 +535,13 @@ impl Import<'_> {
         list(&mut text, "deleted on the new server since an earlier import:", &deleted);
         list(&mut text, "failed:", &plan.failures);
         list(&mut text, "cannot be imported:", &plan.cannot);
+        // Not shortened: the operator has to publish each of them.
+        if !plan.ai_missing.is_empty() {
+            text.push_str(
+                "AI resources that cannot be imported; publish them on the new server:\n",
+            );
+            let _ = writeln!(text, "  {}", plan.ai_missing.join("\n  "));
+        }
         list(&mut text, "warning:", &plan.warnings);
         text
     }

@@ -1,6 +1,6 @@
 //! What a server has, small enough to be in memory: 40 bytes for each config of one namespace.
 
-use super::configs::{KINDS, Name};
+use super::configs::{KINDS, Listing, Name};
 use super::http::Fault;
 use super::side::Side;
 use nacre_shards::config::md5::Md5;
@@ -28,7 +28,7 @@ impl Index {
     /// The server does not answer; there are more than [`CONFIGS_MAX`].
     pub fn of(side: &Side, namespace: &str) -> Result<Self, Fault> {
         let mut index = Self::default();
-        side.each_config(namespace, &mut |rows, _| {
+        side.each_config(namespace, Listing::WithInternal, &mut |rows, _| {
             if index.0.len() + rows.len() > CONFIGS_MAX {
                 let text = format!("{namespace} has more than {CONFIGS_MAX} configs");
                 return Err(Fault { status: 400, code: 0, text });

@@ -3,6 +3,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+mod ai;
 pub mod bridge;
 pub mod configs;
 pub mod copy_configs;

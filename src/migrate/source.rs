@@ -1,6 +1,6 @@
 //! Where configs come from: a running server, or a file that one has exported.
 
-use super::configs::{Config, Name, PAGE_ROWS, Row};
+use super::configs::{Config, Listing, Name, PAGE_ROWS, Row};
 use super::http::Fault;
 use super::side::Side;
 use nacre_api::http_api::archive::{self, ArchiveError};
@@ -61,7 +61,7 @@ impl Source {
         page: &mut dyn FnMut(Vec<Row>, u64) -> Result<(), E>,
     ) -> Result<(), E> {
         let archive = match self {
-            Self::Server(side) => return side.each_config(namespace, page),
+            Self::Server(side) => return side.each_config(namespace, Listing::WithInternal, page),
             Self::File(archive) => archive,
         };
         let row = |(name, config): (&Name, &Config)| Row {

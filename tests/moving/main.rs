@@ -3,6 +3,7 @@
 // Tests may wait, read the time and start threads; code on a core may not.
 #![allow(clippy::disallowed_methods)]
 
+mod ai;
 mod baseline;
 mod bridge;
 mod import;

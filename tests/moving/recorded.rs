@@ -38,15 +38,15 @@ fn read(recording: &'static str) -> Vec<Recorded> {
 /// Requests without an answer that are noted; the first one is enough to know.
 const UNKNOWN_MAX: usize = 16;
 
-struct Old {
-    address: String,
+pub struct Old {
+    pub address: String,
     /// Requests that nobody has recorded an answer for.
-    unknown: mpsc::Receiver<String>,
+    pub unknown: mpsc::Receiver<String>,
 }
 
 impl Old {
     /// Answers on a port of its own until the test ends.
-    fn start(recording: &'static str) -> Self {
+    pub fn start(recording: &'static str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
         let recorded = Arc::new(read(recording));

@@ -4,7 +4,7 @@
 //! the list of a namespace, which is read when its count differs. The results are hints only: every
 //! decision reads the config itself.
 
-use crate::configs::{Name, hex};
+use crate::configs::{Listing, Name, hex};
 use crate::http::{Fault, Method};
 use crate::parallel;
 use crate::side::{PUBLIC, Side};
@@ -66,7 +66,7 @@ impl<'a> Scanner<'a> {
             return Ok(Vec::new());
         }
         let mut listed = HashMap::new();
-        self.side.each_config(namespace, &mut |rows, _| {
+        self.side.each_config(namespace, Listing::Visible, &mut |rows, _| {
             listed.extend(rows.into_iter().map(|row| (row.name, row.md5)));
             Ok::<(), Fault>(())
         })?;

@@ -1,0 +1,186 @@
+//! The AI resources of a Nacos server that its configs and services do not carry.
+//!
+//! Nacos 3.0 and 3.1, and nacre, store the whole AI registry as configs and services, which the
+//! import copies like any others. From 3.2 on, Nacos keeps metadata in the tables `ai_resource` and
+//! `ai_resource_version`, and hides the contents from the config list. Only its AI API lists them.
+
+use super::http::{Fault, Method, Pair};
+use super::side::{Side, rows, text};
+use serde_json::Value;
+
+/// Rows on one page; some lists allow no more.
+const PAGE_ROWS: &str = "100";
+
+/// A major and a minor version of Nacos.
+type Release = (u32, u32);
+
+const TABLES_SINCE: Release = (3, 2);
+
+/// A type of resource. Paths are relative to `/v3/admin/ai`.
+struct Kind {
+    title: &'static str,
+    /// The first release that keeps this type in its tables.
+    since: Release,
+    path: &'static str,
+    name_field: &'static str,
+    /// The paths of one resource's versions, on Nacos and on nacre.
+    versions: [&'static str; 2],
+    /// Whether the online versions are complete in configs that the import copies.
+    has_online_configs: bool,
+}
+
+const KINDS: [Kind; 5] = [
+    Kind {
+        title: "MCP server",
+        since: (3, 3),
+        path: "mcp",
+        name_field: "mcpName",
+        versions: ["mcp/versions"; 2],
+        has_online_configs: true,
+    },
+    Kind {
+        title: "agent",
+        since: (3, 3),
+        path: "agents",
+        name_field: "agentName",
+        versions: ["agents/versions", "a2a/version/list"],
+        has_online_configs: false,
+    },
+    Kind {
+        title: "prompt",
+        since: TABLES_SINCE,
+        path: "prompt",
+        name_field: "promptKey",
+        versions: ["prompt/versions"; 2],
+        has_online_configs: false,
+    },
+    Kind {
+        title: "skill",
+        since: TABLES_SINCE,
+        path: "skills",
+        name_field: "skillName",
+        versions: ["skills"; 2],
+        has_online_configs: false,
+    },
+    Kind {
+        title: "agent spec",
+        since: TABLES_SINCE,
+        path: "agentspecs",
+        name_field: "agentSpecName",
+        versions: ["agentspecs"; 2],
+        has_online_configs: false,
+    },
+];
+
+/// What an import leaves behind.
+#[derive(Debug, Default)]
+pub struct Remainder {
+    /// One line for each resource that has versions which the target lacks.
+    pub missing: Vec<String>,
+    /// Other limits of the import.
+    pub notes: Vec<String>,
+    /// What could not be listed, with the reason.
+    pub failures: Vec<String>,
+}
+
+/// Lists what the configs and services of these namespaces do not carry. It only reads.
+///
+/// # Errors
+/// A server is unreachable.
+pub fn remainder<'a>(
+    [source, target]: [&Side; 2],
+    namespaces: impl Iterator<Item = &'a str>,
+) -> Result<Remainder, Fault> {
+    let mut remainder = Remainder::default();
+    let release = release(&source.version).unwrap_or_default();
+    if release < TABLES_SINCE || source.cluster_id()?.is_some() {
+        return Ok(remainder);
+    }
+    let hidden = "configs that this Nacos hides from its list, in groups that start with skill_, \
+                  agentspec__ or prompt__";
+    remainder.notes.push(hidden.to_owned());
+    for namespace in namespaces {
+        for kind in KINDS.iter().filter(|kind| kind.since <= release) {
+            match kind.compare([source, target], namespace, &mut remainder) {
+                Ok(()) => {}
+                Err(fault) if fault.may_pass() => return Err(fault),
+                Err(fault) => {
+                    let title = kind.title;
+                    remainder.failures.push(format!("{title}s of namespace {namespace}: {fault}"));
+                }
+            }
+        }
+    }
+    Ok(remainder)
+}
+
+impl Kind {
+    fn compare(
+        &self,
+        [source, target]: [&Side; 2],
+        namespace: &str,
+        remainder: &mut Remainder,
+    ) -> Result<(), Fault> {
+        let all = [("namespaceId", namespace), ("search", "blur")];
+        let resources = or_empty(list(source, &format!("{}/list", self.path), &all))?;
+        if self.has_online_configs && !resources.is_empty() {
+            remainder.notes.push(format!(
+                "owner, scope and labels of the {}s in namespace {namespace}: private ones become \
+                 public on the new server",
+                self.title
+            ));
+        }
+        for resource in resources {
+            let name = text(&resource, &[self.name_field, "name"]);
+            let pairs = [("namespaceId", namespace), (self.name_field, &*name)];
+            let versions = list(source, self.versions[0], &pairs)?;
+            let there = or_empty(list(target, self.versions[1], &pairs))?;
+            let is_missing = |version: &&Value| {
+                let is_copied = self.has_online_configs && version["status"] == "online";
+                !is_copied && there.iter().all(|other| other["version"] != version["version"])
+            };
+            let describe = |version| match text(version, &["status"]).as_str() {
+                "" => text(version, &["version"]),
+                status => format!("{} ({status})", text(version, &["version"])),
+            };
+            let missing: Vec<_> = versions.iter().filter(is_missing).map(describe).collect();
+            if !missing.is_empty() {
+                let (title, missing) = (self.title, missing.join(", "));
+                remainder.missing.push(format!("{title} {namespace} {name}: {missing}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// All rows of a list: its pages, a plain array, or the versions in a resource's metadata.
+fn list(side: &Side, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, Fault> {
+    let (path, mut found) = (format!("/v3/admin/ai/{path}"), Vec::new());
+    for number in 1_u64.. {
+        let number = number.to_string();
+        let pairs = [pairs, &[("pageNo", &*number), ("pageSize", PAGE_ROWS)]].concat();
+        let page = side.http.json(Method::Get, &path, &pairs, &[])?;
+        let rows =
+            page.as_array().map_or_else(|| rows(&page, &["pageItems", "versions"]), Vec::as_slice);
+        found.extend_from_slice(rows);
+        if rows.is_empty() || found.len() as u64 >= page["totalCount"].as_u64().unwrap_or(0) {
+            break;
+        }
+    }
+    Ok(found)
+}
+
+/// A missing resource has no rows, and neither has a server whose AI module is disabled.
+fn or_empty(listed: Result<Vec<Value>, Fault>) -> Result<Vec<Value>, Fault> {
+    match listed {
+        Err(fault) if fault.is_absent() || fault.status == 501 => Ok(Vec::new()),
+        // Nacos reports Spring's error for an unknown path with status 500.
+        Err(fault) if fault.text.contains("No static resource") => Ok(Vec::new()),
+        listed => listed,
+    }
+}
+
+fn release(version: &str) -> Option<Release> {
+    let mut numbers = version.split(['.', '-']).map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+}
