@@ -1,0 +1,102 @@
+//! What skills and agent specs have in common: a version is a directory with one main file.
+
+pub mod archive;
+pub mod content;
+mod draft;
+pub mod layout;
+pub mod read;
+mod split;
+mod upload;
+
+pub use content::Bundle;
+
+use crate::Verb::{Delete, Get, Post, Put};
+use crate::lifecycle::{self, ResourceType, Resources};
+use crate::{Context, Response, Result, Route};
+use archive::Files;
+
+pub use upload::{batch, precheck};
+
+/// Space in an upload request for the multipart framing and the other fields.
+const FORM_BYTES: usize = 64 * 1024;
+
+/// What the main file says about its bundle.
+#[derive(Debug, Default)]
+pub struct Manifest {
+    pub name: Option<String>,
+    pub description: String,
+    /// Requested versions, by priority.
+    pub versions: Vec<String>,
+    pub tags: Vec<String>,
+}
+
+pub trait BundleType: ResourceType<Content = Bundle> {
+    const MAIN_FILE: &'static str;
+    /// Where the main file has the name, for error messages.
+    const NAME_SOURCE: &'static str;
+    /// The form field with the JSON form of a bundle, called a card.
+    const CARD_FIELD: &'static str;
+    /// The member of a card that has the text of the main file.
+    const MAIN_MEMBER: &'static str;
+
+    fn upload_bytes_max() -> usize;
+
+    fn check_name(name: &str) -> Result<()>;
+
+    /// Parses the text of the main file.
+    fn manifest(text: &str, files: &Files) -> Result<Manifest>;
+
+    /// The main file for a card, which may have its name and description as members only.
+    fn main_text(text: String, name: &str, description: &str) -> String;
+
+    /// Size of the config that stores a file.
+    fn config_bytes(path: &str, bundle: &Bundle) -> usize;
+}
+
+/// The size limit of an upload request.
+pub fn body_limit<T: BundleType>() -> usize {
+    T::upload_bytes_max().saturating_add(FORM_BYTES)
+}
+
+/// The admin and console routes of both types.
+pub fn routes<T: BundleType>() -> Vec<Route> {
+    let (name, card) = (T::NAME_FIELD, T::CARD_FIELD);
+    let path = |suffix: &str| format!("{}{suffix}", T::PATH);
+    let list = format!("{name} search bizTag scope owner pageNo:i pageSize:i");
+    let mut routes = vec![
+        Route::admin(Get, &path(""), read::describe::<T>)
+            .named(name)
+            .parameters(format!("{name}!").leak()),
+        Route::admin(Delete, &path(""), delete::<T>)
+            .named(name)
+            .parameters(format!("{name}!").leak()),
+        Route::admin(Get, &path("/list"), read::list::<T>)
+            .authenticated()
+            .anonymous()
+            .parameters(list.leak()),
+        Route::admin(Get, &path("/version"), read::version::<T>)
+            .named(name)
+            .parameters(format!("{name}! version").leak()),
+        Route::admin(Get, &path("/version/download"), read::download::<T>)
+            .named(name)
+            .parameters(format!("{name}! version").leak()),
+        Route::admin(Post, &path("/draft"), draft::create::<T>).authenticated().large().parameters(
+            format!("&{name} &{card} &basedOnVersion &targetVersion &commitMsg").leak(),
+        ),
+        Route::admin(Put, &path("/draft"), draft::update::<T>)
+            .authenticated()
+            .large()
+            .parameters(format!("&{card}! &{name} &version &commitMsg").leak()),
+        Route::admin(Post, &path("/upload"), upload::single::<T>)
+            .authenticated()
+            .body_limit(body_limit::<T>())
+            .parameters("%file! overwrite:b targetVersion commitMsg uploadAction"),
+    ];
+    routes.extend(lifecycle::routes::<T>());
+    routes
+}
+
+async fn delete<T: BundleType>(cx: &Context) -> Result<Response> {
+    Resources::<T>::new(cx).delete(cx.required(T::NAME_FIELD)?).await?;
+    Ok(Response::ok())
+}

@@ -1,0 +1,166 @@
+//! Drafts from a card, or as a copy of another version.
+
+use super::archive::{self, File, Files};
+use super::content::{self, EncodedFile, Package, Summary};
+use super::{BundleType, read};
+use crate::lifecycle::{Resources, parse_tags};
+use crate::record::Record;
+use crate::{Context, Error, Response, Result};
+use nacre_node::jobs;
+use serde::Deserialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// The JSON form of a bundle. Java clients send absent members as `null`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Card {
+    name: Option<String>,
+    description: Option<String>,
+    biz_tags: Option<String>,
+    /// The main file of an agent spec.
+    content: Option<String>,
+    /// The main file of a skill.
+    skill_md: Option<String>,
+    resource: Option<BTreeMap<String, Resource>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Resource {
+    name: Option<String>,
+    r#type: Option<String>,
+    content: Option<String>,
+    metadata: Value,
+}
+
+impl Resource {
+    fn into_file(self) -> Result<(String, File)> {
+        let (name, directory) = (self.name.unwrap_or_default(), self.r#type.unwrap_or_default());
+        if name.trim().is_empty() {
+            return Err(Error::invalid("a resource has no name"));
+        }
+        let prefix = format!("{}/", directory.trim());
+        let is_complete = directory.trim().is_empty() || name.starts_with(&prefix);
+        let path = archive::normalize(&if is_complete { name } else { prefix + name.as_str() })?;
+        let file = EncodedFile {
+            content: self.content.unwrap_or_default(),
+            base64: self.metadata["encoding"] == "base64",
+            executable: self.metadata["executable"] == true,
+        };
+        let file = file.decode(&path)?;
+        Ok((path, file))
+    }
+}
+
+/// Parses and validates a card. `name` is the name parameter of the request.
+fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> Result<Package> {
+    let card: Card = serde_json::from_str(json)
+        .map_err(|error| Error::invalid(format!("{} is invalid: {error}", T::CARD_FIELD)))?;
+    let present = |text: Option<String>| text.filter(|text| !text.trim().is_empty());
+    let (card_name, description) = (present(card.name), present(card.description));
+    let mut files = Files::new();
+    for resource in card.resource.unwrap_or_default().into_values() {
+        let (path, file) = resource.into_file()?;
+        archive::insert(&mut files, path, file)?;
+    }
+    let text = T::main_text(
+        card.skill_md.or(card.content).unwrap_or_default(),
+        name.as_deref().or(card_name.as_deref()).unwrap_or_default(),
+        description.as_deref().unwrap_or_default(),
+    );
+    let main = File { bytes: text.into_bytes(), executable: false };
+    archive::insert(&mut files, T::MAIN_FILE.to_owned(), main)?;
+    let mut manifest = content::manifest::<T>(&files)?;
+    let mut names = [name, card_name, manifest.name.take()].into_iter().flatten();
+    let name = names.next().ok_or_else(|| Error::missing(T::NAME_FIELD))?;
+    if let Some(other) = names.find(|other| *other != name) {
+        let (field, main) = (T::CARD_FIELD, T::MAIN_FILE);
+        let message = format!("{field} or its {main} has the name {other:?}; expected {name:?}");
+        return Err(Error::invalid(message));
+    }
+    manifest.name = Some(name);
+    if manifest.description.is_empty() {
+        manifest.description = description.unwrap_or_default();
+    }
+    if let Some(tags) = present(card.biz_tags) {
+        manifest.tags = parse_tags(&tags)?;
+    }
+    Package::new::<T>(manifest, files, limit)
+}
+
+async fn from_card<T: BundleType>(cx: &Context, json: &str) -> Result<Package> {
+    let (json, name) = (json.to_owned(), cx.param(T::NAME_FIELD).map(str::to_owned));
+    let limit = cx.store().content_bytes_max(cx.namespace());
+    jobs::run("import", move || parse_card::<T>(&json, name, limit)).await?
+}
+
+/// Copies `basedOnVersion` or the latest version. A new resource starts with an empty card.
+async fn from_base<T: BundleType>(cx: &Context) -> Result<Package> {
+    let (resources, name) = (Resources::<T>::new(cx), cx.required(T::NAME_FIELD)?);
+    let base = cx.param("basedOnVersion");
+    let record = match resources.find(name).await? {
+        Some(record) => record,
+        None if base.is_some() => return Err(T::not_found(name)),
+        None => return from_card::<T>(cx, "{}").await,
+    };
+    let version = read::select(&record, base)?;
+    let (bundle, summary) =
+        (resources.content(&record, version).await?, Summary::from_version(version)?);
+    Ok(Package { bundle, summary, versions: Vec::new(), tags: Vec::new() })
+}
+
+/// Saves a package as the draft that `choose` adds or selects, and returns its version.
+pub async fn save<T: BundleType>(
+    cx: &Context,
+    Package { bundle, summary, tags, .. }: Package,
+    choose: impl Fn(&mut Record) -> Result<String>,
+) -> Result<String> {
+    let name = bundle.name.clone();
+    let change = |record: &mut Record| {
+        let target = choose(record)?;
+        if !summary.description.is_empty() {
+            record.description.clone_from(&summary.description);
+        }
+        if !tags.is_empty() {
+            record.biz_tags.clone_from(&tags);
+        }
+        if let Some(version) = record.version_mut(&target) {
+            summary.write(version);
+            if let Some(message) = cx.param("commitMsg") {
+                message.clone_into(&mut version.commit_message);
+            }
+        }
+        Ok(target)
+    };
+    Ok(Resources::<T>::new(cx).save(&name, bundle, change).await?.1)
+}
+
+pub async fn create<T: BundleType>(cx: &Context) -> Result<Response> {
+    let package = match (cx.param(T::CARD_FIELD), cx.param("basedOnVersion")) {
+        (Some(_), Some(_)) => {
+            let message = format!("expected either {} or basedOnVersion", T::CARD_FIELD);
+            return Err(Error::invalid(message));
+        }
+        (Some(json), None) => from_card::<T>(cx, json).await?,
+        (None, _) => from_base::<T>(cx).await?,
+    };
+    let choose = |record: &mut Record| {
+        let target = cx.param("targetVersion").map_or_else(|| record.next_version(), str::to_owned);
+        record.add_draft(&target)?;
+        Ok(target)
+    };
+    Ok(Response::data(save::<T>(cx, package, choose).await?))
+}
+
+pub async fn update<T: BundleType>(cx: &Context) -> Result<Response> {
+    let package = from_card::<T>(cx, cx.required(T::CARD_FIELD)?).await?;
+    let choose = |record: &mut Record| {
+        if record.is_new() {
+            return Err(T::not_found(&record.name));
+        }
+        record.require_draft(cx.param("version"))
+    };
+    save::<T>(cx, package, choose).await?;
+    Ok(Response::ok())
+}

@@ -1,0 +1,138 @@
+//! Lists, cards and downloads.
+
+use super::content::{self, Summary};
+use super::{Bundle, BundleType};
+use crate::lifecycle::{self, Resources};
+use crate::naming::md5_hex;
+use crate::record::{Record, Version};
+use crate::{Context, Error, Response, Result, search};
+use nacre_node::jobs;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+use zip::CompressionMethod;
+
+/// Characters that are percent-encoded in a URL's path segment and in a file name.
+pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+
+/// The version for an admin request, in any status: the named one, or the latest, or the newest.
+pub fn select<'a>(record: &'a Record, version: Option<&str>) -> Result<&'a Version> {
+    let found = match version {
+        Some(version) => record.version(version),
+        None => record.latest().or(record.versions.last()),
+    };
+    let version = version.unwrap_or("latest");
+    found.ok_or_else(|| Error::not_found(format!("{} has no version {version}", record.name)))
+}
+
+/// The version for a client request: by `version`, else by `label`, else the latest. It is online.
+pub fn resolve<'a>(cx: &Context, record: &'a Record) -> Result<&'a Version> {
+    let (version, label) = (cx.param("version"), cx.param("label"));
+    record.resolve(version, label).ok_or_else(|| {
+        let selector = version.or(label).unwrap_or("latest");
+        Error::not_found(format!("{} has no online version for {selector:?}", record.name))
+    })
+}
+
+/// The value that clients compare. It also changes when a label moves to equal content.
+pub fn md5(version: &Version) -> String {
+    let digest = version.extra.get("digest").and_then(Value::as_str).unwrap_or_default();
+    md5_hex(format!("{}\n{digest}", version.version).as_bytes())
+}
+
+/// A `Content-Disposition` value (RFC 6266) that is safe for any file name.
+pub fn attachment(file_name: &str) -> String {
+    let is_safe = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
+    let ascii = file_name.replace(|character: char| !is_safe(character), "_");
+    let encoded = utf8_percent_encode(file_name, RESERVED);
+    format!("attachment; filename=\"{ascii}\"; filename*=UTF-8''{encoded}")
+}
+
+/// Responds to a client with 304 or with `body`. `headers` name the MD5 and the version.
+pub async fn conditional(
+    cx: &Context,
+    version: &Version,
+    [md5_header, version_header]: [&'static str; 2],
+    body: impl Future<Output = Result<Response>>,
+) -> Result<Response> {
+    let md5 = md5(version);
+    let etag = format!("\"{md5}\"");
+    let mut tags = cx.header("if-none-match").unwrap_or_default().split(',');
+    let is_unchanged = cx.param("md5") == Some(md5.as_str())
+        || tags.any(|tag| tag.trim().trim_start_matches("W/") == etag);
+    let response = if is_unchanged {
+        Response::not_modified()
+    } else {
+        body.await?.header(version_header, &version.version)
+    };
+    Ok(response.header("etag", &etag).header(md5_header, &md5))
+}
+
+/// A version as a zip archive with one directory, named after the resource.
+pub async fn zip<T: BundleType>(
+    cx: &Context,
+    record: &Record,
+    version: &Version,
+) -> Result<Response> {
+    let bundle = Resources::<T>::new(cx).content(record, version).await?;
+    let prefix = format!("{}/", record.name);
+    let pack = move || content::pack(&prefix, &bundle.decode()?, CompressionMethod::Deflated);
+    let response = Response::bytes("application/zip", jobs::run("export", pack).await??);
+    Ok(response.header("content-disposition", &attachment(&format!("{}.zip", record.name))))
+}
+
+/// A version as a card, after `edit` has changed its content.
+pub async fn card<T: BundleType>(
+    cx: &Context,
+    record: &Record,
+    version: &Version,
+    edit: fn(&mut Bundle),
+) -> Result<Response> {
+    let mut bundle = Resources::<T>::new(cx).content(record, version).await?;
+    let record = record.clone();
+    let encode = move || -> Result<String> {
+        edit(&mut bundle);
+        let mut envelope = json!({"code": 0, "message": "success"});
+        envelope["data"] = bundle.card::<T>(&record)?;
+        Ok(envelope.to_string())
+    };
+    Ok(Response::bytes("application/json", jobs::run("export", encode).await??))
+}
+
+pub async fn version<T: BundleType>(cx: &Context) -> Result<Response> {
+    let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
+    card::<T>(cx, &record, select(&record, cx.param("version"))?, |_| {}).await
+}
+
+pub async fn download<T: BundleType>(cx: &Context) -> Result<Response> {
+    let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
+    zip::<T>(cx, &record, select(&record, cx.param("version"))?).await
+}
+
+/// The resource with its versions, newest first.
+pub async fn describe<T: BundleType>(cx: &Context) -> Result<Response> {
+    let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
+    let describe = |version: &Version| -> Result<Value> {
+        Ok(json!({
+            "version": version.version,
+            "status": version.status,
+            "author": version.author,
+            "commitMsg": version.commit_message,
+            "description": Summary::from_version(version)?.description,
+            "createTime": version.create_time,
+            "updateTime": version.update_time,
+            "downloadCount": 0,
+        }))
+    };
+    let versions = record.versions.iter().rev().map(describe).collect::<Result<Vec<_>>>()?;
+    let mut meta = lifecycle::summary(cx, &record);
+    meta.insert("versions".into(), versions.into());
+    Ok(Response::data(meta))
+}
+
+pub async fn list<T: BundleType>(cx: &Context) -> Result<Response> {
+    let (page, records) = (cx.page(100)?, search::filter::<T>(cx).await?);
+    let total = records.len();
+    let items: Vec<_> =
+        page.slice(records).iter().map(|each| lifecycle::summary(cx, each)).collect();
+    Ok(Response::page(total, page, items))
+}

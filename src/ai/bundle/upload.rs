@@ -1,0 +1,250 @@
+//! Uploads of zip archives: one bundle, a batch, and the precheck of a batch.
+
+use super::content::{self, Package};
+use super::draft;
+use super::split::Split;
+use super::{BundleType, archive};
+use crate::lifecycle::Resources;
+use crate::metrics::limit_reached;
+use crate::record::Record;
+use crate::{Context, Error, Response, Result, version};
+use bytes::Bytes;
+use nacre_node::jobs;
+use nacre_shards::message::answer::Reason;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// Bundles in a batch, which are saved one after the other within one request.
+const BATCH_MAX: usize = 100;
+
+fn archive_bytes<T: BundleType>(cx: &Context) -> Result<Bytes> {
+    let bytes = cx.file("file").ok_or_else(|| Error::missing("file"))?.content.clone();
+    let limit = T::upload_bytes_max();
+    if bytes.len() > limit {
+        limit_reached("upload_bytes");
+        let message = format!("the archive has {} bytes; the limit is {limit}", bytes.len());
+        return Err(Error::too_large(message));
+    }
+    Ok(bytes)
+}
+
+/// Accepts `x.y.z`, `x.y.z-pre` and `vN`, and completes `x` and `x.y`.
+fn normalize_version(text: &str) -> Option<String> {
+    let text = text.trim();
+    let is_number = |part: &str| {
+        (1..=9).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_digit())
+    };
+    if text.strip_prefix('v').is_some_and(is_number) {
+        return Some(text.to_owned());
+    }
+    let text = text.strip_prefix('v').unwrap_or(text);
+    let (numbers, suffix) = text.split_at(text.find('-').unwrap_or(text.len()));
+    let parts: Vec<_> = numbers.split('.').collect();
+    let is_valid = parts.len() <= 3
+        && parts.iter().all(|part| is_number(part))
+        && matches!(suffix.len(), 0 | 2..=32)
+        && suffix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
+    is_valid.then(|| format!("{numbers}{}{suffix}", ".0".repeat(3 - parts.len())))
+}
+
+/// The first requested version that is available, else that of the draft, else the next one.
+fn target_version(record: &Record, requested: &[String]) -> String {
+    let draft = record.editing().map(|draft| &draft.version);
+    let is_available = |candidate: &String| {
+        Some(candidate) == draft
+            || (record.version(candidate).is_none()
+                && draft.is_none_or(|draft| version::compare(candidate, draft).is_gt()))
+    };
+    let available = requested.iter().filter_map(|text| normalize_version(text)).find(is_available);
+    available.or_else(|| draft.cloned()).unwrap_or_else(|| record.next_version())
+}
+
+/// What an upload does if there is a draft.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Overwrite {
+    Never,
+    Allowed,
+    Required,
+}
+
+impl Overwrite {
+    fn from_request(cx: &Context) -> Result<Self> {
+        match cx.param("uploadAction") {
+            None if cx.flag("overwrite")? == Some(true) => Ok(Self::Allowed),
+            None | Some("CREATE_DRAFT") => Ok(Self::Never),
+            Some("OVERWRITE_DRAFT" | "DELETE_DRAFT_AND_CREATE") => Ok(Self::Required),
+            Some(other) => Err(Error::invalid(format!(
+                "invalid uploadAction {other:?}: expected CREATE_DRAFT, OVERWRITE_DRAFT or \
+                 DELETE_DRAFT_AND_CREATE"
+            ))),
+        }
+    }
+}
+
+async fn save<T: BundleType>(cx: &Context, package: Package, overwrite: Overwrite) -> Result<()> {
+    let requested = package.versions.clone();
+    let choose = |record: &mut Record| {
+        let target = target_version(record, &requested);
+        let draft = record.editing().map(|draft| draft.version.clone());
+        match draft {
+            None if overwrite == Overwrite::Required => {
+                return Err(Error::conflict(format!("{} has no draft to overwrite", record.name)));
+            }
+            Some(draft) if overwrite != Overwrite::Never && draft == target => return Ok(target),
+            Some(draft) if overwrite != Overwrite::Never => record.remove_version(&draft)?,
+            _ => {}
+        }
+        record.add_draft(&target)?;
+        Ok(target)
+    };
+    draft::save::<T>(cx, package, choose).await.map(drop)
+}
+
+pub async fn single<T: BundleType>(cx: &Context) -> Result<Response> {
+    let (bytes, overwrite) = (archive_bytes::<T>(cx)?, Overwrite::from_request(cx)?);
+    let target = cx.param("targetVersion");
+    if let Some(target) = target.filter(|target| normalize_version(target).is_none()) {
+        let message = format!("invalid targetVersion {target:?}: expected x.y.z or vN");
+        return Err(Error::invalid(message));
+    }
+    let config_bytes_max = cx.store().content_bytes_max(cx.namespace());
+    let unpack = move || -> Result<Package> {
+        let files = Split::new(archive::unpack(&bytes)?, T::MAIN_FILE).into_single(T::MAIN_FILE)?;
+        Package::new::<T>(content::manifest::<T>(&files)?, files, config_bytes_max)
+    };
+    let mut package = jobs::run("import", unpack).await??;
+    package.versions.extend(target.map(str::to_owned));
+    let name = package.bundle.name.clone();
+    save::<T>(cx, package, overwrite).await?;
+    Ok(Response::data(name))
+}
+
+/// Why an entry of a batch was not stored.
+#[derive(Debug)]
+struct Failure {
+    code: &'static str,
+    message: String,
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let code =
+            if error.reason == Reason::Forbidden { "NO_PERMISSION" } else { "UPLOAD_FAILED" };
+        Self { code, message: error.message }
+    }
+}
+
+/// The directories of a batch, each with its bundle.
+type Entries = Vec<(String, std::result::Result<Package, Failure>)>;
+
+async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {
+    let (bytes, config_bytes_max) =
+        (archive_bytes::<T>(cx)?, cx.store().content_bytes_max(cx.namespace()));
+    let unpack = move || -> Result<Entries> {
+        let split = Split::new(archive::unpack(&bytes)?, T::MAIN_FILE);
+        split.require_main_file(T::MAIN_FILE)?;
+        let count = split.bundles.len();
+        if count > BATCH_MAX {
+            limit_reached("batch");
+            let message = format!("the archive has {count} skills; the limit is {BATCH_MAX}");
+            return Err(Error::invalid(message));
+        }
+        let mut entries = Entries::new();
+        for directory in split.other_directories() {
+            let message = format!("the directory has no {}", T::MAIN_FILE);
+            entries.push((directory, Err(Failure { code: "NOT_A_SKILL", message })));
+        }
+        let mut names = BTreeSet::new();
+        for (directory, files) in split.bundles {
+            let package = content::manifest::<T>(&files).and_then(|manifest| {
+                if let Some(name) = manifest.name.clone().filter(|name| !names.insert(name.clone()))
+                {
+                    return Err(Error::invalid(format!("the archive has {name:?} more than once")));
+                }
+                Package::new::<T>(manifest, files, config_bytes_max)
+            });
+            let invalid = |error: Error| Failure { code: "INVALID_SKILL", message: error.message };
+            entries.push((directory, package.map_err(invalid)));
+        }
+        Ok(entries)
+    };
+    jobs::run("import", unpack).await?
+}
+
+/// Saves each valid bundle of the archive, and reports the others.
+pub async fn batch<T: BundleType>(cx: &Context) -> Result<Response> {
+    let overwrite = Overwrite::from_request(cx)?;
+    let (mut succeeded, mut failed, mut results) = (Vec::new(), Vec::new(), Vec::new());
+    for (directory, package) in unpack_batch::<T>(cx).await? {
+        let (name, outcome) = match package {
+            Ok(package) => {
+                let name = package.bundle.name.clone();
+                (name, save::<T>(cx, package, overwrite).await.map_err(Failure::from))
+            }
+            Err(failure) => (directory.trim_end_matches('/').to_owned(), Err(failure)),
+        };
+        match outcome {
+            Ok(()) => {
+                results.push(json!({"name": name, "success": true}));
+                succeeded.push(name);
+            }
+            Err(Failure { code, message }) => {
+                failed.push(json!({"name": name, "reason": message}));
+                results.push(json!({
+                    "name": name, "success": false, "errorCode": code, "errorMessage": message,
+                }));
+            }
+        }
+    }
+    Ok(Response::data(json!({"succeeded": succeeded, "failed": failed, "results": results})))
+}
+
+/// Reports what a batch upload would do, and stores nothing.
+pub async fn precheck<T: BundleType>(cx: &Context) -> Result<Response> {
+    let mut results = Vec::new();
+    for (directory, package) in unpack_batch::<T>(cx).await? {
+        let mut result = match package {
+            Ok(package) => precheck_package::<T>(cx, &package).await?,
+            Err(Failure { code, message }) => json!({"precheckCode": code, "reason": message}),
+        };
+        result["namespaceId"] = cx.namespace().into();
+        result["entryPath"] = directory.into();
+        results.push(result);
+    }
+    Ok(Response::data(results))
+}
+
+async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Result<Value> {
+    let (name, parsed) = (&package.bundle.name, package.versions.first());
+    let record = match Resources::<T>::new(cx).find_for_write(name).await {
+        Err(error) if error.reason == Reason::Forbidden => {
+            let reason = error.message;
+            return Ok(
+                json!({"skillName": name, "precheckCode": "NO_PERMISSION", "reason": reason}),
+            );
+        }
+        record => record?,
+    };
+    let exists = record.is_some();
+    let record = record.unwrap_or_else(|| Record::new(name));
+    let target = target_version(&record, &package.versions);
+    let code = match (record.reviewing(), record.editing(), parsed) {
+        (Some(_), _, _) => "REVIEWING_EXISTS",
+        (_, Some(_), _) => "DRAFT_EXISTS",
+        (_, _, Some(parsed)) if *parsed != target => "VERSION_ADJUSTED",
+        _ => "READY",
+    };
+    let published = record.versions.iter().filter(|each| each.status.is_published());
+    Ok(json!({
+        "skillName": name,
+        "precheckCode": code,
+        "exists": exists,
+        "owner": exists.then_some(&record.owner),
+        "parsedVersion": parsed,
+        "targetVersion": target,
+        "maxPublishedVersion":
+            published.map(|each| &each.version).max_by(|a, b| version::compare(a, b)),
+        "editingVersion": record.editing().map(|each| &each.version),
+        "reviewingVersion": record.reviewing().map(|each| &each.version),
+    }))
+}

@@ -1,0 +1,137 @@
+//! Prompts: versioned templates with variables.
+
+mod read;
+mod write;
+
+use crate::Action::Read;
+use crate::Verb::{Delete, Get, Post, Put};
+use crate::bundle::layout;
+use crate::bundle::read::md5;
+use crate::lifecycle::{self, ResourceType};
+use crate::record::{Record, Version};
+use crate::store::{File, Key};
+use crate::{Result, Route, Rpc};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+const KEY: &str = "promptKey";
+
+#[derive(Debug)]
+pub struct Prompt;
+
+/// The stored content of a version.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Content {
+    template: String,
+    variables: Vec<Variable>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Variable {
+    name: String,
+    default_value: Option<String>,
+    description: Option<String>,
+}
+
+impl Content {
+    /// The prompt as clients receive it.
+    fn to_json(&self, record: &Record, version: &Version) -> Value {
+        json!({
+            "promptKey": record.name,
+            "version": version.version,
+            "template": self.template,
+            "variables": self.variables,
+            "md5": md5(version),
+        })
+    }
+}
+
+pub fn rpcs() -> Vec<Rpc> {
+    vec![Rpc::new("QueryPromptRequest", "QueryPromptResponse", Read, KEY, read::query)]
+}
+
+pub fn routes() -> Vec<Route> {
+    let page = "pageNo:i pageSize:i";
+    let content = "&template &variables &commitMsg";
+    let named = [
+        Route::client(Get, "/prompt", read::get).parameters("promptKey! version label md5"),
+        Route::admin(Delete, "/prompt", write::delete).parameters("promptKey!"),
+        Route::admin(Get, "/prompt/governance", read::describe).parameters("promptKey!"),
+        Route::admin(Get, "/prompt/versions", read::versions)
+            .parameters(format!("promptKey! {page}").leak()),
+        Route::admin(Get, "/prompt/version", read::version).parameters("promptKey! version"),
+        Route::admin(Get, "/prompt/version/download", read::download)
+            .parameters("promptKey! version"),
+        Route::admin(Post, "/prompt/draft", write::create_draft).large().parameters(
+            format!("&promptKey! {content} &basedOnVersion &targetVersion &description &bizTags")
+                .leak(),
+        ),
+        Route::admin(Put, "/prompt/draft", write::update_draft)
+            .large()
+            .parameters(format!("&promptKey! {content} &version").leak()),
+        // The one-step forms of Nacos 3.2.0.
+        Route::admin_only(Post, "/prompt", write::publish)
+            .large()
+            .parameters(format!("&promptKey! &version! {content} &description &bizTags").leak()),
+        Route::admin_only(Get, "/prompt/metadata", read::describe).parameters("promptKey!"),
+        Route::admin_only(Put, "/prompt/metadata", write::update_metadata)
+            .parameters("promptKey! description bizTags"),
+        Route::admin_only(Get, "/prompt/detail", read::detail)
+            .parameters("promptKey! version label"),
+        Route::admin_only(Put, "/prompt/label", write::bind)
+            .parameters("promptKey! label! version!"),
+        Route::admin_only(Delete, "/prompt/label", write::unbind).parameters("promptKey! label!"),
+    ];
+    let mut routes = vec![
+        Route::client(Get, "/prompt/search", read::search)
+            .authenticated()
+            .parameters(format!("query tagsAll {page}").leak()),
+        Route::admin(Get, "/prompt/list", read::list)
+            .authenticated()
+            .parameters(format!("promptKey search bizTags {page}").leak()),
+    ];
+    routes.extend(named.map(|route| route.named(KEY)));
+    routes.extend(lifecycle::routes::<Prompt>());
+    routes
+}
+
+/// The config with the latest version, for clients that read prompts as configs.
+fn mirror_key(record: &Record) -> Key {
+    Key::new("nacos-ai-prompt", layout::data_id(&format!("{}.json", record.name)))
+}
+
+impl ResourceType for Prompt {
+    type Content = Content;
+    const KIND: &'static str = "prompt";
+    const PATH: &'static str = "/prompt";
+    const NAME_FIELD: &'static str = KEY;
+
+    fn version_files(record: &Record, version: &Version, content: &Content) -> Result<Vec<File>> {
+        let group = layout::version_group("prompt__", &record.name, &version.version);
+        let json = content.to_json(record, version).to_string();
+        Ok(vec![File::json(Key::new(group, "content.json"), json)])
+    }
+
+    fn index_keys(record: &Record) -> Vec<Key> {
+        vec![mirror_key(record)]
+    }
+
+    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<File>> {
+        let mirror = |(version, content): (&Version, &Content)| {
+            File::json(mirror_key(record), content.to_json(record, version).to_string())
+        };
+        Ok(record.resolve(None, None).zip(latest).map(mirror).into_iter().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fixture_round_trips() {
+        let fixture: Value = serde_json::from_str(include_str!("testdata/prompt.json")).unwrap();
+        assert_eq!(json!(Content::deserialize(&fixture).unwrap()), fixture);
+    }
+}

@@ -1,0 +1,129 @@
+//! Queries of clients and administrators.
+
+use super::{KEY, Prompt};
+use crate::bundle::read::{attachment, md5, resolve, select};
+use crate::lifecycle::{self, Resources};
+use crate::record::{Record, Version};
+use crate::{Context, Error, Response, Result, search};
+use serde_json::{Value, json};
+
+async fn record(cx: &Context) -> Result<Record> {
+    Resources::<Prompt>::new(cx).get(cx.required(KEY)?).await
+}
+
+/// The prompt for a client, or `None` if the client has it already.
+async fn changed(cx: &Context) -> Result<Option<Value>> {
+    let record = record(cx).await?;
+    let version = resolve(cx, &record)?;
+    if cx.param("md5") == Some(md5(version).as_str()) {
+        return Ok(None);
+    }
+    let content = Resources::<Prompt>::new(cx).content(&record, version).await?;
+    Ok(Some(content.to_json(&record, version)))
+}
+
+pub async fn query(cx: &Context) -> Result<Value> {
+    let prompt = changed(cx).await?.ok_or_else(Error::not_modified)?;
+    Ok(json!({"promptInfo": prompt}))
+}
+
+pub async fn get(cx: &Context) -> Result<Response> {
+    Ok(changed(cx).await?.map_or_else(Response::not_modified, Response::data))
+}
+
+fn summary(cx: &Context, record: &Record) -> Value {
+    let mut summary = Value::Object(lifecycle::summary(cx, record));
+    summary["schemaVersion"] = 1.into();
+    summary[KEY] = json!(record.name);
+    summary["bizTagsStr"] = summary["bizTags"].take();
+    summary["bizTags"] = json!(record.biz_tags);
+    summary["latestVersion"] = json!(record.latest().map(|latest| &latest.version));
+    summary["gmtModified"] = record.update_time.into();
+    summary
+}
+
+fn version_summary(record: &Record, version: &Version) -> Value {
+    json!({
+        "promptKey": record.name,
+        "version": version.version,
+        "status": version.status,
+        "commitMsg": version.commit_message,
+        "srcUser": version.author,
+        "gmtModified": version.update_time,
+        "downloadCount": 0,
+    })
+}
+
+/// Newest first.
+fn version_summaries(record: &Record) -> Vec<Value> {
+    record.versions.iter().rev().map(|version| version_summary(record, version)).collect()
+}
+
+fn page(cx: &Context, records: Vec<Record>) -> Result<Response> {
+    let (page, total) = (cx.page(100)?, records.len());
+    let items: Vec<_> = page.slice(records).iter().map(|record| summary(cx, record)).collect();
+    Ok(Response::page(total, page, items))
+}
+
+pub async fn list(cx: &Context) -> Result<Response> {
+    page(cx, search::filter::<Prompt>(cx).await?)
+}
+
+pub async fn search(cx: &Context) -> Result<Response> {
+    page(cx, search::online::<Prompt>(cx, "query").await?)
+}
+
+pub async fn describe(cx: &Context) -> Result<Response> {
+    let record = record(cx).await?;
+    let mut meta = summary(cx, &record);
+    meta["versions"] = record.versions.iter().rev().map(|each| each.version.as_str()).collect();
+    meta["versionDetails"] = version_summaries(&record).into();
+    Ok(Response::data(meta))
+}
+
+pub async fn versions(cx: &Context) -> Result<Response> {
+    let (record, page) = (record(cx).await?, cx.page(100)?);
+    let items = page.slice(version_summaries(&record));
+    Ok(Response::page(record.versions.len(), page, items))
+}
+
+async fn version_detail(cx: &Context, record: &Record, version: &Version) -> Result<Value> {
+    let content = Resources::<Prompt>::new(cx).content(record, version).await?;
+    let mut detail = version_summary(record, version);
+    detail["template"] = content.template.into();
+    detail["variables"] = json!(content.variables);
+    detail["md5"] = md5(version).into();
+    Ok(detail)
+}
+
+pub async fn version(cx: &Context) -> Result<Response> {
+    let record = record(cx).await?;
+    let version = select(&record, cx.param("version"))?;
+    Ok(Response::data(version_detail(cx, &record, version).await?))
+}
+
+pub async fn detail(cx: &Context) -> Result<Response> {
+    let record = record(cx).await?;
+    let version = resolve(cx, &record)?;
+    Ok(Response::data(version_detail(cx, &record, version).await?))
+}
+
+/// A version as Markdown. The front matter has JSON values, which are also YAML.
+pub async fn download(cx: &Context) -> Result<Response> {
+    let record = record(cx).await?;
+    let version = select(&record, cx.param("version"))?;
+    let detail = version_detail(cx, &record, version).await?;
+    let keys =
+        [KEY, "version", "status", "srcUser", "commitMsg", "md5", "gmtModified", "variables"];
+    let front = keys.map(|key| format!("{key}: {}\n", detail[key])).concat();
+    let template = detail["template"].as_str().unwrap_or_default();
+    let backticks = template.split(|character| character != '`').map(str::len).max();
+    let fence = "`".repeat(backticks.unwrap_or(0).max(2) + 1);
+    let end = if template.ends_with('\n') { "" } else { "\n" };
+    let (name, version) = (&record.name, &version.version);
+    let markdown = format!(
+        "---\n{front}---\n\n# {name} @ {version}\n\n## Template\n\n{fence}\n{template}{end}{fence}\n"
+    );
+    let response = Response::bytes("text/markdown;charset=UTF-8", markdown);
+    Ok(response.header("content-disposition", &attachment(&format!("{name}_{version}.md"))))
+}

@@ -1,0 +1,140 @@
+//! Drafts, and the one-step forms that publish and label without them.
+
+use super::{Content, KEY, Prompt, Variable};
+use crate::bundle::read::select;
+use crate::lifecycle::{ResourceType, Resources, parse_tags};
+use crate::metrics::limit_reached;
+use crate::naming::sha256_hex;
+use crate::record::Record;
+use crate::{Context, Error, Response, Result};
+use serde_json::json;
+
+/// Space in a prompt's config for its key, version and MD5.
+const ENVELOPE_BYTES: usize = 2_048;
+
+fn from_request(cx: &Context) -> Result<Content> {
+    let template = cx.required("template")?.to_owned();
+    let variables: Vec<Variable> = cx.json("variables")?.unwrap_or_default();
+    if variables.iter().any(|variable| variable.name.trim().is_empty()) {
+        return Err(Error::invalid("a variable has no name"));
+    }
+    Ok(Content { template, variables })
+}
+
+fn set_metadata(cx: &Context, record: &mut Record) -> Result<()> {
+    if let Some(description) = cx.param("description") {
+        description.clone_into(&mut record.description);
+    }
+    if let Some(tags) = cx.param("bizTags") {
+        record.biz_tags = parse_tags(tags)?;
+    }
+    Ok(())
+}
+
+/// Saves `content` as the version that `choose` adds or selects, and returns that version.
+async fn save(
+    cx: &Context,
+    content: Content,
+    choose: impl Fn(&mut Record) -> Result<String>,
+) -> Result<String> {
+    let json = json!(content).to_string();
+    let limit = cx.store().content_bytes_max(cx.namespace()).saturating_sub(ENVELOPE_BYTES);
+    if json.len() > limit {
+        limit_reached("content_bytes");
+        let message = format!("the prompt has {} bytes; the limit is {limit}", json.len());
+        return Err(Error::too_large(message));
+    }
+    let digest = sha256_hex(json.as_bytes());
+    let change = |record: &mut Record| {
+        let target = choose(record)?;
+        set_metadata(cx, record)?;
+        if let Some(version) = record.version_mut(&target) {
+            version.extra.insert("digest".into(), digest.as_str().into());
+            if let Some(message) = cx.param("commitMsg") {
+                message.clone_into(&mut version.commit_message);
+            }
+        }
+        Ok(target)
+    };
+    Ok(Resources::<Prompt>::new(cx).save(cx.required(KEY)?, content, change).await?.1)
+}
+
+pub async fn create_draft(cx: &Context) -> Result<Response> {
+    let resources = Resources::<Prompt>::new(cx);
+    let content = match (cx.param("template"), cx.param("basedOnVersion")) {
+        (Some(_), Some(_)) => {
+            return Err(Error::invalid("expected either template or basedOnVersion"));
+        }
+        (_, None) => from_request(cx)?,
+        (None, base) => {
+            let record = resources.get(cx.required(KEY)?).await?;
+            resources.content(&record, select(&record, base)?).await?
+        }
+    };
+    let choose = |record: &mut Record| {
+        let target = cx.param("targetVersion").map_or_else(|| record.next_version(), str::to_owned);
+        record.add_draft(&target)?;
+        Ok(target)
+    };
+    Ok(Response::data(save(cx, content, choose).await?))
+}
+
+pub async fn update_draft(cx: &Context) -> Result<Response> {
+    let choose = |record: &mut Record| {
+        if record.is_new() {
+            return Err(Prompt::not_found(&record.name));
+        }
+        record.require_draft(cx.param("version"))
+    };
+    save(cx, from_request(cx)?, choose).await?;
+    Ok(Response::ok())
+}
+
+pub async fn publish(cx: &Context) -> Result<Response> {
+    let version = cx.required("version")?;
+    let choose = |record: &mut Record| {
+        record.add_online(version, true)?;
+        Ok(version.to_owned())
+    };
+    save(cx, from_request(cx)?, choose).await?;
+    Ok(Response::data(true))
+}
+
+pub async fn delete(cx: &Context) -> Result<Response> {
+    Resources::<Prompt>::new(cx).delete(cx.required(KEY)?).await?;
+    Ok(Response::data(true))
+}
+
+async fn update(cx: &Context, change: impl Fn(&mut Record) -> Result<()>) -> Result<Response> {
+    Resources::<Prompt>::new(cx).update(cx.required(KEY)?, change).await?;
+    Ok(Response::data(true))
+}
+
+pub async fn update_metadata(cx: &Context) -> Result<Response> {
+    update(cx, |record| set_metadata(cx, record)).await
+}
+
+/// Binds `label` to a version, or removes it.
+async fn set_label(cx: &Context, version: Option<&str>) -> Result<Response> {
+    let label = cx.required("label")?;
+    if label == "latest" {
+        return Err(Error::invalid("the label latest is managed by the server"));
+    }
+    let change = |record: &mut Record| {
+        let mut labels = record.labels.clone();
+        match version {
+            Some(version) => labels.insert(label.to_owned(), version.to_owned()),
+            None => labels.remove(label),
+        };
+        record.set_labels(labels)
+    };
+    update(cx, change).await
+}
+
+pub async fn bind(cx: &Context) -> Result<Response> {
+    set_label(cx, Some(cx.required("version")?)).await
+}
+
+pub async fn unbind(cx: &Context) -> Result<Response> {
+    set_label(cx, None).await
+}

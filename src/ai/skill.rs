@@ -1,0 +1,160 @@
+//! Skills: directories with a `SKILL.md`, which clients download as zip archives.
+
+mod front_matter;
+mod well_known;
+
+use crate::Verb::{Get, Post};
+use crate::bundle::archive::Files;
+use crate::bundle::content::Summary;
+use crate::bundle::{self, Bundle, BundleType, Manifest, layout, read};
+use crate::lifecycle::{ResourceType, Resources};
+use crate::record::{Record, Scope, Version};
+use crate::store::{File, Key};
+use crate::{Context, Error, Response, Result, Route, search};
+use front_matter::FrontMatterError;
+use nacre_api::http_api::extension;
+use serde_json::{Map, Value, json};
+
+const GROUP_PREFIX: &str = "skill_";
+const NAME_BYTES_MAX: usize = 64;
+
+/// A larger `_meta.json` is not searched for a version.
+const META_BYTES_MAX: usize = 64 * 1024;
+
+#[derive(Debug)]
+pub struct Skill;
+
+pub fn routes() -> Vec<Route> {
+    let limit = bundle::body_limit::<Skill>();
+    let mut routes = vec![
+        Route::client(Get, "/skills", download)
+            .named("name")
+            .anonymous()
+            .parameters("name! version label md5"),
+        Route::client(Get, "/skills/search", search)
+            .authenticated()
+            .parameters("query tagsAll pageNo:i pageSize:i"),
+        Route::admin(Post, "/skills/upload/precheck", bundle::precheck::<Skill>)
+            .authenticated()
+            .body_limit(limit)
+            .parameters("%file!"),
+        Route::admin(Post, "/skills/upload/batch", bundle::batch::<Skill>)
+            .authenticated()
+            .body_limit(limit)
+            .parameters("%file! overwrite:b commitMsg"),
+    ];
+    routes.extend(bundle::routes::<Skill>());
+    routes.extend(well_known::routes());
+    routes
+}
+
+async fn download(cx: &Context) -> Result<Response> {
+    let record = Resources::<Skill>::new(cx).get(cx.required("name")?).await?;
+    let version = read::resolve(cx, &record)?;
+    let headers = ["x-nacos-skill-md5", "x-nacos-skill-resolved-version"];
+    read::conditional(cx, version, headers, read::zip::<Skill>(cx, &record, version)).await
+}
+
+async fn search(cx: &Context) -> Result<Response> {
+    search::page::<Skill>(cx, "query").await
+}
+
+fn index_key(record: &Record) -> Key {
+    Key::new(layout::index_group(GROUP_PREFIX, &record.name), "skill_index.json")
+}
+
+impl ResourceType for Skill {
+    type Content = Bundle;
+    const KIND: &'static str = "skill";
+    const PATH: &'static str = "/skills";
+    const NAME_FIELD: &'static str = "skillName";
+    const DEFAULT_SCOPE: Scope = Scope::Private;
+    const IS_LARGE: bool = true;
+
+    /// One config per file. An empty file has none.
+    fn version_files(record: &Record, version: &Version, bundle: &Bundle) -> Result<Vec<File>> {
+        let group = layout::version_group(GROUP_PREFIX, &record.name, &version.version);
+        let files = bundle.files.iter().filter(|(_, file)| !file.content.is_empty());
+        let key = |path: &str| Key::new(group.clone(), layout::data_id(path));
+        Ok(files.map(|(path, file)| File::text(key(path), file.content.clone())).collect())
+    }
+
+    fn index_keys(record: &Record) -> Vec<Key> {
+        vec![index_key(record)]
+    }
+
+    fn index_files(record: &Record, _: Option<&Bundle>) -> Result<Vec<File>> {
+        let mut versions = Map::new();
+        for version in record.online() {
+            versions.insert(version.version.clone(), Summary::from_version(version)?.files.into());
+        }
+        if versions.is_empty() || !record.enabled {
+            return Ok(Vec::new());
+        }
+        let index = json!({"labels": record.labels, "versions": versions});
+        Ok(vec![File::json(index_key(record), index.to_string())])
+    }
+}
+
+/// The version in `_meta.json`, which some skill marketplaces add.
+fn meta_version(files: &Files) -> Option<String> {
+    let file = files.get("_meta.json").filter(|file| file.bytes.len() <= META_BYTES_MAX)?;
+    let meta: Value = serde_json::from_slice(&extension::unmarked(&file.bytes)).ok()?;
+    match meta.get("version")? {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(number) => Some(number.to_string()),
+        _ => None,
+    }
+}
+
+impl BundleType for Skill {
+    const MAIN_FILE: &'static str = "SKILL.md";
+    const NAME_SOURCE: &'static str = "name in its front matter";
+    const CARD_FIELD: &'static str = "skillCard";
+    const MAIN_MEMBER: &'static str = "skillMd";
+
+    fn upload_bytes_max() -> usize {
+        crate::settings().skill_upload_bytes
+    }
+
+    fn check_name(name: &str) -> Result<()> {
+        let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+        let is_valid = (1..=NAME_BYTES_MAX).contains(&name.len())
+            && name.bytes().all(is_allowed)
+            && name.trim_matches('-') == name;
+        if is_valid {
+            return Ok(());
+        }
+        Err(Error::invalid(format!(
+            "invalid skill name {name:?}: expected up to {NAME_BYTES_MAX} lowercase letters, \
+             digits and inner hyphens"
+        )))
+    }
+
+    fn manifest(text: &str, files: &Files) -> Result<Manifest> {
+        let front = front_matter::parse(text)
+            .map_err(|error| Error::invalid(format!("SKILL.md: {error}")))?;
+        let present = |text: Option<String>| {
+            text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
+        };
+        let description = present(front.description)
+            .ok_or_else(|| Error::invalid("SKILL.md has no description in its front matter"))?;
+        let versions = [front.version, front.metadata.and_then(|m| m.version), meta_version(files)];
+        let versions = versions.into_iter().filter_map(present).collect();
+        Ok(Manifest { name: present(front.name), description, versions, tags: Vec::new() })
+    }
+
+    fn main_text(text: String, name: &str, description: &str) -> String {
+        match front_matter::parse(text.trim_start_matches('\u{feff}')) {
+            Err(FrontMatterError::Missing) => {
+                let (name, description) = (json!(name), json!(description));
+                format!("---\nname: {name}\ndescription: {description}\n---\n\n{text}")
+            }
+            _ => text,
+        }
+    }
+
+    fn config_bytes(path: &str, bundle: &Bundle) -> usize {
+        bundle.files.get(path).map_or(0, |file| file.content.len())
+    }
+}

@@ -1,0 +1,86 @@
+//! Agent specs, where they differ from skills.
+
+use crate::skill::pack;
+use crate::support::*;
+use serde_json::{Value, json};
+
+const ADMIN: &str = "/v3/admin/ai/agentspecs";
+const CLIENT: &str = "/v3/client/ai/agentspecs";
+
+fn path(suffix: &str) -> String {
+    format!("{ADMIN}/{suffix}")
+}
+
+fn upload(http: &Http, files: &[(&str, &[u8])]) -> Reply {
+    http.upload(&path("upload"), &[], "spec.zip", &pack(files))
+}
+
+#[test]
+fn an_upload_is_served_as_json_and_in_nacos_layout() {
+    let (http, name) = (shared().admin(0), ("agentSpecName", "w1"));
+    let manifest = r#"{"description":"Works","tags":["w1-tag"],"worker":{"suggested_name":"w1"}}"#;
+    let marked = format!("\u{feff}{manifest}");
+    let files = [("w/manifest.json", marked.as_bytes()), ("w/a/b/c.md", b"text"), ("w/x", b"\xff")];
+    assert_eq!(upload(&http, &files).data(), "w1");
+    assert_eq!(http.get(CLIENT, &[("name", "w1")]).code(), 20004);
+    http.post(&path("submit"), &[name]).data();
+
+    let reply = http.get(CLIENT, &[("name", "w1")]);
+    let text = json!({"name": "c.md", "type": "a/b", "content": "text", "metadata": {}});
+    let binary =
+        json!({"name": "x", "type": "", "content": "/w==", "metadata": {"encoding": "base64"}});
+    let expected = json!({
+        "namespaceId": "public", "name": "w1", "description": "Works", "bizTags": r#"["w1-tag"]"#,
+        "content": manifest, "resource": {"a.b_c__md": text, "x": binary},
+    });
+    assert_eq!(reply.data(), expected);
+    assert_eq!(reply.header("x-nacos-agentspec-resolved-version"), Some("0.0.1"));
+    let md5 = reply.header("x-nacos-agentspec-md5").unwrap();
+    assert_eq!(http.get(CLIENT, &[("name", "w1"), ("md5", md5)]).status, 304);
+    let meta = http.get(&path("version/meta"), &[name, ("version", "0.0.1")]).data();
+    assert_eq!([&meta["content"], &meta["resource"]["x"]["content"]], [manifest, ""]);
+    let found = http.get("/v3/client/ai/agentspecs/search", &[("tagsAll", "w1-tag")]).data();
+    assert_eq!(found["pageItems"][0]["name"], "w1");
+
+    let config = |group, data_id| -> Value {
+        serde_json::from_str(&http.config(group, data_id).unwrap()).unwrap()
+    };
+    let group = "agentspec__enc.7731__enc.302e302e31";
+    assert_eq!(
+        config(group, "manifest.json")["resources"][0],
+        json!({"name": "c.md", "type": "a/b"})
+    );
+    assert_eq!(config(group, "resource_a.b_c__md.json"), text);
+    let files = ["manifest_resource.json", "resource_a.b_c__md.json", "resource_x.json"];
+    let index = config("agentspec__w1", "agentspec_index.json");
+    assert_eq!(index, json!({"version": "0.0.1", "files": files}));
+}
+
+#[test]
+fn a_draft_can_start_empty() {
+    let (http, name) = (shared().admin(0), ("agentSpecName", "助手 1"));
+    assert_eq!(http.post(&path("draft"), &[name]).data(), "0.0.1");
+    let card = json!({"name": name.1, "description": "Helps", "content": "{}", "resource": null});
+    http.put(&path("draft"), &[("agentSpecCard", &card.to_string())]).data();
+    http.post(&path("submit"), &[name]).data();
+    let spec = http.get(CLIENT, &[("name", name.1)]).data();
+    assert_eq!([&spec["description"], &spec["content"]], ["Helps", "{}"]);
+    assert_eq!(http.post(&path("draft"), &[name]).data(), "0.0.2");
+    assert_eq!(http.get(&path("version"), &[name, ("version", "0.0.2")]).data(), spec);
+}
+
+#[test]
+fn a_bad_manifest_is_rejected_with_its_cause() {
+    let http = shared().admin(0);
+    for (file, text, cause) in [
+        ("SKILL.md", "{}", "no manifest.json"),
+        ("manifest.json", "{\n,}", "line 2"),
+        ("manifest.json", "[]", "not a JSON object"),
+        ("manifest.json", r#"{"worker":1}"#, "worker.suggested_name"),
+        ("manifest.json", r#"{"worker":{"suggested_name":".."}}"#, "invalid agent spec name"),
+        ("manifest.json", r#"{"worker":{"suggested_name":"a/b"}}"#, "invalid agent spec name"),
+    ] {
+        let reply = upload(&http, &[(file, text.as_bytes())]);
+        assert!(reply.status == 400 && reply.text().contains(cause), "{}", reply.text());
+    }
+}

@@ -1,0 +1,333 @@
+//! Skills: drafts, uploads, downloads, visibility and discovery.
+
+mod archives;
+mod cli;
+
+use crate::support::*;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+use std::io::{Cursor, Read, Write};
+use zip::write::SimpleFileOptions;
+use zip::{CompressionMethod, ZipArchive, ZipWriter};
+
+const ADMIN: &str = "/v3/admin/ai/skills";
+const CLIENT: &str = "/v3/client/ai/skills";
+
+fn path(suffix: &str) -> String {
+    format!("{ADMIN}/{suffix}")
+}
+
+/// An uncompressed archive. Files that end with `.sh` are executable.
+pub fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
+    let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
+    for (name, bytes) in files {
+        let options = SimpleFileOptions::default()
+            .compression_method(CompressionMethod::Stored)
+            .unix_permissions(if name.ends_with(".sh") { 0o755 } else { 0o644 });
+        zip.start_file(*name, options).unwrap();
+        zip.write_all(bytes).unwrap();
+    }
+    zip.finish().unwrap().into_inner()
+}
+
+fn unpack(reply: &Reply) -> BTreeMap<String, Vec<u8>> {
+    assert_eq!(reply.status, 200, "{}", reply.text());
+    let mut zip = ZipArchive::new(Cursor::new(&reply.body)).unwrap();
+    let read = |index| {
+        let (mut entry, mut bytes) = (zip.by_index(index).unwrap(), Vec::new());
+        entry.read_to_end(&mut bytes).unwrap();
+        let name = entry.name().unwrap().into_owned();
+        assert_eq!(entry.unix_mode().unwrap() & 0o100 != 0, name.ends_with(".sh"), "{name}");
+        (name, bytes)
+    };
+    (0..ZipArchive::new(Cursor::new(&reply.body)).unwrap().len()).map(read).collect()
+}
+
+/// A `SKILL.md`. `more` are further lines of its front matter.
+fn markdown(name: &str, more: &str) -> Vec<u8> {
+    format!("---\nname: {name}\ndescription: About {name}\n{more}---\n# Rules\n").into_bytes()
+}
+
+fn upload(http: &Http, fields: &[(&str, &str)], archive: &[u8]) -> Reply {
+    http.upload(&path("upload"), fields, "skill.zip", archive)
+}
+
+fn publish(http: &Http, name: &str, files: &[(&str, &[u8])]) {
+    let main = markdown(name, "");
+    let archive = pack(&[&[("SKILL.md", &main[..])], files].concat());
+    assert_eq!(upload(http, &[], &archive).data(), name);
+    http.post(&path("submit"), &[("skillName", name)]).data();
+}
+
+fn set_public(http: &Http, name: &str) {
+    http.put(&path("scope"), &[("skillName", name), ("scope", "PUBLIC")]).data();
+}
+
+/// One member of each item of a JSON array.
+fn column(items: &Value, member: &str) -> Value {
+    items.as_array().unwrap().iter().map(|item| item[member].clone()).collect()
+}
+
+#[test]
+fn a_download_has_nacos_headers_and_is_conditional() {
+    let (http, name) = (shared().admin(0), ("name", "headers"));
+    let missing = http.get(CLIENT, &[name]);
+    assert_eq!((missing.status, missing.code()), (404, 20004));
+    publish(&http, "headers", &[("scripts/run.sh", b"one")]);
+    let reply = http.get(CLIENT, &[name]);
+    assert_eq!(unpack(&reply)["headers/scripts/run.sh"], b"one");
+    let md5 = reply.header("x-nacos-skill-md5").unwrap();
+    let etag = format!("\"{md5}\"");
+    for (header, expected) in [
+        ("content-type", "application/zip"),
+        ("etag", &etag),
+        ("x-nacos-skill-resolved-version", "0.0.1"),
+        (
+            "content-disposition",
+            "attachment; filename=\"headers.zip\"; filename*=UTF-8''headers.zip",
+        ),
+    ] {
+        assert_eq!(reply.header(header), Some(expected));
+    }
+    let by_etag = shared().admin(0).with_header("if-none-match", &etag).get(CLIENT, &[name]);
+    for reply in [http.get(CLIENT, &[name, ("md5", md5)]), by_etag] {
+        assert_eq!((reply.status, reply.body.len()), (304, 0));
+        assert_eq!(reply.header("etag"), Some(etag.as_str()));
+        assert_eq!(reply.header("x-nacos-skill-md5"), Some(md5));
+        assert_eq!(reply.header("x-nacos-skill-resolved-version"), None);
+    }
+
+    publish(&http, "headers", &[("scripts/run.sh", b"two")]);
+    let script = |fields: &[(&str, &str)]| {
+        unpack(&http.get(CLIENT, fields)).remove("headers/scripts/run.sh").unwrap()
+    };
+    assert_eq!(script(&[name, ("md5", md5)]), b"two");
+    assert_eq!(script(&[name, ("version", "0.0.1")]), b"one");
+    assert_eq!(http.get(CLIENT, &[name, ("version", "0.0.3")]).code(), 20004);
+}
+
+#[test]
+fn published_versions_have_nacos_layout() {
+    let http = shared().admin(0);
+    publish(&http, "ab", &[("a/b", b"text"), ("cipher-aes-x", b"plain"), ("bin", b"\xff")]);
+    let config = |data_id| http.config("skill_enc.6162__enc.302e302e31", data_id);
+    assert_eq!(config("SKILL.md").unwrap().as_bytes(), markdown("ab", ""));
+    assert_eq!(config("enc.612f62").as_deref(), Some("text"));
+    assert_eq!(config("enc.6369706865722d6165732d78").as_deref(), Some("plain"));
+    assert_eq!(config("bin").as_deref(), Some("/w=="));
+    let index = || http.config("skill_ab", "skill_index.json");
+    let files = ["SKILL.md", "a/b", "bin", "cipher-aes-x"];
+    let expected = json!({"labels": {"latest": "0.0.1"}, "versions": {"0.0.1": files}});
+    assert_eq!(serde_json::from_str::<Value>(&index().unwrap()).unwrap(), expected);
+    http.post(&path("offline"), &[("skillName", "ab"), ("scope", "skill")]).data();
+    assert_eq!((index(), http.get(CLIENT, &[("name", "ab")]).status), (None, 404));
+    http.delete(ADMIN, &[("skillName", "ab")]).data();
+    assert_eq!((config("SKILL.md"), config("bin")), (None, None));
+}
+
+#[test]
+fn an_upload_takes_the_first_available_version() {
+    let (http, name) = (shared().admin(0), ("skillName", "versions"));
+    let archive = |front: &str, meta: &str| {
+        pack(&[("SKILL.md", &markdown("versions", front)), ("_meta.json", meta.as_bytes())])
+    };
+    let meta = r#"{"version":"3.0.0"}"#;
+    let all = archive("version: 1.10\nmetadata:\n  version: '2.0.0'\n", meta);
+    for expected in ["1.10.0", "2.0.0", "3.0.0", "4.0.0", "4.0.1"] {
+        upload(&http, &[("targetVersion", "4.0.0")], &all).data();
+        assert_eq!(http.post(&path("submit"), &[name]).data(), expected);
+    }
+    assert_eq!(upload(&http, &[("targetVersion", "next")], &all).status, 400);
+    assert_eq!(upload(&http, &[("uploadAction", "OVERWRITE_DRAFT")], &all).status, 409);
+
+    upload(&http, &[], &all).data();
+    assert_eq!(upload(&http, &[], &archive("", "{}")).status, 409);
+    for (front, expected) in [("", "4.0.2"), ("version: 5.0.0\n", "5.0.0")] {
+        upload(&http, &[("overwrite", "true")], &archive(front, "{}")).data();
+        let meta = http.get(ADMIN, &[name]).data();
+        assert_eq!(meta["editingVersion"], expected);
+        assert_eq!(meta["versions"].as_array().unwrap().len(), 6);
+        let files = unpack(&http.get(&path("version/download"), &[name, ("version", expected)]));
+        assert_eq!(files["versions/_meta.json"], b"{}");
+    }
+}
+
+#[test]
+fn a_card_can_be_edited_without_changing_its_files() {
+    let (http, name) = (shared().admin(0), ("skillName", "cards"));
+    publish(&http, "cards", &[("a/b.sh", b"1"), ("a_b.sh", b"2"), ("logo", b"\0\xff"), ("e", b"")]);
+    let before = unpack(&http.get(CLIENT, &[("name", "cards")]));
+    assert_eq!(http.post(&path("draft"), &[name, ("basedOnVersion", "0.0.1")]).data(), "0.0.2");
+    let mut card = http.get(&path("version"), &[name, ("version", "0.0.2")]).data();
+    assert_eq!(card["resource"]["a_b__sh"]["type"], "a");
+    assert_eq!(card["resource"]["logo"]["metadata"]["encoding"], "base64");
+    card["skillMd"] = "Only a body".into();
+    let update = |card: &Value| http.put(&path("draft"), &[("skillCard", &card.to_string())]);
+    update(&card).data();
+    for (pointer, value, cause) in [
+        ("/resource/e/type", "..", "'..'"),
+        ("/resource/e/name", "SKILL.md", "duplicate"),
+        ("/resource/logo/content", "?", "Base64"),
+        ("/skillMd", "---\nname: other\ndescription: d\n---\n", "has the name"),
+    ] {
+        let mut card = card.clone();
+        *card.pointer_mut(pointer).unwrap() = value.into();
+        let reply = update(&card);
+        assert!(reply.status == 400 && reply.text().contains(cause), "{}", reply.text());
+    }
+    http.post(&path("submit"), &[name]).data();
+    let mut expected = before;
+    let main = "---\nname: \"cards\"\ndescription: \"About cards\"\n---\n\nOnly a body";
+    expected.insert("cards/SKILL.md".into(), main.into());
+    assert_eq!(unpack(&http.get(CLIENT, &[("name", "cards")])), expected);
+}
+
+#[test]
+fn a_batch_stores_its_valid_entries() {
+    let http = shared().admin(0);
+    upload(&http, &[], &pack(&[("SKILL.md", &markdown("batch-draft", ""))])).data();
+    let archive = pack(&[
+        ("repo/README.md", b"text"),
+        ("repo/.git/HEAD", b"text"),
+        ("repo/docs/a/index.md", b"text"),
+        ("repo/s/a/SKILL.md", &markdown("batch-good", "")),
+        ("repo/s/a/example/SKILL.md", b"not a skill of its own"),
+        ("repo/s/b/SKILL.md", b"no front matter"),
+        ("repo/s/c/SKILL.md", &markdown("batch-draft", "")),
+        ("repo/s/d/SKILL.md", &markdown("batch-short", "version: 2\n")),
+        ("repo/s/e/SKILL.md", &markdown("batch-good", "")),
+    ]);
+    let names = || {
+        let list = http.get(&path("list"), &[("skillName", "batch-"), ("search", "blur")]).data();
+        column(&list["pageItems"], "name")
+    };
+    let checked = http.upload(&path("upload/precheck"), &[], "all.zip", &archive).data();
+    let invalid = "INVALID_SKILL";
+    let codes = ["NOT_A_SKILL", "READY", invalid, "DRAFT_EXISTS", "VERSION_ADJUSTED", invalid];
+    assert_eq!(column(&checked, "precheckCode"), json!(codes));
+    assert_eq!([&checked[4]["entryPath"], &checked[4]["targetVersion"]], ["repo/s/d/", "2.0.0"]);
+    assert_eq!(names(), json!(["batch-draft"]));
+
+    let result = http.upload(&path("upload/batch"), &[], "all.zip", &archive).data();
+    assert_eq!(result["succeeded"], json!(["batch-good", "batch-short"]));
+    let failed = ["repo/docs", "repo/s/b", "batch-draft", "repo/s/e"];
+    assert_eq!(column(&result["failed"], "name"), json!(failed));
+    let codes = json!(["NOT_A_SKILL", null, invalid, "UPLOAD_FAILED", null, invalid]);
+    assert_eq!(column(&result["results"], "errorCode"), codes);
+    assert_eq!(names(), json!(["batch-draft", "batch-good", "batch-short"]));
+}
+
+#[test]
+fn a_private_skill_is_missing_for_other_users() {
+    let fixture = Fixture::node(&["nacos.plugin.auth.nacos.anonymous.ai.enabled=true"]);
+    let owner = fixture.user(0, "owner", &[("public:*:ai/*", "rw")]);
+    let other = fixture.user(0, "other", &[("public:*:ai/*", "rw")]);
+    let reader = fixture.user(0, "reader", &[("public:*:ai/*", "r")]);
+    let (anonymous, name) = (fixture.anonymous(0), [("name", "secret")]);
+    let missing = other.get(CLIENT, &name);
+    publish(&owner, "secret", &[]);
+    assert_eq!(owner.get(CLIENT, &name).status, 200);
+    for http in [&other, &anonymous] {
+        let reply = http.get(CLIENT, &name);
+        assert_eq!((reply.status, reply.text()), (404, missing.text()));
+        assert_eq!(http.get(&path("list"), &[]).data()["totalCount"], 0);
+    }
+    assert_eq!(other.get(&path("version/download"), &[("skillName", "secret")]).status, 404);
+    assert_eq!(other.get("/v3/client/ai/skills/search", &[]).data()["totalCount"], 0);
+    assert_eq!(other.get("/v3/client/ai/resources/search", &[]).data()["items"], json!([]));
+    for (http, name) in [(&other, "secret"), (&reader, "new")] {
+        let archive = pack(&[("SKILL.md", &markdown(name, ""))]);
+        assert_eq!(upload(http, &[("overwrite", "true")], &archive).status, 403);
+        assert_eq!(upload(&anonymous, &[], &archive).status, 403);
+        let checked = http.upload(&path("upload/precheck"), &[], "a.zip", &archive).data();
+        assert_eq!(checked[0]["precheckCode"], "NO_PERMISSION");
+    }
+
+    set_public(&owner, "secret");
+    for http in [&other, &reader, &anonymous] {
+        assert_eq!(http.get(CLIENT, &name).status, 200);
+        assert_eq!(http.get(&path("list"), &[]).data()["totalCount"], 1);
+    }
+    assert_eq!(
+        fixture.anonymous(0).with_header("accessToken", "wrong").get(CLIENT, &name).status,
+        403
+    );
+    assert_eq!(shared().anonymous(0).get(CLIENT, &name).status, 403);
+}
+
+#[test]
+fn discovery_serves_public_online_skills() {
+    let (http, registry) = (shared().admin(0), shared().registry(0));
+    publish(&http, "wk-files", &[("docs/说明 1.html", b"<script>"), ("logo", b"\xff")]);
+    for name in ["wk-single", "wk-private", "wk-disabled"] {
+        publish(&http, name, &[]);
+    }
+    for name in ["wk-draft", "wk-single"] {
+        let main = format!("---\nname: {name}\ndescription: Unpublished\n---\n");
+        upload(&http, &[], &pack(&[("SKILL.md", main.as_bytes())])).data();
+    }
+    for name in ["wk-files", "wk-single", "wk-disabled", "wk-draft"] {
+        set_public(&http, name);
+    }
+    http.post(&path("offline"), &[("skillName", "wk-disabled")]).data();
+
+    let get = |path: &str| registry.get(&format!("/registry/public/.well-known/{path}"), &[]);
+    let own = |mut index: Value| {
+        let skills = index["skills"].as_array_mut().unwrap();
+        skills.retain(|skill| skill["name"].as_str().unwrap().starts_with("wk-"));
+        index["skills"].take()
+    };
+    let skills = own(get("agent-skills/index.json").json());
+    assert_eq!(column(&skills, "url"), json!(["wk-files.zip", "wk-single/SKILL.md"]));
+    assert_eq!(column(&skills, "type"), json!(["archive", "skill-md"]));
+    assert_eq!(skills[1]["description"], "About wk-single");
+    for skill in skills.as_array().unwrap() {
+        let reply = get(&format!("agent-skills/{}", skill["url"].as_str().unwrap()));
+        assert_eq!(skill["digest"], format!("sha256:{:x}", Sha256::digest(&reply.body)));
+    }
+    // Digests are stored at upload, so later releases must write the same archive.
+    assert_eq!(
+        skills[0]["digest"],
+        "sha256:4a149d8a2de1f53878abe2a102f3e01e58ce909dbd96e5477a8fd1c539261ea4"
+    );
+    let files = json!(["SKILL.md", "docs/说明 1.html", "logo"]);
+    assert_eq!(json!(unpack(&get("agent-skills/wk-files.zip")).keys().collect::<Vec<_>>()), files);
+    assert_eq!(own(get("skills/index.json").json())[0]["files"], files);
+    assert_eq!(get("skills/wk-files/logo").body, b"\xff");
+    let page = get("skills/wk-files/docs/%E8%AF%B4%E6%98%8E%201.html");
+    assert_eq!(page.body, b"<script>");
+    assert_eq!(page.header("content-type"), Some("text/plain;charset=UTF-8"));
+    for file in ["wk-private.zip", "wk-disabled/SKILL.md", "wk-draft/SKILL.md", "wk-files/none"] {
+        assert_eq!(get(&format!("agent-skills/{file}")).status, 404, "{file}");
+    }
+    let found = registry.get("/registry/public/api/search", &[("q", "wk-")]).json();
+    assert_eq!(column(&found["skills"], "id"), json!(["wk-files", "wk-single"]));
+}
+
+#[test]
+fn a_resource_search_pages_through_all_types() {
+    let http = shared().admin(0);
+    publish(&http, "needle-a", &[]);
+    publish(&http, "needle-b", &[]);
+    upload(&http, &[], &pack(&[("SKILL.md", &markdown("needle-draft", ""))])).data();
+    http.put(&path("biz-tags"), &[("skillName", "needle-b"), ("bizTags", "x,y")]).data();
+    let prompt = [("promptKey", "needle-p"), ("version", "1"), ("template", "text")];
+    http.post("/v3/admin/ai/prompt", &prompt).data();
+    let search = |fields: &[(&str, &str)]| {
+        http.get("/v3/client/ai/resources/search", &[&[("query", "NEEDLE")], fields].concat())
+    };
+    let first = search(&[("limit", "2")]).data();
+    assert_eq!(column(&first["items"], "resourceName"), json!(["needle-p", "needle-a"]));
+    let second =
+        search(&[("limit", "2"), ("cursor", first["nextCursor"].as_str().unwrap())]).data();
+    assert_eq!(column(&second["items"], "resourceName"), json!(["needle-b"]));
+    assert_eq!(second["nextCursor"], Value::Null);
+    assert_eq!(search(&[("tagsAll", "x"), ("tagsAll", "y")]).data()["items"], second["items"]);
+    let prompts = search(&[("resourceTypes", "prompt")]).data();
+    assert_eq!(column(&prompts["items"], "resourceType"), json!(["prompt"]));
+    assert_eq!(search(&[("tagsAll", "x"); 33]).status, 400);
+    for field in [("limit", "101"), ("cursor", "none"), ("resourceTypes", "lock")] {
+        assert_eq!(search(&[field]).status, 400, "{field:?}");
+    }
+}
