@@ -12,6 +12,8 @@ use nacre_storage::at_rest::Kms;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+#[cfg(feature = "ai")]
+mod ai;
 mod auth;
 mod backup;
 pub mod certificates;
@@ -118,6 +120,9 @@ pub struct Settings {
     pub listed: Option<String>,
     pub tls: TlsSettings,
     pub xds: XdsSettings,
+    /// `None`: the AI registry is disabled.
+    #[cfg(feature = "ai")]
+    pub ai: Option<ai::AiSettings>,
     /// `None`: no DNS.
     #[cfg(feature = "dns")]
     pub dns: Option<nacre_dns::Settings>,
@@ -255,6 +260,24 @@ impl Settings {
         self.grpc.iter().chain(&self.xds.addresses).copied().collect()
     }
 
+    /// Whether the AI registry is enabled.
+    pub fn has_ai(&self) -> bool {
+        #[cfg(feature = "ai")]
+        if self.ai.is_some() {
+            return true;
+        }
+        false
+    }
+
+    /// Addresses of the AI registry's own port.
+    pub fn registry_addresses(&self) -> &[SocketAddr] {
+        #[cfg(feature = "ai")]
+        if let Some(ai) = &self.ai {
+            return &ai.addresses;
+        }
+        &[]
+    }
+
     /// Addresses of the DNS port.
     pub fn dns_addresses(&self) -> &[SocketAddr] {
         #[cfg(feature = "dns")]
@@ -295,6 +318,10 @@ impl Settings {
         #[cfg(feature = "kubernetes")]
         {
             settings.kubernetes = kubernetes::read(&mut reader, sources, &settings);
+        }
+        #[cfg(feature = "ai")]
+        {
+            settings.ai = ai::read(&mut reader, &settings);
         }
         settings.plugins = plugins::read(&mut reader, &settings);
         unsupported::what_is_not_built(&mut reader);
@@ -408,6 +435,8 @@ impl Reader<'_> {
             listed: None,
             tls: TlsSettings::default(),
             xds: XdsSettings::default(),
+            #[cfg(feature = "ai")]
+            ai: None,
             #[cfg(feature = "dns")]
             dns: None,
             #[cfg(feature = "kubernetes")]
@@ -626,7 +655,8 @@ impl Reader<'_> {
         let wants_mcp = deployment.eq_ignore_ascii_case("serverWithMcp");
         if wants_mcp {
             let key = keys::DEPLOYMENT.name;
-            self.warnings.push(format!("{key}={deployment}: the MCP registry is not supported"));
+            let switch = keys::AI_MCP_REGISTRY.name;
+            self.warnings.push(format!("{key}={deployment}: the MCP registry needs {switch}=true"));
         }
         if others.contains(&port) || wants_mcp || deployment.eq_ignore_ascii_case("server") {
             return None;

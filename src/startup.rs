@@ -5,6 +5,7 @@
 #![allow(unsafe_code)]
 
 pub mod address_server;
+mod ai;
 pub mod backups;
 mod budget;
 pub mod clock_file;

@@ -35,6 +35,8 @@ macro_rules! requests {
         pub enum Kind {
             HealthCheck,
             $($variant,)*
+            /// A request of the AI registry: see [`ai_response_kind`].
+            Ai,
             /// Answered before any other check; its body is never parsed.
             ServerCheck,
             /// Valid only as the first message of the stream; 302 when unary.
@@ -44,7 +46,7 @@ macro_rules! requests {
             /// Any response type: acknowledges a push when it comes on the stream, 302 when unary.
             Response,
             /// Known to Nacos but without a handler here: requests of modules that are not built
-            /// (lock, AI), legacy ones (`PushAckRequest`), and types that only servers send
+            /// (lock), legacy ones (`PushAckRequest`), and types that only servers send
             /// (`SetupAckRequest`, pushes). 302 when unary, dropped on the stream.
             NoHandler,
             /// Unknown or missing name: 302 when unary, dropped on the stream.
@@ -56,6 +58,7 @@ macro_rules! requests {
             pub const ALL: [Kind; Kind::Unknown as usize + 1] = [
                 Kind::HealthCheck,
                 $(Kind::$variant,)*
+                Kind::Ai,
                 Kind::ServerCheck,
                 Kind::ConnectionSetup,
                 Kind::ClusterOnly,
@@ -92,6 +95,7 @@ macro_rules! requests {
                     $(Kind::$variant => $name,)*
                     Kind::ServerCheck => "ServerCheckRequest",
                     Kind::ConnectionSetup => "ConnectionSetupRequest",
+                    Kind::Ai => "ai",
                     Kind::ClusterOnly => "cluster-only",
                     Kind::Response => "response",
                     Kind::NoHandler => "no-handler",
@@ -106,7 +110,8 @@ macro_rules! requests {
                     Kind::HealthCheck => "HealthCheckResponse",
                     $(Kind::$variant => $response,)*
                     Kind::ServerCheck => "ServerCheckResponse",
-                    Kind::ConnectionSetup
+                    Kind::Ai
+                    | Kind::ConnectionSetup
                     | Kind::ClusterOnly
                     | Kind::Response
                     | Kind::NoHandler
@@ -246,10 +251,7 @@ fn rare(type_name: &str) -> Kind {
         | "ClientConfigMetricRequest"
         | "ConfigFuzzyWatchSyncRequest"
         | "ConfigFuzzyWatchChangeNotifyRequest"
-        | "LockOperationRequest"
-        | "QueryMcpServerRequest"
-        | "ReleaseMcpServerRequest"
-        | "McpServerEndpointRequest" => Kind::NoHandler,
+        | "LockOperationRequest" => Kind::NoHandler,
         "ServerCheckResponse"
         | "SetupAckResponse"
         | "HealthCheckResponse"
@@ -280,8 +282,32 @@ fn rare(type_name: &str) -> Kind {
         | "QueryMcpServerResponse"
         | "ReleaseMcpServerResponse"
         | "McpServerEndpointResponse" => Kind::Response,
+        _ if ai_response_kind(type_name).is_some() => Kind::Ai,
         _ => Kind::Unknown,
     }
+}
+
+/// The response type of a request of the AI registry. Failures must have it too, because an
+/// `ErrorResponse` makes the Java SDK reconnect.
+pub fn ai_response_kind(type_name: &str) -> Option<&'static str> {
+    Some(match type_name {
+        "QueryMcpServerRequest" => "QueryMcpServerResponse",
+        "ReleaseMcpServerRequest" => "ReleaseMcpServerResponse",
+        "McpServerEndpointRequest" => "McpServerEndpointResponse",
+        "QueryAgentCardRequest" => "QueryAgentCardResponse",
+        "ReleaseAgentCardRequest" => "ReleaseAgentCardResponse",
+        "AgentEndpointRequest" | "BatchAgentEndpointRequest" => "AgentEndpointResponse",
+        "QueryPromptRequest" => "QueryPromptResponse",
+        "AgentSearchRpcRequest" => "AgentSearchResponse",
+        "AgentDiscoveryRpcRequest" => "AgentDiscoveryResponse",
+        "AgentPublishRpcRequest" => "AgentPublishRpcResponse",
+        "AgentEndpointRegisterRpcRequest" | "AgentEndpointDeregisterRpcRequest" => {
+            "AgentEndpointOperationResponse"
+        }
+        "AgentSubscribeRpcRequest" => "AgentSubscribeRpcResponse",
+        "AgentUnsubscribeRpcRequest" => "AgentUnsubscribeRpcResponse",
+        _ => return None,
+    })
 }
 
 // Every request is moved by value into `Message::Call`: at most four cache lines. The assertion
@@ -328,7 +354,7 @@ mod tests {
             ("NotifySubscriberRequest", Kind::NoHandler),
             ("ConfigChangeNotifyRequest", Kind::NoHandler),
             ("LockOperationRequest", Kind::NoHandler),
-            ("McpServerEndpointRequest", Kind::NoHandler),
+            ("McpServerEndpointRequest", Kind::Ai),
             ("ErrorResponse", Kind::Response),
             ("NamingFuzzyWatchChangeNotifyResponse", Kind::Response),
         ] {

@@ -35,6 +35,8 @@ pub struct Settings {
     pub stop_ms: u32,
     /// Whether there are other nodes, to which ephemeral instances are sent.
     pub has_peers: bool,
+    /// Whether the abilities of the AI registry are announced.
+    pub has_ai: bool,
     /// The rules of naming.
     pub naming: Rules,
     /// The rules of the config module.
@@ -95,6 +97,7 @@ impl Default for Settings {
             push_retry_ms: 1_000,
             stop_ms: 1_000,
             has_peers: false,
+            has_ai: false,
             naming: Rules::default(),
             config: config::rules::Rules::default(),
             lanes: None,

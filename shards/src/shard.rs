@@ -265,6 +265,12 @@ impl Shard {
         self.home.table.get(conn).map(|connection| connection.peer_ip())
     }
 
+    /// Whether a connection has completed its setup.
+    pub fn is_registered(&self, conn: ConnKey) -> bool {
+        let stage = self.home.table.get(conn).map(|connection| connection.stage);
+        stage == Some(crate::home::conns::connection::Stage::Registered)
+    }
+
     /// The id of a connection, as operators see it.
     pub fn connection_id(&self, conn: ConnKey) -> Option<String> {
         self.home.table.get(conn).map(|connection| connection.id())

@@ -16,6 +16,7 @@ mod delivery;
 mod describe;
 mod domains;
 mod encoding;
+pub mod extension;
 mod facts;
 mod function_mode;
 mod histograms;
@@ -44,6 +45,8 @@ use crate::console::{self, Browser};
 use bytes::Bytes;
 pub use config::archive;
 pub use console_api::Kept;
+use extension::number_of;
+pub use extension::rows;
 pub use facts::{Facts, Ports, Switches};
 use http::request::Parts;
 use input::Input;
@@ -188,6 +191,8 @@ pub enum Endpoint {
     PermissionList,
     /// The OpenAPI document.
     OpenApi,
+    /// A route of the AI registry.
+    Ai(&'static extension::Operation),
     /// Not supported: a Nacos module that is off, or a path of another process.
     Off(&'static str),
 }
@@ -198,20 +203,10 @@ impl Endpoint {
         match self {
             Endpoint::Config(op) if op.has_content() => CONTENT_BYTES_MAX,
             Endpoint::Config(config::Op::Poll) => POLL_BYTES_MAX,
+            Endpoint::Ai(operation) => operation.body_bytes_max,
             _ => FORM_BYTES_MAX,
         }
     }
-}
-
-/// Every route of the API, with the right it requires.
-pub fn rows() -> &'static [Route] {
-    table::ROWS
-}
-
-/// The index of a route in the table, which is one array.
-fn number_of(route: &'static Route) -> usize {
-    let bytes = std::ptr::from_ref(route).addr() - table::ROWS.as_ptr().addr();
-    bytes / size_of::<Route>()
 }
 
 /// The HTTP API of one core; cheap to clone.
@@ -231,6 +226,8 @@ pub struct Api {
     imports: config::Permits,
     /// Whether it serves the console's own port.
     is_console: bool,
+    /// Whether it serves the AI registry's own port.
+    is_registry: bool,
     /// What every path on its port starts with.
     context_path: Rc<str>,
     core_query: CoreQuery,
@@ -248,7 +245,7 @@ impl Api {
         (shard_client, authenticator): (ShardClient, Authenticator),
         counted: (metrics::Core, Epoch),
     ) -> Self {
-        let routes = Rc::new(Routes::new(table::ROWS, &facts.context_path));
+        let routes = Rc::new(Routes::new(rows(), &facts.context_path));
         let core_query = CoreQuery::new(shard_client.clone(), facts.cores);
         let context_path = (*facts.context_path).into();
         Self {
@@ -263,6 +260,7 @@ impl Api {
             exports: config::Permits::of_exports(counted.0.clone()),
             imports: config::Permits::of_imports(counted.0.clone()),
             is_console: false,
+            is_registry: false,
             context_path,
             core_query,
             counted,
@@ -313,6 +311,7 @@ impl Api {
                 memory::within_budget(reply, &head.method, route)
             }
             Found::OtherMethods(rows, at) => self.other_method(&head.method, path, rows, &at),
+            Found::Nothing if self.is_registry => extension::registry_not_found(),
             Found::Nothing => Box::pin(consul::serve(&self, ends, &head, body, &mut number)).await,
         };
         let reply = response::secured(reply, self.is_console);
@@ -331,7 +330,8 @@ impl Api {
 
     /// The console's page at this path, if there is one and the pages are on.
     fn page(&self, head: &Parts) -> Option<Reply> {
-        if !self.facts.pages || ![Method::GET, Method::HEAD].contains(&head.method) {
+        let has_pages = self.facts.pages && !self.is_registry;
+        if !has_pages || ![Method::GET, Method::HEAD].contains(&head.method) {
             return None;
         }
         let text = |name| text_of(head, name).unwrap_or_default();
@@ -344,7 +344,7 @@ impl Api {
 
     /// A copy for the console's own port: only the console's routes, below their own context path.
     pub fn of_console(&self, context_path: &str) -> Self {
-        let routes = Rc::new(Routes::of_console(table::ROWS, context_path));
+        let routes = Rc::new(Routes::of_console(rows(), context_path));
         Self { routes, is_console: true, context_path: context_path.into(), ..self.clone() }
     }
 
@@ -492,8 +492,6 @@ impl Api {
             Endpoint::InstanceUpdate => instance::update(self, input).await,
             Endpoint::InstancePatch => instance::patch(self, input).await,
             Endpoint::InstanceDetail => instance::detail(self, input).await,
-            Endpoint::InstanceList => instance::list(self, input).await,
-            Endpoint::InstanceBeat => instance::beat(self, input).await,
             Endpoint::InstancePartial => instance::partial(self, input).await,
             Endpoint::MetadataAdd => instance::change_many(self, input, Mode::Merge).await,
             Endpoint::MetadataRemove => instance::change_many(self, input, Mode::Without).await,
@@ -501,7 +499,6 @@ impl Api {
             Endpoint::HealthCheckers => Ok(service::checkers(input)),
             Endpoint::ClusterUpdate => service::cluster(self, input).await,
             Endpoint::InstanceClient => instance::client(self, input).await,
-            Endpoint::HostList => instance::hosts(self, input).await,
             Endpoint::AllHosts => instance::all_hosts(self, input).await,
             Endpoint::ServiceCreate => service::create(self, input).await,
             Endpoint::ServiceUpdate => service::update(self, input).await,
@@ -521,7 +518,6 @@ impl Api {
             Endpoint::InstanceStatuses => client::statuses(self, input).await,
             Endpoint::Client(op) => client::answer(self, op, input).await,
             Endpoint::Namespace(op) => namespace::answer(self, op, input).await,
-            Endpoint::Config(op) => Box::pin(config::answer(self, op, input)).await,
             Endpoint::ConsoleApi(op) => console_api::answer(self, op, input).await,
             Endpoint::Cluster(op) => cluster::answer(self, op, input),
             Endpoint::Loader(op) => loader::answer(self, op, input).await,
@@ -541,7 +537,11 @@ impl Api {
             Endpoint::Permissions => identity::permissions(self, input).await,
             Endpoint::PermissionList => identity::permission_list(self, input),
             Endpoint::OpenApi => Ok(describe::answer(self)),
+            Endpoint::Ai(operation) => Ok(extension::call(self, operation, input).await),
             Endpoint::Off(why) => Err(off(why)),
+            // `call` handles these itself.
+            Endpoint::InstanceList | Endpoint::HostList | Endpoint::InstanceBeat => Err(strange()),
+            Endpoint::Config(_) => Err(strange()),
         }
     }
 

@@ -20,7 +20,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 /// Parameters that name what is changed. Contents, passwords and tokens are not among them.
-const NAMES: [&str; 29] = [
+const NAMES: [&str; 36] = [
     "namespaceId",
     "tenant",
     "customNamespaceId",
@@ -30,6 +30,13 @@ const NAMES: [&str; 29] = [
     "tag",
     "serviceName",
     "clusterName",
+    "mcpName",
+    "agentName",
+    "promptKey",
+    "skillName",
+    "agentSpecName",
+    "version",
+    "scope",
     "ip",
     "port",
     "username",

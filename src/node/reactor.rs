@@ -16,6 +16,7 @@ pub mod limits;
 mod link;
 pub mod node;
 pub mod parker;
+pub mod payload_calls;
 mod protocol_deadlines;
 pub mod read_barrier;
 pub mod replica;

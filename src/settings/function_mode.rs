@@ -28,10 +28,6 @@ pub(super) fn read(reader: &mut Reader<'_>) -> FunctionMode {
 /// Warnings about enabled features that do not run in this mode.
 pub(super) fn warnings(reader: &mut Reader<'_>, mode: FunctionMode) -> Vec<String> {
     let mut warnings = Vec::new();
-    if reader.text(&keys::FUNCTION_MODE).0.eq_ignore_ascii_case("ai") {
-        let key = keys::FUNCTION_MODE.name;
-        warnings.push(format!("{key}=ai: the AI module is not supported; naming and config run"));
-    }
     for (key, module) in SWITCHES.into_iter().filter(|(_, module)| !mode.serves(*module)) {
         if reader.given(key).is_some_and(|(value, _)| keys::flag(&value) != Some(false)) {
             warnings.push(format!("{} is ignored: {}", key.name, module.disabled_message()));

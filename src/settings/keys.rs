@@ -7,75 +7,14 @@
 mod near;
 mod newer;
 pub mod reference;
+mod shape;
 
 pub use near::nearest;
 pub use newer::NEWER;
+pub use shape::{Shape, flag};
 
 use crate::settings::text::is_unseen;
 use reference::{FAMILIES, LACKING, TOLERATED};
-
-/// The type and range of a value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
-    /// `true` or `false`.
-    Flag,
-    /// A whole number with its unit.
-    Whole { min: u64, max: u64, unit: &'static str },
-    /// A number from 0 to 1.
-    Share,
-    /// One of these words.
-    OneOf(&'static [&'static str]),
-    /// Any text; the code that uses the value checks it further.
-    Text(&'static str),
-}
-
-impl Shape {
-    /// The allowed values, for `--help` and error messages.
-    pub fn allowed(self) -> String {
-        match self {
-            Shape::Flag => "true or false".to_owned(),
-            Shape::Whole { min, max, unit: "" } => format!("a whole number, {min} to {max}"),
-            Shape::Whole { min, max, unit } => format!("whole {unit}, {min} to {max}"),
-            Shape::Share => "a number from 0 to 1".to_owned(),
-            Shape::OneOf(words) => {
-                let shown: Vec<_> = words.iter().map(|word| quoted(word)).collect();
-                format!("one of {}", shown.join(", "))
-            }
-            Shape::Text(what) => what.to_owned(),
-        }
-    }
-
-    /// The error message for a value that does not fit.
-    pub fn invalid(self) -> String {
-        format!("invalid value; allowed: {}", self.allowed())
-    }
-
-    /// Whether a value has this type and range.
-    pub fn fits(self, value: &str) -> bool {
-        match self {
-            Shape::Flag => flag(value).is_some(),
-            Shape::Whole { min, max, .. } => {
-                value.parse::<u64>().is_ok_and(|number| (min..=max).contains(&number))
-            }
-            Shape::Share => value.parse::<f32>().is_ok_and(|share| (0.0..=1.0).contains(&share)),
-            Shape::OneOf(words) => words.iter().any(|word| word.eq_ignore_ascii_case(value)),
-            Shape::Text(_) => true,
-        }
-    }
-}
-
-fn quoted(word: &str) -> &str {
-    if word.is_empty() { "\"\"" } else { word }
-}
-
-/// Parses a boolean with the words that Spring accepts.
-pub fn flag(value: &str) -> Option<bool> {
-    match value.to_ascii_lowercase().as_str() {
-        "true" | "on" | "yes" | "1" => Some(true),
-        "false" | "off" | "no" | "0" => Some(false),
-        _ => None,
-    }
-}
 
 /// A key that has an effect.
 #[derive(Debug, PartialEq, Eq)]
@@ -674,6 +613,33 @@ keys! {
     DEPLOYMENT = "nacos.deployment.type", [],
         Shape::OneOf(&["", "merged", "server", "serverWithMcp", "console"]), "",
         "Listeners to run. server disables the console port; console is not supported.";
+    AI = "nacos.extension.ai.enabled", [], Shape::Flag, "true",
+        "Serve the AI registry. It needs both the naming and the config module.";
+    AI_ANONYMOUS = "nacos.plugin.auth.nacos.anonymous.ai.enabled",
+        ["nacos.core.auth.nacos.anonymous.ai.enabled", "NACOS_AUTH_ALLOW_ANONYMOUS_AI_ENABLED"],
+        Shape::Flag, "false", "Allow reading public skills and agent specs without credentials.";
+    AI_SKILL_UPLOAD = "nacos.ai.skill.zip.max-upload-size-mb", [], count(1, 128), "10",
+        "Maximum size of an uploaded skill archive, in MiB.";
+    AI_AGENTSPEC_UPLOAD = "nacos.ai.agentspec.zip.max-upload-size-mb", [], count(1, 128), "50",
+        "Maximum size of an uploaded agent spec archive, in MiB.";
+    AI_MCP_REGISTRY = "nacos.ai.mcp.registry.enabled", [], Shape::Flag, "false",
+        "Serve public MCP servers on the registry port, without authentication.";
+    AI_SKILL_REGISTRY = "nacos.ai.skill.registry.enabled", [], Shape::Flag, "false",
+        "Serve public skills on the registry port, without authentication.";
+    AI_REGISTRY_PORT = "nacos.ai.registry.port", ["nacos.ai.mcp.registry.port"], count(1, 65_535),
+        "9080", "Port of the community registry API.";
+    AI_TOOL_IMPORT = "nacos.console.ai.mcp.import.enabled", [], Shape::Flag, "true",
+        "Allow the console to fetch the tools of a running MCP server.";
+    AI_TOOL_IMPORT_ALLOWED = "nacos.console.ai.mcp.import.allowed-private-addresses", [],
+        Shape::Text("addresses or networks like 10.0.0.0/8, separated by commas"), "",
+        "Private and local addresses from which tools may be fetched.";
+    AI_IMPORT_OFFICIAL = "nacos.plugin.ai-resource-import.mcp-official.enabled", [], Shape::Flag,
+        "false", "Offer the official MCP registry as an import source.";
+    AI_IMPORT_REGISTRY = "nacos.plugin.ai-resource-import.mcp-registry-protocol.enabled", [],
+        Shape::Flag, "true", "Offer another MCP registry as an import source, if its URL is set.";
+    AI_IMPORT_ENDPOINT = "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint", [],
+        Shape::Text("an address such as https://host/v0/servers"), "",
+        "URL of that MCP registry.";
 }
 
 /// The meaning of a name.

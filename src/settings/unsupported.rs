@@ -54,7 +54,8 @@ fn missing_features(reader: &mut Reader<'_>) {
         &keys::KUBERNETES_PUBLISH,
         &keys::KUBERNETES_RESOURCES,
     ];
-    let features: [(&str, bool, &[&Key]); 4] = [
+    let features: [(&str, bool, &[&Key]); 5] = [
+        ("ai", cfg!(feature = "ai"), &[&keys::AI_MCP_REGISTRY, &keys::AI_SKILL_REGISTRY]),
         ("dns", cfg!(feature = "dns"), &[&keys::DNS_PORT, &keys::DNS_AS_NACOS]),
         ("kubernetes", cfg!(feature = "kubernetes"), &kubernetes),
         ("sql", cfg!(feature = "sql"), &[&keys::DB_URL]),

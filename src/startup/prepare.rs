@@ -43,7 +43,8 @@ pub fn prepare(mut settings: Settings) -> Result<Ready, Failure> {
     }
     log::init(settings.log.filter.as_deref(), settings.log.json)
         .map_err(|error| Failure::new(exit::FAILED, error.to_string()))?;
-    for address in settings.http.iter().chain(&settings.grpc_ports()) {
+    let registry = settings.registry_addresses();
+    for address in settings.http.iter().chain(registry).chain(&settings.grpc_ports()) {
         listen::check_free(*address, data.was_killed()).map_err(|error| taken(*address, &error))?;
     }
     DnsSockets::check_free(&settings)?;

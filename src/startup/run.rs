@@ -14,7 +14,7 @@ use crate::startup::remembered::REDO;
 use crate::startup::serve::{CoreResources, serve};
 use crate::startup::shared::{Gate, Shared};
 use crate::startup::token_key::{self, KeyFiles};
-use crate::startup::{backups, clock_file, listen, passwords, version};
+use crate::startup::{ai, backups, clock_file, listen, passwords, version};
 use nacre_api::http_api::{self, Facts, Ports, Switches, consul, ops};
 use nacre_api::local_admin::socket;
 use nacre_auth::first::FirstToken;
@@ -57,6 +57,11 @@ const SIGNALS_EVERY: Duration = Duration::from_millis(50);
 /// # Errors
 /// A core could not start, or ended by itself.
 pub fn run(ready: Ready) -> Result<(), Failure> {
+    ai::install(&ready.settings);
+    run_cores(ready)
+}
+
+fn run_cores(ready: Ready) -> Result<(), Failure> {
     let Ready { settings, data, signals, mut console } = ready;
     durable::check_restore(&settings)?;
     let (settings, has_console) = (Arc::new(settings), !console.is_empty());
@@ -235,7 +240,7 @@ fn counted(
             reserve_bytes: settings.config.reserve_bytes,
         },
     };
-    key.counted(shape.with(limits.clone()))
+    key.counted(ai::counted(settings, shape.with(limits.clone())))
 }
 
 /// Logs the line at the start: version, build, formats of the store, addresses, cores, engine, data

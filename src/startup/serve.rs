@@ -10,7 +10,7 @@ use crate::startup::hooks;
 use crate::startup::kubernetes::Kubernetes;
 use crate::startup::remembered::Remembered;
 use crate::startup::shared::Shared;
-use crate::startup::{listen, passwords};
+use crate::startup::{ai, listen, passwords};
 use futures_lite::future;
 use nacre_api::http_api::{Api, consul};
 use nacre_api::local_admin::handler::{self, AdminHandler};
@@ -83,6 +83,7 @@ pub(super) async fn serve(
     let api = Api::new(facts, tables, (shard_client.clone(), authenticator), counted)
         .with_read_barrier(turn.core_state.held.read_barrier());
     offer_typed_api(&turn, &shared);
+    ai::serve_grpc(&turn, &api);
     #[cfg(feature = "xds")]
     offer_xds(&turn, &shared, core);
     passwords::maintain_baselines(&turn.core_state.authenticator, turn.durable.as_ref());
@@ -110,9 +111,7 @@ pub(super) async fn serve(
     let reactor = executor::spawn(turn.run());
     look_after(&server, &api, &shared, core, core_waker);
     let mut serving = Vec::new();
-    let console_api = shared.settings.console.as_ref().map(|of| api.of_console(&of.context_path));
-    let of_console = console.into_iter().zip(console_api.into_iter().cycle());
-    for (listener, api) in listeners.into_iter().map(|it| (it, api.clone())).chain(of_console) {
+    for (listener, api) in with_apis(&api, &shared, listeners, console) {
         let (server, stop) = (server.clone(), shared.stop.clone());
         serving.push(executor::spawn(serve_http(server, listener, api, stop, core)));
     }
@@ -131,6 +130,20 @@ pub(super) async fn serve(
     }
     future::or(server.close(), until_now(&shared.stop)).await;
     Ok(())
+}
+
+/// Pairs each listener with its API. Those of the main port come before those of the registry port.
+fn with_apis(
+    api: &Api,
+    shared: &Shared,
+    listeners: Vec<TcpListener>,
+    console: Vec<TcpListener>,
+) -> Vec<(TcpListener, Api)> {
+    let main = std::iter::repeat_n(api.clone(), shared.settings.http.len());
+    let apis = main.chain(std::iter::repeat_with(|| api.of_registry()));
+    let console_api = shared.settings.console.as_ref().map(|of| api.of_console(&of.context_path));
+    let of_console = console.into_iter().zip(console_api.into_iter().cycle());
+    listeners.into_iter().zip(apis).chain(of_console).collect()
 }
 
 /// Keeps deadlines and gauges of a core's HTTP connections, and passes on that the node stops.
@@ -364,7 +377,8 @@ fn open_all(
         let listen = |address: &SocketAddr| {
             listen::open(*address).map_err(|error| format!("cannot listen on {address}: {error}"))
         };
-        let listeners = shared.settings.http.iter().map(listen).collect::<Result<_, _>>()?;
+        let addresses = shared.settings.http.iter().chain(shared.settings.registry_addresses());
+        let listeners = addresses.map(listen).collect::<Result<_, _>>()?;
         Ok((turn, listeners, DnsSockets::open(&shared.settings)?))
     });
     let all_open = shared.gate.pass(opened.is_ok());

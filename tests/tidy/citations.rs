@@ -94,7 +94,7 @@ fn cited(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.match_indices(".md").filter_map(|(at, ending)| {
         let (before, rest) = (&text[..at], &text[at + ending.len()..]);
         let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/');
-        let start = before.rfind(|c| !is_name(c)).map_or(0, |last| last + 1);
+        let start = before.trim_end_matches(is_name).len();
         let goes_on = rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
         let is_address = before[start..].starts_with("//");
         // Targets of links are looked at as such.

@@ -35,6 +35,16 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ),
     ("Config hooks", &["nacos.core.config.plugin.", "nacre.webhook."]),
     ("Rate limiting", &["nacos.plugin.control."]),
+    (
+        "AI registry",
+        &[
+            "nacos.ai.",
+            "nacos.extension.ai.",
+            "nacos.console.ai.",
+            "nacos.plugin.ai-",
+            "nacos.plugin.auth.nacos.anonymous.",
+        ],
+    ),
     ("Dapr", &["nacre.consul."]),
     ("DNS", &["nacre.dns.", "nacos.naming.dns."]),
     ("Service mesh", &["nacos.istio.", "nacos.extension.naming.istio.", "nacre.xds."]),

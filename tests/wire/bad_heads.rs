@@ -6,7 +6,7 @@ use crate::support::*;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use nacre_api::http_api::route::{Label, Route};
-use nacre_api::http_api::rows;
+use nacre_api::http_api::{Endpoint, rows};
 use std::io::Write;
 
 /// One byte more than any body may have, except one with a config's content.
@@ -92,6 +92,9 @@ fn frames() -> Vec<(&'static str, Vec<u8>)> {
 
 /// Whether a body of [`LARGE_BYTES`] may be valid: configs can be that long.
 fn takes_content(row: &Route, method: &str) -> bool {
+    if let Endpoint::Ai(operation) = row.endpoint {
+        return operation.body_bytes_max >= LARGE_BYTES;
+    }
     let paths =
         ["/cs/configs", "/cs/config", "/cs/config/gray", "/cs/config/import", "/nacre/review"];
     let is_config = paths.iter().any(|path| row.path.ends_with(path));
@@ -103,7 +106,7 @@ pub fn walk_bodies(server: &Server) -> Vec<String> {
     let mut taken = Vec::new();
     let mut http = Http::connect(server);
     let (bodies, frames) = (bodies(), frames());
-    for row in rows().iter().filter(|row| row.label != Label::Inner) {
+    for row in rows_with_ai().iter().filter(|row| row.label != Label::Inner) {
         for method in methods(row.verb) {
             let target = format!("{}?{RIGHT}", row.path_with("/nacos"));
             for (kind, body) in &bodies {

@@ -118,7 +118,7 @@ fn settings_without_effect_cause_warnings() {
         ("nacos.plugin.config-change.mine.enabled=true", "unknown keys"),
         ("nacos.core.auth.plugin.oidc.other=1", "unknown keys"),
         ("nacos.plugin.auth.oidc.authorization-endpoint=http://h", "unsupported features"),
-        ("nacos.deployment.type=serverWithMcp", "MCP registry is not supported"),
+        ("nacos.deployment.type=serverWithMcp", "MCP registry needs nacos.ai.mcp.registry.enabled"),
         (
             "nacos.naming.dns.enabled=true\nnacos.naming.dns.forward-enabled=true\n\
              nacos.naming.dns.forward-servers=127.0.0.2,h:x",

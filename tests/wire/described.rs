@@ -24,6 +24,7 @@ fn value(name: &str, schema: &Value) -> &'static str {
         ("value" | "protectThreshold", _) => "0.7",
         ("type", _) => "file",
         ("action", _) => "r",
+        ("resourceType", _) => "mcp",
         (_, Some("integer")) => "1",
         (_, Some("number")) => "1",
         (_, Some("boolean")) => "false",
@@ -50,6 +51,14 @@ fn taken(operation: &Value) -> Vec<Taken> {
         }
     }
     all
+}
+
+/// Whether it requires a header or a file, which this test does not send.
+fn requires_more(operation: &Value) -> bool {
+    let mut parameters = operation["parameters"].as_array().into_iter().flatten();
+    let multipart = &operation["requestBody"]["content"]["multipart/form-data"];
+    parameters.any(|it| it["in"] == "header" && it["required"] == true)
+        || multipart["schema"]["required"][0].is_string()
 }
 
 fn ask(http: &mut Http, method: &str, path: &str, given: &[&Taken]) -> Answer {
@@ -90,9 +99,12 @@ fn what_is_called_required_is() {
             let shown = format!("{method} {path}: {} {}", enough.status, enough.shown());
             // A few routes need one of several parameters, which a list of parameters cannot
             // express.
-            let takes_one =
-                path.ends_with("/capacity") || path == "/v1/cs/history" || path.contains("/auth");
-            if !takes_one && is_missing(&enough) {
+            let takes_one = path.ends_with("/capacity")
+                || path == "/v1/cs/history"
+                || path.contains("/auth")
+                || path.ends_with("/ai/mcp") && matches!(&*method, "GET" | "DELETE")
+                || path.ends_with("/draft") && method == "POST";
+            if !takes_one && !requires_more(operation) && is_missing(&enough) {
                 wrong.push(format!("more is required than is said: {shown}"));
             }
             for left_out in &required {

@@ -1,7 +1,7 @@
 //! Shared helpers: servers, clients, metrics, and waits with a bound.
 
 use crate::server::{Server, http_get};
-use nacre_api::http_api::route::Verb;
+use nacre_api::http_api::route::{Route, Verb};
 use nacre_client::{Answer, Client, ClientError, Profile, ServiceName};
 use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -15,6 +15,12 @@ pub const QUIET: Duration = Duration::from_millis(300);
 /// The server measures a delay in whole milliseconds, from the start of the turn that received the
 /// request. So a delayed message may arrive this much earlier.
 const GRAIN: Duration = Duration::from_millis(20);
+
+/// The built-in routes, and those of the AI registry without their copies for the console.
+pub fn rows_with_ai() -> Vec<Route> {
+    let ai = nacre_ai::rows().into_iter().filter(|row| !row.path.starts_with("/v3/console/"));
+    nacre_api::http_api::rows().iter().copied().chain(ai).collect()
+}
 
 /// Asserts that a delay was not too short.
 pub fn assert_lasted(took: Duration, least: Duration) {

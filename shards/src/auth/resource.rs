@@ -194,6 +194,11 @@ pub fn of_service(key: &ServiceKey) -> Resource<'_> {
     Resource::Item { namespace, group, kind: Kind::Naming, name }
 }
 
+/// An entry of the AI registry as a resource of permissions.
+pub fn of_ai<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
+    Resource::Item { namespace, group: crate::key::DEFAULT_GROUP, kind: Kind::Ai, name }
+}
+
 /// A config as a resource of permissions.
 pub fn of_config(key: &ConfigKey) -> Resource<'_> {
     let config = key.name();

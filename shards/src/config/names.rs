@@ -116,6 +116,11 @@ impl Names {
         self.beginning_with(&[namespace, ""])
     }
 
+    /// The range of the names in the groups that have this prefix.
+    pub fn of_groups(&self, namespace: &str, prefix: &str) -> Range<usize> {
+        self.beginning_with(&[namespace, prefix])
+    }
+
     /// The range of the names in a group.
     pub fn of_group(&self, namespace: &str, group: &str) -> Range<usize> {
         self.beginning_with(&[namespace, group, ""])

@@ -19,6 +19,23 @@ pub use pattern::Pattern;
 pub use places::NameRanges;
 pub use sieve::{NameScan, ScanResult};
 
+/// The groups of the AI registry's records and contents.
+pub const AI_RECORD_GROUP: &str = "nacre-ai-record";
+pub const AI_CONTENT_GROUP: &str = "nacre-ai-content";
+
+/// Prefixes of the groups that only the AI registry uses, sorted. They are narrower than those that
+/// Nacos hides, so that a user's own group such as `skill_tree` stays listed.
+const INTERNAL_GROUPS: [&str; 8] = [
+    "agentspec__enc.",
+    "agentspec__sha256.",
+    AI_CONTENT_GROUP,
+    AI_RECORD_GROUP,
+    "prompt__enc.",
+    "prompt__sha256.",
+    "skill_enc.",
+    "skill_sha256.",
+];
+
 /// Criteria of a search. Empty ones match any config.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
@@ -34,6 +51,8 @@ pub struct Filter {
     pub content: Pattern,
     /// Row ids; empty for any.
     pub ids: Vec<u64>,
+    /// Leaves out the groups of the AI registry.
+    pub hides_internal: bool,
 }
 
 impl Filter {
@@ -50,6 +69,11 @@ impl Filter {
         }
     }
 
+    fn matches_group(&self, group: &[u8]) -> bool {
+        let is_internal = || INTERNAL_GROUPS.iter().any(|it| group.starts_with(it.as_bytes()));
+        self.group.matches_bytes(group) && !(self.hides_internal && is_internal())
+    }
+
     /// Whether the filter compares only the parts of the name.
     fn is_of_names(&self) -> bool {
         let Self { app_name, tags, types, content, ids, .. } = self;
@@ -63,7 +87,7 @@ impl Filter {
         let name = entry.key.name();
         let named = name.namespace == self.namespace
             && self.data_id.matches(name.data_id)
-            && self.group.matches(name.group);
+            && self.matches_group(name.group.as_bytes());
         if !named || !(self.ids.is_empty() || self.ids.contains(&formal.id)) {
             return false;
         }

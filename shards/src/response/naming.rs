@@ -321,6 +321,11 @@ pub fn error(code: i32, message: &str) -> Body {
     failure(ERROR_RESPONSE, "", RESULT_FAIL, code, message)
 }
 
+/// An error of the given response type.
+pub fn failure_as(response: &'static str, code: i32, message: &str) -> Body {
+    failure(response, "", RESULT_FAIL, code, message)
+}
+
 /// The response if a request that reads was refused.
 pub fn refused(kind: Kind, answer: &message::answer::Answer) -> Body {
     let message::answer::Answer::Refused(refused) = answer else {

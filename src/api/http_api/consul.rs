@@ -12,7 +12,7 @@ mod store;
 
 use super::route::{Action, Label, Route, Scope, Verb, Version};
 use super::{Api, Endpoint, Outcome, REFUSED_DELAY};
-use super::{function_mode, memory, points, response, table};
+use super::{function_mode, memory, points, response};
 use http::request::Parts;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::health::policy::Policy;
@@ -90,7 +90,7 @@ pub(super) async fn serve(
         let text = "the Consul API is disabled; set nacre.consul.enabled=true";
         return reply::text(StatusCode::NOT_FOUND, text);
     };
-    *number = table::ROWS.len() + index;
+    *number = super::rows().len() + index;
     let (operation, route) = &ROUTES[index];
     let methods: &[Method] =
         if route.verb == Verb::Get { &[Method::GET, Method::HEAD] } else { &[Method::PUT] };

@@ -10,9 +10,7 @@ use super::Endpoint::{self, Client, Cluster, Config, ConsoleApi, Loader, Namespa
 use super::function_mode::disabled_module;
 use super::route::{Route, Verb, Version};
 use super::single_sign_on::Op as SignOn;
-use super::{
-    Api, Reply, client, cluster, config, console_api, loader, namespace, ops, plugin, table,
-};
+use super::{Api, Reply, client, cluster, config, console_api, loader, namespace, ops, plugin};
 use bytes::Bytes;
 use nacre_transport::http1::{StatusCode, reply};
 use std::sync::OnceLock;
@@ -36,7 +34,7 @@ pub(super) fn answer(api: &Api) -> Reply {
     static DOCUMENT: OnceLock<Bytes> = OnceLock::new();
     let make = || {
         let is_enabled = |route: &&Route| disabled_module(api.function_mode(), route).is_none();
-        let routes: Vec<Route> = table::ROWS.iter().filter(is_enabled).copied().collect();
+        let routes: Vec<Route> = super::rows().iter().filter(is_enabled).copied().collect();
         document::document(&routes, &api.facts.context_path).to_string().into()
     };
     reply::json(StatusCode::OK, DOCUMENT.get_or_init(make).clone())
@@ -189,6 +187,7 @@ fn words(route: &Route) -> Words {
         Loader(op) => of_loader(op),
         Ops(op) => of_ops(op, route),
         Plugin(op) => of_plugin(op),
+        Endpoint::Ai(operation) => (operation.parameters, "namespaceId"),
         _ => of_identity(route),
     }
 }

@@ -1,12 +1,14 @@
 //! Authorization of all HTTP requests (`auth.md` 2.1, 3).
 
 use super::config::Op;
+use super::extension::Requirement;
 use super::input::Input;
 use super::route::{self, Route, Version};
 use super::{Api, Endpoint, console_api, namespace, ops};
 use nacre_auth::Scope;
 use nacre_auth::ext_authz::{Reach, Via};
 use nacre_auth::token::Claims;
+use nacre_shards::auth::resource::of_ai;
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::key::DEFAULT_GROUP;
 use nacre_transport::http1::Method;
@@ -35,7 +37,7 @@ pub(super) async fn allowed(
     if need == Need::Nothing {
         return Ok(None);
     }
-    let claims = match is_guarded(api, need) {
+    let claims = match is_guarded(api, need) && !is_anonymous(route, input) {
         true => Some(api.authenticator.prove(&input.credentials(), input.source).await?),
         // While authentication is off, only local clients may manage users: otherwise anybody could
         // create an administrator before it is turned on.
@@ -54,6 +56,12 @@ pub(super) async fn allowed(
         }
     }
     Ok(claims)
+}
+
+/// Whether a request has no credentials and its route allows that.
+fn is_anonymous(route: &Route, input: &Input<'_>) -> bool {
+    matches!(route.endpoint, Endpoint::Ai(it) if it.allows_anonymous)
+        && input.credentials() == nacre_auth::Credentials::default()
 }
 
 /// The source of a request, as the policy service is told.
@@ -103,6 +111,20 @@ fn is_guarded(api: &Api, need: Need) -> bool {
         Need::Nothing => false,
         Need::Login(Scope::Clients) => api.authenticator.guards(Scope::Clients),
         Need::Login(scope) | Need::Right(scope, _) => of_console || api.authenticator.guards(scope),
+    }
+}
+
+/// Whether authentication is on for the routes of this scope that require a permission.
+pub(super) fn guards(api: &Api, scope: route::Scope) -> bool {
+    is_guarded(api, Need::Right(switch(scope), Action::Read))
+}
+
+fn switch(scope: route::Scope) -> Scope {
+    match scope {
+        route::Scope::Open => Scope::Clients,
+        // No nodes use these paths, so the client must be an administrator.
+        route::Scope::Admin | route::Scope::Inner => Scope::Admin,
+        route::Scope::Console => Scope::Console,
     }
 }
 
@@ -158,6 +180,10 @@ fn need(route: &Route, method: &Method) -> Need {
         // Totals of the node, without names.
         Endpoint::ConsoleApi(console_api::Op::History) => return Need::Login(Scope::Console),
         Endpoint::SelectorTypes if is_of_console(route) => return Need::Login(Scope::Console),
+        Endpoint::Ai(it) if it.requirement == Requirement::Nothing => return Need::Nothing,
+        Endpoint::Ai(it) if it.requirement == Requirement::Authentication => {
+            return Need::Login(switch(it.scope));
+        }
         _ => {}
     }
     if is_management(route) {
@@ -175,14 +201,7 @@ fn need(route: &Route, method: &Method) -> Need {
         route::Action::Read => Action::Read,
         route::Action::Write => Action::Write,
     };
-    let scope = match scope {
-        _ if is_of_console(route) => Scope::Console,
-        route::Scope::Open => Scope::Clients,
-        // No nodes use these paths, so the client must be an administrator.
-        route::Scope::Admin | route::Scope::Inner => Scope::Admin,
-        route::Scope::Console => Scope::Console,
-    };
-    Need::Right(scope, action)
+    Need::Right(if is_of_console(route) { Scope::Console } else { switch(scope) }, action)
 }
 
 fn action_of(method: &Method) -> Action {
@@ -191,6 +210,13 @@ fn action_of(method: &Method) -> Action {
 
 /// The resource of a request, taken from the parameters that the handler uses (`auth.md` 3.1).
 pub(super) fn resource<'a>(route: &'a Route, input: &'a Input<'_>) -> Resource<'a> {
+    if let Endpoint::Ai(operation) = route.endpoint {
+        let text = |name: &str| input.get(name).filter(|_| !name.is_empty()).unwrap_or_default();
+        return match operation.requirement {
+            Requirement::Resource(name) => Resource::Named(name),
+            _ => of_ai(text("namespaceId").trim(), text(operation.name_field)),
+        };
+    }
     if let Some(name) = named(route) {
         return Resource::Named(name);
     }

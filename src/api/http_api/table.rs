@@ -48,7 +48,8 @@ const STRICT: Shape = Shape::StrictEnvelope;
 /// Used between nodes of older versions. The label is always off, so the response is 410 and this
 /// is never reached.
 const NODES: Endpoint = Off("this version does not support requests between nodes over HTTP");
-const AI: Endpoint = Off("the AI registry is disabled");
+const AI: Endpoint = Off("this AI route is not supported, or the AI registry is disabled");
+const REGISTRY: Endpoint = Off("the community registry API is served on nacos.ai.registry.port");
 
 const EVERYBODYS: Endpoint = Endpoint::Targets(Whose::Everybody);
 const NAMESPACE_TARGETS: &str = "/prometheus/namespaceId/{namespaceId}";
@@ -498,15 +499,10 @@ pub static ROWS: &[Route] = &[
     row(Delete, "/v1/as/nodes", Unlabelled, FREE, Endpoint::ProductTake),
     row(Any, PRODUCT_LIST, Unlabelled, FREE, Endpoint::ProductList),
     row(Any, "/v1/cmdb/ops/label", Unlabelled, FREE, Ops(Do::Label)),
-    row(Get, "/v0/servers", Unlabelled, FREE, AI),
-    row(Get, "/v0/servers/{id}", Unlabelled, FREE, AI),
-    row(Get, "/v0/servers/{id}/tools", Unlabelled, FREE, AI),
-    // The AI registry.
-    row(Any, "/v3/admin/ai/mcp", Unlabelled, WRITE_ADMIN, AI),
-    row(Get, "/v3/admin/ai/mcp/list", Unlabelled, READ_ADMIN, AI),
-    row(Any, "/v3/console/ai/mcp", Unlabelled, WRITE_CONSOLE, AI),
-    row(Get, "/v3/console/ai/mcp/list", Unlabelled, READ_CONSOLE, AI),
-    row(Get, "/v3/console/ai/mcp/importToolsFromMcp", Unlabelled, WRITE_CONSOLE, AI),
+    row(Get, "/v0/servers", Unlabelled, FREE, REGISTRY),
+    row(Get, "/v0/servers/{id}", Unlabelled, FREE, REGISTRY),
+    row(Get, "/v0/servers/{id}/tools", Unlabelled, FREE, REGISTRY),
+    // The AI registry adds its own routes (`extension`); these match the rest.
     row(Any, "/v3/admin/ai/{*path}", Unlabelled, WRITE_ADMIN, AI),
     row(Any, "/v3/client/ai/{*path}", Unlabelled, FREE, AI),
     row(Any, "/v3/console/ai/{*path}", Unlabelled, WRITE_CONSOLE, AI),

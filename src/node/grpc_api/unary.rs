@@ -34,6 +34,8 @@ pub enum Unary<'a> {
     MustProve(Kept),
     /// Likewise for the policy service, which must answer these.
     MustConsult(Vec<Option<Question>>),
+    /// A request of the AI registry, which a task answers.
+    Ai,
     /// Not a payload: the gRPC call fails with this text.
     Malformed(String),
 }
@@ -90,6 +92,7 @@ pub fn translate<'a>(
             Code::InvalidServerStatus.number(),
             "Server is starting,please try later.",
         )),
+        Kind::Ai => Unary::Ai,
         Kind::ServerCheck => Unary::Message(Message::ServerCheck { conn, stream }),
         Kind::ConnectionSetup | Kind::Response | Kind::NoHandler | Kind::Unknown => Unary::Answer(
             response::naming::error(Code::NoHandler.number(), "RequestHandler Not Found"),

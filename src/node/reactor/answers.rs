@@ -2,10 +2,14 @@
 
 use super::core_state::CoreState;
 use super::link::{Link, conn_key};
+use super::payload_calls::Output;
 use super::secured;
 use super::task_calls::Said;
 use crate::grpc_api::standard::{self, Answer};
 use nacre_runtime::engine::{Sends, Socket};
+use nacre_shards::limits::REFUSED_DELAY_MS;
+use nacre_shards::message::Message as ShardMessage;
+use nacre_shards::message::effect::Effect;
 use nacre_transport::grpc::{self, Message, Outcome};
 
 impl CoreState {
@@ -39,9 +43,32 @@ pub(super) fn push_not_serving(link: &mut Link, codec: &mut grpc::Codec, out: &m
 }
 
 impl CoreState {
+    /// Handles the output of the tasks that answer payloads. Returns the number of items.
+    fn take_payload_output(&mut self, sends: &mut Sends) -> usize {
+        let mut taken = 0;
+        while let Some((conn, stream, output)) = self.task_calls.payloads().take() {
+            taken += 1;
+            match output {
+                Output::Response(body) => {
+                    let delay_ms = if body.error_code == 503 { REFUSED_DELAY_MS } else { 0 };
+                    self.effects.push(Effect::Reply { conn, stream, body, delay_ms });
+                }
+                Output::Call(user, request) => {
+                    if let Some(user) = &user {
+                        self.tell_shard(sends, ShardMessage::Publisher { conn, user });
+                    }
+                    let (app, tag, author, request) = (None, None, None, Ok(Some(*request)));
+                    let call = ShardMessage::Call { conn, stream, app, tag, author, request };
+                    self.tell_shard(sends, call);
+                }
+            }
+        }
+        taken
+    }
+
     /// Sends what tasks have said. Returns the number of messages.
     pub fn take_said(&mut self, sends: &mut Sends) -> usize {
-        let mut taken = 0;
+        let mut taken = self.take_payload_output(sends);
         while let Some((conn, stream, said)) = self.task_calls.take() {
             taken += 1;
             let link = self.links.get(conn.slot, conn.generation).filter(|link| !link.leaving);

@@ -5,6 +5,7 @@ use super::core_state::CoreState;
 use super::delayed::Delayed;
 use super::incoming::Arrival;
 use super::limits::{CONGESTED_BYTES, RELIEVED_BYTES};
+use super::payload_calls::is_internal;
 use super::replica::{Proposal, ReadState};
 use super::secured;
 use crate::rate_limit::watched::Way;
@@ -38,6 +39,9 @@ impl CoreState {
     fn carry_out_one(&mut self, sends: &mut Sends, effect: Effect) {
         self.shard_client.audit().on_effect(self.home.0, &effect);
         match effect {
+            Effect::Reply { stream, body, .. } if is_internal(stream) => {
+                self.task_calls.payloads().deliver(stream, body);
+            }
             Effect::Reply { conn, stream, body, delay_ms: 0 } => {
                 self.reply(sends, conn, stream, &body);
             }

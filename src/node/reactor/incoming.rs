@@ -3,6 +3,7 @@
 
 use super::audit::AuditTrail;
 use super::held::{Held, HeldCalls};
+use super::payload_calls::PayloadCall;
 use super::task_calls::TaskCalls;
 use crate::grpc_api::unary::Gate;
 use crate::grpc_api::{audit, route, standard, stream, unary};
@@ -14,7 +15,7 @@ use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
 use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
-use nacre_proto::request::Kind;
+use nacre_proto::request::{Kind, Request, ai_response_kind};
 use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
 use nacre_shards::limits::REFUSED_DELAY_MS;
@@ -200,11 +201,37 @@ impl Incoming<'_> {
             unary::Unary::Answer(body) => {
                 self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms: 0 });
             }
+            unary::Unary::Ai => self.ai_request(stream, bytes),
             unary::Unary::Malformed(text) => {
                 let answer = standard::Answer::Fail(Status::Internal, text);
                 self.postponed.answers.push((stream, answer));
             }
         }
+    }
+
+    /// Passes a request to the AI registry.
+    #[cold]
+    fn ai_request(&mut self, stream: u32, bytes: &[u8]) {
+        let Ok(payload) = PayloadView::decode(bytes) else { return };
+        let Some(response_kind) = ai_response_kind(payload.kind) else { return };
+        // A health check records the connection's activity. Its response is sent only if it is the
+        // error for a missing setup.
+        let (conn, is_registered) = (self.conn, self.shard.is_registered(self.conn));
+        let (app, tag, author, request) = (None, None, None, Ok(Some(Request::HealthCheck)));
+        let checked = if is_registered { 0 } else { stream };
+        self.tell(Message::Call { conn, stream: checked, app, tag, author, request });
+        if !is_registered {
+            return;
+        }
+        let calls = self.task_calls.payloads();
+        let connection = calls.connection(conn);
+        let Some(handler) = calls.handler() else {
+            let (code, text) = (Code::ServerNotImplemented.number(), "the AI registry is disabled");
+            let body = response::naming::failure_as(response_kind, code, text);
+            return connection.respond(stream, body);
+        };
+        let peer = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
+        handler(PayloadCall { payload: &payload, response_kind, peer, connection, stream });
     }
 
     /// Writes what a watched client has sent to the log.

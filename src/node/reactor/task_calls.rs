@@ -9,6 +9,7 @@ mod gate;
 mod inbox;
 
 use super::limits::TASK_CALLS_PER_CONNECTION_MAX;
+use super::payload_calls::PayloadCalls;
 use bytes::Bytes;
 use gate::Gate;
 pub use inbox::Inbox;
@@ -136,6 +137,7 @@ struct Shared {
     /// `running`, since nearly all connections have none most of the time.
     metadata: RefCell<ByConnection<VecDeque<(u32, Metadata)>>>,
     running: RefCell<ByConnection<Vec<Running>>>,
+    payloads: PayloadCalls,
 }
 
 struct Running {
@@ -259,6 +261,7 @@ impl TaskCalls {
     /// Without a handler there are no such calls. `core_waker` wakes the core's reactor.
     pub fn new(core_waker: Arc<CoreWaker>) -> Self {
         Self(Rc::new(Shared {
+            payloads: PayloadCalls::new(Arc::clone(&core_waker)),
             core_waker,
             handlers: RefCell::default(),
             held: Held::default(),
@@ -269,6 +272,11 @@ impl TaskCalls {
             metadata: RefCell::default(),
             running: RefCell::default(),
         }))
+    }
+
+    /// The requests of Nacos' gRPC that tasks answer.
+    pub fn payloads(&self) -> &PayloadCalls {
+        &self.0.payloads
     }
 
     /// Adds a handler whose methods have ids from `first` on. Call it in ascending order.
@@ -414,6 +422,7 @@ impl TaskCalls {
     /// True if no task has a message, or waits to build one.
     pub fn is_idle(&self) -> bool {
         self.0.said.borrow().is_empty()
+            && self.0.payloads.is_idle()
             && self.0.small_gate.is_idle()
             && self.0.large_gate.is_idle()
     }

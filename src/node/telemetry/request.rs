@@ -23,6 +23,7 @@ pub const fn tag(kind: Kind) -> KindTag {
         named => named.name(),
     };
     let module = match kind {
+        Kind::Ai => "ai",
         Kind::NoHandler | Kind::Unknown => "unknown",
         known => match known.module() {
             Module::Internal => "internal",

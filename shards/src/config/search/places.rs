@@ -1,7 +1,7 @@
 //! Search in the sorted names, for filters whose matches are contiguous in each group.
 
 use super::pattern::NameRange;
-use super::{Filter, Pattern};
+use super::{Filter, INTERNAL_GROUPS};
 use crate::config::names::Names;
 use crate::config::table::Tables;
 use crate::key::{ConfigKey, ConfigName};
@@ -14,7 +14,7 @@ pub struct NameRanges<'a> {
     names: Arc<Names>,
     namespace: &'a str,
     data_id: NameRange<'a>,
-    group: &'a Pattern,
+    filter: &'a Filter,
     ranges: Vec<Range<usize>>,
     /// The rest of the namespace, whose groups were not checked yet.
     rest: Range<usize>,
@@ -30,14 +30,23 @@ impl<'a> NameRanges<'a> {
         let data_id = data_id.stretch()?;
         let names = tables.names();
         let (ranges, rest) = (Vec::new(), names.of_namespace(namespace));
-        let mut places = Self { names, namespace, data_id, group, ranges, rest };
+        let mut places = Self { names, namespace, data_id, filter, ranges, rest };
         match (group.stretch(), data_id) {
             (Some(NameRange::One(group)), _) => {
                 places.rest = 0..0;
-                places.add(group);
+                if filter.matches_group(group.as_bytes()) {
+                    places.add(group);
+                }
             }
             (Some(NameRange::All), NameRange::All) => {
-                let all = std::mem::take(&mut places.rest);
+                let mut all = std::mem::take(&mut places.rest);
+                for prefix in INTERNAL_GROUPS.iter().filter(|_| filter.hides_internal) {
+                    let hidden = places.names.of_groups(namespace, prefix);
+                    if !hidden.is_empty() {
+                        places.ranges.push(all.start..hidden.start);
+                        all.start = hidden.end;
+                    }
+                }
                 places.ranges.push(all);
             }
             _ => {}
@@ -71,7 +80,7 @@ impl<'a> NameRanges<'a> {
             }
             let Some(first) = self.names.get(self.rest.start) else { return true };
             let group = first.name().group;
-            if self.group.matches(group) {
+            if self.filter.matches_group(group.as_bytes()) {
                 self.add(group);
             }
             self.rest.start = self.names.of_group(self.namespace, group).end;

@@ -64,7 +64,7 @@ impl<'a> NameScan<'a> {
             let Some(name) = scan.step() else { break };
             self.left.start += 1;
             if !name.is_alike() {
-                is_of_group = self.filter.group.matches_bytes(name.group());
+                is_of_group = self.filter.matches_group(name.group());
             }
             if !is_of_group || !self.filter.data_id.matches_bytes(name.data_id()) {
                 continue;

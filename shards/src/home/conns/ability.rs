@@ -12,3 +12,15 @@ pub const SERVER_ABILITIES: &[(&str, bool)] = &[
     ("agent", false),
     ("agentCardV1", false),
 ];
+
+const AI_ABILITIES: [&str; 4] = ["mcp", "agent", "agentCardV1", "mcpDraftRelease"];
+
+/// The abilities of a server with or without the AI registry.
+pub fn abilities(has_ai: bool) -> Vec<(&'static str, bool)> {
+    let mut abilities = SERVER_ABILITIES.to_vec();
+    if has_ai {
+        abilities.retain(|(name, _)| !AI_ABILITIES.contains(name));
+        abilities.extend(AI_ABILITIES.map(|name| (name, true)));
+    }
+    abilities
+}

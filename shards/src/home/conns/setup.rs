@@ -2,7 +2,7 @@
 
 use crate::containers::slab::END;
 use crate::home::HomeState;
-use crate::home::conns::ability::SERVER_ABILITIES;
+use crate::home::conns::ability::abilities;
 use crate::home::conns::connection::{Connection, Links, Stage, Waiting};
 use crate::home::push::fuzzy::{Configs, Services};
 use crate::home::turn::{Phase, Turn};
@@ -80,8 +80,8 @@ impl HomeState {
             }
         }
         if setup.ability_table.is_some() {
-            turn.effects
-                .push(Effect::Push { conn, body: response::naming::setup_ack(SERVER_ABILITIES) });
+            let body = response::naming::setup_ack(&abilities(self.settings.has_ai));
+            turn.effects.push(Effect::Push { conn, body });
         }
         if self.phase == Phase::Stopping {
             self.send_reset(conn, turn);

@@ -239,15 +239,20 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
         given.split(',').map(str::trim).filter(|item| !item.is_empty())
     };
     let content = input.either("configDetail", "config_detail").unwrap_or_default();
+    let group = input.either("groupName", "group").unwrap_or_default().trim();
+    let is_one_group = !group.is_empty() && !group.contains('*');
     let filter = Filter {
         namespace: namespace(input).to_owned(),
         data_id: pattern(input.get("dataId").unwrap_or_default().trim()),
-        group: pattern(input.either("groupName", "group").unwrap_or_default().trim()),
+        group: pattern(group),
         app_name: Pattern::exact(input.get("appName").unwrap_or_default().trim()),
         tags: list("configTags", "config_tags").map(pattern).collect(),
         types: list("type", "types").map(str::to_owned).collect(),
         content: Pattern::part(content),
         ids: Vec::new(),
+        hides_internal: api.has_ai()
+            && !is_one_group
+            && input.flag("includeInternal")? != Some(true),
     };
     if input.flag("ignoreCase")? != Some(true) {
         return Ok(filter);
@@ -264,7 +269,8 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Refused> 
 
 /// The filter of an export: like that of a list, limited to the given ids if there are any.
 pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, Refused> {
-    let mut filter = Filter { content: Pattern::default(), ..filter(api, input, false)? };
+    let mut filter = filter(api, input, false)?;
+    (filter.content, filter.hides_internal) = (Pattern::default(), false);
     if let Some(text) = input.get("ids") {
         filter.ids = ids(text)?;
     }

@@ -1,0 +1,105 @@
+//! The error of a registry request, with its HTTP and gRPC codes.
+
+use nacre_node::jobs::JobError;
+use nacre_proto::code::Code;
+use nacre_shards::auth::Denial;
+use nacre_shards::message::answer::{Reason, Refused};
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Error {
+    /// The HTTP status, and the `errorCode` on gRPC.
+    pub reason: Reason,
+    /// `code` in the HTTP envelope.
+    pub code: Code,
+    pub message: String,
+    is_not_modified: bool,
+}
+
+impl Error {
+    fn new(reason: Reason, code: Code, message: impl Into<String>) -> Self {
+        Self { reason, code, message: message.into(), is_not_modified: false }
+    }
+
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self::new(Reason::Invalid, Code::ParameterValidateError, message)
+    }
+
+    pub fn missing(parameter: impl Into<String>) -> Self {
+        let message = format!("Required parameter '{}' is not present", parameter.into());
+        Self::new(Reason::Invalid, Code::ParameterMissing, message)
+    }
+
+    pub fn not_found(message: impl Into<String>) -> Self {
+        Self::new(Reason::NotFound, Code::ResourceNotFound, message)
+    }
+
+    pub fn conflict(message: impl Into<String>) -> Self {
+        Self::new(Reason::Conflict, Code::ResourceConflict, message)
+    }
+
+    pub fn forbidden(message: impl Into<String>) -> Self {
+        Self::new(Reason::Forbidden, Code::AccessDenied, message)
+    }
+
+    pub fn too_large(message: impl Into<String>) -> Self {
+        Self::new(Reason::TooLarge, Code::ParameterValidateError, message)
+    }
+
+    pub fn busy(message: impl Into<String>) -> Self {
+        Self::new(Reason::Busy, Code::OverThreshold, message)
+    }
+
+    pub fn unsupported(message: impl Into<String>) -> Self {
+        Self::new(Reason::NotOffered, Code::ApiFunctionDisabled, message)
+    }
+
+    pub fn internal(message: impl Into<String>) -> Self {
+        Self::new(Reason::Failed, Code::ServerError, message)
+    }
+
+    /// The client's copy is current. Nacos' gRPC reports this as an error.
+    pub fn not_modified() -> Self {
+        Self { is_not_modified: true, ..Self::invalid("not modified") }
+    }
+
+    pub fn with_code(self, code: Code) -> Self {
+        Self { code, ..self }
+    }
+
+    pub fn with_message(self, message: String) -> Self {
+        Self { message, ..self }
+    }
+
+    pub fn is_conflict(&self) -> bool {
+        self.reason == Reason::Conflict
+    }
+
+    /// The HTTP status, and the `errorCode` on gRPC.
+    pub fn status(&self) -> u16 {
+        if self.is_not_modified { 304 } else { self.reason.number() }
+    }
+}
+
+impl From<Refused> for Error {
+    fn from(refused: Refused) -> Self {
+        Self::new(refused.reason, refused.code, refused.text)
+    }
+}
+
+impl From<JobError> for Error {
+    fn from(error: JobError) -> Self {
+        Refused::from(error).into()
+    }
+}
+
+impl From<Denial> for Error {
+    fn from(denial: Denial) -> Self {
+        match denial.status() {
+            503 => Self::busy(denial.text()),
+            _ => Self::forbidden(denial.text()),
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Routes that belong to no resource type: capabilities, review pipelines, and the unsupported
+//! agent discovery.
+
+use crate::Verb::{Any, Get};
+use crate::{Context, Error, Response, Result, Route};
+use serde_json::{Value, json};
+
+pub const RAD_UNSUPPORTED: &str =
+    "protocol-neutral agent discovery (RAD) is not supported; use the A2A agent card API";
+
+pub fn routes() -> Vec<Route> {
+    let mut routes = vec![
+        Route::client(Get, "/capabilities", capabilities).authenticated(),
+        Route::admin(Get, "/pipelines/list", pipelines)
+            .named("resourceName")
+            .parameters("resourceType! resourceName version pageNo:i pageSize:i"),
+        Route::admin(Get, "/pipelines/detail", pipeline).parameters("pipelineId!"),
+    ];
+    let rad_paths = [
+        "/agents",
+        "/agents/search",
+        "/agents/watch",
+        "/agents/endpoints",
+        "/agents/endpoints/heartbeat",
+    ];
+    // A 403 would make the client log in again.
+    let unsupported = |path| Route::client(Any, path, rad).action(crate::Action::Read);
+    routes.extend(rad_paths.map(|path| unsupported(path).authenticated()));
+    routes
+}
+
+async fn capabilities(_: &Context) -> Result<Response> {
+    let capabilities =
+        json!({ "radV1": false, "mcp": true, "skill": true, "prompt": true, "agentSpec": true });
+    Ok(Response::data(json!({ "schemaVersion": 1, "capabilities": capabilities })))
+}
+
+/// There is no review pipeline, so there are no executions.
+async fn pipelines(cx: &Context) -> Result<Response> {
+    cx.required("resourceType")?;
+    Ok(Response::page(0, cx.page(100)?, Vec::<Value>::new()))
+}
+
+async fn pipeline(cx: &Context) -> Result<Response> {
+    cx.required("pipelineId")?;
+    Err(Error::not_found("pipeline execution not found: this server has no review pipeline"))
+}
+
+async fn rad(_: &Context) -> Result<Response> {
+    Err(Error::unsupported(RAD_UNSUPPORTED))
+}

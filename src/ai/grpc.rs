@@ -1,0 +1,174 @@
+//! Serves the AI requests of Nacos' gRPC, each in a task.
+
+use crate::context::{Caller, Parameters};
+use crate::{Action, Context, Error, Result, Rpc, metrics};
+use nacre_api::http_api::extension::Backend;
+use nacre_auth::credentials::Kept;
+use nacre_auth::{Credentials, Scope};
+use nacre_node::audit::{self, Request as AuditRequest, Source};
+use nacre_node::jobs::Tenant;
+use nacre_node::reactor::payload_calls::{Connection, PayloadCall, PayloadCalls};
+use nacre_runtime::executor;
+use nacre_shards::auth::resource::of_ai;
+use nacre_shards::message::body::{Body, Json};
+use nacre_shards::response::naming::failure_as;
+use serde_json::{Map, Value};
+use std::cell::Cell;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::LazyLock;
+
+/// Requests in progress on one core, and the bytes of their bodies.
+const REQUESTS_MAX: usize = 4_096;
+const REQUEST_BYTES_MAX: usize = 32 << 20;
+
+static RPCS: LazyLock<Vec<Rpc>> = LazyLock::new(crate::rpcs);
+
+/// Serves the AI requests that arrive on this core.
+pub fn serve_grpc(calls: &PayloadCalls, backend: Backend) {
+    let load = Rc::default();
+    calls.set_handler(Box::new(move |call| start(&backend, &load, call)));
+}
+
+/// Counts a request and its bytes until it is dropped.
+struct Permit(Rc<Cell<(usize, usize)>>, usize);
+
+impl Permit {
+    fn acquire(load: &Rc<Cell<(usize, usize)>>, bytes: usize) -> Option<Self> {
+        let (requests, held) = load.get();
+        if requests >= REQUESTS_MAX || requests > 0 && held + bytes > REQUEST_BYTES_MAX {
+            metrics::limit_reached("grpc_requests");
+            return None;
+        }
+        load.set((requests + 1, held + bytes));
+        Some(Self(Rc::clone(load), bytes))
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let (requests, held) = self.0.get();
+        self.0.set((requests - 1, held - self.1));
+    }
+}
+
+struct Request {
+    rpc: &'static Rpc,
+    body: Vec<u8>,
+    credentials: Kept,
+    peer: IpAddr,
+    client_ip: String,
+    connection: Connection,
+}
+
+fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'_>) {
+    let PayloadCall { payload, response_kind, peer, connection, stream } = call;
+    let Some(rpc) = RPCS.iter().find(|rpc| rpc.request == payload.kind) else {
+        let error = Error::unsupported(crate::general::RAD_UNSUPPORTED);
+        return connection.respond(stream, failure(response_kind, &error));
+    };
+    let Some(permit) = Permit::acquire(load, payload.body.len()) else {
+        let error = Error::busy("too many AI registry requests are in progress; retry later");
+        return connection.respond(stream, failure(rpc.response, &error));
+    };
+    let mut credentials = Credentials::default();
+    payload.headers().for_each(|(name, value)| credentials.add(name, value));
+    let request = Request {
+        rpc,
+        body: payload.body.to_vec(),
+        credentials: credentials.kept(),
+        peer: peer.to_canonical(),
+        client_ip: payload.client_ip.to_owned(),
+        connection: connection.clone(),
+    };
+    let backend = backend.clone();
+    // Detached: a write continues if its client disconnects.
+    executor::spawn(async move {
+        let body = match handle(backend, request).await {
+            Ok(members) => success(rpc.response, members),
+            Err(error) => failure(rpc.response, &error),
+        };
+        connection.respond(stream, body);
+        drop(permit);
+    })
+    .detach();
+}
+
+async fn handle(backend: Backend, request: Request) -> Result<Value> {
+    let Request { rpc, body, credentials, peer, client_ip, connection } = request;
+    let (authenticator, credentials) = (backend.authenticator.clone(), credentials.lent());
+    let proved = match authenticator.guards(Scope::Clients) {
+        true => authenticator.prove(&credentials, peer).await.map(Caller::User),
+        false => Ok(Caller::Unauthenticated),
+    };
+    let (caller, mut denial) = match proved {
+        Ok(caller) => (caller, None),
+        Err(denial) => (Caller::Anonymous, Some(denial)),
+    };
+    let members = match denial {
+        None => serde_json::from_slice(&body).map_err(|error| {
+            Error::invalid(format!("the request is not a JSON object: {error}"))
+        })?,
+        Some(_) => Map::new(),
+    };
+    drop(body);
+    let parameters = Parameters::Grpc { members, connection };
+    let cx = Context::new(backend, (caller, peer), rpc.action, parameters);
+    let name = cx.param(rpc.name_field).unwrap_or_default();
+    if denial.is_none() {
+        denial = cx.check(rpc.action, name).await.err();
+    }
+    let audited = (audit::is_on() && rpc.action == Action::Write).then(|| {
+        let (peer, what) = (peer.to_string(), rpc.request.to_owned());
+        let source = Source { api: "grpc", what, from: peer.clone(), peer, client_ip };
+        let audited = AuditRequest::new(source, rpc.is_durable);
+        let user = match denial {
+            Some(denial) if cx.user().is_empty() => authenticator.denied_user(&credentials, denial),
+            _ => cx.user().to_owned(),
+        };
+        audited.set_named(audit::shown([("namespaceId", cx.namespace()), (rpc.name_field, name)]));
+        audited.set_authorization(&user, &of_ai(cx.namespace(), name), denial);
+        audited
+    });
+    let handler = pin!(async {
+        denial.map_or(Ok(()), Err)?;
+        cx.store().begin(cx.namespace(), rpc.is_durable).await?;
+        (rpc.handler)(&cx).await
+    });
+    let scoped = pin!(audit::scope(audited.clone(), handler));
+    let result = Tenant::new(cx.user(), cx.namespace()).scope(scoped).await;
+    if let Some(audited) = audited {
+        audited.finish(result.as_ref().map_or_else(Error::status, |_| 200));
+    }
+    result
+}
+
+fn success(kind: &'static str, members: Value) -> Body {
+    let mut members = if let Value::Object(members) = members { members } else { Map::new() };
+    members.insert("resultCode".to_owned(), 200.into());
+    members.insert("errorCode".to_owned(), 0.into());
+    members.insert("success".to_owned(), true.into());
+    Body::new(kind, Json::Owned(Value::Object(members).to_string().into_bytes()))
+}
+
+fn failure(kind: &'static str, error: &Error) -> Body {
+    failure_as(kind, error.status().into(), &error.message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_in_progress_are_limited() {
+        let load = Rc::default();
+        let large = Permit::acquire(&load, REQUEST_BYTES_MAX + 1).expect("one always fits");
+        assert!(Permit::acquire(&load, 1).is_none());
+        drop(large);
+        let permits: Vec<_> = std::iter::from_fn(|| Permit::acquire(&load, 1)).collect();
+        assert_eq!(permits.len(), REQUESTS_MAX);
+        drop(permits);
+        assert_eq!(load.get(), (0, 0));
+    }
+}

@@ -1,0 +1,73 @@
+//! The AI registry of Nacos 3: MCP servers, A2A agent cards, prompts, skills and agent specs,
+//! stored as configs and services.
+
+#![cfg_attr(not(test), warn(unused_crate_dependencies))]
+
+mod a2a;
+mod agentspec;
+mod bundle;
+mod context;
+mod document;
+mod error;
+mod general;
+mod grpc;
+mod import;
+mod lifecycle;
+mod mcp;
+pub mod metrics;
+mod naming;
+mod prompt;
+mod record;
+mod registry;
+mod response;
+mod route;
+mod search;
+mod settings;
+mod skill;
+mod store;
+mod version;
+
+pub use grpc::serve_grpc;
+pub use settings::Settings;
+
+use context::Context;
+use error::{Error, Result};
+use nacre_api::http_api::extension;
+use nacre_api::http_api::route::Verb;
+use nacre_shards::auth::Action;
+use response::Response;
+use route::{Route, Rpc};
+use settings::settings;
+
+/// Adds the registry's routes to the HTTP API of this process. Call it before the first `Api` is
+/// created. Only the first call has an effect.
+pub fn install(settings: &Settings) {
+    if settings::set(settings) {
+        let (rows, registry_rows) = route::rows(routes());
+        extension::install(rows, registry_rows);
+    }
+}
+
+/// The routes that [`install`] adds to the main port.
+pub fn rows() -> Vec<nacre_api::http_api::route::Route> {
+    route::rows(routes()).0
+}
+
+fn routes() -> Vec<Route> {
+    let tables = [
+        general::routes(),
+        mcp::routes(),
+        a2a::routes(),
+        prompt::routes(),
+        skill::routes(),
+        agentspec::routes(),
+        search::routes(),
+        import::routes(),
+        registry::routes(),
+    ];
+    tables.into_iter().flatten().collect()
+}
+
+fn rpcs() -> Vec<Rpc> {
+    [mcp::rpcs(), a2a::rpcs(), prompt::rpcs()].into_iter().flatten().collect()
+}

@@ -1,0 +1,294 @@
+//! Reads and writes resources of any type.
+//!
+//! A write has three steps: store the content as a new blob, commit by a CAS on the record, and
+//! update the configs in Nacos' layout. Readers use only the record and its blobs, so they see a
+//! version completely or not at all. The README has the details.
+
+mod blob;
+mod projection;
+mod routes;
+mod write;
+
+pub use crate::record::Transition;
+pub use routes::{parse_tags, routes, summary};
+
+use crate::record::{LATEST, Record, Scope, Version};
+use crate::store::{File, FixedService, Key, Store};
+use crate::{Action, Context, Error, Result, metrics, naming};
+use nacre_shards::config::search::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
+use nacre_shards::message::answer::Reason;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+
+/// Characters of a resource name.
+const NAME_CHARS_MAX: usize = 256;
+
+/// Records that a list parses before it lets other tasks run.
+const RECORDS_PER_STEP: usize = 32;
+
+/// What the lifecycle needs to know about a type of resource.
+pub trait ResourceType: 'static {
+    /// The content of a version. Its JSON must be deterministic: the digest identifies a repeated
+    /// request.
+    type Content: Serialize + DeserializeOwned + Send + 'static;
+
+    /// The prefix of its records' data IDs.
+    const KIND: &'static str;
+    /// The base path of its admin routes.
+    const PATH: &'static str;
+    /// The parameter that names a resource.
+    const NAME_FIELD: &'static str;
+    const DEFAULT_SCOPE: Scope = Scope::Public;
+    /// Contents may have megabytes, so they are encoded in a job instead of on the core.
+    const IS_LARGE: bool = false;
+
+    /// The configs of a published version in Nacos' layout. Their keys may depend only on the
+    /// name, [`Record::extra`], the version and its content.
+    fn version_files(
+        record: &Record,
+        version: &Version,
+        content: &Self::Content,
+    ) -> Result<Vec<File>>;
+
+    /// The fixed address of a published version, in the record's namespace.
+    fn version_service(_: &Record, _: &Version, _: &Self::Content) -> Option<FixedService> {
+        None
+    }
+
+    /// Every key that [`ResourceType::index_files`] may return.
+    fn index_keys(_record: &Record) -> Vec<Key> {
+        Vec::new()
+    }
+
+    /// The configs that refer to the versions. They are written last.
+    fn index_files(_record: &Record, _latest: Option<&Self::Content>) -> Result<Vec<File>> {
+        Ok(Vec::new())
+    }
+
+    /// The resources that exist in Nacos' layout, with or without a record.
+    fn foreign_names(_store: &Store, _namespace: &str) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// A resource as Nacos' layout describes it. `known` is its record, if it has one.
+    fn foreign_record(
+        _store: &Store,
+        _namespace: &str,
+        _name: &str,
+        _known: Option<&Record>,
+    ) -> Result<Option<Record>> {
+        Ok(None)
+    }
+
+    /// The content of a version that has no blob.
+    fn foreign_content(_: &Store, record: &Record, version: &Version) -> Result<Self::Content> {
+        let (name, version) = (&record.name, &version.version);
+        Err(Error::internal(format!("version {version} of {name} has no content")))
+    }
+
+    /// `data` of the response to a transition.
+    fn transition_data(_record: &Record, version: &str, transition: Transition) -> Value {
+        if transition == Transition::Submit { version } else { "ok" }.into()
+    }
+
+    fn not_found(name: &str) -> Error {
+        Error::not_found(format!("{} {name} not found", Self::KIND))
+    }
+}
+
+/// A record, and the MD5 to replace it by CAS; `None` if it is not stored.
+struct Snapshot {
+    record: Record,
+    md5: Option<String>,
+}
+
+/// The resources of one type in the request's namespace. Every method checks the caller's
+/// permission, and treats a resource that the caller may not see as missing.
+pub struct Resources<'a, T> {
+    cx: &'a Context,
+    resource_type: PhantomData<T>,
+}
+
+impl<'a, T: ResourceType> Resources<'a, T> {
+    pub fn new(cx: &'a Context) -> Self {
+        Self { cx, resource_type: PhantomData }
+    }
+
+    pub async fn find(&self, name: &str) -> Result<Option<Record>> {
+        check_name::<T>(name)?;
+        self.cx.authorize(self.cx.action(), name).await?;
+        let record = self.load(name)?.record;
+        Ok((!record.is_new() && self.cx.is_visible(&record)).then_some(record))
+    }
+
+    pub async fn get(&self, name: &str) -> Result<Record> {
+        self.find(name).await?.ok_or_else(|| T::not_found(name))
+    }
+
+    /// Like [`Resources::find`], but fails as a save of this name would.
+    pub async fn find_for_write(&self, name: &str) -> Result<Option<Record>> {
+        check_name::<T>(name)?;
+        self.cx.authorize(Action::Write, name).await?;
+        let record = self.load(name)?.record;
+        self.check_name_free(&record)?;
+        Ok((!record.is_new()).then_some(record))
+    }
+
+    fn check_name_free(&self, record: &Record) -> Result<()> {
+        let taken =
+            || Error::forbidden(format!("the name {} belongs to another user", record.name));
+        (record.is_new() || self.cx.is_visible(record)).then_some(()).ok_or_else(taken)
+    }
+
+    /// The visible resources, sorted by name. Unreadable ones are logged and left out.
+    pub async fn list(&self) -> Result<Vec<Record>> {
+        let (store, namespace) = (self.cx.store(), self.cx.namespace());
+        let mut records = BTreeMap::new();
+        let keys = store.list_prefix(namespace, AI_RECORD_GROUP, &format!("{}.", T::KIND));
+        for (index, key) in keys.iter().enumerate() {
+            if let Ok(Some(Snapshot { record, .. })) = self.read(key)
+                && let Ok(record) = self.with_foreign(record)
+            {
+                records.insert(record.name.clone(), record);
+            }
+            yield_periodically(index).await;
+        }
+        for (index, name) in T::foreign_names(store, namespace).into_iter().enumerate() {
+            if !records.contains_key(&name)
+                && let Ok(snapshot) = self.load(&name)
+            {
+                records.insert(name, snapshot.record);
+                yield_periodically(index).await;
+            }
+        }
+        let is_all_allowed = self.is_allowed("").await?;
+        let mut visible = Vec::new();
+        for record in records.into_values().filter(|it| !it.is_new() && self.cx.is_visible(it)) {
+            if is_all_allowed || self.is_allowed(&record.name).await? {
+                visible.push(record);
+            }
+        }
+        Ok(visible)
+    }
+
+    async fn is_allowed(&self, name: &str) -> Result<bool> {
+        match self.cx.authorize(self.cx.action(), name).await {
+            Err(error) if error.reason == Reason::Forbidden => Ok(false),
+            result => result.map(|()| true),
+        }
+    }
+
+    pub async fn content(&self, record: &Record, version: &Version) -> Result<T::Content> {
+        match &version.content {
+            Some(blob) => self.read_blob(record, blob).await,
+            None => T::foreign_content(self.cx.store(), record, version),
+        }
+    }
+
+    /// The current state of a resource; a record without versions if it does not exist.
+    fn load(&self, name: &str) -> Result<Snapshot> {
+        let Snapshot { record, md5 } = self.read(&record_key::<T>(name))?.unwrap_or_else(|| {
+            let namespace = self.cx.namespace().to_owned();
+            Snapshot { record: Record { namespace, ..Record::new(name) }, md5: None }
+        });
+        Ok(Snapshot { record: self.with_foreign(record)?, md5 })
+    }
+
+    fn read(&self, key: &Key) -> Result<Option<Snapshot>> {
+        let namespace = self.cx.namespace();
+        let Some(stored) = self.cx.store().get(namespace, key) else { return Ok(None) };
+        let mut record =
+            Record::parse(&stored.content).map_err(|reason| unreadable(namespace, key, &reason))?;
+        if record_key::<T>(&record.name) != *key {
+            return Err(unreadable(namespace, key, "its name does not match its data ID"));
+        }
+        record.namespace = namespace.to_owned();
+        Ok(Some(Snapshot { record, md5: Some(stored.md5) }))
+    }
+
+    /// Adds the versions that another program has written in Nacos' layout.
+    fn with_foreign(&self, mut record: Record) -> Result<Record> {
+        // While work is pending, that layout may still list deleted versions.
+        if record.pending.is_some() {
+            return Ok(record);
+        }
+        let known = Some(&record).filter(|record| !record.is_new());
+        let foreign = T::foreign_record(self.cx.store(), &record.namespace, &record.name, known);
+        if record.is_new() {
+            return Ok(match foreign? {
+                Some(foreign) => {
+                    Record { namespace: record.namespace, revision: record.revision, ..foreign }
+                }
+                None => record,
+            });
+        }
+        // A damaged index is rewritten by the next write, so it must not block that write.
+        let Ok(Some(foreign)) = foreign else { return Ok(record) };
+        for version in foreign.versions {
+            if record.version(&version.version).is_none() {
+                if foreign.labels.get(LATEST) == Some(&version.version) {
+                    record.labels.insert(LATEST.to_owned(), version.version.clone());
+                }
+                record.versions.push(version);
+            }
+        }
+        Ok(record)
+    }
+}
+
+async fn yield_periodically(index: usize) {
+    if (index + 1).is_multiple_of(RECORDS_PER_STEP) {
+        nacre_runtime::executor::sleep(std::time::Duration::from_micros(100)).await;
+    }
+}
+
+fn check_name<T: ResourceType>(name: &str) -> Result<()> {
+    if name.trim().is_empty() {
+        return Err(Error::missing(T::NAME_FIELD));
+    }
+    if name.chars().count() > NAME_CHARS_MAX || name.chars().any(char::is_control) {
+        let field = T::NAME_FIELD;
+        let message = format!("{field} must have at most {NAME_CHARS_MAX} printable characters");
+        return Err(Error::invalid(message));
+    }
+    Ok(())
+}
+
+/// The common start of the data IDs of a resource's record and blobs.
+fn key_prefix<T: ResourceType>(name: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+    match name.len() <= 128 && name.bytes().all(is_plain) {
+        true => format!("{}.{name}.", T::KIND),
+        false => format!("{}.sha256:{}.", T::KIND, naming::sha256_hex(name.as_bytes())),
+    }
+}
+
+fn record_key<T: ResourceType>(name: &str) -> Key {
+    Key::new(AI_RECORD_GROUP, format!("{}json", key_prefix::<T>(name)))
+}
+
+fn blob_key<T: ResourceType>(name: &str, id: &str, part: usize) -> Key {
+    Key::new(AI_CONTENT_GROUP, format!("{}{id}.{part}", key_prefix::<T>(name)))
+}
+
+/// Reports a damaged record or blob.
+fn unreadable(namespace: &str, key: &Key, reason: &str) -> Error {
+    let Key { group, data_id } = key;
+    metrics::unreadable();
+    tracing::warn!(target: "nacre::ai", namespace, %group, %data_id, reason, "unreadable config");
+    Error::internal(format!(
+        "config {data_id} in group {group} is unreadable ({reason}); restore it from its history \
+         or a backup"
+    ))
+}
+
+/// Runs `work` in a job if it is large, and on the core otherwise.
+async fn compute<R: Send + 'static>(
+    is_large: bool,
+    work: impl FnOnce() -> R + Send + 'static,
+) -> Result<R> {
+    if is_large { Ok(nacre_node::jobs::run("ai", work).await?) } else { Ok(work()) }
+}

@@ -1,0 +1,122 @@
+//! Stores the content of a version as immutable configs.
+
+use super::{ResourceType, Resources, blob_key, compute, key_prefix, unreadable};
+use crate::record::{Blob, Record, Retired};
+use crate::store::{Expect, File, Key};
+use crate::{Error, Result, naming};
+use nacre_runtime::{executor, heap};
+use nacre_shards::config::entry::Entry;
+use nacre_shards::config::search::AI_CONTENT_GROUP;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Bytes of one part, unless the config size limit is lower.
+const PART_BYTES_MAX: usize = 1 << 20;
+
+/// Larger blobs are decoded in a job.
+pub const INLINE_BYTES_MAX: usize = 128 << 10;
+
+/// Starts every part after the first, because a config cannot be blank.
+const CONTINUATION: &str = "+";
+
+/// An unreferenced blob of this age belongs to a write that was interrupted before its commit.
+/// No request takes this long, and no clock is this wrong.
+const ORPHAN_AGE_MS: u64 = 24 * 3_600_000;
+
+/// A follower may apply a blob and its record together. It publishes them one after the other, in
+/// any order.
+const TABLE_SWAP: Duration = Duration::from_millis(100);
+
+impl<T: ResourceType> Resources<'_, T> {
+    pub(super) async fn write_blob(&self, name: &str, json: &str, sha256: &str) -> Result<Blob> {
+        let (store, namespace) = (self.cx.store(), self.cx.namespace());
+        // The lower bound fits any character.
+        let part_bytes = store.content_bytes_max(namespace).clamp(8, PART_BYTES_MAX) - 1;
+        let id = format!("{}-{:016x}", self.cx.now_ms(), rand::random::<u64>());
+        let mut blob = Blob { id, parts: 0, bytes: json.len(), sha256: sha256.to_owned() };
+        let mut rest = json;
+        while !rest.is_empty() {
+            let (part, after) = rest.split_at(rest.floor_char_boundary(part_bytes));
+            let prefix = if blob.parts == 0 { "" } else { CONTINUATION };
+            let key = blob_key::<T>(name, &blob.id, blob.parts);
+            let file = File::text(key, format!("{prefix}{part}"));
+            (blob.parts, rest) = (blob.parts + 1, after);
+            if let Err(error) = store.put(namespace, &file, Expect::Absent).await {
+                self.discard_blob(name, &blob).await;
+                return Err(error);
+            }
+        }
+        Ok(blob)
+    }
+
+    /// Removes a blob that was never committed. After a failure it remains as an orphan.
+    pub(super) async fn discard_blob(&self, name: &str, blob: &Blob) {
+        if let Err(error) = self.remove_blob(name, blob).await {
+            tracing::debug!(target: "nacre::ai", name, %error, "failed to remove unused content");
+        }
+    }
+
+    pub(super) async fn remove_blob(&self, name: &str, blob: &Blob) -> Result<()> {
+        let (store, namespace) = (self.cx.store(), self.cx.namespace());
+        let prefix = format!("{}{}.", key_prefix::<T>(name), blob.id);
+        for key in store.list_prefix(namespace, AI_CONTENT_GROUP, &prefix) {
+            store.remove(namespace, &key).await?;
+        }
+        Ok(())
+    }
+
+    /// The parts of blobs that interrupted writes have left behind.
+    pub(super) fn orphans(&self, record: &Record, retired: &[Retired]) -> Vec<Key> {
+        let prefix = key_prefix::<T>(&record.name);
+        let mut keys = self.cx.store().list_prefix(&record.namespace, AI_CONTENT_GROUP, &prefix);
+        let versions = || record.versions.iter().chain(retired.iter().map(|it| &it.version));
+        let blobs = || versions().filter_map(|version| version.content.as_ref());
+        let now_ms = self.cx.now_ms();
+        keys.retain(|key| {
+            let id = key.data_id[prefix.len()..].split('.').next().unwrap_or_default();
+            let created_ms = id.split_once('-').and_then(|(time, _)| time.parse::<u64>().ok());
+            created_ms.is_some_and(|created_ms| now_ms.saturating_sub(created_ms) > ORPHAN_AGE_MS)
+                && blobs().all(|blob| blob.id != id)
+        });
+        keys
+    }
+
+    /// `None` if a part is missing.
+    pub(super) fn blob_parts(&self, record: &Record, blob: &Blob) -> Option<Vec<Arc<Entry>>> {
+        let key = |part| blob_key::<T>(&record.name, &blob.id, part);
+        (0..blob.parts).map(|part| self.cx.store().entry(&record.namespace, &key(part))).collect()
+    }
+
+    pub(super) async fn read_blob(&self, record: &Record, blob: &Blob) -> Result<T::Content> {
+        let key = blob_key::<T>(&record.name, &blob.id, 0);
+        let mut parts = self.blob_parts(record, blob);
+        if parts.is_none() {
+            executor::sleep(TABLE_SWAP).await;
+            parts = self.blob_parts(record, blob);
+        }
+        let Some(parts) = parts else {
+            let current = self.load(&record.name)?.record;
+            if current.versions.iter().all(|it| it.content.as_ref() != Some(blob)) {
+                return Err(Error::busy("the version was changed during the request; retry"));
+            }
+            return Err(unreadable(&record.namespace, &key, "a part is missing"));
+        };
+        // The JSON, and the content that is parsed from it.
+        let _reservation = heap::reserve(blob.bytes.saturating_mul(2))
+            .ok_or_else(|| Error::busy(heap::RESPONSE_REJECTED))?;
+        let sha256 = blob.sha256.clone();
+        let decode = move || {
+            let mut json = String::new();
+            for (index, part) in parts.iter().filter_map(|part| part.formal.as_ref()).enumerate() {
+                let start = if index == 0 { 0 } else { CONTINUATION.len() };
+                json.push_str(part.content().get(start..).unwrap_or_default());
+            }
+            if naming::sha256_hex(json.as_bytes()) != sha256 {
+                return Err("checksum mismatch".to_owned());
+            }
+            serde_json::from_str::<T::Content>(&json).map_err(|error| error.to_string())
+        };
+        let decoded = compute(blob.bytes > INLINE_BYTES_MAX, decode).await?;
+        decoded.map_err(|reason| unreadable(&record.namespace, &key, &reason))
+    }
+}

@@ -1,0 +1,320 @@
+//! Commits changes to a record by CAS.
+
+use super::{ResourceType, Resources, Snapshot, check_name, compute, record_key};
+use crate::record::{Blob, LATEST, Pending, Record, Retired, Status, Version};
+use crate::store::File;
+use crate::{Action, Error, Result, metrics, naming};
+use nacre_runtime::executor;
+use nacre_shards::message::answer::Reason;
+use std::time::Duration;
+
+/// CAS attempts of one step. With the backoff they take at most about five seconds.
+pub const ATTEMPTS_MAX: u32 = 32;
+
+/// Bytes of a record, without its pending work.
+const RECORD_BYTES_MAX: usize = 1 << 20;
+
+impl<T: ResourceType> Resources<'_, T> {
+    /// Stores `content` for the version that `edit` returns, and creates the resource if
+    /// necessary. `edit` runs again after each CAS conflict. A published version is not replaced.
+    pub async fn save(
+        &self,
+        name: &str,
+        content: T::Content,
+        edit: impl Fn(&mut Record) -> Result<String>,
+    ) -> Result<(Record, String)> {
+        self.save_content(name, content, false, edit).await
+    }
+
+    /// Like [`Resources::save`], but may replace the content of a published version.
+    pub async fn overwrite(
+        &self,
+        name: &str,
+        content: T::Content,
+        edit: impl Fn(&mut Record) -> Result<String>,
+    ) -> Result<(Record, String)> {
+        self.save_content(name, content, true, edit).await
+    }
+
+    async fn save_content(
+        &self,
+        name: &str,
+        content: T::Content,
+        may_overwrite: bool,
+        edit: impl Fn(&mut Record) -> Result<String>,
+    ) -> Result<(Record, String)> {
+        check_name::<T>(name)?;
+        self.cx.authorize(Action::Write, name).await?;
+        let encode = move || {
+            let json = serde_json::to_string(&content).map_err(encoding_error)?;
+            Ok::<_, Error>((naming::sha256_hex(json.as_bytes()), json, content))
+        };
+        let (sha256, json, content) = compute(T::IS_LARGE, encode).await??;
+        let (mut unchecked, mut blob) = (Some(content), None::<Blob>);
+        let mut outcome = Err(None);
+        for attempt in 0..ATTEMPTS_MAX {
+            let old = self.reload(name, attempt).await?;
+            let (mut new, version) = match self.edited(&old.record, may_overwrite, &edit) {
+                Ok(edited) => edited,
+                Err(error) => {
+                    let repeated = || interrupted_version(&old.record, &sha256, &edit);
+                    outcome = match error.is_conflict().then(repeated).flatten() {
+                        Some(version) => Ok((old, version)),
+                        None => Err(Some(error)),
+                    };
+                    break;
+                }
+            };
+            if let Some(content) = unchecked.take() {
+                self.check_publishable(&new, &version, content).await?;
+                blob = Some(self.write_blob(name, &json, &sha256).await?);
+            }
+            if let Some(version) = new.version_mut(&version) {
+                version.content.clone_from(&blob);
+            }
+            match self.commit(&old, new).await {
+                Ok(Some(new)) => return Ok((self.complete(new).await?, version)),
+                Ok(None) => {}
+                // The commit may have succeeded, so the blob must stay.
+                Err(error) if error.reason == Reason::Busy => return Err(error),
+                Err(error) => {
+                    outcome = Err(Some(error));
+                    break;
+                }
+            }
+        }
+        if let Some(blob) = &blob {
+            self.discard_blob(name, blob).await;
+        }
+        let (snapshot, version) = outcome.map_err(|error| error.unwrap_or_else(contended))?;
+        Ok((self.complete(snapshot).await?, version))
+    }
+
+    /// Applies the edit of a save to a copy of the record.
+    fn edited(
+        &self,
+        old: &Record,
+        may_overwrite: bool,
+        edit: impl Fn(&mut Record) -> Result<String>,
+    ) -> Result<(Record, String)> {
+        let mut new = old.clone();
+        if old.is_new() {
+            new.owner = self.cx.user().to_owned();
+            new.scope = T::DEFAULT_SCOPE;
+        }
+        self.check_name_free(old)?;
+        let version = edit(&mut new)?;
+        if !may_overwrite && old.version(&version).is_some_and(|it| it.status != Status::Draft) {
+            let message = format!("version {version} of {} is published", old.name);
+            return Err(Error::conflict(message));
+        }
+        self.stamp(old, &mut new);
+        Ok((new, version))
+    }
+
+    /// Rejects a content that could not be written in Nacos' layout after its commit.
+    async fn check_publishable(
+        &self,
+        record: &Record,
+        version: &str,
+        content: T::Content,
+    ) -> Result<()> {
+        let mut published = record.clone();
+        published.labels.insert(LATEST.to_owned(), version.to_owned());
+        let missing = || Error::internal("internal error: the saved version is not in its record");
+        let version = published.version_mut(version).ok_or_else(missing)?;
+        version.status = Status::Online;
+        let version = version.clone();
+        if let Some(fixed) = T::version_service(&published, &version, &content) {
+            self.cx.store().validate_service(&fixed).await?;
+        }
+        let files = move || {
+            let mut files = T::version_files(&published, &version, &content)?;
+            files.extend(T::index_files(&published, Some(&content))?);
+            Ok::<_, Error>(files)
+        };
+        let files = compute(T::IS_LARGE, files).await??;
+        files.iter().try_for_each(|file| self.cx.store().validate(&record.namespace, file))
+    }
+
+    /// Changes an existing resource. `edit` runs again after each CAS conflict.
+    pub async fn update(
+        &self,
+        name: &str,
+        edit: impl Fn(&mut Record) -> Result<()>,
+    ) -> Result<Record> {
+        check_name::<T>(name)?;
+        self.cx.authorize(Action::Write, name).await?;
+        for attempt in 0..ATTEMPTS_MAX {
+            let old = self.reload(name, attempt).await?;
+            if !self.cx.is_visible(&old.record) {
+                return Err(T::not_found(name));
+            }
+            let mut new = old.record.clone();
+            let edited = if new.is_new() { Err(T::not_found(name)) } else { edit(&mut new) };
+            if edited.is_err() || new == old.record {
+                // The request may be the retry of one that was interrupted after its commit.
+                let record = self.complete(old).await?;
+                return edited.map(|()| record);
+            }
+            self.stamp(&old.record, &mut new);
+            if let Some(new) = self.commit(&old, new).await? {
+                return self.complete(new).await;
+            }
+        }
+        Err(contended())
+    }
+
+    /// Deletes a resource with all its versions.
+    pub async fn delete(&self, name: &str) -> Result<()> {
+        let clear = |record: &mut Record| {
+            record.versions.clear();
+            Ok(())
+        };
+        self.update(name, clear).await.map(drop)
+    }
+
+    /// Loads a record. After a conflict, first waits for a random time and for the other write.
+    pub(super) async fn reload(&self, name: &str, attempt: u32) -> Result<Snapshot> {
+        if attempt > 0 {
+            let backoff_ms = rand::random_range(0..=u64::from(attempt) * 10);
+            executor::sleep(Duration::from_millis(backoff_ms)).await;
+            self.cx.store().catch_up().await?;
+        }
+        self.load(name)
+    }
+
+    /// Sets the times and authors of what has changed.
+    fn stamp(&self, old: &Record, new: &mut Record) {
+        let now_ms = self.cx.now_ms();
+        new.update_time = now_ms;
+        if old.is_new() {
+            new.create_time = now_ms;
+        }
+        for version in &mut new.versions {
+            match old.version(&version.version) {
+                Some(before) if before == version => continue,
+                Some(_) => {}
+                None => {
+                    version.create_time = now_ms;
+                    if version.author.is_empty() {
+                        version.author = self.cx.user().to_owned();
+                    }
+                }
+            }
+            version.update_time = now_ms;
+            if version.status == Status::Online && version.publish_time == 0 {
+                version.publish_time = now_ms;
+            }
+        }
+    }
+
+    /// Replaces `old` by `new`. Returns `None` if another write came first.
+    async fn commit(&self, old: &Snapshot, mut new: Record) -> Result<Option<Snapshot>> {
+        if new.is_new() {
+            // A config cannot be removed by CAS, so a tombstone stays.
+            new = Record { namespace: new.namespace, ..Record::new(new.name) };
+        }
+        for version in &mut new.versions {
+            let before = old.record.version(&version.version);
+            if before.is_some_and(|before| before.content != version.content) {
+                version.update_time = new.update_time;
+            }
+        }
+        new.pending = None;
+        let bytes = encode(&new)?.len();
+        if bytes > RECORD_BYTES_MAX && bytes > encode(&old.record)?.len() {
+            metrics::limit_reached("record_bytes");
+            let message = format!("the metadata of {} exceeds {RECORD_BYTES_MAX} bytes", new.name);
+            return Err(Error::too_large(message));
+        }
+        new.pending = Some(self.pending_work(&old.record, &new));
+        self.replace(old, new).await
+    }
+
+    pub(super) async fn replace(
+        &self,
+        old: &Snapshot,
+        mut new: Record,
+    ) -> Result<Option<Snapshot>> {
+        new.revision = old.record.revision + 1;
+        let file = File::json(record_key::<T>(&new.name), encode(&new)?);
+        match self.cx.store().put(&new.namespace, &file, old.md5.as_deref().into()).await {
+            Ok(()) => {
+                let md5 = Some(naming::md5_hex(file.content.as_bytes()));
+                Ok(Some(Snapshot { record: new, md5 }))
+            }
+            Err(error) if error.is_conflict() => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// What has to follow the change from `old` to `new`, with the work left by earlier writes.
+    fn pending_work(&self, old: &Record, new: &Record) -> Pending {
+        let mut pending = old.pending.clone().unwrap_or_default();
+        let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));
+        pending.versions.extend(changed.map(|it| it.version.clone()));
+        if old.labels.get(LATEST) != new.labels.get(LATEST) || old.enabled != new.enabled {
+            let latest = [old, new].into_iter().filter_map(|it| it.labels.get(LATEST));
+            pending.versions.extend(latest.cloned());
+        }
+        for version in &old.versions {
+            if new.version(&version.version).is_some_and(|it| it.content == version.content) {
+                continue;
+            }
+            pending.versions.insert(version.version.clone());
+            if version.content.is_some() {
+                let retired = Retired { version: version.clone(), extra: old.extra.clone() };
+                pending.retired.push(retired);
+                continue;
+            }
+            // Its content is in the configs to be removed, so their names are needed in advance.
+            // A damaged version can be deleted too; its configs then stay.
+            if let Ok(content) = T::foreign_content(self.cx.store(), old, version) {
+                let files = T::version_files(old, version, &content).unwrap_or_default();
+                pending.stale.extend(files.into_iter().map(|file| file.key));
+                let service = T::version_service(old, version, &content);
+                pending.stale_services.extend(service.as_ref().map(Into::into));
+            }
+        }
+        if !old.is_new() {
+            pending.stale.extend(T::index_keys(old));
+        }
+        pending
+    }
+}
+
+/// The version that an interrupted save with this content and this edit has committed.
+fn interrupted_version(
+    record: &Record,
+    sha256: &str,
+    edit: impl Fn(&mut Record) -> Result<String>,
+) -> Option<String> {
+    let pending = record.pending.as_ref()?;
+    let would_add = |version: &str| {
+        let mut before = record.clone();
+        before
+            .remove_version(version)
+            .and_then(|()| edit(&mut before))
+            .is_ok_and(|it| it == version)
+    };
+    let is_same = |version: &&Version| {
+        pending.versions.contains(&version.version)
+            && version.content.as_ref().is_some_and(|blob| blob.sha256 == sha256)
+            && would_add(&version.version)
+    };
+    record.versions.iter().rfind(is_same).map(|version| version.version.clone())
+}
+
+fn encode(record: &Record) -> Result<String> {
+    serde_json::to_string(record).map_err(encoding_error)
+}
+
+fn encoding_error(error: serde_json::Error) -> Error {
+    Error::internal(format!("failed to encode JSON: {error}"))
+}
+
+pub fn contended() -> Error {
+    metrics::limit_reached("write_conflicts");
+    Error::busy("too many concurrent writes to this resource; retry")
+}

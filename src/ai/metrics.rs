@@ -1,0 +1,63 @@
+//! The registry's counters.
+
+use nacre_node::telemetry::tally::{Tallied, Tally};
+use std::sync::{Arc, LazyLock};
+
+/// The values of the label `limit`.
+const LIMITS: &[&str] = &[
+    "grpc_requests",
+    "labels",
+    "record_bytes",
+    "versions",
+    "write_conflicts",
+    "content_bytes",
+    "upload_bytes",
+    "archive",
+    "batch",
+    "files",
+    "agent_endpoints",
+    "mcp_client_endpoints",
+    "mcp_front_endpoints",
+    "imports",
+    "import_address",
+    "import_items",
+    "import_size",
+    "import_time",
+];
+
+#[derive(Debug)]
+struct Metrics {
+    limits: Vec<Tally>,
+    unreadable: Tally,
+}
+
+static METRICS: LazyLock<Arc<Metrics>> = LazyLock::new(|| {
+    let help = "AI registry requests that were rejected at a limit";
+    let limit = |limit: &&'static str| Tally::new("nacre_ai_limits", help, [("limit", *limit)]);
+    let unreadable = "Reads of an AI registry record or content that is damaged or too new";
+    Arc::new(Metrics {
+        limits: LIMITS.iter().map(limit).collect(),
+        unreadable: Tally::new("nacre_ai_unreadable", unreadable, []),
+    })
+});
+
+impl Tallied for Metrics {
+    fn tallies(&self) -> Vec<&Tally> {
+        self.limits.iter().chain([&self.unreadable]).collect()
+    }
+}
+
+/// The counters, for the exposition.
+pub fn tallied() -> Arc<dyn Tallied> {
+    METRICS.clone()
+}
+
+pub(crate) fn limit_reached(limit: &'static str) {
+    let index = LIMITS.iter().position(|known| *known == limit);
+    debug_assert!(index.is_some(), "{limit} is missing in LIMITS");
+    index.inspect(|index| METRICS.limits[*index].inc());
+}
+
+pub(crate) fn unreadable() {
+    METRICS.unreadable.inc();
+}

@@ -1,0 +1,453 @@
+//! The record of a resource and the state machine of its versions. No I/O.
+//!
+//! The format is described in the README, and `testdata/record.json` is its fixture.
+
+use crate::store::{FixedService, Key};
+use crate::{Error, Result, metrics, version};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub const SCHEMA_VERSION: u32 = 1;
+
+/// The label that the server maintains.
+pub const LATEST: &str = "latest";
+
+const VERSIONS_MAX: usize = 1_000;
+const LABELS_MAX: usize = 64;
+
+/// Characters of a version or a label.
+const NAME_CHARS_MAX: usize = 64;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Scope {
+    #[default]
+    Public,
+    Private,
+}
+
+impl Scope {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Public => "PUBLIC",
+            Self::Private => "PRIVATE",
+        }
+    }
+}
+
+/// Without a review pipeline no version stays in `Reviewing` or `Reviewed`, but the format has
+/// all states of Nacos.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    #[default]
+    Draft,
+    Reviewing,
+    Reviewed,
+    Online,
+    Offline,
+}
+
+impl Status {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Draft => "draft",
+            Self::Reviewing => "reviewing",
+            Self::Reviewed => "reviewed",
+            Self::Online => "online",
+            Self::Offline => "offline",
+        }
+    }
+
+    pub fn is_published(self) -> bool {
+        matches!(self, Self::Online | Self::Offline)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Transition {
+    Submit,
+    Publish,
+    ForcePublish,
+    Redraft,
+    Online,
+    Offline,
+}
+
+impl Transition {
+    /// The last segment of its route.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Submit => "submit",
+            Self::Publish => "publish",
+            Self::ForcePublish => "force-publish",
+            Self::Redraft => "redraft",
+            Self::Online => "online",
+            Self::Offline => "offline",
+        }
+    }
+
+    /// The states that it starts from, and the resulting state.
+    fn states(self) -> (&'static [Status], Status) {
+        use Status::{Draft, Offline, Online, Reviewed, Reviewing};
+        match self {
+            Self::Submit | Self::ForcePublish => (&[Draft, Reviewing, Reviewed], Online),
+            Self::Publish => (&[Reviewed], Online),
+            Self::Redraft => (&[Reviewed], Draft),
+            Self::Online => (&[Offline], Online),
+            Self::Offline => (&[Online], Offline),
+        }
+    }
+}
+
+/// The immutable content of a version, stored in one or more configs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Blob {
+    /// `CREATED_MS-RANDOM`. Never reused, so removing a blob cannot affect another write.
+    pub id: String,
+    pub parts: usize,
+    pub bytes: usize,
+    pub sha256: String,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Version {
+    pub version: String,
+    pub status: Status,
+    pub author: String,
+    pub commit_message: String,
+    pub create_time: u64,
+    pub update_time: u64,
+    /// When it first went online; 0 before that.
+    pub publish_time: u64,
+    /// Data of the resource type.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub extra: Map<String, Value>,
+    /// `None`: the content exists only in Nacos' layout.
+    pub content: Option<Blob>,
+}
+
+/// A deleted or replaced version whose configs still have to be removed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Retired {
+    pub version: Version,
+    /// [`Record::extra`] at the time, from which the names of its configs follow.
+    pub extra: Map<String, Value>,
+}
+
+/// A fixed service in the record's namespace.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ServiceRef {
+    pub group: String,
+    pub name: String,
+    /// The metadata key that marks the service as the registry's.
+    pub marker: String,
+}
+
+impl From<&FixedService> for ServiceRef {
+    fn from(FixedService { service, metadata, .. }: &FixedService) -> Self {
+        let marker = metadata.first().map_or("", |(key, _)| key).to_owned();
+        Self { group: service.group.clone(), name: service.name.clone(), marker }
+    }
+}
+
+/// Work that follows a commit. Any later write of the resource completes it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Pending {
+    /// Versions whose configs in Nacos' layout may be outdated.
+    pub versions: BTreeSet<String>,
+    pub retired: Vec<Retired>,
+    /// Configs to remove, unless a current version or the index has them.
+    pub stale: BTreeSet<Key>,
+    /// Services to remove, unless a current version has them.
+    pub stale_services: BTreeSet<ServiceRef>,
+}
+
+impl Pending {
+    pub fn merge(&mut self, other: &Self) {
+        self.versions.extend(other.versions.iter().cloned());
+        self.stale.extend(other.stale.iter().cloned());
+        self.stale_services.extend(other.stale_services.iter().cloned());
+        for retired in &other.retired {
+            if !self.retired.contains(retired) {
+                self.retired.push(retired.clone());
+            }
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Record {
+    pub schema_version: u32,
+    /// Increases with each write, so that no two states of a record have the same MD5.
+    pub revision: u64,
+    /// Not stored: a record can be copied to another namespace.
+    #[serde(skip)]
+    pub namespace: String,
+    pub name: String,
+    pub enabled: bool,
+    pub owner: String,
+    pub scope: Scope,
+    pub description: String,
+    /// Where the resource was imported from.
+    pub from: String,
+    pub biz_tags: Vec<String>,
+    /// Label to version, including [`LATEST`].
+    pub labels: BTreeMap<String, String>,
+    /// Oldest first. A record without versions is the tombstone of a deleted resource.
+    pub versions: Vec<Version>,
+    /// Data of the resource type.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub extra: Map<String, Value>,
+    pub create_time: u64,
+    pub update_time: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending: Option<Pending>,
+}
+
+impl Record {
+    pub fn new(name: impl Into<String>) -> Self {
+        Self { schema_version: SCHEMA_VERSION, name: name.into(), enabled: true, ..Self::default() }
+    }
+
+    pub fn parse(json: &str) -> Result<Self, String> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Header {
+            schema_version: u32,
+        }
+        let parsed = serde_json::from_str::<Self>(json);
+        let schema_version = match &parsed {
+            Ok(record) => Some(record.schema_version),
+            Err(_) => serde_json::from_str::<Header>(json).ok().map(|it| it.schema_version),
+        };
+        match schema_version.filter(|found| *found != SCHEMA_VERSION) {
+            Some(found) => Err(format!("schema version {found}, expected {SCHEMA_VERSION}")),
+            None => parsed.map_err(|error| error.to_string()),
+        }
+    }
+
+    /// Whether the resource does not exist yet.
+    pub fn is_new(&self) -> bool {
+        self.versions.is_empty()
+    }
+
+    pub fn version(&self, version: &str) -> Option<&Version> {
+        self.versions.iter().find(|it| it.version == version)
+    }
+
+    pub fn version_mut(&mut self, version: &str) -> Option<&mut Version> {
+        self.versions.iter_mut().find(|it| it.version == version)
+    }
+
+    fn existing(&self, version: &str) -> Result<&Version> {
+        self.version(version).ok_or_else(|| {
+            let shown: String = version.chars().take(NAME_CHARS_MAX).collect();
+            Error::not_found(format!("version {shown} of {} not found", self.name))
+        })
+    }
+
+    pub fn latest(&self) -> Option<&Version> {
+        self.version(self.labels.get(LATEST)?)
+    }
+
+    pub fn editing(&self) -> Option<&Version> {
+        self.versions.iter().find(|it| it.status == Status::Draft)
+    }
+
+    pub fn reviewing(&self) -> Option<&Version> {
+        self.versions.iter().find(|it| matches!(it.status, Status::Reviewing | Status::Reviewed))
+    }
+
+    /// The version that is not published yet. There is at most one.
+    fn working(&self) -> Option<&Version> {
+        self.versions.iter().find(|it| !it.status.is_published())
+    }
+
+    pub fn online(&self) -> impl Iterator<Item = &Version> {
+        self.versions.iter().filter(|it| it.status == Status::Online)
+    }
+
+    /// The version for a client: by version, else by label, else the latest.
+    pub fn resolve(&self, version: Option<&str>, label: Option<&str>) -> Option<&Version> {
+        let labelled = || self.labels.get(label.unwrap_or(LATEST)).map(String::as_str);
+        let found = self.version(version.or_else(labelled)?)?;
+        (self.enabled && found.status == Status::Online).then_some(found)
+    }
+
+    /// The patch release after the greatest semantic version.
+    pub fn next_version(&self) -> String {
+        let greatest = self.versions.iter().filter_map(|it| version::core(&it.version)).max();
+        let [major, minor, patch] = greatest.unwrap_or_default();
+        format!("{major}.{minor}.{}", patch.saturating_add(1))
+    }
+
+    fn add(&mut self, version: &str, status: Status) -> Result<&mut Version> {
+        check_name("version", version)?;
+        if self.version(version).is_some() {
+            let message = format!("version {version} of {} already exists", self.name);
+            return Err(Error::conflict(message));
+        }
+        if self.versions.len() >= VERSIONS_MAX {
+            metrics::limit_reached("versions");
+            let message = format!("{} has {VERSIONS_MAX} versions, the maximum", self.name);
+            return Err(Error::invalid(message));
+        }
+        let index = self.versions.len();
+        self.versions.push(Version { version: version.to_owned(), status, ..Version::default() });
+        Ok(&mut self.versions[index])
+    }
+
+    pub fn add_draft(&mut self, version: &str) -> Result<&mut Version> {
+        if let Some(working) = self.working() {
+            return Err(Error::conflict(format!(
+                "{} already has the unpublished version {}; update, submit or delete it first",
+                self.name, working.version
+            )));
+        }
+        self.add(version, Status::Draft)
+    }
+
+    /// Adds a version that is online immediately. It becomes the latest if there is none.
+    pub fn add_online(&mut self, version: &str, as_latest: bool) -> Result<&mut Version> {
+        let index = self.versions.len();
+        self.add(version, Status::Online)?;
+        if as_latest || self.latest().is_none() {
+            self.labels.insert(LATEST.to_owned(), version.to_owned());
+        }
+        Ok(&mut self.versions[index])
+    }
+
+    /// The version of the draft, which must be `version` if that is given.
+    pub fn require_draft(&self, version: Option<&str>) -> Result<String> {
+        let draft = self.editing().map(|draft| draft.version.as_str());
+        match (draft, version) {
+            (None, _) => Err(Error::not_found(format!("{} has no draft", self.name))),
+            (Some(draft), Some(version)) if draft != version => {
+                Err(Error::invalid(format!("the draft of {} is version {draft}", self.name)))
+            }
+            (Some(draft), _) => Ok(draft.to_owned()),
+        }
+    }
+
+    pub fn remove_version(&mut self, version: &str) -> Result<()> {
+        self.existing(version)?;
+        self.versions.retain(|it| it.version != version);
+        self.labels.retain(|_, target| target != version);
+        self.repair_latest();
+        Ok(())
+    }
+
+    pub fn set_latest(&mut self, version: &str) -> Result<()> {
+        if self.existing(version)?.status != Status::Online {
+            return Err(Error::invalid(format!("version {version} is not online")));
+        }
+        self.labels.insert(LATEST.to_owned(), version.to_owned());
+        Ok(())
+    }
+
+    /// If the latest version is no longer online, the greatest online version replaces it.
+    fn repair_latest(&mut self) {
+        if self.latest().is_some_and(|latest| latest.status == Status::Online) {
+            return;
+        }
+        let online = self.online().map(|it| it.version.as_str());
+        match online.max_by(|left, right| version::compare(left, right)).map(str::to_owned) {
+            Some(greatest) => self.labels.insert(LATEST.to_owned(), greatest),
+            None => self.labels.remove(LATEST),
+        };
+    }
+
+    /// Replaces the custom labels. An entry for [`LATEST`] is ignored.
+    pub fn set_labels(&mut self, mut labels: BTreeMap<String, String>) -> Result<()> {
+        labels.remove(LATEST);
+        if labels.len() > LABELS_MAX {
+            metrics::limit_reached("labels");
+            return Err(Error::invalid(format!("a resource has at most {LABELS_MAX} labels")));
+        }
+        for (label, version) in &labels {
+            check_name("label", label)?;
+            if !self.existing(version)?.status.is_published() {
+                let message = format!("label {label}: version {version} is not published");
+                return Err(Error::invalid(message));
+            }
+        }
+        labels.extend(self.labels.remove_entry(LATEST));
+        self.labels = labels;
+        Ok(())
+    }
+
+    /// Changes the state of a version, by default of the unpublished one, and returns it.
+    /// Repeating a transition succeeds, so a client can retry after a timeout.
+    pub fn apply(&mut self, transition: Transition, version: Option<&str>) -> Result<String> {
+        let found = match version {
+            Some(version) => self.existing(version)?,
+            None => self
+                .working()
+                .ok_or_else(|| Error::not_found(format!("{} has no draft", self.name)))?,
+        };
+        let (version, status) = (found.version.clone(), found.status);
+        let (sources, target) = transition.states();
+        if status != target && !sources.contains(&status) {
+            return Err(Error::invalid(format!(
+                "{} is not possible for version {version}, which is {}",
+                transition.as_str(),
+                status.as_str()
+            )));
+        }
+        if let Some(found) = self.version_mut(&version) {
+            found.status = target;
+        }
+        if target == Status::Online && (status != target || transition == Transition::Online) {
+            self.labels.insert(LATEST.to_owned(), version.clone());
+        }
+        self.repair_latest();
+        Ok(version)
+    }
+}
+
+fn check_name(what: &str, name: &str) -> Result<()> {
+    let is_valid = !name.trim().is_empty()
+        && name.chars().count() <= NAME_CHARS_MAX
+        && !name.chars().any(char::is_control);
+    let message = || format!("a {what} must have 1 to {NAME_CHARS_MAX} printable characters");
+    is_valid.then_some(()).ok_or_else(|| Error::invalid(message()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIXTURE: &str = include_str!("testdata/record.json");
+
+    #[test]
+    fn the_fixture_round_trips() {
+        let record = Record::parse(FIXTURE).unwrap();
+        assert_eq!(record.resolve(None, Some("stable")).unwrap().version, "1.0.0");
+        assert_eq!(record.editing().unwrap().version, "1.1.0");
+        let expected: Value = serde_json::from_str(FIXTURE).unwrap();
+        assert_eq!(serde_json::to_value(&record).unwrap(), expected);
+    }
+
+    #[test]
+    fn another_schema_version_is_unreadable() {
+        let newer = FIXTURE.replace(r#""schemaVersion": 1"#, r#""schemaVersion": 2"#);
+        for json in [&newer, r#"{"schemaVersion":2}"#] {
+            assert_eq!(Record::parse(json).unwrap_err(), "schema version 2, expected 1");
+        }
+    }
+
+    #[test]
+    fn the_number_of_versions_is_limited() {
+        let mut record = Record::new("r");
+        for _ in 0..VERSIONS_MAX {
+            let version = record.next_version();
+            record.add_online(&version, true).unwrap();
+        }
+        assert!(record.add_draft("2.0.0").unwrap_err().message.contains("the maximum"));
+    }
+}

@@ -1,0 +1,249 @@
+//! The entries of the route and gRPC tables, and their conversion to rows of the HTTP API.
+
+use crate::context::{Caller, Parameters};
+use crate::{Action, Context, Error, Response, Result, Verb, settings};
+use nacre_api::http_api::Endpoint;
+use nacre_api::http_api::extension::{self, HttpRequest, Operation, Requirement};
+use nacre_api::http_api::route::{self as http, Label, Scope};
+use nacre_transport::http1::form;
+use nacre_transport::http1::reply::Reply;
+use serde_json::Value;
+use std::pin::Pin;
+
+type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
+type Handler<T> = Box<dyn for<'a> Fn(&'a Context) -> Pending<'a, T> + Send + Sync>;
+
+/// An `async fn(&Context) -> Result<T>`.
+pub trait HandlerFn<T>: AsyncFn(&Context) -> Result<T> + Copy + Send + Sync + 'static {}
+
+impl<T, F: AsyncFn(&Context) -> Result<T> + Copy + Send + Sync + 'static> HandlerFn<T> for F {}
+
+fn boxed<T: 'static>(handler: impl HandlerFn<T>) -> Handler<T> {
+    Box::new(move |cx| Box::pin(async move { handler(cx).await }))
+}
+
+/// The APIs that serve a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Surface {
+    Client,
+    Admin,
+    Console,
+    Registry,
+}
+
+pub struct Route {
+    surfaces: &'static [Surface],
+    verb: Verb,
+    path: String,
+    action: Action,
+    requirement: Requirement,
+    allows_anonymous: bool,
+    name_field: &'static str,
+    parameters: &'static str,
+    body_bytes_max: usize,
+    handler: Handler<Response>,
+}
+
+impl Route {
+    fn new(
+        surfaces: &'static [Surface],
+        verb: Verb,
+        path: &str,
+        handler: impl HandlerFn<Response>,
+    ) -> Self {
+        Self {
+            surfaces,
+            verb,
+            path: path.to_owned(),
+            action: if verb == Verb::Get { Action::Read } else { Action::Write },
+            requirement: Requirement::Permission,
+            allows_anonymous: false,
+            name_field: "",
+            parameters: "",
+            body_bytes_max: extension::FORM_BYTES_MAX,
+            handler: boxed(handler),
+        }
+    }
+
+    /// Below `/v3/client/ai`.
+    pub fn client(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
+        Self::new(&[Surface::Client], verb, path, handler)
+    }
+
+    /// Below `/v3/admin/ai` and `/v3/console/ai`.
+    pub fn admin(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
+        Self::new(&[Surface::Admin, Surface::Console], verb, path, handler)
+    }
+
+    pub fn admin_only(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
+        Self::new(&[Surface::Admin], verb, path, handler)
+    }
+
+    pub fn console_only(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
+        Self::new(&[Surface::Console], verb, path, handler)
+    }
+
+    /// On the registry port, where every caller is anonymous.
+    pub fn registry(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
+        let route = Self::new(&[Surface::Registry], verb, path, handler);
+        Self { requirement: Requirement::Nothing, ..route }
+    }
+
+    /// The parameter that names the resource. Without it, the caller needs the permission for all
+    /// names.
+    pub fn named(self, name_field: &'static str) -> Self {
+        Self { name_field, ..self }
+    }
+
+    /// The parameters for the OpenAPI document.
+    pub fn parameters(self, parameters: &'static str) -> Self {
+        Self { parameters, ..self }
+    }
+
+    pub fn action(self, action: Action) -> Self {
+        Self { action, ..self }
+    }
+
+    /// Needs no credentials if anonymous access is enabled.
+    pub fn anonymous(self) -> Self {
+        Self { allows_anonymous: settings().anonymous, ..self }
+    }
+
+    /// Requires only authentication. For a handler that shows no resource, or accesses resources
+    /// only through `Resources`, which checks each name.
+    pub fn authenticated(self) -> Self {
+        Self { requirement: Requirement::Authentication, ..self }
+    }
+
+    /// Requires the permission for a fixed resource name.
+    pub fn resource(self, name: String) -> Self {
+        Self { requirement: Requirement::Resource(name.leak()), ..self }
+    }
+
+    /// Accepts a form as large as that of a config.
+    pub fn large(self) -> Self {
+        self.body_limit(extension::CONTENT_BYTES_MAX)
+    }
+
+    pub fn body_limit(self, body_bytes_max: usize) -> Self {
+        Self { body_bytes_max, ..self }
+    }
+
+    async fn serve(&self, surface: Surface, cx: Result<Context>) -> Reply {
+        let handle = async {
+            let cx = cx?;
+            cx.store().begin(cx.namespace(), self.action == Action::Write).await?;
+            (self.handler)(&cx).await
+        };
+        let response = handle.await.unwrap_or_else(|error| match surface {
+            Surface::Registry => Response::registry_error(&error),
+            _ => Response::error(&error),
+        });
+        response.into_reply()
+    }
+
+    fn context(&self, request: HttpRequest<'_>) -> Result<Context> {
+        let HttpRequest { backend, input, is_anonymous } = request;
+        let caller = match &input.who {
+            Some(claims) => Caller::User(claims.clone()),
+            None if is_anonymous => Caller::Anonymous,
+            None => Caller::Unauthenticated,
+        };
+        let mut form = wildcard_parameters(&self.path, input.path)?;
+        form.extend(input.form.iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let parameters =
+            Parameters::Http { form, files: input.files.clone(), headers: input.headers.clone() };
+        Ok(Context::new(backend, (caller, input.source), self.action, parameters))
+    }
+
+    fn row(&'static self, surface: Surface) -> http::Route {
+        let (prefix, scope) = match surface {
+            Surface::Client => ("/v3/client/ai", Scope::Open),
+            Surface::Admin => ("/v3/admin/ai", Scope::Admin),
+            Surface::Console => ("/v3/console/ai", Scope::Console),
+            Surface::Registry => ("", Scope::Open),
+        };
+        let action = match self.action {
+            Action::Read => http::Action::Read,
+            Action::Write => http::Action::Write,
+        };
+        let operation = Operation {
+            requirement: self.requirement,
+            allows_anonymous: self.allows_anonymous,
+            scope,
+            name_field: self.name_field,
+            parameters: self.parameters,
+            body_bytes_max: self.body_bytes_max,
+            handler: Box::new(move |request| Box::pin(self.serve(surface, self.context(request)))),
+        };
+        http::Route {
+            verb: self.verb,
+            path: format!("{prefix}{}", self.path).leak(),
+            label: Label::None,
+            access: Some((action, scope)),
+            endpoint: Endpoint::Ai(Box::leak(Box::new(operation))),
+        }
+    }
+}
+
+/// The path parameters of a route that ends with `{*name}`. The HTTP API extracts those of all
+/// other routes.
+fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, String)>> {
+    if !pattern.contains(http::REST) {
+        return Ok(Vec::new());
+    }
+    let segments = path.splitn(pattern.split('/').count(), '/');
+    let mut parameters = Vec::new();
+    for (part, segment) in pattern.split('/').zip(segments) {
+        if let Some(name) = part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) {
+            let value = form::decode_path(segment.as_bytes())
+                .map_err(|fault| Error::invalid(format!("the path {fault}")))?;
+            parameters.push((name.trim_start_matches('*').to_owned(), value.into_owned()));
+        }
+    }
+    Ok(parameters)
+}
+
+/// The rows of the main and console ports, and those of the registry port. They live as long as
+/// the process.
+pub fn rows(routes: Vec<Route>) -> (Vec<http::Route>, Vec<http::Route>) {
+    let (mut rows, mut registry_rows) = (Vec::new(), Vec::new());
+    let routes: &'static [Route] = routes.leak();
+    for route in routes {
+        for &surface in route.surfaces {
+            let table = if surface == Surface::Registry { &mut registry_rows } else { &mut rows };
+            table.push(route.row(surface));
+        }
+    }
+    (rows, registry_rows)
+}
+
+/// A request type of Nacos' gRPC.
+pub struct Rpc {
+    pub request: &'static str,
+    pub response: &'static str,
+    pub action: Action,
+    pub name_field: &'static str,
+    /// Whether it changes replicated state.
+    pub is_durable: bool,
+    pub handler: Handler<Value>,
+}
+
+impl Rpc {
+    /// `handler` returns the members of the response.
+    pub fn new(
+        request: &'static str,
+        response: &'static str,
+        action: Action,
+        name_field: &'static str,
+        handler: impl HandlerFn<Value>,
+    ) -> Self {
+        let is_durable = action == Action::Write;
+        Self { request, response, action, name_field, is_durable, handler: boxed(handler) }
+    }
+
+    /// Its effect ends with the connection: it needs no quorum and has no audit record.
+    pub fn ephemeral(self) -> Self {
+        Self { is_durable: false, ..self }
+    }
+}

@@ -1,0 +1,275 @@
+//! The registry's access to configs. Services are in `store/services.rs`.
+//!
+//! Reads use this node's tables. Writes go through the core's shard like those of the config API,
+//! so quotas, the memory budget, history, audit records and the external database apply.
+
+mod services;
+
+pub use services::{FixedService, Instance, Service};
+
+use crate::{Error, Result, metrics};
+use nacre_api::http_api::extension::Backend;
+use nacre_proto::code::Code;
+use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
+use nacre_proto::text::Pairs;
+use nacre_shards::config::entry::{Entry, Variant};
+use nacre_shards::durable::answer::Answer as Decision;
+use nacre_shards::durable::command::Scope;
+use nacre_shards::key::ConfigName;
+use nacre_shards::message::answer::{Answer, Refused};
+use nacre_shards::message::call::Call;
+use nacre_shards::message::config::{By, Call as ConfigCall};
+use nacre_shards::message::waiter::Purpose;
+use nacre_shards::validate;
+use serde::{Deserialize, Serialize};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// A CAS succeeds if the config is absent or has the given MD5. No content has this one.
+const ABSENT_MD5: &str = "00000000000000000000000000000000";
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Key {
+    pub group: String,
+    pub data_id: String,
+}
+
+impl Key {
+    pub fn new(group: impl Into<String>, data_id: impl Into<String>) -> Self {
+        Self { group: group.into(), data_id: data_id.into() }
+    }
+}
+
+/// A config to write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct File {
+    pub key: Key,
+    pub content: String,
+    pub config_type: &'static str,
+    pub tags: String,
+    pub app_name: String,
+}
+
+impl File {
+    pub fn json(key: Key, content: String) -> Self {
+        Self { config_type: "json", ..Self::text(key, content) }
+    }
+
+    pub fn text(key: Key, content: String) -> Self {
+        Self { key, content, config_type: "text", tags: String::new(), app_name: String::new() }
+    }
+}
+
+/// A config as it was read.
+#[derive(Debug, Clone)]
+pub struct Stored {
+    pub content: String,
+    pub md5: String,
+    pub created_ms: u64,
+    pub modified_ms: u64,
+}
+
+/// The condition of a write.
+#[derive(Debug, Clone, Copy)]
+pub enum Expect<'a> {
+    Absent,
+    /// As in Nacos, this also holds if the config is absent.
+    Md5(&'a str),
+}
+
+impl<'a> From<Option<&'a str>> for Expect<'a> {
+    fn from(md5: Option<&'a str>) -> Self {
+        md5.map_or(Self::Absent, Self::Md5)
+    }
+}
+
+#[derive(Debug)]
+pub struct Store {
+    backend: Backend,
+    user: Box<str>,
+    source: IpAddr,
+}
+
+impl Store {
+    /// Writes are attributed to `user` at `source`.
+    pub fn new(backend: Backend, user: &str, source: IpAddr) -> Self {
+        Self { backend, user: user.into(), source }
+    }
+
+    pub fn backend(&self) -> &Backend {
+        &self.backend
+    }
+
+    /// Validates the namespace of a request. A write, or a linearizable read, then waits until
+    /// the tables are current.
+    pub async fn begin(&self, namespace: &str, is_write: bool) -> Result<()> {
+        validate::read::serving(&self.backend.tables)?;
+        validate::config::named([Some("d"), Some("g"), Some(namespace)], self.backend.rules())
+            .map_err(Refused::from)?;
+        let barrier = self.backend.read_barrier.as_ref();
+        if is_write || barrier.is_some_and(|barrier| barrier.is_active()) {
+            self.catch_up().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until this node has applied every acknowledged write.
+    pub async fn catch_up(&self) -> Result<()> {
+        if let Some(barrier) = &self.backend.read_barrier {
+            barrier.wait().await.map_err(Refused::from)?;
+        }
+        Ok(())
+    }
+
+    /// The entry of a config. It can be sent to another thread without copying the content.
+    pub fn entry(&self, namespace: &str, key: &Key) -> Option<Arc<Entry>> {
+        let name = ConfigName { data_id: &key.data_id, group: &key.group, namespace };
+        name.fits().then(|| self.backend.tables.get(name))?
+    }
+
+    fn read<T>(&self, namespace: &str, key: &Key, read: impl FnOnce(&Variant) -> T) -> Option<T> {
+        self.entry(namespace, key)?.formal.as_ref().map(read)
+    }
+
+    pub fn get(&self, namespace: &str, key: &Key) -> Option<Stored> {
+        self.read(namespace, key, |formal| Stored {
+            content: formal.content().into_owned(),
+            md5: md5_of(formal),
+            created_ms: formal.created_ms,
+            modified_ms: formal.modified_ms,
+        })
+    }
+
+    pub fn md5(&self, namespace: &str, key: &Key) -> Option<String> {
+        self.read(namespace, key, md5_of)
+    }
+
+    pub fn tags(&self, namespace: &str, key: &Key) -> Option<String> {
+        self.read(namespace, key, |formal| formal.details().tags.to_owned())
+    }
+
+    /// The configs of a group, sorted by data ID.
+    pub fn list(&self, namespace: &str, group: &str) -> Vec<Key> {
+        self.list_prefix(namespace, group, "")
+    }
+
+    pub fn list_prefix(&self, namespace: &str, group: &str, prefix: &str) -> Vec<Key> {
+        let names = self.backend.tables.names();
+        let range = names.beginning(namespace, group, prefix);
+        let mut scan = names.scan(range.start);
+        let next = |_| Some(Key::new(group, String::from_utf8_lossy(scan.step()?.data_id())));
+        range.map_while(next).collect()
+    }
+
+    /// The namespaces that have configs in a group.
+    pub fn namespaces(&self, group: &str) -> Vec<String> {
+        let names = self.backend.tables.names();
+        let (mut found, mut index) = (Vec::new(), 0);
+        while let Some(key) = names.get(index) {
+            let namespace = key.name().namespace;
+            if !names.of_group(namespace, group).is_empty() {
+                found.push(namespace.to_owned());
+            }
+            index = names.of_namespace(namespace).end;
+        }
+        found
+    }
+
+    /// The size up to which every config is accepted in this namespace.
+    pub fn content_bytes_max(&self, namespace: &str) -> usize {
+        let rules = self.backend.rules();
+        let Some(quotas) = &rules.quotas else { return rules.content_units_max };
+        let capacities = self.backend.tables.capacities();
+        let own = capacities.get(Scope::Namespace, namespace).map(|own| own.sizes.content_bytes);
+        let quota = own.filter(|bytes| *bytes > 0).unwrap_or(quotas.content_bytes);
+        rules.content_units_max.min(quota as usize)
+    }
+
+    /// Checks everything about a write that does not depend on other configs.
+    pub fn validate(&self, namespace: &str, file: &File) -> Result<()> {
+        let (name, bytes_max) = (&file.key.data_id, self.content_bytes_max(namespace));
+        if file.content.len() > bytes_max {
+            metrics::limit_reached("content_bytes");
+            let message = format!("{name} exceeds the config size limit of {bytes_max} bytes");
+            return Err(Error::too_large(message));
+        }
+        // The first character that is not blank stands for the content, which is not copied.
+        let sample = file.content.trim_start().chars().take(1).collect();
+        let request = publish_request(namespace, file, sample);
+        let now = self.backend.authenticator.now();
+        let caller = validate::config::Caller { client_ip: "", user: "", now };
+        let (tables, rules) = (&self.backend.tables, self.backend.rules());
+        match validate::config::publish(&request, None, tables, rules, caller) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(Error::invalid(format!("cannot store {name}: {}", error.text))),
+        }
+    }
+
+    /// Fails with a conflict if the condition does not hold.
+    pub async fn put(&self, namespace: &str, file: &File, expect: Expect<'_>) -> Result<()> {
+        let mut request = publish_request(namespace, file, file.content.clone());
+        let md5 = if let Expect::Md5(md5) = expect { md5 } else { ABSENT_MD5 };
+        request.cas_md5 = Some(md5.to_owned().into());
+        let call = ConfigCall::Publish { request: Box::new(request), by: self.by() };
+        self.decide(Call::Config(call)).await
+    }
+
+    /// Succeeds if the config does not exist.
+    pub async fn remove(&self, namespace: &str, key: &Key) -> Result<()> {
+        let request = ConfigRemoveRequest {
+            data_id: Some(key.data_id.clone().into()),
+            group: Some(key.group.clone().into()),
+            tenant: Some(namespace.to_owned().into()),
+            tag: None,
+        };
+        let call = ConfigCall::Remove { request: Box::new(request), by: self.by() };
+        self.decide(Call::Config(call)).await
+    }
+
+    fn by(&self) -> By {
+        let client_ip = self.source.to_string().into();
+        By { client_ip, user: self.user.clone(), purpose: Purpose::Open }
+    }
+
+    async fn ask(&self, call: Call) -> Result<Answer> {
+        match self.backend.shard_client.ask(call).await {
+            Answer::Refused(refused) => Err(refused.into()),
+            answer => Ok(answer),
+        }
+    }
+
+    async fn decide(&self, call: Call) -> Result<()> {
+        match self.ask(call).await? {
+            Answer::Done | Answer::Proposed(Ok(Decision::Done { .. })) => Ok(()),
+            Answer::Proposed(Ok(Decision::Refused(refused))) => Err(match refused.code {
+                Code::ResourceConflict => Error::conflict(refused.text),
+                Code::OverThreshold => Error::busy(refused.text),
+                code => Error::invalid(refused.text).with_code(code),
+            }),
+            Answer::Proposed(Err(uncommitted)) => Err(Error::busy(uncommitted.sentence())),
+            _ => Err(unexpected_answer()),
+        }
+    }
+}
+
+fn unexpected_answer() -> Error {
+    Error::internal("internal error: unexpected response type")
+}
+
+fn md5_of(formal: &Variant) -> String {
+    String::from_utf8_lossy(&formal.md5.hex()).into_owned()
+}
+
+fn publish_request(namespace: &str, file: &File, content: String) -> ConfigPublishRequest<'static> {
+    let details =
+        [("type", file.config_type), ("config_tags", &file.tags), ("appName", &file.app_name)];
+    ConfigPublishRequest {
+        data_id: Some(file.key.data_id.clone().into()),
+        group: Some(file.key.group.clone().into()),
+        tenant: Some(namespace.to_owned().into()),
+        content: Some(content.into()),
+        addition: Pairs(details.map(|(key, value)| (key.into(), value.to_owned().into())).into()),
+        ..ConfigPublishRequest::default()
+    }
+}

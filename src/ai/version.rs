@@ -1,0 +1,58 @@
+//! The order of version strings.
+
+use std::cmp::Ordering;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank<'a> {
+    Text,
+    /// `v7`.
+    Numbered(u64),
+    /// The version core, whether it is a release, and the pre-release identifiers.
+    Semantic([u64; 3], bool, Vec<Identifier<'a>>),
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Identifier<'a> {
+    Numeric(u64),
+    Text(&'a str),
+}
+
+fn number(text: &str) -> Option<u64> {
+    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
+}
+
+/// The numbers of `x.y.z`, with or without a pre-release or build suffix.
+pub fn core(version: &str) -> Option<[u64; 3]> {
+    let numbers: Option<Vec<u64>> =
+        version.split(['-', '+']).next()?.split('.').map(number).collect();
+    numbers?.try_into().ok()
+}
+
+fn rank(version: &str) -> Rank<'_> {
+    let Some(core) = core(version) else {
+        return version.strip_prefix('v').and_then(number).map_or(Rank::Text, Rank::Numbered);
+    };
+    let pre_release = version.split('+').next().and_then(|rest| rest.split_once('-'));
+    let identifiers = pre_release.into_iter().flat_map(|(_, suffix)| suffix.split('.'));
+    let identifier = |text| number(text).map_or(Identifier::Text(text), Identifier::Numeric);
+    Rank::Semantic(core, pre_release.is_none(), identifiers.map(identifier).collect())
+}
+
+/// Semantic versions are greater than `vN`, and those are greater than any other string.
+pub fn compare(left: &str, right: &str) -> Ordering {
+    rank(left).cmp(&rank(right)).then_with(|| left.cmp(right))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_ordered() {
+        let ascending =
+            ["1.0", "beta", "v2", "v10", "1.0.0-2", "1.0.0-10", "1.0.0-rc", "1.0.0", "1.10.0"];
+        for pair in ascending.windows(2) {
+            assert_eq!(compare(pair[0], pair[1]), Ordering::Less, "{pair:?}");
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Requests of Nacos' gRPC that a task answers instead of the shard: those of the AI registry.
+//!
+//! The task may call the shard on behalf of the request's connection. Such a call has an even
+//! stream number, which no client can use, so its response returns to the task.
+
+use nacre_proto::payload::PayloadView;
+use nacre_proto::request::Request;
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::executor::within;
+use nacre_shards::auth::Subject;
+use nacre_shards::key::ConnKey;
+use nacre_shards::message::body::Body;
+use nacre_storage::raft::runtime::{OnceSender, once};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::{HashMap, VecDeque};
+use std::fmt;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The shard does not respond to a call whose connection has closed.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Starts a task for a request. It must limit the number of tasks, and so the queues here.
+pub type Handler = Box<dyn Fn(PayloadCall<'_>)>;
+
+/// A request of a connection that has completed its setup. It is not authenticated yet.
+pub struct PayloadCall<'a> {
+    pub payload: &'a PayloadView<'a>,
+    pub response_kind: &'static str,
+    pub peer: IpAddr,
+    pub connection: Connection,
+    pub stream: u32,
+}
+
+/// What a task passes to the reactor.
+pub(super) enum Output {
+    Response(Body),
+    Call(Option<Subject>, Box<Request<'static>>),
+}
+
+/// The calls of one core; cheap to clone.
+#[derive(Clone)]
+pub struct PayloadCalls(Rc<Shared>);
+
+struct Shared {
+    core_waker: Arc<CoreWaker>,
+    handler: OnceCell<Handler>,
+    output: RefCell<VecDeque<(ConnKey, u32, Output)>>,
+    waiting: RefCell<HashMap<u32, OnceSender<Body>>>,
+    last_stream: Cell<u32>,
+}
+
+/// Whether a response is for the server itself. HTTP/2 clients use odd stream numbers.
+#[inline]
+pub(super) fn is_internal(stream: u32) -> bool {
+    stream.is_multiple_of(2)
+}
+
+impl PayloadCalls {
+    pub(super) fn new(core_waker: Arc<CoreWaker>) -> Self {
+        let (handler, output, waiting, last_stream) = Default::default();
+        Self(Rc::new(Shared { core_waker, handler, output, waiting, last_stream }))
+    }
+
+    /// Only the first handler is kept.
+    pub fn set_handler(&self, handler: Handler) {
+        self.0.handler.get_or_init(|| handler);
+    }
+
+    pub(super) fn handler(&self) -> Option<&Handler> {
+        self.0.handler.get()
+    }
+
+    pub(super) fn connection(&self, conn: ConnKey) -> Connection {
+        Connection { calls: self.clone(), conn }
+    }
+
+    pub(super) fn take(&self) -> Option<(ConnKey, u32, Output)> {
+        self.0.output.borrow_mut().pop_front()
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.0.output.borrow().is_empty()
+    }
+
+    /// Delivers the response to an internal call.
+    #[cold]
+    pub(super) fn deliver(&self, stream: u32, body: Body) {
+        let sender = self.0.waiting.borrow_mut().remove(&stream);
+        if let Some(sender) = sender {
+            // The task may have timed out.
+            _ = sender.put(body);
+        }
+    }
+}
+
+/// A client's connection, for a task.
+#[derive(Clone)]
+pub struct Connection {
+    calls: PayloadCalls,
+    conn: ConnKey,
+}
+
+impl fmt::Debug for Connection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.conn.fmt(f)
+    }
+}
+
+impl Connection {
+    fn send(&self, stream: u32, output: Output) {
+        self.calls.0.output.borrow_mut().push_back((self.conn, stream, output));
+        self.calls.0.core_waker.wake_if_asleep();
+    }
+
+    /// Responds to the request on `stream`. An `errorCode` of 503 is delayed, as elsewhere.
+    pub fn respond(&self, stream: u32, body: Body) {
+        self.send(stream, Output::Response(body));
+    }
+
+    /// Passes a request to the shard as if this connection had sent it, without checking
+    /// permissions. The connection is closed when `user` is revoked. `None` after a timeout.
+    pub async fn call(&self, user: Option<Subject>, request: Request<'static>) -> Option<Body> {
+        let shared = &self.calls.0;
+        let stream = shared.last_stream.get().checked_add(2).unwrap_or(2);
+        shared.last_stream.set(stream);
+        let (sender, response) = once();
+        shared.waiting.borrow_mut().insert(stream, sender);
+        self.send(stream, Output::Call(user, Box::new(request)));
+        let response = within(CALL_TIMEOUT, response).await;
+        shared.waiting.borrow_mut().remove(&stream);
+        response?.ok()
+    }
+}

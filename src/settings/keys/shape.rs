@@ -1,0 +1,64 @@
+//! The types and ranges of values.
+
+/// The type and range of a value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shape {
+    /// `true` or `false`.
+    Flag,
+    /// A whole number with its unit.
+    Whole { min: u64, max: u64, unit: &'static str },
+    /// A number from 0 to 1.
+    Share,
+    /// One of these words.
+    OneOf(&'static [&'static str]),
+    /// Any text; the code that uses the value checks it further.
+    Text(&'static str),
+}
+
+impl Shape {
+    /// The allowed values, for `--help` and error messages.
+    pub fn allowed(self) -> String {
+        match self {
+            Shape::Flag => "true or false".to_owned(),
+            Shape::Whole { min, max, unit: "" } => format!("a whole number, {min} to {max}"),
+            Shape::Whole { min, max, unit } => format!("whole {unit}, {min} to {max}"),
+            Shape::Share => "a number from 0 to 1".to_owned(),
+            Shape::OneOf(words) => {
+                let shown: Vec<_> = words.iter().map(|word| quoted(word)).collect();
+                format!("one of {}", shown.join(", "))
+            }
+            Shape::Text(what) => what.to_owned(),
+        }
+    }
+
+    /// The error message for a value that does not fit.
+    pub fn invalid(self) -> String {
+        format!("invalid value; allowed: {}", self.allowed())
+    }
+
+    /// Whether a value has this type and range.
+    pub fn fits(self, value: &str) -> bool {
+        match self {
+            Shape::Flag => flag(value).is_some(),
+            Shape::Whole { min, max, .. } => {
+                value.parse::<u64>().is_ok_and(|number| (min..=max).contains(&number))
+            }
+            Shape::Share => value.parse::<f32>().is_ok_and(|share| (0.0..=1.0).contains(&share)),
+            Shape::OneOf(words) => words.iter().any(|word| word.eq_ignore_ascii_case(value)),
+            Shape::Text(_) => true,
+        }
+    }
+}
+
+fn quoted(word: &str) -> &str {
+    if word.is_empty() { "\"\"" } else { word }
+}
+
+/// Parses a boolean with the words that Spring accepts.
+pub fn flag(value: &str) -> Option<bool> {
+    match value.to_ascii_lowercase().as_str() {
+        "true" | "on" | "yes" | "1" => Some(true),
+        "false" | "off" | "no" | "0" => Some(false),
+        _ => None,
+    }
+}

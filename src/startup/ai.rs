@@ -1,0 +1,34 @@
+//! Starts the AI registry, if the build has the feature and it is enabled.
+
+use crate::settings::Settings;
+use nacre_api::http_api::Api;
+use nacre_node::reactor::turn::Turn;
+use nacre_node::telemetry::metrics::Shape;
+
+/// Adds the registry's routes. Call it before the metrics and the cores are created.
+pub(super) fn install(settings: &Settings) {
+    #[cfg(feature = "ai")]
+    if let Some(ai) = &settings.ai {
+        nacre_ai::install(&ai.registry);
+    }
+    _ = settings;
+}
+
+/// Adds the registry's counters.
+pub(super) fn counted(settings: &Settings, shape: Shape) -> Shape {
+    #[cfg(feature = "ai")]
+    if settings.has_ai() {
+        return shape.with(nacre_ai::metrics::tallied());
+    }
+    _ = settings;
+    shape
+}
+
+/// Serves the registry's gRPC requests on this core.
+pub(super) fn serve_grpc(turn: &Turn, api: &Api) {
+    #[cfg(feature = "ai")]
+    if api.has_ai() {
+        nacre_ai::serve_grpc(turn.core_state.task_calls.payloads(), api.backend());
+    }
+    _ = (turn, api);
+}

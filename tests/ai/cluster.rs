@@ -1,0 +1,146 @@
+//! Concurrent writers on three nodes, and nodes that are killed during writes.
+
+use crate::lifecycle::Prompt;
+use crate::support::*;
+use serde_json::Value;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::thread;
+
+/// Sends a request until it has an outcome, as a client does after 503 or a lost connection.
+fn settle(http: &Http, method: &str, operation: &str, fields: Fields<'_>) -> u16 {
+    let (path, mut status) = (format!("/v3/admin/ai/prompt{operation}"), 503);
+    until("the request has an outcome", || {
+        status = http.try_send(method, &path, fields).map_or(503, |reply| reply.status);
+        status != 503
+    });
+    status
+}
+
+fn release(http: &Http, key: &str, version: &str, template: &str) -> u16 {
+    settle(http, "POST", "", &[("promptKey", key), ("version", version), ("template", template)])
+}
+
+/// Runs `work` with the index and a client of each node, concurrently.
+fn on_each<T: Send>(nodes: &[Http], work: impl Fn(usize, &Http) -> T + Sync) -> Vec<T> {
+    let work = &work;
+    thread::scope(|scope| {
+        let spawn = |(index, http)| scope.spawn(move || work(index, http));
+        let threads: Vec<_> = nodes.iter().enumerate().map(spawn).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a writer")).collect()
+    })
+}
+
+/// Asserts that every node serves a version with this template, in both layouts.
+fn assert_served(nodes: &[Http], key: &str, version: &str, template: &str) {
+    for http in nodes {
+        let prompt = Prompt(http, key);
+        assert_eq!(served(http, key, version), template);
+        assert_eq!(prompt.projected(version).as_deref(), Some(template), "{key} {version}");
+        assert_eq!(prompt.mirrored(), prompt.latest());
+        assert_eq!(prompt.record()["pending"], Value::Null);
+    }
+}
+
+/// The template of a published version. The write before it waits until the node is current.
+fn served(http: &Http, key: &str, version: &str) -> String {
+    assert_eq!(settle(http, "POST", "/publish", &[("promptKey", key), ("version", version)]), 200);
+    let prompt = Prompt(http, key).query(&[("version", version)]).expect(version);
+    prompt["template"].as_str().expect("a template").to_owned()
+}
+
+fn one_writer_of_a_version_wins(nodes: &[Http]) {
+    for version in ["1", "2", "3"] {
+        let statuses =
+            on_each(nodes, |index, http| release(http, "race", version, &format!("node {index}")));
+        let template = served(&nodes[0], "race", version);
+        for (index, status) in statuses.into_iter().enumerate() {
+            // The winner gets 409 too if it had to repeat a request that was complete.
+            let is_winner = template == format!("node {index}");
+            assert!(status == 409 || status == 200 && is_winner, "{index}: {status}, {template}");
+        }
+        assert_served(nodes, "race", version, &template);
+    }
+}
+
+fn a_draft_update_never_changes_a_published_version(nodes: &[Http]) {
+    for version in ["1", "2", "3"] {
+        let draft = [("promptKey", "edit"), ("targetVersion", version), ("template", "initial")];
+        assert!(matches!(settle(&nodes[0], "POST", "/draft", &draft), 200 | 409));
+        let outcomes = on_each(&nodes[..2], |index, http| {
+            if index == 0 {
+                let fields = [("promptKey", "edit"), ("version", version)];
+                assert_eq!(settle(http, "POST", "/submit", &fields), 200);
+                return Some(served(http, "edit", version));
+            }
+            let fields = [("promptKey", "edit"), ("template", "updated")];
+            let status = settle(http, "PUT", "/draft", &fields);
+            assert!(matches!(status, 200 | 404), "{status}");
+            (status == 200).then(|| "updated".to_owned())
+        });
+        for template in outcomes.iter().flatten() {
+            assert_served(nodes, "edit", version, template);
+        }
+    }
+}
+
+fn a_deletion_never_removes_a_later_version(nodes: &[Http]) {
+    assert!(matches!(release(&nodes[0], "reused", "1", "first"), 200 | 409));
+    for round in 0..3 {
+        let (template, is_deleted) = (format!("round {round}"), AtomicBool::new(false));
+        let was_repeated = on_each(&nodes[..2], |index, http| {
+            if index == 1 {
+                until("the version is released again", || {
+                    let is_free = is_deleted.load(SeqCst);
+                    release(http, "reused", "1", &template) == 200 || is_free
+                });
+                return false;
+            }
+            let was_repeated = Prompt(http, "reused").send("DELETE", "", &[]).status != 200;
+            if was_repeated {
+                settle(http, "DELETE", "", &[("promptKey", "reused")]);
+            }
+            is_deleted.store(true, SeqCst);
+            was_repeated
+        });
+        // After an election, the second deletion may have come last.
+        if was_repeated[0] {
+            release(&nodes[1], "reused", "1", &template);
+        }
+        assert_served(nodes, "reused", "1", &template);
+    }
+}
+
+fn versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
+    const VERSIONS: usize = 4;
+    let done = AtomicUsize::new(0);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            on_each(nodes, |index, http| {
+                for number in 0..VERSIONS {
+                    let version = format!("{index}.{number}.0");
+                    // 409: the first attempt was complete, and only its response was lost.
+                    assert!(matches!(release(http, "killed", &version, &version), 200 | 409));
+                    done.fetch_add(1, SeqCst);
+                }
+            })
+        });
+        until("some versions are acknowledged", || done.load(SeqCst) >= VERSIONS);
+        cluster.servers.iter_mut().for_each(|server| server.kill());
+        cluster.servers.iter_mut().for_each(|server| server.begin_again());
+        cluster.servers.iter_mut().for_each(|server| server.wait());
+    });
+    for (index, number) in (0..3).flat_map(|index| (0..VERSIONS).map(move |it| (index, it))) {
+        let version = format!("{index}.{number}.0");
+        assert_served(nodes, "killed", &version, &version);
+    }
+}
+
+#[test]
+fn concurrent_writes_and_kills_lose_nothing() {
+    let mut cluster = Fixture::cluster(&[]);
+    let nodes: Vec<Http> = (0..3).map(|node| cluster.admin(node)).collect();
+    one_writer_of_a_version_wins(&nodes);
+    a_draft_update_never_changes_a_published_version(&nodes);
+    a_deletion_never_removes_a_later_version(&nodes);
+    versions_survive_kills(&mut cluster, &nodes);
+}

@@ -1,0 +1,179 @@
+//! The lifecycle that all resource types share, with prompts as the example.
+
+use crate::support::*;
+use serde_json::{Value, json};
+
+/// A prompt, as one client sees it.
+pub struct Prompt<'a>(pub &'a Http, pub &'a str);
+
+impl Prompt<'_> {
+    pub fn send(&self, method: &str, operation: &str, fields: Fields<'_>) -> Reply {
+        let fields = [&[("promptKey", self.1)], fields].concat();
+        self.0.send(method, &format!("/v3/admin/ai/prompt{operation}"), &fields)
+    }
+
+    pub fn draft(&self, version: &str, template: &str) -> Reply {
+        self.send("POST", "/draft", &[("targetVersion", version), ("template", template)])
+    }
+
+    pub fn apply(&self, transition: &str, version: &str) -> Reply {
+        self.send("POST", &format!("/{transition}"), &[("version", version)])
+    }
+
+    /// Publishes a version in one step.
+    pub fn release(&self, version: &str, template: &str) -> Reply {
+        self.send("POST", "", &[("version", version), ("template", template)])
+    }
+
+    /// What a client receives; `None` for 404.
+    #[track_caller]
+    pub fn query(&self, fields: Fields<'_>) -> Option<Value> {
+        let fields = [&[("promptKey", self.1)], fields].concat();
+        let reply = self.0.get("/v3/client/ai/prompt", &fields);
+        (reply.status != 404).then(|| reply.data())
+    }
+
+    /// The template of the latest version.
+    #[track_caller]
+    pub fn latest(&self) -> Option<String> {
+        self.query(&[]).map(|prompt| template(&prompt))
+    }
+
+    /// The template of the latest version in Nacos' layout.
+    pub fn mirrored(&self) -> Option<String> {
+        self.template_in("nacos-ai-prompt", &format!("{}.json", self.1))
+    }
+
+    /// The template of a version in Nacos' layout.
+    pub fn projected(&self, version: &str) -> Option<String> {
+        self.template_in(&self.group(version), "content.json")
+    }
+
+    pub fn group(&self, version: &str) -> String {
+        let hex = |text: &str| text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
+        format!("prompt__enc.{}__enc.{}", hex(self.1), hex(version))
+    }
+
+    fn template_in(&self, group: &str, data_id: &str) -> Option<String> {
+        self.0.config(group, data_id).map(|json| template(&serde_json::from_str(&json).unwrap()))
+    }
+
+    pub fn record(&self) -> Value {
+        let json = self.0.config("nacre-ai-record", &format!("prompt.{}.json", self.1));
+        serde_json::from_str(&json.expect("a record")).unwrap()
+    }
+
+    /// The number of configs that hold its contents.
+    pub fn blob_parts(&self) -> u64 {
+        let data_id = format!("prompt.{}.*", self.1);
+        let fields = [("groupName", "nacre-ai-content"), ("dataId", &data_id), ("search", "blur")];
+        self.0.get("/v3/admin/cs/config/list", &fields).data()["totalCount"].as_u64().unwrap()
+    }
+}
+
+fn template(prompt: &Value) -> String {
+    prompt["template"].as_str().expect("a template").to_owned()
+}
+
+#[test]
+fn a_draft_is_invisible_until_it_is_submitted() {
+    let http = shared().admin(0);
+    let prompt = Prompt(&http, "life-draft");
+    assert_eq!(prompt.draft("1.0.0", "first").data(), "1.0.0");
+    assert_eq!(prompt.draft("1.0.1", "another").status, 409);
+    prompt.send("PUT", "/draft", &[("template", "second")]).data();
+    assert_eq!(prompt.query(&[("version", "1.0.0")]), None);
+    assert_eq!((prompt.mirrored(), prompt.projected("1.0.0")), (None, None));
+    assert_eq!(prompt.blob_parts(), 1, "the replaced content is removed");
+    for transition in ["publish", "online", "offline"] {
+        assert_eq!(prompt.apply(transition, "1.0.0").status, 400, "{transition}");
+    }
+    assert_eq!(prompt.send("POST", "/submit", &[]).data(), "1.0.0");
+    for found in [prompt.latest(), prompt.mirrored(), prompt.projected("1.0.0")] {
+        assert_eq!(found.as_deref(), Some("second"));
+    }
+    // nacos-cli publishes after it has submitted.
+    prompt.apply("publish", "1.0.0").data();
+    assert_eq!(prompt.send("POST", "/submit", &[]).status, 404, "there is no draft");
+    assert_eq!(prompt.apply("redraft", "1.0.0").status, 400);
+    assert_eq!(prompt.send("PUT", "/draft", &[("template", "third")]).status, 404);
+    assert_eq!(prompt.release("1.0.0", "third").status, 409);
+    assert_eq!(prompt.latest().as_deref(), Some("second"));
+}
+
+#[test]
+fn latest_follows_publications_and_falls_back_to_the_greatest_version() {
+    let http = shared().admin(0);
+    let prompt = Prompt(&http, "life-latest");
+    for version in ["1.10.0", "1.9.0", "1.2.0"] {
+        prompt.draft(version, version).data();
+        prompt.apply("force-publish", version).data();
+    }
+    for (transition, version, latest) in [
+        ("publish", "1.9.0", Some("1.2.0")),
+        ("offline", "1.2.0", Some("1.10.0")),
+        ("offline", "1.10.0", Some("1.9.0")),
+        ("offline", "1.9.0", None),
+        ("online", "1.2.0", Some("1.2.0")),
+    ] {
+        prompt.apply(transition, version).data();
+        assert_eq!(prompt.latest().as_deref(), latest, "{transition} {version}");
+        assert_eq!(prompt.mirrored().as_deref(), latest, "{transition} {version}");
+    }
+    assert_eq!(prompt.query(&[("version", "1.9.0")]), None);
+    assert_eq!(prompt.projected("1.9.0").as_deref(), Some("1.9.0"), "offline content is kept");
+    prompt.send("PUT", "/status", &[("enabled", "false")]).data();
+    assert_eq!((prompt.latest(), prompt.mirrored()), (None, None));
+    prompt.send("POST", "/online", &[]).data();
+    assert_eq!(prompt.latest().as_deref(), Some("1.2.0"));
+}
+
+#[test]
+fn labels_name_published_versions_and_never_move_latest() {
+    let http = shared().admin(0);
+    let prompt = Prompt(&http, "life-labels");
+    prompt.release("1.0.0", "one").data();
+    prompt.release("2.0.0", "two").data();
+    prompt.draft("3.0.0", "three").data();
+    let set = |labels: Value| prompt.send("PUT", "/labels", &[("labels", &labels.to_string())]);
+    set(json!({ "stable": "1.0.0", "latest": "1.0.0" })).data();
+    assert_eq!(prompt.query(&[("label", "stable")]).unwrap()["template"], "one");
+    assert_eq!(set(json!({ "next": "3.0.0" })).status, 400);
+    assert_eq!(set(json!({ "next": "4.0.0" })).status, 404);
+    assert_eq!(set((0..65).map(|index| (format!("l{index}"), "1.0.0")).collect()).status, 400);
+    assert!(http.metric(r#"nacre_ai_limits_total{limit="labels"}"#) > 0);
+    assert_eq!(prompt.record()["labels"], json!({ "stable": "1.0.0", "latest": "2.0.0" }));
+    set(json!({})).data();
+    assert_eq!(prompt.query(&[("label", "stable")]), None);
+}
+
+#[test]
+fn metadata_is_limited() {
+    let http = shared().admin(0);
+    let prompt = Prompt(&http, "life-metadata");
+    prompt.release("1.0.0", "one").data();
+    prompt.send("PUT", "/biz-tags", &[("bizTags", "a, b")]).data();
+    let reply = prompt.send("PUT", "/description", &[("description", &"x".repeat(1 << 20))]);
+    assert_eq!(reply.status, 413, "{reply:?}");
+    assert!(http.metric(r#"nacre_ai_limits_total{limit="record_bytes"}"#) > 0);
+    let record = prompt.record();
+    assert_eq!((&record["bizTags"], &record["description"]), (&json!(["a", "b"]), &json!("")));
+    assert_eq!(prompt.release(&"1".repeat(65), "long").status, 400);
+}
+
+#[test]
+fn a_deleted_resource_leaves_only_a_tombstone_and_its_name_is_free() {
+    let http = shared().admin(0);
+    let prompt = Prompt(&http, "life-delete");
+    prompt.release("1.0.0", "one").data();
+    prompt.draft("2.0.0", "two").data();
+    prompt.send("DELETE", "/draft", &[]).data();
+    assert_eq!((prompt.blob_parts(), prompt.latest().as_deref()), (1, Some("one")));
+    prompt.send("DELETE", "", &[]).data();
+    assert_eq!((prompt.latest(), prompt.mirrored(), prompt.projected("1.0.0")), (None, None, None));
+    assert_eq!((prompt.blob_parts(), &prompt.record()["versions"]), (0, &json!([])));
+    assert_eq!(prompt.send("GET", "/list", &[]).data()["totalCount"], 0);
+    assert_eq!(prompt.send("DELETE", "", &[]).status, 404);
+    prompt.release("1.0.0", "again").data();
+    assert_eq!(prompt.projected("1.0.0").as_deref(), Some("again"));
+}

@@ -1,0 +1,140 @@
+//! The stored format, interrupted writes, damaged records, quotas and the config API.
+
+use crate::lifecycle::Prompt;
+use crate::support::*;
+use serde_json::{Value, json};
+
+const FIXTURE: &str = include_str!("../../src/ai/testdata/record.json");
+
+/// Stores the fixture under a name. It is the state of a write that stopped after its commit:
+/// version 1.0.0 is not in Nacos' layout yet, and the deleted 0.9.0 still is.
+fn interrupted<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
+    // The last blob belongs to a write that stopped before its commit.
+    for (id, template) in [("a0", "Hi"), ("a1", "Hello"), ("a2", "Hello again"), ("ff", "Orphan")] {
+        let time = if id == "ff" { 1_000 } else { 1_790_000_000_000_u64 };
+        let data_id = format!("prompt.{name}.{time}-00000000000000{id}.0");
+        let content = format!(r#"{{"template":"{template}","variables":[]}}"#);
+        http.set_config("nacre-ai-content", &data_id, &content);
+    }
+    let prompt = Prompt(http, name);
+    http.set_config(&prompt.group("0.9.0"), "content.json", r#"{"template":"Hi"}"#);
+    let record = FIXTURE.replace("fixture", name);
+    http.set_config("nacre-ai-record", &format!("prompt.{name}.json"), &record);
+    prompt
+}
+
+#[test]
+fn a_repeated_request_completes_an_interrupted_one() {
+    let http = shared().admin(0);
+    type Request = fn(&Prompt<'_>) -> Reply;
+    let requests: [(&str, Request); 2] = [
+        ("store-release", |prompt| prompt.release("1.0.0", "Hello")),
+        ("store-submit", |prompt| prompt.apply("submit", "1.0.0")),
+    ];
+    for (name, repeat) in requests {
+        let prompt = interrupted(&http, name);
+        assert_eq!(prompt.latest().as_deref(), Some("Hello"), "the commit alone makes it visible");
+        assert_eq!(prompt.query(&[("version", "0.9.0")]), None);
+        assert_eq!(prompt.release("1.0.0", "Other content").status, 409);
+        repeat(&prompt).data();
+        assert_eq!(prompt.projected("1.0.0").as_deref(), Some("Hello"));
+        assert_eq!(prompt.mirrored().as_deref(), Some("Hello"));
+        assert_eq!((prompt.projected("0.9.0"), prompt.projected("1.1.0")), (None, None));
+        assert_eq!((prompt.blob_parts(), &prompt.record()["pending"]), (2, &Value::Null));
+        assert_eq!(prompt.release("1.0.0", "Hello").status, 409, "nothing is interrupted now");
+    }
+}
+
+#[test]
+fn an_unreadable_record_is_reported_and_never_overwritten() {
+    let http = shared().admin(0);
+    let newer = FIXTURE.replace(r#""schemaVersion": 1"#, r#""schemaVersion": 2"#);
+    for (name, content, reason) in [
+        ("store-damaged", "{\"schemaVersion\":1,", "EOF"),
+        ("store-newer", &*newer, "schema version 2"),
+        ("store-misplaced", FIXTURE, "does not match"),
+    ] {
+        let (prompt, data_id) = (Prompt(&http, name), format!("prompt.{name}.json"));
+        http.set_config("nacre-ai-record", &data_id, content);
+        for reply in [
+            prompt.send("GET", "/governance", &[]),
+            prompt.release("1.0.0", "new"),
+            prompt.send("DELETE", "", &[]),
+        ] {
+            assert_eq!(reply.status, 500, "{reply:?}");
+            assert!(reply.text().contains(&data_id) && reply.text().contains(reason), "{reply:?}");
+        }
+        assert_eq!(http.config("nacre-ai-record", &data_id).as_deref(), Some(content));
+        assert_eq!(prompt.send("GET", "/list", &[]).data()["totalCount"], 0);
+    }
+    assert!(http.metric("nacre_ai_unreadable_total") >= 9);
+}
+
+#[test]
+fn altered_content_is_not_served_and_can_be_deleted() {
+    let http = shared().admin(0);
+    let prompt = Prompt(&http, "store-altered");
+    prompt.release("1.0.0", "original").data();
+    let id = prompt.record()["versions"][0]["content"]["id"].take();
+    let data_id = format!("prompt.store-altered.{}.0", id.as_str().unwrap());
+    http.set_config("nacre-ai-content", &data_id, r#"{"template":"altered","variables":[]}"#);
+    let reply = http.get("/v3/client/ai/prompt", &[("promptKey", prompt.1)]);
+    assert!(reply.status == 500 && reply.text().contains("checksum mismatch"), "{reply:?}");
+    prompt.send("DELETE", "", &[]).data();
+    assert_eq!((prompt.latest(), prompt.blob_parts()), (None, 0));
+}
+
+#[test]
+fn content_is_split_into_parts_that_may_be_blank() {
+    let http = shared().admin(0);
+    let prompt = Prompt(&http, "store-large");
+    let template = format!("é{}é", " ".repeat((2 << 20) + 100));
+    prompt.draft("1.0.0", &template).data();
+    assert_eq!(prompt.blob_parts(), 3);
+    assert!(prompt.send("GET", "/version", &[("version", "1.0.0")]).data()["template"] == template);
+}
+
+#[test]
+fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
+    let node = Fixture::node(&["isCapacityLimitCheck=true", "defaultTenantQuota=5"]);
+    let http = node.admin(0);
+    let prompt = Prompt(&http, "quota");
+    // The record, the content, the version and the mirror.
+    prompt.release("1.0.0", "one").data();
+    assert_eq!(prompt.release("2.0.0", &"x".repeat(200_000)).status, 413);
+    let reply = prompt.release("2.0.0", "two");
+    assert!(reply.status == 400 && reply.text().contains("repeat the request"), "{reply:?}");
+    assert_eq!(prompt.mirrored().as_deref(), Some("one"), "the index is written last");
+    let other = Prompt(&http, "other").draft("1.0.0", "rejected");
+    assert!(other.text().contains("limit exceeded"), "{other:?}");
+    prompt.send("DELETE", "", &[]).data();
+    Prompt(&http, "other").release("1.0.0", "fits").data();
+}
+
+#[test]
+fn config_lists_hide_the_internal_groups_unless_asked() {
+    let http = shared().admin(0);
+    let namespace = ("namespaceId", "store-lists");
+    let release = [namespace, ("version", "1"), ("template", "text")];
+    Prompt(&http, "listed").send("POST", "", &release).data();
+    let own = [namespace, ("groupName", "skill_tree"), ("dataId", "own.json"), ("content", "text")];
+    http.post("/v3/admin/cs/config", &own).data();
+    let groups = |filter: Fields<'_>| {
+        let fields = [&[namespace, ("search", "blur")], filter].concat();
+        let page = http.get("/v3/admin/cs/config/list", &fields).data();
+        let items = page["pageItems"].as_array().unwrap();
+        assert_eq!(page["totalCount"], json!(items.len()));
+        let mut groups: Vec<String> =
+            items.iter().map(|item| item["groupName"].as_str().unwrap().to_owned()).collect();
+        groups.sort();
+        groups
+    };
+    // One filter for each kind of search.
+    for filter in
+        [("dataId", ""), ("groupName", "*r*"), ("dataId", "*.json"), ("configDetail", "text")]
+    {
+        assert_eq!(groups(&[filter]), ["nacos-ai-prompt", "skill_tree"], "{filter:?}");
+    }
+    assert_eq!(groups(&[("includeInternal", "true")]).len(), 5);
+    assert_eq!(groups(&[("groupName", "nacre-ai-record")]), ["nacre-ai-record"]);
+}

@@ -1,0 +1,336 @@
+//! Servers with authentication, and clients of their HTTP and gRPC ports.
+
+pub use crate::wait::{WAIT, until};
+
+use crate::server::{Directory, Server, free_port};
+use nacre_client::{Client, Profile};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+pub const PASSWORD: &str = "first-secret";
+
+/// Larger bodies are sent after `100 Continue`, so that a rejection is not lost to a TCP reset.
+const EAGER_BYTES_MAX: usize = 64 * 1024;
+
+pub type Fields<'a> = &'a [(&'a str, &'a str)];
+
+pub struct Fixture {
+    pub servers: Vec<Server>,
+    /// The console port and the registry port of each node.
+    ports: Vec<[u16; 2]>,
+    token: String,
+    /// Set for the shared fixture, which its clients keep alive.
+    this: Weak<Fixture>,
+    _home: Directory,
+}
+
+/// One node for all tests that run at the same time. Its registry port is open.
+pub fn shared() -> Arc<Fixture> {
+    static SHARED: Mutex<Weak<Fixture>> = Mutex::new(Weak::new());
+    let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+    shared.upgrade().unwrap_or_else(|| {
+        let registry =
+            ["nacos.ai.mcp.registry.enabled=true", "nacos.ai.skill.registry.enabled=true"];
+        let fixture = Fixture::node(&registry);
+        let fixture = Arc::new_cyclic(|this| Fixture { this: this.clone(), ..fixture });
+        *shared = Arc::downgrade(&fixture);
+        fixture
+    })
+}
+
+impl Fixture {
+    pub fn node(settings: &[&str]) -> Self {
+        Self::start(1, settings)
+    }
+
+    pub fn cluster(settings: &[&str]) -> Self {
+        Self::start(3, settings)
+    }
+
+    fn start(count: usize, settings: &[&str]) -> Self {
+        let home = Directory::new("ai");
+        let http_ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
+        let ports: Vec<_> = (0..count).map(|_| [free_port(), free_port()]).collect();
+        let mut common = vec!["nacos.core.auth.enabled=true".to_owned()];
+        common.push("nacos.deployment.type=merged".to_owned());
+        if count > 1 {
+            let secret = home.path().join("secret");
+            std::fs::write(&secret, "the secret of all members\n").expect("write the secret");
+            let members: Vec<_> = http_ports.iter().map(|it| format!("127.0.0.1:{it}")).collect();
+            common.push(format!("nacos.member.list={}", members.join(",")));
+            common.push(format!("nacre.cluster.secret.file={}", secret.display()));
+        }
+        let begin = |(port, [console, registry]): (&u16, &[u16; 2])| {
+            let own = [
+                format!("nacos.console.port={console}"),
+                format!("nacos.ai.registry.port={registry}"),
+            ];
+            let all = common.iter().chain(&own).map(String::as_str).chain(settings.iter().copied());
+            Server::begin_on(*port, &all.flat_map(|setting| ["-D", setting]).collect::<Vec<_>>())
+        };
+        let mut servers: Vec<Server> = http_ports.iter().zip(&ports).map(begin).collect();
+        servers.iter_mut().for_each(Server::wait);
+        let mut fixture =
+            Self { servers, ports, token: String::new(), this: Weak::new(), _home: home };
+        let first = fixture.anonymous(0);
+        until("the first administrator is created", || {
+            first.post("/v3/auth/user/admin", &[("password", PASSWORD)]).status != 503
+        });
+        fixture.token = first.login("nacos", PASSWORD);
+        for node in 0..count {
+            let admin = fixture.admin(node);
+            until("every node accepts the token", || {
+                admin.get("/v3/admin/core/namespace/list", &[]).status == 200
+            });
+        }
+        fixture
+    }
+
+    pub fn anonymous(&self, node: usize) -> Http {
+        Http {
+            port: self.servers[node].http_port(),
+            grpc_address: self.servers[node].grpc_address(),
+            context_path: "/nacos",
+            headers: Vec::new(),
+            fixture: self.this.upgrade(),
+        }
+    }
+
+    pub fn admin(&self, node: usize) -> Http {
+        self.anonymous(node).with_header("accessToken", &self.token)
+    }
+
+    /// The administrator on the console port.
+    pub fn console(&self, node: usize) -> Http {
+        Http { port: self.ports[node][0], context_path: "", ..self.admin(node) }
+    }
+
+    pub fn registry(&self, node: usize) -> Http {
+        Http { port: self.ports[node][1], context_path: "", ..self.anonymous(node) }
+    }
+
+    /// Creates a user with these resources and actions.
+    pub fn user(&self, node: usize, name: &str, permissions: Fields<'_>) -> Http {
+        let (admin, role) = (self.admin(node), format!("role-{name}"));
+        admin.post("/v3/auth/user", &[("username", name), ("password", PASSWORD)]).data();
+        admin.post("/v3/auth/role", &[("role", &role), ("username", name)]).data();
+        for (resource, action) in permissions {
+            let fields = [("role", &*role), ("resource", resource), ("action", action)];
+            admin.post("/v3/auth/permission", &fields).data();
+        }
+        let anonymous = self.anonymous(node);
+        anonymous.with_header("accessToken", &anonymous.login(name, PASSWORD))
+    }
+}
+
+#[derive(Clone)]
+pub struct Http {
+    pub port: u16,
+    grpc_address: SocketAddr,
+    context_path: &'static str,
+    headers: Vec<(String, String)>,
+    fixture: Option<Arc<Fixture>>,
+}
+
+fn encoded(fields: Fields<'_>) -> String {
+    let pair = |(name, value): &(&str, &str)| {
+        format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC))
+    };
+    fields.iter().map(pair).collect::<Vec<_>>().join("&")
+}
+
+impl Http {
+    pub fn with_header(&self, name: &str, value: &str) -> Self {
+        let mut http = self.clone();
+        http.headers.push((name.to_owned(), value.to_owned()));
+        http
+    }
+
+    fn login(&self, user: &str, password: &str) -> String {
+        let mut token = None;
+        until("the user can log in", || {
+            let reply =
+                self.post("/v3/auth/user/login", &[("username", user), ("password", password)]);
+            assert!(matches!(reply.status, 200 | 503), "{reply:?}");
+            token = reply.json()["accessToken"].as_str().map(str::to_owned);
+            token.is_some()
+        });
+        token.expect("a token")
+    }
+
+    pub fn get(&self, path: &str, fields: Fields<'_>) -> Reply {
+        self.send("GET", path, fields)
+    }
+
+    pub fn post(&self, path: &str, fields: Fields<'_>) -> Reply {
+        self.send("POST", path, fields)
+    }
+
+    pub fn put(&self, path: &str, fields: Fields<'_>) -> Reply {
+        self.send("PUT", path, fields)
+    }
+
+    pub fn delete(&self, path: &str, fields: Fields<'_>) -> Reply {
+        self.send("DELETE", path, fields)
+    }
+
+    pub fn send(&self, method: &str, path: &str, fields: Fields<'_>) -> Reply {
+        self.try_send(method, path, fields)
+            .unwrap_or_else(|error| panic!("{method} {path}: {error}"))
+    }
+
+    /// Sends the fields as a form with POST and PUT, and in the query otherwise.
+    pub fn try_send(&self, method: &str, path: &str, fields: Fields<'_>) -> io::Result<Reply> {
+        const FORM: &str = "application/x-www-form-urlencoded";
+        match (method, encoded(fields)) {
+            ("POST" | "PUT", form) => self.exchange(method, path, FORM, form.as_bytes()),
+            (_, query) if query.is_empty() => self.exchange(method, path, FORM, b""),
+            (_, query) => self.exchange(method, &format!("{path}?{query}"), FORM, b""),
+        }
+    }
+
+    pub fn upload(&self, path: &str, fields: Fields<'_>, file_name: &str, file: &[u8]) -> Reply {
+        const PART: &str = "--nacre-test-boundary\r\ncontent-disposition: form-data; name=";
+        let mut body = Vec::new();
+        for (name, value) in fields {
+            write!(body, "{PART}\"{name}\"\r\n\r\n{value}\r\n").expect("memory");
+        }
+        write!(body, "{PART}\"file\"; filename=\"{file_name}\"\r\n\r\n").expect("memory");
+        body.extend_from_slice(file);
+        body.extend_from_slice(b"\r\n--nacre-test-boundary--\r\n");
+        let content_type = "multipart/form-data; boundary=nacre-test-boundary";
+        self.exchange("POST", path, content_type, &body).expect("a response")
+    }
+
+    fn exchange(&self, method: &str, target: &str, kind: &str, body: &[u8]) -> io::Result<Reply> {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
+        stream.set_read_timeout(Some(WAIT))?;
+        let mut request = format!(
+            "{method} {}{target} HTTP/1.1\r\nhost: 127.0.0.1:{}\r\nconnection: close\r\n\
+             content-type: {kind}\r\ncontent-length: {}\r\n",
+            self.context_path,
+            self.port,
+            body.len()
+        );
+        request.extend(self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")));
+        let mut head = None;
+        if body.len() > EAGER_BYTES_MAX {
+            stream.write_all(format!("{request}expect: 100-continue\r\n\r\n").as_bytes())?;
+            head = Some(read_head(&mut stream)?).filter(|head| !head.starts_with("HTTP/1.1 100"));
+            if head.is_none() {
+                stream.write_all(body)?;
+            }
+        } else {
+            stream.write_all(&[request.as_bytes(), b"\r\n", body].concat())?;
+        }
+        let head = head.map_or_else(|| read_head(&mut stream), Ok)?;
+        let status = head[9..12].parse().expect("a status");
+        let mut reply = Reply { status, head, body: Vec::new() };
+        let length = reply.header("content-length").map_or(0, |it| it.parse().expect("a length"));
+        reply.body.resize(length, 0);
+        stream.read_exact(&mut reply.body)?;
+        Ok(reply)
+    }
+
+    /// The content of a config in the default namespace.
+    pub fn config(&self, group: &str, data_id: &str) -> Option<String> {
+        let reply = self.get("/v1/cs/configs", &[("group", group), ("dataId", data_id)]);
+        assert!(matches!(reply.status, 200 | 404), "{reply:?}");
+        (reply.status == 200).then(|| reply.text().to_owned())
+    }
+
+    pub fn set_config(&self, group: &str, data_id: &str, content: &str) {
+        let fields = [("groupName", group), ("dataId", data_id), ("content", content)];
+        self.post("/v3/admin/cs/config", &fields).data();
+    }
+
+    /// The value of a series in the node's metrics.
+    pub fn metric(&self, series: &str) -> u64 {
+        let reply = self.get("/metrics", &[]);
+        let value =
+            reply.text().lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+        value.unwrap_or_else(|| panic!("no series {series}")).parse().expect("a count")
+    }
+
+    /// A connection of the AI module with the same credentials.
+    pub fn grpc(&self) -> Grpc {
+        let mut profile = Profile::module("ai");
+        profile.headers.extend(self.headers.iter().cloned());
+        self.grpc_with(profile)
+    }
+
+    pub fn grpc_with(&self, profile: Profile) -> Grpc {
+        let mut client = Client::connect(self.grpc_address, profile).expect("connect");
+        client.set_call_timeout(WAIT);
+        Grpc { client, _fixture: self.fixture.clone() }
+    }
+}
+
+fn read_head(stream: &mut TcpStream) -> io::Result<String> {
+    let (mut head, mut byte) = (Vec::new(), [0]);
+    while !head.ends_with(b"\r\n\r\n") {
+        stream.read_exact(&mut byte)?;
+        head.extend(byte);
+    }
+    Ok(String::from_utf8_lossy(&head).into_owned())
+}
+
+pub struct Reply {
+    pub status: u16,
+    pub body: Vec<u8>,
+    head: String,
+}
+
+impl std::fmt::Debug for Reply {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let shown = &self.body[..self.body.len().min(2_000)];
+        write!(f, "{} {}", self.status, String::from_utf8_lossy(shown))
+    }
+}
+
+impl Reply {
+    pub fn text(&self) -> &str {
+        std::str::from_utf8(&self.body).expect("text")
+    }
+
+    #[track_caller]
+    pub fn json(&self) -> Value {
+        let Ok(json) = serde_json::from_slice(&self.body) else { panic!("not JSON: {self:?}") };
+        json
+    }
+
+    /// `code` of the envelope.
+    #[track_caller]
+    pub fn code(&self) -> i64 {
+        let Some(code) = self.json()["code"].as_i64() else { panic!("no envelope: {self:?}") };
+        code
+    }
+
+    /// `data` of the envelope, which must report success.
+    #[track_caller]
+    pub fn data(&self) -> Value {
+        assert_eq!((self.status, self.code()), (200, 0), "{self:?}");
+        self.json()["data"].take()
+    }
+
+    pub fn header(&self, name: &str) -> Option<&str> {
+        let mut fields = self.head.lines().filter_map(|line| line.split_once(": "));
+        fields.find_map(|(key, value)| key.eq_ignore_ascii_case(name).then_some(value))
+    }
+}
+
+pub struct Grpc {
+    pub client: Client,
+    _fixture: Option<Arc<Fixture>>,
+}
+
+impl Grpc {
+    /// Returns the whole response.
+    pub fn call(&self, kind: &str, body: Value) -> Value {
+        let answer = self.client.call_raw(kind, body.to_string().as_bytes(), &[]);
+        answer.expect("a response").json().expect("JSON")
+    }
+}
