@@ -90,9 +90,9 @@ fn registration(cx: &Context) -> Result<Option<Registration>> {
 }
 
 /// Nacos' `AgentCardDetailInfo`.
-async fn query(cx: &Context) -> Result<Value> {
-    let (name, registration) = (cx.required("agentName")?, registration(cx)?);
-    let (resources, wanted) = (Resources::<Agent>::new(cx), optional(cx, "version"));
+async fn query(cx: &Context, wanted: Option<&str>, registration: Option<&str>) -> Result<Value> {
+    let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
+    let registration = registration.map(Registration::parse).transpose()?;
     let record = resources.get(name).await?;
     let version = record.resolve(wanted, None).ok_or_else(|| {
         let version = wanted.unwrap_or("latest");
@@ -108,11 +108,17 @@ async fn query(cx: &Context) -> Result<Value> {
 }
 
 async fn query_rpc(cx: &Context) -> Result<Value> {
-    Ok(json!({"agentCardDetailInfo": query(cx).await?}))
+    let (mut version, mut registration) = (cx.param("version"), cx.param("registrationType"));
+    // `get_agent_card` of the Python SDK 3.2.0 sends each of the two in the other's place.
+    let is_registration = |text: &str| Registration::parse(text).is_ok();
+    if version.is_none_or(is_registration) && !registration.is_some_and(is_registration) {
+        (version, registration) = (registration, version);
+    }
+    Ok(json!({"agentCardDetailInfo": query(cx, version, registration).await?}))
 }
 
 async fn get(cx: &Context) -> Result<Response> {
-    Ok(Response::data(query(cx).await?))
+    Ok(Response::data(query(cx, optional(cx, "version"), optional(cx, "registrationType")).await?))
 }
 
 /// Stores a version that does not exist yet. `check` may reject the agent's current state.

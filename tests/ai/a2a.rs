@@ -100,6 +100,11 @@ fn a_repeated_release_changes_nothing_and_latest_moves_only_on_request() {
     assert_eq!(query(&grpc, name, "")["version"], "3");
     assert_eq!(query(&grpc, name, "1")["latestVersion"], false);
     assert_eq!(try_query(&grpc, name, "4", "")["errorCode"], 404);
+    // The Python SDK swaps the version and the registration type.
+    for (kind, version, expected) in [("", "2", "2"), ("URL", "2", "2"), ("URL", "", "3")] {
+        let response = try_query(&grpc, name, kind, version);
+        assert_eq!(response["agentCardDetailInfo"]["version"], expected);
+    }
 }
 
 #[test]
@@ -201,7 +206,7 @@ fn invalid_cards_and_endpoints_are_rejected() {
         assert_eq!(try_release(&grpc, &card, false)["errorCode"], 400, "{card}");
     }
     assert_eq!(try_query(&grpc, name, "", "")["errorCode"], 404);
-    assert_eq!(try_query(&grpc, name, "", "OTHER")["errorCode"], 400);
+    assert_eq!(try_query(&grpc, name, "1", "OTHER")["errorCode"], 400);
     for (kind, endpoint) in [
         ("registerEndpoint", json!(null)),
         ("registerEndpoint", endpoint("", 81)),
