@@ -148,6 +148,7 @@ pub fn read_record(
     let mut record = Record::new(name);
     namespace.clone_into(&mut record.namespace);
     record.extra.insert("id".to_owned(), id.into());
+    record.enabled = info["enabled"] != false;
     record.description = info["description"].as_str().unwrap_or_default().to_owned();
     (record.create_time, record.update_time) = (stored.created_ms, stored.modified_ms);
     for detail in items(&info["versionDetails"]) {
