@@ -53,7 +53,7 @@ pub fn rpcs() -> Vec<Rpc> {
 
 pub fn routes() -> Vec<Route> {
     let page = "pageNo:i pageSize:i";
-    let content = "&variables &commitMsg";
+    let content = "&variables &commitMsg &description &bizTags";
     let named = [
         Route::client(Get, "/prompt", read::get).parameters("promptKey! version label md5"),
         Route::admin(Delete, "/prompt", write::delete).parameters("promptKey!"),
@@ -64,8 +64,7 @@ pub fn routes() -> Vec<Route> {
         Route::admin(Get, "/prompt/version/download", read::download)
             .parameters("promptKey! version"),
         Route::admin(Post, "/prompt/draft", write::create_draft).large().parameters(
-            format!("&promptKey! &template {content} &basedOnVersion &targetVersion &description &bizTags")
-                .leak(),
+            format!("&promptKey! &template {content} &basedOnVersion &targetVersion").leak(),
         ),
         Route::admin(Put, "/prompt/draft", write::update_draft)
             .large()
@@ -73,7 +72,7 @@ pub fn routes() -> Vec<Route> {
         // The one-step forms of Nacos 3.2.0.
         Route::admin_only(Post, "/prompt", write::publish)
             .large()
-            .parameters(format!("&promptKey! &version! &template! {content} &description &bizTags").leak()),
+            .parameters(format!("&promptKey! &version! &template! {content}").leak()),
         Route::admin_only(Get, "/prompt/metadata", read::describe).parameters("promptKey!"),
         Route::admin_only(Put, "/prompt/metadata", write::update_metadata)
             .parameters("promptKey! description bizTags"),
