@@ -1,5 +1,6 @@
 //! An SDK in a separate process, controlled with JSON lines (README.md beside this file).
 
+mod ai;
 mod config;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -7,6 +7,7 @@
 mod agent;
 #[path = "../process/agent.rs"]
 mod agent_process;
+mod ai;
 mod availability;
 #[path = "../process/certificates.rs"]
 mod certificates;

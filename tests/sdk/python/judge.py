@@ -51,15 +51,23 @@ class Judge:
         self.naming = None
         self.config = None
         self.subscriptions = {}
+        self.ai = None
 
     async def carry_out(self, request):
-        operation = getattr(self, "op_" + request["op"], None)
+        name = "op_" + request["op"]
+        operation = getattr(self, name, None) or getattr(self.ai, name, None)
         if operation is None:
             raise Unsupported
         return await operation(request)
 
     async def op_connect(self, request):
         self.naming = await NacosNamingService.create_naming_service(settings(request))
+
+    async def op_load_ai(self, _request):
+        # Imported on demand: it takes seconds, and only the environment of 3.x has its packages.
+        from ai_judge import AiJudge
+
+        self.ai = AiJudge(settings, say)
 
     async def op_connect_config(self, request):
         self.config = await NacosConfigService.create_config_service(settings(request))

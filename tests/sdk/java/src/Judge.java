@@ -33,6 +33,7 @@ public final class Judge {
 
     private final Map<String, EventListener> listeners = new HashMap<>();
     private final Operations more = Operations.named("ConfigJudge");
+    private final Operations ai = Operations.named("AiJudge");
     private NamingService naming;
 
     public static void main(String[] arguments) throws Exception {
@@ -77,6 +78,9 @@ public final class Judge {
             case "connect":
                 connect(request);
                 return JSON.nullNode();
+            case "connect_ai":
+            case "ai":
+                return ai.carryOut(request);
             case "register":
                 naming.registerInstance(service, group, instance(request));
                 return JSON.nullNode();

@@ -1,0 +1,138 @@
+//! The clients of the AI registry, side by side on three nodes with authentication. Providers use
+//! the first node, the administrator the second and consumers the third.
+
+mod content;
+mod python;
+mod servers;
+
+use std::thread::scope;
+
+use serde_json::{Value, json};
+
+use crate::judge::Judge;
+use crate::nodes::Nodes;
+use crate::prepared::has_sdk;
+use crate::wait::until;
+
+const JAVA_3_1: &str = "java-3.1.1";
+const JAVA_3_2: &str = "java-3.2.1";
+const PYTHON: &str = "python-3.2.0";
+
+const PASSWORD: &str = "the-judges-own";
+const PROVIDERS: usize = 0;
+const ADMINISTRATOR: usize = 1;
+const CONSUMERS: usize = 2;
+
+type Fields<'a> = &'a [(&'a str, &'a str)];
+
+/// The addresses of the nodes, and the administrator's token.
+struct Cluster {
+    addresses: Vec<String>,
+    token: String,
+}
+
+impl Cluster {
+    /// Creates the administrator `nacos` and the users `writer` and `reader`.
+    fn new(nodes: &Nodes) -> Self {
+        let addresses = nodes.nodes.iter().map(|node| node.address()).collect();
+        let mut cluster = Self { addresses, token: String::new() };
+        cluster.write("POST", "auth/user/admin", &[("password", PASSWORD)]);
+        let login = [("username", "nacos"), ("password", PASSWORD)];
+        let response = cluster.write("POST", "auth/user/login", &login);
+        cluster.token = response["accessToken"].as_str().expect("a token").to_owned();
+        for (user, action) in [("writer", "rw"), ("reader", "r")] {
+            cluster.write("POST", "auth/user", &[("username", user), ("password", PASSWORD)]);
+            cluster.write("POST", "auth/role", &[("username", user), ("role", user)]);
+            let permission = [("role", user), ("resource", "public:*:*"), ("action", action)];
+            cluster.write("POST", "auth/permission", &permission);
+        }
+        for node in [PROVIDERS, CONSUMERS] {
+            let page = [("pageNo", "1"), ("pageSize", "10"), ("search", "accurate")];
+            until("the node has the permissions", || {
+                let list = cluster.request(node, "GET", "auth/permission/list", &page);
+                list.is_ok_and(|list| list["data"]["totalCount"] == 2)
+            });
+        }
+        cluster
+    }
+
+    /// A request of the administrator, to a path below `/v3`.
+    fn request(
+        &self,
+        node: usize,
+        method: &str,
+        path: &str,
+        fields: Fields<'_>,
+    ) -> Result<Value, String> {
+        let url = format!("http://{}/nacos/v3/{path}", self.addresses[node]);
+        let config = ureq::config::Config::builder().proxy(None).http_status_as_error(false);
+        let (agent, fields) = (config.build().new_agent(), fields.iter().copied());
+        let response = match method {
+            "GET" => agent.get(url).header("accessToken", &self.token).query_pairs(fields).call(),
+            "PUT" => agent.put(url).header("accessToken", &self.token).send_form(fields),
+            _ => agent.post(url).header("accessToken", &self.token).send_form(fields),
+        };
+        let mut response = response.map_err(|error| error.to_string())?;
+        let text = response.body_mut().read_to_string().map_err(|error| error.to_string())?;
+        let json = serde_json::from_str(&text).ok().filter(|_| response.status().is_success());
+        json.ok_or(text)
+    }
+
+    fn write(&self, method: &str, path: &str, fields: Fields<'_>) -> Value {
+        let response = self.request(ADMINISTRATOR, method, path, fields);
+        response.unwrap_or_else(|error| panic!("{method} {path} {fields:?}: {error}"))
+    }
+
+    /// The fields of a judge's `connect` operations.
+    fn login(&self, node: usize, user: &str) -> Value {
+        json!({"server": self.addresses[node], "username": user, "password": PASSWORD})
+    }
+
+    fn client(&self, sdk: &str, node: usize, user: &str) -> Judge {
+        let mut judge = Judge::start_ai(sdk);
+        judge.must("connect_ai", self.login(node, user));
+        judge
+    }
+}
+
+/// Runs all cases of one SDK that leave the nodes running. Its provider keeps its endpoints.
+fn exercise<'a>(cluster: &Cluster, sdk: &'a str) -> servers::Clients<'a> {
+    let mut clients = servers::Clients::connect(cluster, sdk);
+    clients.mcp_servers();
+    clients.agent_cards();
+    if sdk != JAVA_3_1 {
+        content::prompts(cluster, &mut clients.consumer, sdk);
+        content::skills(cluster, &mut clients.consumer, sdk);
+    }
+    if sdk == JAVA_3_2 {
+        content::agent_specs(cluster, &mut clients.consumer);
+    }
+    clients
+}
+
+#[test]
+fn clients_use_the_registry_of_a_cluster() {
+    if ![JAVA_3_1, JAVA_3_2, PYTHON].into_iter().all(has_sdk) {
+        return;
+    }
+    let mut nodes = Nodes::start_with(3, &["nacos.core.auth.enabled=true"]);
+    let cluster = &Cluster::new(&nodes);
+    let java = scope(|scope| {
+        let java = [JAVA_3_1, JAVA_3_2].map(|sdk| scope.spawn(move || exercise(cluster, sdk)));
+        scope.spawn(|| exercise(cluster, PYTHON).endpoints_leave_with_their_provider());
+        scope.spawn(|| python::maintainer_and_wrapper(cluster));
+        java.map(|thread| thread.join().expect("the cases of a Java client"))
+    });
+
+    // Python redoes its registrations only every 30 s, so the restart is left to Java.
+    let before = java.each_ref().map(|clients| clients.publisher(cluster).expect("a publisher"));
+    nodes.nodes[PROVIDERS].kill();
+    nodes.nodes[PROVIDERS].start_again();
+    for (mut clients, before) in java.into_iter().zip(before) {
+        until("a new connection registers the endpoint", || {
+            clients.publisher(cluster).is_some_and(|publisher| publisher != before)
+        });
+        clients.has_endpoints();
+        clients.endpoints_leave_with_their_provider();
+    }
+}

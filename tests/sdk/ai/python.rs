@@ -1,0 +1,84 @@
+//! nacos-maintainer-sdk-python, and a real MCP server behind nacos-mcp-wrapper-python.
+
+use std::net::TcpStream;
+
+use serde_json::{Value, json};
+
+use super::servers::{card, endpoints, mcp_server, tools};
+use super::{ADMINISTRATOR, CONSUMERS, Cluster, PROVIDERS, PYTHON};
+use crate::judge::Judge;
+use crate::server::free_port;
+use crate::wait::until;
+
+pub fn maintainer_and_wrapper(cluster: &Cluster) {
+    let mut client = cluster.client(PYTHON, CONSUMERS, "reader");
+    client.must("connect_maintainer", cluster.login(ADMINISTRATOR, "nacos"));
+    let mut maintain =
+        |method: &str, args| client.must("maintain", json!({"method": method, "args": args}));
+    maintains_mcp_servers(&mut maintain);
+    maintains_agents(&mut maintain);
+    // The second server finds the release of the first, and checks that it is compatible.
+    for _ in 0..2 {
+        serves_a_tool_until_it_stops(cluster, &mut client);
+    }
+}
+
+/// Lists are tuples: total, page number, pages, items.
+fn maintains_mcp_servers(maintain: &mut impl FnMut(&str, Value) -> Value) {
+    let server = |version| mcp_server("maintained", version, "mcp-sse");
+    let at = |port| json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": port}});
+    let create = json!(["", "maintained", server("1.0.0"), tools(), at("8001")]);
+    assert_eq!(maintain("createMcpServer", create), true);
+    let update = json!(["", "maintained", true, server("2.0.0"), tools(), at("8002")]);
+    assert_eq!(maintain("updateMcpServer", update), true);
+    for (version, endpoint) in [("1.0.0", "127.0.0.1:8001/mcp"), ("", "127.0.0.1:8002/mcp")] {
+        let mut detail = Value::Null;
+        until("the fixed address is listed", || {
+            detail = maintain("getMcpServerDetail", json!(["", "maintained", version]));
+            !endpoints(&detail).is_empty()
+        });
+        assert_eq!(endpoints(&detail), [endpoint]);
+        assert_eq!(detail["toolSpec"]["tools"][0]["name"], "forecast");
+    }
+    assert_eq!(maintain("listMcpServers", json!(["", "maintain", 1, 10]))[0], 0);
+    let found = maintain("searchMcpServer", json!(["", "maintain", 1, 10]));
+    assert_eq!((&found[0], &found[3][0]["name"]), (&json!(1), &json!("maintained")));
+    assert_eq!(maintain("deleteMcpServer", json!(["", "maintained"])), true);
+    assert_eq!(maintain("listMcpServers", json!(["", "maintained", 1, 10]))[0], 0);
+}
+
+fn maintains_agents(maintain: &mut impl FnMut(&str, Value) -> Value) {
+    let name = "Travel Agent";
+    assert_eq!(maintain("registerAgent", json!([card(name, "1.0.0"), "", "URL"])), true);
+    assert_eq!(maintain("updateAgentCard", json!([card(name, "2.0.0"), "", true, "URL"])), true);
+    assert_eq!(maintain("getAgentCard", json!([name, "", "", "URL"]))["version"], "2.0.0");
+    let versions = maintain("listAllVersionOfAgent", json!([name, ""]));
+    assert_eq!(versions.as_array().map(Vec::len), Some(2), "{versions}");
+    let found = maintain("searchAgentCardsByName", json!(["", "Travel", 1, 10]));
+    assert_eq!(found[3][0]["latestPublishedVersion"], "2.0.0", "{found}");
+    assert_eq!(maintain("deleteAgent", json!([name, "", "2.0.0"])), true);
+    assert_eq!(maintain("getAgentCard", json!([name, "", "", "URL"]))["version"], "1.0.0");
+    assert_eq!(maintain("deleteAgent", json!([name, "", ""])), true);
+    assert_eq!(maintain("listAgentCardsByName", json!(["", name, 1, 10]))[0], 0);
+}
+
+fn serves_a_tool_until_it_stops(cluster: &Cluster, client: &mut Judge) {
+    let (mut server, port) = (Judge::start_ai(PYTHON), free_port());
+    let mut request = cluster.login(PROVIDERS, "writer");
+    request["name"] = "calculator".into();
+    request["port"] = port.into();
+    server.must("serve_mcp", request);
+    let query = json!(["calculator", null]);
+    let found = client.ai_until("getMcpServer", query.clone(), |it| !endpoints(it).is_empty());
+    assert_eq!(endpoints(&found), [format!("127.0.0.1:{port}/mcp")]);
+    // The wrapper registers before it listens.
+    until("the MCP server listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
+    let call = json!({
+        "url": format!("http://{}", endpoints(&found)[0]),
+        "tool": found["toolSpec"]["tools"][0]["name"],
+        "arguments": {"a": 19, "b": 23},
+    });
+    assert_eq!(client.must("call_tool", call)["content"][0]["text"], "42");
+    drop(server);
+    client.ai_until("getMcpServer", query, |it| endpoints(it).is_empty());
+}

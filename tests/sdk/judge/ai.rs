@@ -1,0 +1,59 @@
+//! The operations of an SDK's AI client.
+
+use serde_json::{Value, json};
+
+use super::Judge;
+use crate::wait::until;
+
+impl Judge {
+    /// Starts the SDK with its AI operations, without connecting it.
+    pub fn start_ai(sdk: &str) -> Self {
+        let mut judge = Self::start(sdk);
+        if sdk.starts_with("python") {
+            judge.must("load_ai", json!({}));
+        }
+        judge
+    }
+
+    /// Calls a method of the AI client, which must succeed.
+    pub fn ai(&mut self, method: &str, args: Value) -> Value {
+        self.must("ai", json!({"method": method, "args": args}))
+    }
+
+    /// Calls a method of the AI client, which must fail with this error code.
+    pub fn ai_fails(&mut self, method: &str, args: Value, code: u16) {
+        let result = self.call("ai", json!({"method": method, "args": args}));
+        let spellings = [format!("ErrCode:{code},"), format!("[{code}]")];
+        let has_code = |error: &String| spellings.iter().any(|text| error.contains(text));
+        let sdk = &self.sdk;
+        assert!(result.as_ref().is_err_and(has_code), "{sdk}: {method} {args}: {result:?}");
+    }
+
+    /// Repeats a query until its result is accepted: a write on another node may not have arrived.
+    pub fn ai_until(
+        &mut self,
+        method: &str,
+        args: Value,
+        accept: impl Fn(&Value) -> bool,
+    ) -> Value {
+        let (request, mut last) = (json!({"method": method, "args": args}), Err(String::new()));
+        let what = format!("{}: {request}", self.sdk);
+        until(&what, || {
+            let result = self.call("ai", request.clone());
+            let is_accepted = result.as_ref().is_ok_and(&accept);
+            if !is_accepted && result != last {
+                eprintln!("{what} returns {result:?}");
+            }
+            last = result;
+            is_accepted
+        });
+        last.expect("an accepted result")
+    }
+
+    /// Waits until a listener gets a value that has `wanted` at a JSON pointer.
+    pub fn ai_notified(&mut self, pointer: &str, wanted: Value) {
+        let read = |event: &Value| (event["event"] == "ai").then(|| event["value"].clone());
+        let read = |event: &Value| read(event)?.pointer(pointer).cloned();
+        self.wait_told(&format!("{wanted} at {pointer}"), read, &wanted);
+    }
+}
