@@ -20,18 +20,19 @@ fn an_upload_is_served_as_json_and_in_nacos_layout() {
     let (http, name) = (shared().admin(0), ("agentSpecName", "w1"));
     let manifest = r#"{"description":"Works","tags":["w1-tag"],"worker":{"suggested_name":"w1"}}"#;
     let marked = format!("\u{feff}{manifest}");
-    let files = [("w/manifest.json", marked.as_bytes()), ("w/a/b/c.md", b"text"), ("w/x", b"\xff")];
+    let files =
+        [("w/manifest.json", marked.as_bytes()), ("w/a/b/c.txt", b"text"), ("w/x", b"\xff")];
     assert_eq!(upload(&http, &files).data(), "w1");
     assert_eq!(http.get(CLIENT, &[("name", "w1")]).code(), 20004);
     http.post(&path("submit"), &[name]).data();
 
     let reply = http.get(CLIENT, &[("name", "w1")]);
-    let text = json!({"name": "c.md", "type": "a/b", "content": "text", "metadata": {}});
+    let text = json!({"name": "c.txt", "type": "a/b", "content": "text", "metadata": {}});
     let binary =
         json!({"name": "x", "type": "", "content": "/w==", "metadata": {"encoding": "base64"}});
     let expected = json!({
         "namespaceId": "public", "name": "w1", "description": "Works", "bizTags": r#"["w1-tag"]"#,
-        "content": manifest, "resource": {"a.b_c__md": text, "x": binary},
+        "content": manifest, "resource": {"a.b_c__txt": text, "x": binary},
     });
     assert_eq!(reply.data(), expected);
     assert_eq!(reply.header("x-nacos-agentspec-resolved-version"), Some("0.0.1"));
@@ -48,10 +49,10 @@ fn an_upload_is_served_as_json_and_in_nacos_layout() {
     let group = "agentspec__enc.7731__enc.302e302e31";
     assert_eq!(
         config(group, "manifest.json")["resources"][0],
-        json!({"name": "c.md", "type": "a/b"})
+        json!({"name": "c.txt", "type": "a/b"})
     );
-    assert_eq!(config(group, "resource_a.b_c__md.json"), text);
-    let files = ["manifest_resource.json", "resource_a.b_c__md.json", "resource_x.json"];
+    assert_eq!(config(group, "resource_a.b_c__txt.json"), text);
+    let files = ["manifest_resource.json", "resource_a.b_c__txt.json", "resource_x.json"];
     let index = config("agentspec__w1", "agentspec_index.json");
     assert_eq!(index, json!({"version": "0.0.1", "files": files}));
 }

@@ -136,9 +136,9 @@ fn names_stay_text_in_a_download() {
     let (http, key) = (shared().admin(0), "问\"; x=../y");
     publish(&http, key, "1.0.0", "```\ncode\n```").data();
     let reply = http.get(&path("version/download"), &[("promptKey", key), ("version", "1.0.0")]);
-    let expected = "attachment; filename=\"____x_.._y_1.0.0.md\"; \
-                    filename*=UTF-8''%E9%97%AE%22%3B%20x%3D..%2Fy_1.0.0.md";
-    assert_eq!(reply.header("content-disposition"), Some(expected));
+    let (ascii, encoded) = ("____x_.._y_1.0.0", "%E9%97%AE%22%3B%20x%3D..%2Fy_1.0.0");
+    let expected = format!("attachment; filename=\"{ascii}.md\"; filename*=UTF-8''{encoded}.md");
+    assert_eq!(reply.header("content-disposition"), Some(expected.as_str()));
     assert!(reply.text().starts_with("---\npromptKey: \"问\\\"; x=../y\"\n"), "{}", reply.text());
     assert!(reply.text().ends_with("````\n```\ncode\n```\n````\n"), "{}", reply.text());
 }

@@ -188,9 +188,9 @@ fn a_batch_stores_its_valid_entries() {
     let http = shared().admin(0);
     upload(&http, &[], &pack(&[("SKILL.md", &markdown("batch-draft", ""))])).data();
     let archive = pack(&[
-        ("repo/README.md", b"text"),
+        ("repo/LICENSE", b"text"),
         ("repo/.git/HEAD", b"text"),
-        ("repo/docs/a/index.md", b"text"),
+        ("repo/docs/a/index.txt", b"text"),
         ("repo/s/a/SKILL.md", &markdown("batch-good", "")),
         ("repo/s/a/example/SKILL.md", b"not a skill of its own"),
         ("repo/s/b/SKILL.md", b"no front matter"),

@@ -102,7 +102,7 @@ fn a_bad_archive_is_rejected_with_its_cause() {
         (nested[..nested.len() - 200].to_vec(), "truncated"),
         (main.clone(), "not a zip archive"),
         (pack(&[]), "no SKILL.md"),
-        (pack(&[("bad/skill.md.txt", &main)]), "no SKILL.md; rename"),
+        (pack(&[("bad/SKILL.md.txt", &main)]), "no SKILL.md; rename"),
         (pack(&[("a/SKILL.md", &main), ("b/SKILL.md", &main)]), "expected one"),
         (pack(&[("a/SKILL.md", &main), ("LICENSE", b"text")]), "is outside"),
         (only(b""), "front matter"),
