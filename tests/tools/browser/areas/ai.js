@@ -46,6 +46,7 @@ async function mcpServer(tab) {
   await click("AI registry", "link");
   await see("No MCP servers");
   await click("Create MCP server");
+  await dialog.waitFor();
   await fill("Name", "io.example/weather");
   await dialog.getByLabel("Endpoints").selectOption("REF");
   await fill("Service", "weather");
@@ -60,6 +61,7 @@ async function mcpServer(tab) {
   await click("Save draft");
   await hasStatus(tab, "1.0.0", "Draft");
   await click("Edit draft");
+  await dialog.waitFor();
   await fill("Description", "Weather forecasts");
   await click("Save draft");
   await dialog.waitFor({ state: "detached" });
@@ -96,6 +98,7 @@ async function prompt(tab) {
   }
   await click("Actions");
   await click("Edit labels");
+  await dialog.waitFor();
   await fill("Labels", "stable=1.0.0");
   await click("Save");
   await hasStatus(tab, "1.0.0", "stable");
@@ -111,6 +114,7 @@ async function skill(tab) {
   const { page, open, see, click, fill, dialog, shot } = tab;
   await open("#/ns/public/ai/skills");
   await click("Create skill");
+  await dialog.waitFor();
   await fill("Name", "review");
   await fill("SKILL.md", "---\nname: review\ndescription: Reviews a change\n---\nBe exact.\n");
   await click("Save draft");
@@ -136,15 +140,17 @@ async function skill(tab) {
   await shot("ai-skill");
 }
 
-async function agents({ open, see, click, fill, shot }) {
+async function agents({ open, see, click, fill, dialog, shot }) {
   await open("#/ns/public/ai/agentspecs");
   await click("Create agent spec");
+  await dialog.waitFor();
   await fill("Name", "reviewer");
   await fill("manifest.json", '{"description": "Reviews everything"}');
   await click("Save draft");
   await see("Version 1.0.0");
   await open("#/ns/public/ai/a2a");
   await click("Create agent card");
+  await dialog.waitFor();
   await fill("Name", "Travel Agent");
   await click("Publish");
   await see("https://agent.example.com");

@@ -89,7 +89,7 @@ function Content({ target, version }: { target: Target; version: Version }) {
       <h2>{t.versionTitle(version.version)}</h2>
       <Async query={content}>
         {(content) => (
-          <div class="stack">
+          <div class="stack ai-content">
             <kind.View content={content} />
           </div>
         )}

@@ -46,7 +46,7 @@ function RowStatus({ row }: { row: Row }) {
     <span class="row">
       {latest && (
         <Badge dot tone="success">
-          {latest}
+          {t.statuses.online} {latest}
         </Badge>
       )}
       {row.editingVersion ? (

@@ -45,9 +45,9 @@ export function resourceActions(target: Target, resource: Resource): Items {
   return [
     kind.hasArchive && { label: t.upload, onSelect: () => upload(kind, namespace) },
     kind.hasLifecycle && { label: t.editLabels, onSelect: () => editLabels(target, resource) },
-    kind.hasScope &&
+    kind.hasLifecycle &&
       confirmed(target, { ...t.toScope[scope], subject, request: ["put", "/scope", { scope }] }),
-    kind.hasScope &&
+    kind.hasLifecycle &&
       confirmed(target, {
         ...(enabled ? t.enable : t.disable),
         subject,

@@ -46,7 +46,6 @@ export interface Kind<C = unknown> {
   nameField: string;
   /** Without it, a new version is online immediately and stays so. */
   hasLifecycle: boolean;
-  hasScope?: boolean;
   hasArchive?: boolean;
   loadResource(get: Get): Promise<Resource>;
   loadContent(get: Get, version: Version): Promise<C>;

@@ -27,7 +27,6 @@ const defineBundle = ({ cardField, member, fileName, placeholder, ...kind }: For
   defineKind<Bundle>({
     ...kind,
     hasLifecycle: true,
-    hasScope: true,
     hasArchive: true,
     loadResource: (get) => get(""),
     loadContent: (get, { version }) => get("/version", { version }),

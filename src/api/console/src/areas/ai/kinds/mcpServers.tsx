@@ -292,7 +292,6 @@ export const mcpServers = defineKind<McpVersion>({
   id: "mcp",
   nameField: "mcpName",
   hasLifecycle: true,
-  hasScope: true,
   async loadResource(get) {
     const versions: Version[] = [];
     for (let pageNo = 1, total = 1; (pageNo - 1) * VERSIONS_MAX < total; pageNo++) {
@@ -302,7 +301,8 @@ export const mcpServers = defineKind<McpVersion>({
     }
     // Only the detail of a version has the members of the resource.
     const detail = await get<McpVersion>("/version", { version: versions[0]?.version });
-    return { ...detail, enable: detail.resourceStatus !== "disable", versions };
+    const { description } = detail.serverSpecification;
+    return { ...detail, description, enable: detail.resourceStatus !== "disable", versions };
   },
   async loadContent(get, { version }) {
     const [content, { backendEndpoints }] = await Promise.all([
