@@ -209,6 +209,16 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         Ok(Some(Snapshot { record, md5: Some(stored.md5) }))
     }
 
+    /// Whether this node has a record, but not yet the index that was written with it.
+    fn is_outdated(&self, foreign: &Record, record: &Record) -> bool {
+        let modified_ms = |key: &Key| self.cx.store().modified_ms(&record.namespace, key);
+        self.cx.store().may_lag() && {
+            let record_ms = modified_ms(&record_key::<T>(&record.name));
+            record_ms.is_some()
+                && T::index_keys(foreign).iter().all(|it| modified_ms(it) <= record_ms)
+        }
+    }
+
     /// Adds the versions that another program has written in Nacos' layout.
     fn with_foreign(&self, mut record: Record) -> Result<Record> {
         // While work is pending, that layout may still list deleted versions.
@@ -217,6 +227,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         }
         let known = Some(&record).filter(|record| !record.is_new());
         let foreign = T::foreign_record(self.cx.store(), &record.namespace, &record.name, known);
+        let foreign = foreign.map(|it| it.filter(|foreign| !self.is_outdated(foreign, &record)));
         if record.is_new() {
             return Ok(match foreign? {
                 Some(foreign) => {

@@ -122,6 +122,16 @@ impl Store {
         Ok(())
     }
 
+    /// Whether the tables may lack acknowledged writes even after [`Store::catch_up`]. Nodes poll
+    /// an external database, so only a CAS proves that a config is current.
+    pub fn may_lag(&self) -> bool {
+        self.backend.has_database()
+    }
+
+    pub fn modified_ms(&self, namespace: &str, key: &Key) -> Option<u64> {
+        self.read(namespace, key, |formal| formal.modified_ms)
+    }
+
     /// The entry of a config. It can be sent to another thread without copying the content.
     pub fn entry(&self, namespace: &str, key: &Key) -> Option<Arc<Entry>> {
         let name = ConfigName { data_id: &key.data_id, group: &key.group, namespace };

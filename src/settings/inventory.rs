@@ -18,6 +18,8 @@ const PREREQUISITES: &[(&str, &str)] = &[
     ("istio.", "nacos.extension.naming.istio.enabled and nacos.istio.mcp.server.enabled"),
     ("dns.forward-", "DNS with nacos.naming.dns.forward-enabled=true"),
     ("nacos.naming.dns.port", "nacos.naming.dns.enabled=true, without nacre.dns.port"),
+    ("nacos.ai.registry.", "nacos.ai.mcp.registry.enabled or nacos.ai.skill.registry.enabled"),
+    (".ai", "nacos.extension.ai.enabled=true, and both the naming and the config module"),
     (".dns.", "nacre.dns.port or nacos.naming.dns.enabled=true, and the naming module"),
     ("nacre.kubernetes.", "the Kubernetes import or export"),
     ("webhook.", "nacos.core.config.plugin.webhook.enabled=true, and the config module"),

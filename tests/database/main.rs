@@ -43,6 +43,7 @@ macro_rules! on_both {
 
 mod access;
 mod accounts;
+mod ai;
 mod backup;
 mod configs;
 mod encryption;
@@ -59,6 +60,7 @@ mod times;
 
 use access::*;
 use accounts::*;
+use ai::*;
 use backup::*;
 use configs::*;
 use encryption::*;
@@ -73,6 +75,7 @@ on_both! {
     a_publish_is_written_as_nacos_writes_it
     changes_of_others_arrive_within_a_second
     nodes_see_each_other_through_the_database
+    ai_resources_are_written_on_nodes_that_lag
     gray_releases_go_both_ways
     the_default_namespace_has_two_names
     history_is_that_of_the_table

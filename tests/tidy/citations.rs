@@ -16,6 +16,8 @@ const PAGES: &str = "docs";
 /// Pages whose sections have numbers and cite each other.
 const WIRE: &str = "docs/wire";
 
+const SKILL_FILE: &str = "SKILL.md";
+
 /// Endings of files that people write text in; scripts have none.
 const TEXTS: [&str; 11] =
     ["", "conf", "go", "java", "js", "md", "proto", "py", "rs", "service", "toml"];
@@ -192,6 +194,8 @@ fn what_is_cited_exists() {
         for (name, rest) in cited(&text) {
             match find(&pages, path, name, rest) {
                 Some(page) => all.push((page, name, rest)),
+                // Files of skills and agent specs.
+                None if name.ends_with(SKILL_FILE) || path.starts_with("tests/ai") => {}
                 None => broken.push(format!("{}: there is no {name}", path.display())),
             }
         }

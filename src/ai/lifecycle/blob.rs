@@ -23,9 +23,10 @@ const CONTINUATION: &str = "+";
 /// No request takes this long, and no clock is this wrong.
 const ORPHAN_AGE_MS: u64 = 24 * 3_600_000;
 
-/// A follower may apply a blob and its record together. It publishes them one after the other, in
-/// any order.
-const TABLE_SWAP: Duration = Duration::from_millis(100);
+/// A record may become visible before its blob: briefly on a follower that applies both together,
+/// and until the next poll of an external database.
+const ARRIVAL_INTERVAL: Duration = Duration::from_millis(100);
+const DATABASE_ARRIVAL_CHECKS: usize = 30;
 
 impl<T: ResourceType> Resources<'_, T> {
     pub(super) async fn write_blob(&self, name: &str, json: &str, sha256: &str) -> Result<Blob> {
@@ -82,19 +83,23 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// `None` if a part is missing.
-    pub(super) fn blob_parts(&self, record: &Record, blob: &Blob) -> Option<Vec<Arc<Entry>>> {
-        let key = |part| blob_key::<T>(&record.name, &blob.id, part);
-        (0..blob.parts).map(|part| self.cx.store().entry(&record.namespace, &key(part))).collect()
+    pub(super) async fn blob_parts(&self, record: &Record, blob: &Blob) -> Option<Vec<Arc<Entry>>> {
+        let store = self.cx.store();
+        let entry =
+            |part| store.entry(&record.namespace, &blob_key::<T>(&record.name, &blob.id, part));
+        let parts = || (0..blob.parts).map(entry).collect::<Option<Vec<_>>>();
+        for _ in 0..if store.may_lag() { DATABASE_ARRIVAL_CHECKS } else { 1 } {
+            if let Some(parts) = parts() {
+                return Some(parts);
+            }
+            executor::sleep(ARRIVAL_INTERVAL).await;
+        }
+        parts()
     }
 
     pub(super) async fn read_blob(&self, record: &Record, blob: &Blob) -> Result<T::Content> {
         let key = blob_key::<T>(&record.name, &blob.id, 0);
-        let mut parts = self.blob_parts(record, blob);
-        if parts.is_none() {
-            executor::sleep(TABLE_SWAP).await;
-            parts = self.blob_parts(record, blob);
-        }
-        let Some(parts) = parts else {
+        let Some(parts) = self.blob_parts(record, blob).await else {
             let current = self.load(&record.name)?.record;
             if current.versions.iter().all(|it| it.content.as_ref() != Some(blob)) {
                 return Err(Error::busy("the version was changed during the request; retry"));

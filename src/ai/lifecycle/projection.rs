@@ -69,7 +69,7 @@ impl<T: ResourceType> Resources<'_, T> {
 
     /// Clears the pending work. Returns false if the record has changed.
     async fn confirm(&self, snapshot: &Snapshot) -> Result<bool> {
-        if snapshot.record.pending.is_none() {
+        if snapshot.record.pending.is_none() && !self.cx.store().may_lag() {
             self.cx.store().catch_up().await?;
             return Ok(self.is_current(snapshot));
         }
@@ -169,7 +169,7 @@ impl<T: ResourceType> Resources<'_, T> {
             let outdated: Vec<_> = batch
                 .iter()
                 .map(|(file, md5)| (file, md5, store.md5(namespace, &file.key)))
-                .filter(|(_, md5, stored)| stored.as_ref() != Some(md5))
+                .filter(|(_, md5, stored)| stored.as_ref() != Some(md5) || store.may_lag())
                 .collect();
             if outdated.is_empty() {
                 continue;
@@ -188,7 +188,8 @@ impl<T: ResourceType> Resources<'_, T> {
 
     async fn remove_files(&self, pass: &mut Pass<'_>, mut keys: Vec<Key>) -> Result<()> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
-        keys.retain(|key| !pass.wanted.contains(key) && store.entry(namespace, key).is_some());
+        let may_exist = |key: &Key| store.may_lag() || store.entry(namespace, key).is_some();
+        keys.retain(|key| !pass.wanted.contains(key) && may_exist(key));
         for batch in keys.chunks(BATCH_CONFIGS) {
             self.check_current(pass.snapshot)?;
             pass.has_written = true;
@@ -203,7 +204,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let Retired { version, extra } = retired;
         let Some(blob) = &version.content else { return Ok(()) };
         let record = Record { extra, ..pass.snapshot.record.clone() };
-        if version.status.is_published() && self.blob_parts(&record, blob).is_some() {
+        if version.status.is_published() && self.blob_parts(&record, blob).await.is_some() {
             match self.layout(&record, &version).await {
                 Ok((files, service)) => {
                     let keys = files.into_iter().map(|(file, _)| file.key).collect();

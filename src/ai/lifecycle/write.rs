@@ -152,7 +152,7 @@ impl<T: ResourceType> Resources<'_, T> {
             }
             let mut new = old.record.clone();
             let edited = if new.is_new() { Err(T::not_found(name)) } else { edit(&mut new) };
-            if edited.is_err() || new == old.record {
+            if edited.is_err() || new == old.record && !self.cx.store().may_lag() {
                 // The request may be the retry of one that was interrupted after its commit.
                 let record = self.complete(old).await?;
                 return edited.map(|()| record);

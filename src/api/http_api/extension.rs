@@ -96,6 +96,11 @@ impl Backend {
     pub fn rules(&self) -> &Rules {
         &self.facts.config
     }
+
+    /// Whether configs are in an external database.
+    pub fn has_database(&self) -> bool {
+        self.facts.database.is_some()
+    }
 }
 
 /// Adds routes to the main and console ports, and sets those of the registry port. Call it before

@@ -104,6 +104,11 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
     let document = must(server, "GET", "/nacos/openapi.json").json();
     let (mut http, mut requests) = (Http::connect(server), 0);
     for (path, operations) in document["paths"].as_object().expect("paths") {
+        // The console's AI routes have the same handlers as the admin API's.
+        let twin = path.replace("/v3/console/ai/", "/v3/admin/ai/");
+        if twin != *path && document["paths"].get(&twin).is_some() {
+            continue;
+        }
         let operations = operations.as_object().expect("operations").iter();
         for (method, operation) in operations.filter(|(_, it)| it["responses"]["200"].is_object()) {
             let (method, all) = (method.to_ascii_uppercase(), parameters(operation));

@@ -1,0 +1,36 @@
+//! The AI registry on two nodes that share a database, and see each other only by polling it.
+
+use crate::engine::Engine;
+use crate::server::Server;
+use crate::support::*;
+
+fn write(node: &Server, operation: &str, form: &str) {
+    let target = format!("/nacos/v3/admin/ai/prompt{operation}");
+    let answer = call(node, "POST", &target, &format!("promptKey=p&{form}"));
+    assert_eq!(answer.status, 200, "{operation} {form}: {}", answer.text());
+}
+
+pub fn ai_resources_are_written_on_nodes_that_lag(engine: &mut Engine) {
+    let nodes = [node(engine, &[]), node(engine, &[])];
+    let assert_latest = |version: &str| {
+        let rows = engine.sql("SELECT content FROM config_info WHERE data_id = 'p.json'");
+        let is_current = |row: &String| row.contains(&format!("text-{version}"));
+        assert!(!rows.is_empty() && rows.iter().all(is_current), "{version}: {rows:?}");
+    };
+    for (node, version) in nodes.iter().zip(["1", "2"]) {
+        write(node, "", &format!("version={version}&template=text-{version}"));
+        assert_latest(version);
+    }
+    // Each of these would change nothing in the state that its node has written last.
+    for (node, version) in nodes.iter().zip(["1", "2"]).cycle().take(4) {
+        write(node, "/online", &format!("version={version}"));
+        assert_latest(version);
+    }
+    for (node, version) in nodes.iter().zip(["2", "1"]) {
+        let target = format!("/nacos/v3/client/ai/prompt?promptKey=p&version={version}");
+        assert_eq!(
+            call(node, "GET", &target, "").json()["data"]["template"],
+            format!("text-{version}")
+        );
+    }
+}
