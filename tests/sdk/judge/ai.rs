@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::Judge;
+use super::{ASK_AGAIN, Judge};
 use crate::wait::until;
 
 impl Judge {
@@ -41,8 +41,11 @@ impl Judge {
         until(&what, || {
             let result = self.call("ai", request.clone());
             let is_accepted = result.as_ref().is_ok_and(&accept);
-            if !is_accepted && result != last {
-                eprintln!("{what} returns {result:?}");
+            if !is_accepted {
+                if result != last {
+                    eprintln!("{what} returns {result:?}");
+                }
+                std::thread::sleep(ASK_AGAIN);
             }
             last = result;
             is_accepted
