@@ -17,6 +17,7 @@ mod link;
 pub mod locks;
 pub mod node;
 pub mod parker;
+pub mod payload_calls;
 mod protocol_deadlines;
 pub mod read_barrier;
 pub mod replica;

@@ -16,6 +16,8 @@ const PAGES: &str = "docs";
 /// Pages whose sections have numbers and cite each other.
 const WIRE: &str = "docs/wire";
 
+const SKILL_FILE: &str = "SKILL.md";
+
 /// Endings of files that people write text in; scripts have none.
 const TEXTS: [&str; 11] =
     ["", "conf", "go", "java", "js", "md", "proto", "py", "rs", "service", "toml"];
@@ -94,7 +96,7 @@ fn cited(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.match_indices(".md").filter_map(|(at, ending)| {
         let (before, rest) = (&text[..at], &text[at + ending.len()..]);
         let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/');
-        let start = before.rfind(|c| !is_name(c)).map_or(0, |last| last + 1);
+        let start = before.trim_end_matches(is_name).len();
         let goes_on = rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
         let is_address = before[start..].starts_with("//");
         // Targets of links are looked at as such.
@@ -192,6 +194,8 @@ fn what_is_cited_exists() {
         for (name, rest) in cited(&text) {
             match find(&pages, path, name, rest) {
                 Some(page) => all.push((page, name, rest)),
+                // Files of skills and agent specs.
+                None if name.ends_with(SKILL_FILE) || path.starts_with("tests/ai") => {}
                 None => broken.push(format!("{}: there is no {name}", path.display())),
             }
         }

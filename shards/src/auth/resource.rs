@@ -202,6 +202,11 @@ pub fn of_lock(name: &str) -> Resource<'_> {
     Resource::Item { namespace: PUBLIC, group: DEFAULT_GROUP, kind: Kind::Lock, name }
 }
 
+/// An entry of the AI registry as a resource of permissions.
+pub fn of_ai<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
+    Resource::Item { namespace, group: DEFAULT_GROUP, kind: Kind::Ai, name }
+}
+
 /// A config as a resource of permissions.
 pub fn of_config(key: &ConfigKey) -> Resource<'_> {
     let config = key.name();
