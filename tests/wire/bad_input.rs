@@ -167,6 +167,13 @@ fn passes(row: &Route, method: &str, wrong: Wrong) -> bool {
     if is_about_the_node(row.path, method) {
         return true;
     }
+    // AI lists have defaults for all parameters, and check the namespace and the page.
+    if matches!(row.endpoint, Endpoint::Ai(_)) {
+        let is_unpaged = ends(&["/capabilities", "/sources", "/resources/search"]);
+        return method == "GET"
+            && !matches!(wrong, Wrong::Characters | Wrong::Long)
+            && (is_unpaged || matches!(wrong, Wrong::Nothing | Wrong::Blank));
+    }
     // No client has connected from that address, so none is asked.
     if row.path.starts_with("/v1/cs/metrics/") && wrong == Wrong::Blank {
         return true;
@@ -340,7 +347,7 @@ impl Seeded {
 fn walk_queries(server: &Server) -> (Vec<String>, usize) {
     let (mut passed, mut walked) = (Vec::new(), 0);
     let mut http = Http::connect(server);
-    for row in rows() {
+    for row in &rows_with_ai() {
         for method in methods(row.verb) {
             let queries = queries(method);
             walked += queries.len();
@@ -360,7 +367,7 @@ fn walk_queries(server: &Server) -> (Vec<String>, usize) {
 
 /// What is wrong with an answer, if anything.
 fn judged(row: &Route, method: &str, wrong: Wrong, answer: &Answer) -> Option<String> {
-    let is_off = matches!(row.endpoint, Endpoint::Off(_)) && answer.status == 501;
+    let is_off = matches!(row.endpoint, Endpoint::Off(_) | Endpoint::Ai(_)) && answer.status == 501;
     let refused = (400..500).contains(&answer.status) || is_off;
     let fine = match refused {
         true if row.label == Label::Inner => answer.status == 410,

@@ -78,7 +78,7 @@ fn unknown_types_are_302_even_unregistered() {
 fn modules_not_built_yet_are_302_and_announced_as_not_there() {
     let server = shared_server();
     let client = client(&server);
-    for kind in ["LockOperationRequest", "QueryMcpServerRequest"] {
+    for kind in ["LockOperationRequest", "PushAckRequest"] {
         assert_eq!(outcome(&call(&client, kind, &json!({}))).2, 302, "{kind}");
     }
     let abilities = client.server_abilities().unwrap();
@@ -86,9 +86,16 @@ fn modules_not_built_yet_are_302_and_announced_as_not_there() {
         let named = abilities.iter().filter(|(_, on)| **on == wanted);
         named.map(|(key, _)| key.as_str()).collect::<Vec<_>>()
     };
-    let built = ["fuzzyWatch", "supportPersistentInstanceByGrpc"];
+    let built = [
+        "agent",
+        "agentCardV1",
+        "fuzzyWatch",
+        "mcp",
+        "mcpDraftRelease",
+        "supportPersistentInstanceByGrpc",
+    ];
     assert_eq!(named(true), built, "only what works is announced (7.2)");
-    let missing = ["agent", "agentCardV1", "lock", "mcp"];
+    let missing = ["lock"];
     assert_eq!(named(false), missing, "Java takes what is left out for unknown");
 }
 
