@@ -35,8 +35,9 @@ use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 const LEASE_MIN: Duration = Duration::from_secs(1);
-/// The server's limit.
+/// The server's limits.
 const LEASE_MAX: Duration = Duration::from_secs(1_800);
+const NAME_BYTES_MAX: usize = 512;
 
 /// Request timeouts that a release may take, and an acquisition beyond `--wait-timeout`: enough for
 /// one failover.
@@ -81,6 +82,10 @@ impl Options {
 pub fn run(mut options: Options) -> Result<u8, Error> {
     if options.watchdog {
         return block_on(watchdog::run(&options.command, options.stop_timeout()));
+    }
+    if !(1..=NAME_BYTES_MAX).contains(&options.name.len()) {
+        let expected = format!("invalid lock name: expected 1 to {NAME_BYTES_MAX} bytes");
+        return Err(Error::Settings(expected));
     }
     if !(LEASE_MIN..=LEASE_MAX).contains(&options.lease.0) {
         return Err(Error::Settings("invalid --lease: expected 1s to 30m".into()));

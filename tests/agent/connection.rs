@@ -16,7 +16,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-const PASSWORD: &str = "correct-horse-battery";
+pub const PASSWORD: &str = "correct-horse-battery";
 pub const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
 
 /// Runs another command of `nacre` with a file as its input.

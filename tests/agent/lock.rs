@@ -1,7 +1,7 @@
 //! `nacre lock`.
 
 use crate::agent::{Agent, Home, send_signal};
-use crate::connection::{AUTHENTICATION, create_admin};
+use crate::connection::{AUTHENTICATION, PASSWORD, create_admin};
 use crate::grpc_server::{GrpcServer, Reply};
 use crate::nodes::Nodes;
 use crate::server::{Server, free_port};
@@ -324,6 +324,16 @@ fn an_expired_token_is_replaced_and_bad_credentials_fail() {
         let after_grant = log.split_once("lock acquired").unwrap_or_default().1;
         after_grant.split_once("logged in").is_some_and(|(_, rest)| rest.contains("lease renewed"))
     });
+
+    let login = format!("http://{}/nacos/v1/auth/login", server.address());
+    let response = ureq::post(login).send_form([("username", "nacos"), ("password", PASSWORD)]);
+    let body = response.unwrap().body_mut().read_to_string().unwrap();
+    let token = serde_json::from_str::<serde_json::Value>(&body).unwrap()["accessToken"].take();
+    let mut waiter = Home::new(&server.address());
+    waiter.environment.push(("NACRE_TOKEN", token.as_str().unwrap().into()));
+    // The wait ends with the token, while the lock is still held.
+    waiter.lock("job -- true").exits(77);
+
     home.write("done", "");
     lock.exits(0);
 }

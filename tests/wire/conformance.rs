@@ -75,10 +75,10 @@ fn unknown_types_are_302_even_unregistered() {
 }
 
 #[test]
-fn modules_not_built_yet_are_302_and_announced_as_not_there() {
+fn requests_without_a_handler_are_302_and_only_working_abilities_are_announced() {
     let server = shared_server();
     let client = client(&server);
-    for kind in ["LockNotificationRequest", "QueryMcpServerRequest"] {
+    for kind in ["LockNotificationRequest", "PushAckRequest"] {
         assert_eq!(outcome(&call(&client, kind, &json!({}))).2, 302, "{kind}");
     }
     let abilities = client.server_abilities().unwrap();
@@ -86,10 +86,17 @@ fn modules_not_built_yet_are_302_and_announced_as_not_there() {
         let named = abilities.iter().filter(|(_, on)| **on == wanted);
         named.map(|(key, _)| key.as_str()).collect::<Vec<_>>()
     };
-    let built = ["fuzzyWatch", "lock", "supportPersistentInstanceByGrpc"];
+    let built = [
+        "agent",
+        "agentCardV1",
+        "fuzzyWatch",
+        "lock",
+        "mcp",
+        "mcpDraftRelease",
+        "supportPersistentInstanceByGrpc",
+    ];
     assert_eq!(named(true), built, "only what works is announced (7.2)");
-    let missing = ["agent", "agentCardV1", "mcp"];
-    assert_eq!(named(false), missing, "Java takes what is left out for unknown");
+    assert!(named(false).is_empty());
 }
 
 #[test]

@@ -22,6 +22,7 @@ use tokio::net::TcpStream;
 
 pub const NOT_FOUND: u8 = 5;
 pub const PERMISSION_DENIED: u8 = 7;
+pub const UNIMPLEMENTED: u8 = 12;
 pub const UNAVAILABLE: u8 = 14;
 pub const UNAUTHENTICATED: u8 = 16;
 

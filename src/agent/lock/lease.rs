@@ -3,7 +3,9 @@
 use super::clock;
 use crate::LOG;
 use crate::backoff::Backoff;
-use crate::client::grpc::{CallError, NOT_FOUND, PERMISSION_DENIED, UNAUTHENTICATED, UNAVAILABLE};
+use crate::client::grpc::{
+    CallError, NOT_FOUND, PERMISSION_DENIED, UNAUTHENTICATED, UNAVAILABLE, UNIMPLEMENTED,
+};
 use crate::client::{Client, Connection};
 use crate::error::Error;
 use crate::report::{Component, Report};
@@ -147,6 +149,9 @@ impl Lock {
             UNAVAILABLE => None,
             UNAUTHENTICATED if !self.client.has_bad_credentials.get() => None,
             UNAUTHENTICATED => Some(Error::LockDenied(name, "authentication failed".into())),
+            UNIMPLEMENTED => {
+                Some(Error::LockUnavailable(name, "the server has no locks; upgrade it".into()))
+            }
             PERMISSION_DENIED => Some(Error::LockDenied(name, message.clone())),
             _ => Some(Error::LockUnavailable(name, message.clone())),
         }

@@ -6,6 +6,7 @@ use nacre_auth::credentials::Credentials;
 use nacre_auth::ext_authz::Via;
 use nacre_auth::token::Claims;
 use nacre_node::reactor::task_calls::Metadata;
+use nacre_runtime::executor::sleep;
 use nacre_shards::auth::resource::of_service;
 use nacre_shards::auth::{Action, Denial, Kind, Resource};
 use nacre_shards::message::call::Name;
@@ -13,13 +14,17 @@ use nacre_shards::validate::call::key_of;
 use std::cell::OnceCell;
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::time::Duration;
+
+/// How often a waiting call compares its token with the wall clock, which may jump.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The client of one call.
 pub struct Caller<'a> {
     pub api: &'a TypedApi,
     pub metadata: &'a Metadata,
     pub peer: IpAddr,
-    /// `None` for unary calls, and while authentication is off.
+    /// `None` for calls that do not wait, and while authentication is off.
     pub grant: Option<&'a Grant>,
 }
 
@@ -43,6 +48,20 @@ impl Caller<'_> {
                 authenticator.decide(&claims.user, *action, &resource)?;
             }
             authenticator.identities_changed(epoch).await;
+        }
+    }
+
+    /// Fails when the token of the call's first check expires; never completes otherwise.
+    pub async fn until_expired<T>(&self) -> Outcome<T> {
+        let Some((claims, ..)) = self.grant.and_then(|Grant(grant)| grant.get()) else {
+            return std::future::pending().await;
+        };
+        loop {
+            let now_ms = self.api.authenticator.now().unix_ms;
+            match claims.expires_s.saturating_mul(1_000).saturating_sub(now_ms) {
+                0 => return Err(Denial::Expired.into()),
+                left_ms => sleep(Duration::from_millis(left_ms).min(CLOCK_CHECK_INTERVAL)).await,
+            }
         }
     }
 

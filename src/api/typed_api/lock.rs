@@ -1,8 +1,9 @@
 //! Distributed locks.
 
-use super::access::Caller;
+use super::access::{Caller, Grant};
 use super::refusal::Refusal;
 use super::{Outcome, given, read_flat};
+use futures_lite::future;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
     self as wire, AcquireLockRequest, AcquireLockResponse, GetLockRequest, GetLockResponse,
@@ -22,6 +23,8 @@ use nacre_transport::grpc::Status;
 pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let AcquireLockRequest { key, owner, lease_ms, wait_ms } = read_flat(message)?;
     let action = LockAction::Acquire { lease_ms: lease(lease_ms)?, wait_ms, is_retry: false };
+    let grant = (wait_ms > 0 && caller.api.is_guarded()).then(Grant::default);
+    let caller = Caller { grant: grant.as_ref(), ..*caller };
     let response = match caller.request_lock(key, owner, action).await? {
         LockOutcome::Held { token, lease_ms, .. } => {
             AcquireLockResponse { acquired: true, fencing_token: token, lease_ms }
@@ -97,7 +100,10 @@ impl Caller<'_> {
         let answer = match action {
             LockAction::Acquire { wait_ms: 1.., .. } => {
                 let cancel = Call::Lock(Box::new(LockCall::Cancelled { release: true }));
-                self.api.shard_client.ask_held(call, cancel).await
+                let waited = async { Ok(self.api.shard_client.ask_held(call, cancel).await) };
+                // Such a caller could neither renew nor release a later grant.
+                let denied = future::or(self.until_revoked(), self.until_expired());
+                future::or(waited, denied).await?
             }
             _ => self.api.shard_client.ask(call).await,
         };

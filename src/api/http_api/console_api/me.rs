@@ -83,5 +83,6 @@ fn right(granted: Option<&Granted>, namespace: &str) -> Option<Value> {
         false => Vec::new(),
     };
     let is_nothing = services.is_empty() && configs.is_empty() && some.is_empty();
-    (!is_nothing).then(|| json!({ "services": services, "configs": configs, "ai": ai, "some": some }))
+    (!is_nothing)
+        .then(|| json!({ "services": services, "configs": configs, "ai": ai, "some": some }))
 }
