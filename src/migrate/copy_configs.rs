@@ -1,6 +1,7 @@
 //! Compares the configs of a namespace, and copies those that are missing or differ.
 
 use super::configs::{Config, Name, REPLAY_USER, Row};
+use super::copy_ai::Resources;
 use super::http::Fault;
 use super::index::{Index, State};
 use super::item::Item;
@@ -119,6 +120,8 @@ pub struct Copier<'a> {
     pub beta_only: &'a [Name],
     /// Items that are not copied, because they were deleted on the target.
     pub excluded: &'a BTreeSet<Item>,
+    /// The namespace's AI resources, whose configs are not copied one by one.
+    pub ai: &'a Resources,
     /// Where replaced content is logged, if the directory is usable.
     pub state: Option<&'a StateDirectory>,
     /// Whether a signal has asked to stop. A config that was begun is finished.
@@ -172,9 +175,11 @@ impl Copier<'_> {
             let compare = |Row { name, md5, kind, .. }| {
                 beta_only.retain(|it| **it != name);
                 let state = index.take(&name, md5, kind.as_deref());
-                (name, Some(state))
+                let is_deleted = state == State::Differs && self.ai.is_tombstone(&name);
+                let state = if is_deleted { State::Missing } else { state };
+                (!self.ai.omits_config(&name)).then_some((name, Some(state)))
             };
-            page(rows.into_iter().map(compare).collect())
+            page(rows.into_iter().filter_map(compare).collect())
         })?;
         page(beta_only.into_iter().map(|name| (name.clone(), None)).collect())?;
         Ok(index.len() as u64)
@@ -281,6 +286,7 @@ impl Copier<'_> {
             state == State::Missing || state == State::Differs && self.policy == Policy::Overwrite
         };
         let listed = listed.filter(|_| !self.excluded.contains(&Item::Config(name.clone())));
+        let listed = listed.filter(|_| !self.ai.has_config(name));
         if listed.map(|state| self.formal_state(name, state)).transpose()?.is_some_and(is_wanted) {
             done.copied = self.copy_formal(name)?;
         }
@@ -335,7 +341,7 @@ impl Copier<'_> {
     }
 
     /// Tries again while a server does not answer: a restart or a full queue takes a moment.
-    fn patiently<T>(&self, work: impl Fn() -> Result<T, Fault>) -> Result<T, Fault> {
+    pub fn patiently<T>(&self, work: impl Fn() -> Result<T, Fault>) -> Result<T, Fault> {
         for pause in RETRIES_MS {
             match work() {
                 Err(fault) if fault.may_pass() => thread::sleep(Duration::from_millis(pause)),

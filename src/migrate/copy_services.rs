@@ -1,6 +1,7 @@
 //! Compares persistent instances and settings of services, and copies those that are missing or
 //! differ. Ephemeral instances are no part of it: their clients register them, or the bridge does.
 
+use super::copy_ai::Resources;
 use super::copy_configs::{NAMED_MAX, Policy, log_write};
 use super::http::Fault;
 use super::index::State;
@@ -122,6 +123,27 @@ fn state(service: &Service, there: Option<&Service>) -> State {
     if replaces { State::Differs } else { State::Missing }
 }
 
+/// Whether the target has nothing under this name that the source's service lacks or contradicts.
+/// `None` if the source's service has nothing to copy.
+///
+/// # Errors
+/// A request fails.
+pub fn is_compatible(
+    source: &Side,
+    target: &Side,
+    name: &ServiceName,
+) -> Result<Option<bool>, Fault> {
+    let found = one(source, target, name, None)?.filter(|(service, _)| is_stored(service));
+    let Some((service, there)) = found else { return Ok(None) };
+    let Some(there) = there else { return Ok(Some(true)) };
+    let is_shared = |it: &Instance| match it.ephemeral {
+        true => persistent(&service).next().is_none(),
+        false => counterpart(it, &service).is_some(),
+    };
+    let differs = state(&service, Some(&there)) == State::Differs;
+    Ok(Some(!differs && there.instances.iter().all(is_shared)))
+}
+
 /// How services are written.
 #[derive(Clone, Copy)]
 pub struct Writer<'a> {
@@ -140,11 +162,14 @@ pub fn services(
     source: &Side,
     target: &Side,
     namespace: &str,
+    ai: &Resources,
     jobs: usize,
     writer: Option<Writer<'_>>,
 ) -> Result<(Tally, Vec<String>), Fault> {
     let (mut tally, mut refused) = (Tally::default(), Vec::new());
-    for names in source.services(namespace)?.chunks(CHUNK) {
+    let mut names = source.services(namespace)?;
+    names.retain(|name| !ai.omits_service(name));
+    for names in names.chunks(CHUNK) {
         let done = parallel::each(names, jobs, |name| one(source, target, name, writer));
         for (name, done) in names.iter().zip(done) {
             match done {
@@ -160,7 +185,7 @@ pub fn services(
 }
 
 /// Returns the service on the source, and as it was on the target.
-fn one(
+pub fn one(
     source: &Side,
     target: &Side,
     name: &ServiceName,

@@ -2,6 +2,7 @@
 
 use super::ai;
 use super::configs::Name;
+use super::copy_ai::Resources;
 use super::copy_configs::{self, Copied, Copier, NAMED_MAX, Policy, STOPPED};
 use super::copy_services::{self, Writer};
 use super::http::Fault;
@@ -14,7 +15,7 @@ use super::state::{Imported, StateDirectory};
 use super::users::{Node, People};
 use nacre_runtime::clock::Epoch;
 use nacre_shards::auth::Denial;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 /// What to import, and how.
@@ -58,6 +59,8 @@ pub struct Plan {
     configs: copy_configs::Tally,
     services: copy_services::Tally,
     people: People,
+    /// The AI resources of each of `namespaces`.
+    ai: BTreeMap<String, Resources>,
     /// What will not come, and what to do instead.
     cannot: Vec<String>,
     /// AI resources that the target lacks and no import can copy. The import is incomplete then.
@@ -93,6 +96,10 @@ impl Plan {
     pub fn has_failures(&self) -> bool {
         !self.failures.is_empty()
     }
+
+    fn ai_conflicts(&self) -> Vec<String> {
+        self.ai.values().flat_map(Resources::conflicts).collect()
+    }
 }
 
 impl Import<'_> {
@@ -105,8 +112,12 @@ impl Import<'_> {
         let mut plan = Plan::default();
         let (namespaces, there) = (self.namespaces()?, self.target.namespaces()?);
         for namespace in namespaces {
-            match self.compare_namespace(&namespace.id, true) {
-                Ok((configs, services, failures)) => {
+            let id = &namespace.id;
+            let compared = Resources::compare(self.source, self.target, id, self.choices.jobs)
+                .and_then(|ai| Ok((self.compare_namespace(id, &ai, true)?, ai)));
+            match compared {
+                Ok(((configs, services, failures), ai)) => {
+                    plan.ai.insert(id.clone(), ai);
                     plan.configs.add(configs);
                     plan.services.add(services);
                     plan.failures.extend(failures);
@@ -151,11 +162,12 @@ impl Import<'_> {
     fn compare_namespace(
         &self,
         id: &str,
+        ai: &Resources,
         betas: bool,
     ) -> Result<(copy_configs::Tally, copy_services::Tally, Vec<String>), Fault> {
-        let mut configs = self.copier(&BTreeSet::new()).compare(id, betas)?;
+        let mut configs = self.copier(&BTreeSet::new(), ai).compare(id, betas)?;
         let compare =
-            |source| copy_services::services(source, self.target, id, self.choices.jobs, None);
+            |source| copy_services::services(source, self.target, id, ai, self.choices.jobs, None);
         let (services, mut failures) =
             self.source.server().map(compare).transpose()?.unwrap_or_default();
         failures.append(&mut configs.failures);
@@ -202,7 +214,14 @@ impl Import<'_> {
         for (item, found) in candidates.into_iter().zip(found) {
             match found {
                 Ok([false, false]) => continue,
-                Ok([false, true]) => plan.removed.push(item.clone()),
+                Ok([false, true]) => match item.namespace().map(|id| plan.ai.get_mut(id)) {
+                    // The namespace could not be compared, so the item may be part of a resource.
+                    Some(None) => {}
+                    Some(Some(ai)) => {
+                        plan.removed.extend((!ai.retain(&item)).then(|| item.clone()))
+                    }
+                    None => plan.removed.push(item.clone()),
+                },
                 Ok([true, _]) => {}
                 Err(fault) if fault.may_pass() => return Err(fault),
                 Err(fault) => plan.failures.push(format!("{item}: {fault}")),
@@ -210,7 +229,13 @@ impl Import<'_> {
             plan.imported.items.insert(item);
         }
         let Imported { items, copied, .. } = &mut plan.imported;
-        copied.retain(|item| items.contains(item));
+        // Deleting a conflicting AI resource is the remedy, so it must not cause another conflict.
+        let is_in_conflict = |item: &Item| {
+            item.namespace()
+                .and_then(|id| plan.ai.get(id))
+                .is_some_and(|ai| ai.is_in_conflict(item))
+        };
+        copied.retain(|item| items.contains(item) && !is_in_conflict(item));
         Ok(())
     }
 
@@ -391,9 +416,10 @@ impl Import<'_> {
         if (self.is_stopped)() { Err(Fault::lost(STOPPED)) } else { Ok(()) }
     }
 
-    fn copier<'c>(&'c self, excluded: &'c BTreeSet<Item>) -> Copier<'c> {
+    fn copier<'c>(&'c self, excluded: &'c BTreeSet<Item>, ai: &'c Resources) -> Copier<'c> {
         Copier {
             excluded,
+            ai,
             source: self.source,
             target: self.target,
             policy: self.choices.policy,
@@ -427,17 +453,19 @@ impl Import<'_> {
         let Plan { configs, .. } = plan;
         let total = configs.equal + configs.missing + configs.differing;
         let mut progress = Progress::new(self.clock, "configs", total);
-        let (mut copied, copier) = (Copied::default(), self.copier(&plan.excluded));
-        for Namespace { id, .. } in &plan.namespaces {
+        let mut copied = Copied::default();
+        for (id, ai) in &plan.ai {
+            let copier = self.copier(&plan.excluded, ai);
+            isolate(id, ai.copy(&copier, &mut copied))?;
             isolate(id, copier.copy(id, &mut progress, &mut copied).map(|()| Vec::new()))?;
         }
         let mut text = format!("{}\n", progress.end());
         let Choices { policy, jobs, .. } = *self.choices;
         if let Some(source) = self.source.server() {
             let writer = Some(Writer { policy, state: self.state, excluded: &plan.excluded });
-            for Namespace { id, .. } in &plan.namespaces {
+            for (id, ai) in &plan.ai {
                 self.check_signal()?;
-                let copied = copy_services::services(source, self.target, id, jobs, writer);
+                let copied = copy_services::services(source, self.target, id, ai, jobs, writer);
                 isolate(id, copied.map(|(_, refused)| refused))?;
             }
             refused.extend(plan.people.add_to(self.target, self.node.as_ref())?);
@@ -453,11 +481,11 @@ impl Import<'_> {
         list(&mut text, &format!("rejected by the new server: {refusals}"), &refused);
         let (is_complete, absent) = self.compare(plan, &mut text)?;
         self.save_copied(plan, &absent, refusals > 0)?;
-        if !plan.ai_missing.is_empty() {
-            let count = plan.ai_missing.len();
+        let count = plan.ai_missing.len() + plan.ai_conflicts().len();
+        if count > 0 {
             let _ = writeln!(text, "AI resources that were not imported: {count}; see the plan");
         }
-        let is_complete = is_complete && plan.ai_missing.is_empty();
+        let is_complete = is_complete && count == 0;
         let is_kept = policy != Policy::Overwrite && plan.conflicts();
         Ok((text, is_complete && refusals == 0 && !is_kept && !plan.has_failures()))
     }
@@ -468,9 +496,9 @@ impl Import<'_> {
         let mut configs = copy_configs::Tally::default();
         let mut services = copy_services::Tally::default();
         let mut failures = Vec::new();
-        for Namespace { id, .. } in &plan.namespaces {
+        for (id, ai) in &plan.ai {
             self.check_signal()?;
-            let compared = self.compare_namespace(id, false)?;
+            let compared = self.compare_namespace(id, ai, false)?;
             configs.add(compared.0);
             services.add(compared.1);
             failures.extend(compared.2);
@@ -496,7 +524,9 @@ impl Import<'_> {
     /// The plan for people.
     pub fn shown(&self, plan: &Plan) -> String {
         let from = match self.source {
-            Source::Server(side) => format!("{} (Nacos {})", side.http.base(), side.version),
+            Source::Server(side) => {
+                format!("{} ({} {})", side.http.base(), side.product, side.version)
+            }
             Source::File(_) => "the file".to_owned(),
         };
         let mut text = format!("from {from} to {}\n", self.target.http.base());
@@ -541,6 +571,14 @@ impl Import<'_> {
                 "AI resources that cannot be imported; publish them on the new server:\n",
             );
             let _ = writeln!(text, "  {}", plan.ai_missing.join("\n  "));
+        }
+        let conflicts = plan.ai_conflicts();
+        if !conflicts.is_empty() {
+            text.push_str(
+                "AI resources that differ and are left unchanged; to import one, delete it on the \
+                 new server and run the import again:\n",
+            );
+            let _ = writeln!(text, "  {}", conflicts.join("\n  "));
         }
         list(&mut text, "warning:", &plan.warnings);
         text

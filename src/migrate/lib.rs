@@ -4,8 +4,10 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 mod ai;
+mod ai_layout;
 pub mod bridge;
 pub mod configs;
+mod copy_ai;
 pub mod copy_configs;
 mod copy_services;
 pub mod import;

@@ -9,6 +9,9 @@ use std::collections::BTreeSet;
 /// have a blank one instead.
 pub const PUBLIC: &str = "public";
 
+/// The namespace in which nacre indexes the MCP endpoints of its HTTP clients. It is not migrated.
+const AI_CLIENTS: &str = "nacre-ai-clients";
+
 const LOGIN: Paths<'static> = Paths { first: "/v1/auth/users/login", third: "/v3/auth/user/login" };
 
 const STATE: Paths<'static> =
@@ -30,6 +33,8 @@ pub enum Generation {
 pub struct Side {
     pub http: Http,
     pub generation: Generation,
+    /// `Nacos` or `nacre`.
+    pub product: &'static str,
     /// The version that the server gives.
     pub version: String,
     /// Whether clients must authenticate.
@@ -75,7 +80,8 @@ impl Side {
         let version = state["version"].as_str().unwrap_or("of unknown version").to_owned();
         let requires_login = state["auth_enabled"] == "true";
         let has_database = state["external_database"] == "true";
-        Ok(Self { http, generation, version, requires_login, has_database })
+        let product = if state.get("cluster_id").is_some() { "nacre" } else { "Nacos" };
+        Ok(Self { http, generation, product, version, requires_login, has_database })
     }
 
     /// The id of the nacre cluster at this address now; `None` for Nacos.
@@ -102,7 +108,8 @@ impl Side {
         let listed =
             ["META-INF/services", "services"].iter().find_map(|key| names[key].as_object());
         let is_used = |names: &Value| names.as_array().is_some_and(|names| !names.is_empty());
-        let used = listed.into_iter().flatten().filter(|(_, names)| is_used(names));
+        let used =
+            listed.into_iter().flatten().filter(|(id, names)| *id != AI_CLIENTS && is_used(names));
         Ok(used.map(|(id, _)| id.clone()).collect())
     }
 

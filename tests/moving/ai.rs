@@ -2,7 +2,7 @@
 
 use crate::recorded::Old;
 use crate::server::Server;
-use crate::support::{data, import, post, put, until};
+use crate::support::{data, delete, import, post, post_with, put, until};
 use serde_json::{Value, json};
 
 fn ai(path: &str) -> String {
@@ -15,10 +15,17 @@ fn publish_prompt(server: &Server, version: &str) {
     post(server, &ai("prompt/submit"), &[prompt, ("version", version)]);
 }
 
+/// So long that the groups of its versions are named by a digest.
+const SKILL: &str = "review-with-a-name-that-is-too-long-for-a-hexadecimal-group";
+
 fn fill(server: &Server) {
+    fill_with(server, "1.0.0", "8001");
+}
+
+fn fill_with(server: &Server, version: &str, port: &str) {
     let mcp = json!({"name": "weather", "protocol": "mcp-sse", "versionDetail": {"version": "1"}});
     let tools = json!({"tools": [{"name": "forecast", "inputSchema": {"type": "object"}}]});
-    let address = json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": "8001"}});
+    let address = json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": port}});
     let [mcp, tools, address] = [mcp, tools, address].map(|value| value.to_string());
     let pairs = [
         ("mcpName", "weather"),
@@ -29,7 +36,7 @@ fn fill(server: &Server) {
     post(server, &ai("mcp"), &pairs);
 
     let card = json!({
-        "name": "Travel Agent", "version": "1.0.0", "url": "http://192.0.2.1",
+        "name": "Travel Agent", "version": version, "url": "http://192.0.2.1",
         "protocolVersion": "0.3.0", "preferredTransport": "JSONRPC",
     });
     let card = card.to_string();
@@ -37,15 +44,16 @@ fn fill(server: &Server) {
     post(server, &ai("a2a"), &pairs);
 
     let prompt = ("promptKey", "greeting");
-    publish_prompt(server, "1.0.0");
-    put(server, &ai("prompt/labels"), &[prompt, ("labels", r#"{"stable":"1.0.0"}"#)]);
+    publish_prompt(server, version);
+    let labels = json!({"stable": version}).to_string();
+    put(server, &ai("prompt/labels"), &[prompt, ("labels", &labels)]);
     post(server, &ai("prompt/draft"), &[prompt, ("targetVersion", "2.0.0"), ("template", "Yo")]);
 
-    let text = "---\nname: review\ndescription: Reviews\n---\nBe exact.\n";
-    let card = json!({"name": "review", "description": "Reviews", "skillMd": text}).to_string();
-    let skill = ("skillName", "review");
-    post(server, &ai("skills/draft"), &[skill, ("targetVersion", "1.0.0"), ("skillCard", &card)]);
-    post(server, &ai("skills/submit"), &[skill, ("version", "1.0.0")]);
+    let text = format!("---\nname: {SKILL}\ndescription: Reviews\n---\nBe exact.\n");
+    let card = json!({"name": SKILL, "description": "Reviews", "skillMd": text}).to_string();
+    let skill = ("skillName", SKILL);
+    post(server, &ai("skills/draft"), &[skill, ("targetVersion", version), ("skillCard", &card)]);
+    post(server, &ai("skills/submit"), &[skill, ("version", version)]);
 }
 
 #[test]
@@ -64,8 +72,8 @@ fn the_registry_of_another_nacre_is_copied() {
         ("a2a", &[("agentName", "Travel Agent")]),
         ("prompt/governance", &[("promptKey", "greeting")]),
         ("prompt/version", &[("promptKey", "greeting"), ("version", "2.0.0")]),
-        ("skills", &[("skillName", "review")]),
-        ("skills/version", &[("skillName", "review"), ("version", "1.0.0")]),
+        ("skills", &[("skillName", SKILL)]),
+        ("skills/version", &[("skillName", SKILL), ("version", "1.0.0")]),
     ];
     for (path, pairs) in queries {
         let original = data(&old, &ai(path), pairs);
@@ -74,6 +82,120 @@ fn the_registry_of_another_nacre_is_copied() {
     }
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 0 && text.contains("copied: 0 configs"), "{text}");
+}
+
+/// The group, data ID and MD5 of every config, in the order of creation.
+fn configs(server: &Server) -> Vec<[String; 3]> {
+    let pairs = [("includeInternal", "true"), ("pageNo", "1"), ("pageSize", "100")];
+    let mut page = data(server, "/v3/admin/cs/config/list", &pairs);
+    let rows = page["pageItems"].as_array_mut().expect("a list");
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    rows.sort_by_key(|row| text(&row["id"]).parse::<u64>().expect("an ID"));
+    rows.iter().map(|row| ["groupName", "dataId", "md5"].map(|key| text(&row[key]))).collect()
+}
+
+fn remove_config(server: &Server, [group, data_id, _]: &[String; 3]) {
+    delete(server, "/v3/admin/cs/config", &[("groupName", group), ("dataId", data_id)]);
+}
+
+fn ports(server: &Server) -> Vec<Value> {
+    let mcp = data(server, &ai("mcp"), &[("mcpName", "weather")]);
+    let endpoints = mcp["backendEndpoints"].as_array().into_iter().flatten();
+    endpoints.map(|endpoint| endpoint["port"].clone()).collect()
+}
+
+#[test]
+fn a_resource_that_differs_is_left_out_whole() {
+    let (old, new) = (Server::start(), Server::start());
+    fill(&old);
+    fill_with(&new, "1.5.0", "8002");
+    let own = configs(&new);
+    let is_left_out = |policy| {
+        let (text, exit) = import(&old.address(), &new, &["--conflict", policy]);
+        assert!(exit == 1 && text.contains("MCP server public weather: "), "{text}");
+        assert!(text.contains("delete it on the new server"), "{text}");
+        assert_eq!(configs(&new), own, "{text}");
+        until("only its own address is listed", || ports(&new) == [8002]);
+        text
+    };
+    for policy in ["skip", "overwrite"] {
+        assert!(is_left_out(policy).contains("AI resources that were not imported: 4"));
+    }
+    // Like Nacos, the source now has only Nacos' layout.
+    let records = configs(&old).into_iter().filter(|[group, ..]| group.starts_with("nacre-ai-"));
+    let is_kept = |id: &str| id.starts_with("prompt.") || id.starts_with("skill.");
+    records.filter(|[_, id, _]| !is_kept(id)).for_each(|config| remove_config(&old, &config));
+    is_left_out("overwrite");
+
+    delete(&new, &ai("mcp"), &[("mcpName", "weather")]);
+    delete(&new, &ai("a2a"), &[("agentName", "Travel Agent")]);
+    delete(&new, &ai("prompt"), &[("promptKey", "greeting")]);
+    delete(&new, &ai("skills"), &[("skillName", SKILL)]);
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert_eq!(exit, 0, "{text}");
+    until("the imported address is listed", || ports(&new) == [8001]);
+
+    let imported = configs(&new);
+    delete(&old, &ai("mcp"), &[("mcpName", "weather")]);
+    delete(&old, &ai("prompt"), &[("promptKey", "greeting")]);
+    let (text, exit) = import(&old.address(), &new, &["--conflict", "overwrite"]);
+    assert!(exit == 1 && text.contains("AI resources that were not imported: 2"), "{text}");
+    assert_eq!(configs(&new), imported, "{text}");
+}
+
+#[test]
+fn a_private_server_is_never_public_during_an_import() {
+    let (old, new) = (Server::start(), Server::start());
+    fill(&old);
+    put(&old, &ai("mcp/scope"), &[("mcpName", "weather"), ("scope", "PRIVATE")]);
+    assert_eq!(import(&old.address(), &new, &["--jobs", "1"]).1, 0);
+    let mut written = configs(&new);
+    written.retain(|[group, id, _]| group.starts_with("mcp-") || id.starts_with("mcp."));
+    let groups: Vec<_> = written.iter().map(|[group, ..]| group).collect();
+    let expected =
+        ["nacre-ai-content", "nacre-ai-record", "mcp-server", "mcp-tools", "mcp-server-versions"];
+    assert_eq!(groups, expected);
+    let record = [("groupName", "nacre-ai-record"), ("dataId", "mcp.weather.json")];
+    let pairs = [record, [("pageNo", "1"), ("pageSize", "10")]].concat();
+    assert_eq!(data(&new, "/v3/admin/cs/history/list", &pairs)["totalCount"], 1);
+
+    // The state after an interruption: the first writes, and no note of the others.
+    written[3..].iter().for_each(|config| remove_config(&new, config));
+    std::fs::remove_dir_all(new.home().join("state")).expect("remove the state");
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert!(exit == 0 && text.contains("copied: 2 configs"), "{text}");
+
+    // A deletion on the new server is undone for the whole resource or not at all.
+    delete(&new, &ai("mcp"), &[("mcpName", "weather")]);
+    let remaining = configs(&new);
+    assert_eq!(import(&old.address(), &new, &["--conflict", "skip"]).1, 1);
+    assert_eq!(configs(&new), remaining);
+    assert_eq!(import(&old.address(), &new, &["--conflict", "overwrite"]).1, 0);
+    assert!(written.iter().all(|config| configs(&new).contains(config)));
+}
+
+#[test]
+fn a_rejected_resource_leaves_nothing_behind() {
+    // The content fits, and the record does not.
+    let limits = ["-D", "isCapacityLimitCheck=true", "-D", "defaultMaxSize=200"];
+    let (old, new) = (Server::start(), Server::start_with(&limits));
+    publish_prompt(&old, "1.0.0");
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert!(exit == 1 && text.contains("server: 1\n  prompt public greeting: "), "{text}");
+    assert!(configs(&new).is_empty(), "{text}");
+}
+
+#[test]
+fn the_index_of_http_clients_is_not_a_namespace() {
+    let (old, new) = (Server::start(), Server::start());
+    let mcp = json!({"name": "live", "protocol": "mcp-sse", "versionDetail": {"version": "1"}});
+    let name = ("mcpName", "live");
+    post(&old, "/v3/client/ai/mcp", &[name, ("serverSpecification", &mcp.to_string())]);
+    let endpoint = [name, ("address", "127.0.0.1"), ("port", "81")];
+    post_with(&old, "/v3/client/ai/mcp/endpoints", &endpoint, &[("X-Nacos-Client-Id", "x")]);
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert!(exit == 0 && text.contains("namespaces: 1, new: none"), "{text}");
+    assert!(text.contains(" (nacre ") && !text.contains("(Nacos "), "{text}");
 }
 
 /// Not a recording: the responses of Nacos 3.0, with AI lists in the format of 3.3.

@@ -1,0 +1,302 @@
+//! Copies each AI resource whole or not at all, and never changes one that the target has.
+//!
+//! A resource is copied if all that the target has of it equals the source. That includes what an
+//! interrupted import has left, so the next one completes it.
+
+use super::ai_layout::{self, Id, Layout, Stage};
+use super::configs::{Config, Listing, Name, Row};
+use super::copy_configs::{Copied, Copier, Policy, STOPPED};
+use super::copy_services::{self, Writer};
+use super::http::Fault;
+use super::item::Item;
+use super::parallel;
+use super::services::ServiceName;
+use super::side::Side;
+use super::source::Source;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The parts of a resource on the source.
+#[derive(Debug, Default)]
+struct Resource {
+    configs: Vec<Row>,
+    services: Vec<ServiceName>,
+    /// Why the target's resource stays as it is.
+    conflict: Option<String>,
+    /// Set if the copy was skipped or has failed.
+    is_abandoned: AtomicBool,
+}
+
+/// The AI resources of one namespace.
+#[derive(Debug, Default)]
+pub struct Resources {
+    namespace: String,
+    source: Layout,
+    target: Layout,
+    all: BTreeMap<Id, Resource>,
+}
+
+impl Resources {
+    /// Finds the resources of both sides, and their conflicts.
+    ///
+    /// # Errors
+    /// A request fails.
+    pub fn compare(
+        source: &Source,
+        target: &Side,
+        namespace: &str,
+        jobs: usize,
+    ) -> Result<Self, Fault> {
+        let keep = |kept: &mut Vec<Row>, rows: Vec<Row>| {
+            kept.extend(rows.into_iter().filter(|it| ai_layout::is_registry_group(&it.name.group)));
+            Ok::<(), Fault>(())
+        };
+        let (mut from, mut to) = (Vec::new(), Vec::new());
+        source.each_config(namespace, &mut |rows, _| keep(&mut from, rows))?;
+        target.each_config(namespace, Listing::WithInternal, &mut |rows, _| keep(&mut to, rows))?;
+        let content = |config: Option<Config>| config.map(|config| config.content);
+        let mut this = Self {
+            namespace: namespace.to_owned(),
+            source: Layout::read(from, jobs, |name| source.config(name).map(content))?,
+            target: Layout::read(to, jobs, |name| target.config(name).map(content))?,
+            all: BTreeMap::new(),
+        };
+        this.all = this.compare_configs();
+        let has_resources = !this.all.is_empty() || !this.target.roots.is_empty();
+        if let Some(source) = source.server().filter(|_| has_resources) {
+            this.compare_services(source, target, jobs)?;
+        }
+        Ok(this)
+    }
+
+    fn compare_configs(&self) -> BTreeMap<Id, Resource> {
+        let mut all = BTreeMap::<Id, Resource>::new();
+        for (name, row) in &self.source.configs {
+            let id = self.owner(&name.group, &name.data_id);
+            let is_deleted = |id: &&Id| {
+                self.source.deleting.contains(*id) || self.source.tombstones.contains(name)
+            };
+            let Some(id) = id.filter(|id| !is_deleted(id)) else { continue };
+            let resource = all.entry(id.clone()).or_default();
+            resource.configs.push(row.clone());
+            let differs =
+                |there: &Row| there.md5 != row.md5 || row.kind.is_some() && there.kind != row.kind;
+            if self.target.configs.get(name).is_some_and(differs) && !self.is_tombstone(name) {
+                resource.conflict = Some(format!("config {} {} differs", name.group, name.data_id));
+            }
+        }
+        for (id, name) in &self.target.roots {
+            if let Some(resource) = all.get_mut(id)
+                && resource.configs.iter().all(|row| row.name != *name)
+            {
+                let Name { group, data_id, .. } = name;
+                resource.conflict = Some(format!("only the new server has {group} {data_id}"));
+            }
+        }
+        all.values_mut().for_each(|it| it.configs.sort_by_key(|row| Stage::new(&row.name)));
+        all
+    }
+
+    fn compare_services(&mut self, source: &Side, target: &Side, jobs: usize) -> Result<(), Fault> {
+        let mut names = source.services(&self.namespace)?;
+        names.retain(|name| self.owner(&name.group, &name.service).is_some());
+        let compared =
+            parallel::each(&names, jobs, |name| copy_services::is_compatible(source, target, name));
+        for (name, is_compatible) in names.into_iter().zip(compared) {
+            let id = self.owner(&name.group, &name.service).cloned();
+            let Some(id) = id.filter(|id| !self.source.deleting.contains(id)) else { continue };
+            let Some(is_compatible) = is_compatible? else { continue };
+            let resource = self.all.entry(id).or_default();
+            // Without configs, the service would become part of the target's own resource.
+            if !is_compatible || resource.configs.is_empty() {
+                resource.conflict.get_or_insert_with(|| format!("service {name} differs"));
+            }
+            resource.services.push(name);
+        }
+        Ok(())
+    }
+
+    fn owner(&self, group: &str, name: &str) -> Option<&Id> {
+        self.source.owner(group, name).or_else(|| self.target.owner(group, name))
+    }
+
+    /// Whether this belongs to a resource that is not copied.
+    fn omits(&self, group: &str, name: &str) -> bool {
+        let is_copied =
+            |it: &Resource| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed);
+        self.owner(group, name).is_some_and(|id| !self.all.get(id).is_some_and(is_copied))
+    }
+
+    pub fn omits_config(&self, name: &Name) -> bool {
+        self.source.tombstones.contains(name) || self.omits(&name.group, &name.data_id)
+    }
+
+    pub fn omits_service(&self, name: &ServiceName) -> bool {
+        self.omits(&name.group, &name.service)
+    }
+
+    /// Whether a config may be copied only with its resource, even a newly created one.
+    pub fn has_config(&self, name: &Name) -> bool {
+        ai_layout::is_reserved(name) || self.owner(&name.group, &name.data_id).is_some()
+    }
+
+    /// Whether the target has the record of a deleted resource under this name.
+    pub fn is_tombstone(&self, name: &Name) -> bool {
+        self.target.tombstones.contains(name)
+    }
+
+    /// Handles an imported item that the source no longer has. Returns true if it must stay,
+    /// because it is part of a resource of the target. That resource is then in conflict.
+    pub fn retain(&mut self, item: &Item) -> bool {
+        if matches!(item, Item::Config(name) if self.is_tombstone(name)) {
+            return true;
+        }
+        let owner = key(item).and_then(|(group, name)| self.target.owner(group, name));
+        let Some(id) = owner.filter(|id| self.target.titles.contains_key(*id)) else {
+            return false;
+        };
+        let conflict = &mut self.all.entry(id.clone()).or_default().conflict;
+        conflict.get_or_insert_with(|| format!("{item} was removed on the old server"));
+        true
+    }
+
+    pub fn is_in_conflict(&self, item: &Item) -> bool {
+        let id = key(item).and_then(|(group, name)| self.owner(group, name));
+        id.and_then(|id| self.all.get(id)).is_some_and(|resource| resource.conflict.is_some())
+    }
+
+    /// One line for each resource that is left out, with the reason.
+    pub fn conflicts(&self) -> Vec<String> {
+        let line = |(id, it): (&Id, &Resource)| Some(self.line(id, it.conflict.as_deref()?));
+        self.all.iter().filter_map(line).collect()
+    }
+
+    fn line(&self, id: &Id, reason: &str) -> String {
+        let title = self.source.titles.get(id).or(self.target.titles.get(id)).unwrap_or(id);
+        nacre_runtime::escape::line(&format!("{title}: {reason}")).to_string()
+    }
+
+    /// Copies the resources without a conflict. Returns those that were rejected.
+    ///
+    /// # Errors
+    /// A server is unreachable, or a signal has stopped the import.
+    pub fn copy(&self, copier: &Copier<'_>, copied: &mut Copied) -> Result<Vec<String>, Fault> {
+        // A resource is not created again if a part of it was deleted on the target.
+        let excluded = copier.excluded.iter().filter(|it| it.namespace() == Some(&*self.namespace));
+        let ids = excluded.filter_map(key).filter_map(|(group, name)| self.owner(group, name));
+        for resource in ids.filter_map(|id| self.all.get(id)) {
+            resource.is_abandoned.store(true, Ordering::Relaxed);
+        }
+        let mut wanted: Vec<_> = self.all.iter().collect();
+        wanted.retain(|(_, it)| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed));
+        let is_unreachable = AtomicBool::new(false);
+        let results = parallel::each(&wanted, copier.jobs, |(id, resource)| {
+            if (copier.is_stopped)() {
+                return Err(Fault::lost(STOPPED));
+            }
+            if is_unreachable.load(Ordering::Relaxed) {
+                return Ok(0);
+            }
+            let mut written = Vec::new();
+            let result = self.copy_one(copier, id, resource, &mut written);
+            match &result {
+                Ok(()) => {}
+                Err(fault) if fault.may_pass() => is_unreachable.store(true, Ordering::Relaxed),
+                Err(_) => roll_back(copier.target, &written)?,
+            }
+            result.map(|()| written.len() as u64)
+        });
+        let mut rejected = Vec::new();
+        for ((id, resource), result) in wanted.into_iter().zip(results) {
+            match result {
+                Ok(count) => copied.configs += count,
+                Err(fault) if fault.may_pass() => return Err(fault),
+                Err(fault) => {
+                    resource.is_abandoned.store(true, Ordering::Relaxed);
+                    rejected.push(self.line(id, &fault.to_string()));
+                }
+            }
+        }
+        Ok(rejected)
+    }
+
+    fn copy_one<'r>(
+        &self,
+        copier: &Copier<'_>,
+        id: &Id,
+        resource: &'r Resource,
+        written: &mut Vec<&'r Row>,
+    ) -> Result<(), Fault> {
+        let record = ai_layout::record_name(&self.namespace, id);
+        if resource.configs.iter().all(|row| row.name != record) {
+            // No conditional write detects a record that was created since the comparison.
+            let read = || Ok([copier.source.config(&record)?, copier.target.config(&record)?]);
+            if copier.patiently(read)?.iter().flatten().any(|it| !is_tombstone(it)) {
+                return Err(changed(&record));
+            }
+        }
+        let mut write = |row: &'r Row| {
+            let there = self.target.configs.get(&row.name);
+            if there.is_none_or(|it| it.md5 != row.md5)
+                && copier.patiently(|| copy_config(copier, row))?
+            {
+                written.push(row);
+            }
+            Ok::<(), Fault>(())
+        };
+        let is_index = |row: &&Row| Stage::new(&row.name) == Stage::Index;
+        resource.configs.iter().filter(|row| !is_index(row)).try_for_each(&mut write)?;
+        if let Some(source) = copier.source.server() {
+            let Copier { target, state, excluded, .. } = *copier;
+            let writer = Some(Writer { policy: Policy::Skip, state, excluded });
+            for name in &resource.services {
+                copier.patiently(|| copy_services::one(source, target, name, writer))?;
+            }
+        }
+        resource.configs.iter().filter(is_index).try_for_each(write)
+    }
+}
+
+/// The group and the name of a config or of an instance's service.
+fn key(item: &Item) -> Option<(&str, &str)> {
+    match item {
+        Item::Config(name) => Some((&name.group, &name.data_id)),
+        Item::Instance(name, _) => Some((&name.group, &name.service)),
+        _ => None,
+    }
+}
+
+fn is_tombstone(record: &Config) -> bool {
+    serde_json::from_str(&record.content).is_ok_and(|it| ai_layout::is_tombstone(&it))
+}
+
+fn changed(name: &Name) -> Fault {
+    Fault::rejected(format!("config {name} changed during the import; run it again"))
+}
+
+/// Copies the compared content, without its history: an earlier record may be public. Returns
+/// false if the target has it already.
+fn copy_config(copier: &Copier<'_>, Row { name, md5, .. }: &Row) -> Result<bool, Fault> {
+    let config = copier.source.config(name)?;
+    let config = config.filter(|it| it.server_md5 == Some(*md5) || it.md5() == *md5);
+    let config = config.ok_or_else(|| changed(name))?;
+    let replaces = match copier.target.config(name)? {
+        None => None,
+        Some(there) if there.md5() == config.md5() => return Ok(false),
+        Some(there) if Stage::new(name) == Stage::Record && is_tombstone(&there) => {
+            there.server_md5
+        }
+        Some(_) => return Err(changed(name)),
+    };
+    copier.target.publish(name, &config, replaces, None).map(|()| true)
+}
+
+/// Removes the configs of a rejected resource in reverse order, unless a client has changed one.
+fn roll_back(target: &Side, written: &[&Row]) -> Result<(), Fault> {
+    for row in written {
+        if target.config(&row.name)?.is_some_and(|it| it.md5() != row.md5) {
+            return Ok(());
+        }
+    }
+    written.iter().rev().try_for_each(|row| target.remove_config(&row.name))
+}
