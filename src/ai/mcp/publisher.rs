@@ -3,6 +3,9 @@
 //! An endpoint is an ordinary ephemeral instance. A heartbeat names only the client and may reach
 //! any node, so each client also has an index service with one instance per endpoint. The index is
 //! replicated and expires like the endpoints.
+//!
+//! Clients that register the same address share one instance. Each therefore holds a lease on it,
+//! and the instance is removed with the last lease.
 
 use super::client::{endpoint_request, registered_services, registration};
 use crate::Action::{Read, Write};
@@ -21,9 +24,10 @@ const ENDPOINTS_MAX: usize = 100;
 
 pub fn routes() -> Vec<Route> {
     const ENDPOINT: &str = "mcpName! address! port!:i version @X-Nacos-Client-Id!";
+    let endpoint = |route: Route| route.ephemeral().named("mcpName").parameters(ENDPOINT);
     vec![
-        Route::client(Post, "/mcp/endpoints", register).named("mcpName").parameters(ENDPOINT),
-        Route::client(Delete, "/mcp/endpoints", deregister).named("mcpName").parameters(ENDPOINT),
+        endpoint(Route::client(Post, "/mcp/endpoints", register)),
+        endpoint(Route::client(Delete, "/mcp/endpoints", deregister)),
         // As a read it needs no quorum. The handler checks the write permission per endpoint.
         Route::client(Put, "/mcp/endpoints/heartbeat", heartbeat)
             .action(Read)
@@ -44,10 +48,13 @@ fn index(cx: &Context) -> Result<Service> {
     Ok(Service::new(INDEX_NAMESPACE, "mcp", name))
 }
 
-/// The index entry of an endpoint. Its cluster identifies the endpoint's service.
+/// The index entry of an endpoint. Its cluster identifies the endpoint's service. A service has one
+/// instance per host and port, and servers may share an address, so its host is a digest.
 fn entry(server: &str, service: &Service, endpoint: &Instance) -> Instance {
     let target = json!([server, service.namespace, service.group, service.name]).to_string();
-    let mut entry = Instance::new(&endpoint.ip, endpoint.port);
+    let host = naming::md5_hex(format!("{target} {}", endpoint.ip).as_bytes());
+    let mut entry = Instance::new(host, endpoint.port);
+    entry.metadata.insert("host".to_owned(), endpoint.ip.clone());
     entry.cluster = naming::md5_hex(target.as_bytes());
     entry.metadata.insert("target".to_owned(), target);
     entry
@@ -57,7 +64,19 @@ fn entry(server: &str, service: &Service, endpoint: &Instance) -> Instance {
 fn target(entry: &Instance) -> Option<(String, Service, Instance)> {
     let [server, namespace, group, name]: [String; 4] =
         serde_json::from_str(entry.metadata.get("target")?).ok()?;
-    Some((server, Service::new(namespace, group, name), Instance::new(&entry.ip, entry.port)))
+    let endpoint = Instance::new(entry.metadata.get("host")?, entry.port);
+    Some((server, Service::new(namespace, group, name), endpoint))
+}
+
+/// The service that lists the leases on an endpoint.
+fn leases(service: &Service, endpoint: &Instance) -> Service {
+    let key = json!([service.namespace, service.group, service.name, endpoint.ip, endpoint.port]);
+    Service::new(INDEX_NAMESPACE, "mcp-leases", naming::sha256_hex(key.to_string().as_bytes()))
+}
+
+/// The lease of an index entry.
+fn lease(index: &Service, entry: &Instance) -> Instance {
+    Instance::new(naming::md5_hex(format!("{} {}", index.name, entry.ip).as_bytes()), entry.port)
 }
 
 fn liveness() -> Response {
@@ -79,12 +98,14 @@ async fn register(cx: &Context) -> Result<Response> {
         crate::metrics::limit_reached("mcp_client_endpoints");
         return Err(Error::invalid(format!("a client can have {ENDPOINTS_MAX} endpoints")));
     }
-    for (service, instance) in [(&service, &endpoint), (&index, &entry)] {
-        ask(cx, Call::Register { name: name(service), instance: instance.to_wire(true) }).await?;
+    let (leases, mut lease) = (leases(&service, &endpoint), lease(&index, &entry));
+    lease.metadata.clone_from(&endpoint.metadata);
+    // The lease comes first, so that a concurrent `release` sees it or precedes the endpoint.
+    for (service, instance) in [(&leases, &lease), (&service, &endpoint), (&index, &entry)] {
+        add(cx, service, instance).await?;
     }
     for old in replaced.iter().filter(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
-        remove(cx, &index, old).await?;
-        remove(cx, &service, &Instance::new(&old.ip, old.port)).await?;
+        release(cx, &index, old).await?;
     }
     Ok(liveness())
 }
@@ -93,10 +114,35 @@ async fn deregister(cx: &Context) -> Result<Response> {
     let (index, (record, endpoint)) = (index(cx)?, endpoint_request(cx).await?);
     for service in registered_services(cx, &record, &endpoint).await? {
         super::endpoints::authorize(cx, Write, &record.name, &service).await?;
-        remove(cx, &index, &entry(&record.name, &service, &endpoint)).await?;
-        remove(cx, &service, &endpoint).await?;
+        release(cx, &index, &entry(&record.name, &service, &endpoint)).await?;
     }
     Ok(Response::data(()))
+}
+
+/// Ends the client's registration, if it has one. The endpoint stays while others have a lease.
+async fn release(cx: &Context, index: &Service, entry: &Instance) -> Result<()> {
+    remove(cx, index, entry).await?;
+    let Some((_, service, endpoint)) = target(entry) else { return Ok(()) };
+    let (leases, own) = (leases(&service, &endpoint), lease(index, entry));
+    if !renew(cx, &leases, &own).await? {
+        return Ok(());
+    }
+    remove(cx, &leases, &own).await?;
+    if other_lease(cx, &leases, &own).await?.is_some() {
+        return Ok(());
+    }
+    remove(cx, &service, &endpoint).await?;
+    // Another client may have registered the address since the check.
+    match other_lease(cx, &leases, &own).await? {
+        Some(other) => add(cx, &service, &Instance { metadata: other.metadata, ..endpoint }).await,
+        None => Ok(()),
+    }
+}
+
+/// A live lease of another client.
+async fn other_lease(cx: &Context, leases: &Service, own: &Instance) -> Result<Option<Instance>> {
+    let is_other = |it: &Instance| it.healthy && it.ip != own.ip;
+    Ok(cx.store().instances(leases).await?.into_iter().find(is_other))
 }
 
 /// Renews all endpoints of the client. If one has expired, the client must register again.
@@ -110,8 +156,13 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
         if cx.in_namespace(&service.namespace).authorize(Write, &server).await.is_err() {
             continue;
         }
-        if !(renew(cx, &service, &endpoint).await? && renew(cx, &index, entry).await?) {
+        let (leases, lease) = (leases(&service, &endpoint), lease(&index, entry));
+        let is_renewed = renew(cx, &leases, &lease).await?
+            && renew(cx, &service, &endpoint).await?
+            && renew(cx, &index, entry).await?;
+        if !is_renewed {
             remove(cx, &index, entry).await?;
+            remove(cx, &leases, &lease).await?;
             is_complete = false;
         }
     }
@@ -126,6 +177,11 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
 async fn renew(cx: &Context, service: &Service, instance: &Instance) -> Result<bool> {
     let call = Call::Beat { name: name(service), address: address(instance), instance: None };
     Ok(!matches!(ask(cx, call).await?, Answer::UnknownInstance))
+}
+
+async fn add(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
+    let call = Call::Register { name: name(service), instance: instance.to_wire(true) };
+    ask(cx, call).await.map(drop)
 }
 
 async fn remove(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {

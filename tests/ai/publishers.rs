@@ -1,0 +1,84 @@
+//! MCP endpoints of HTTP clients.
+
+use crate::mcp::server;
+use crate::support::{Fixture, Http, Reply, shared, until};
+use serde_json::Value;
+
+const ENDPOINTS: &str = "/v3/client/ai/mcp/endpoints";
+
+fn release(http: &Http, name: &str) {
+    let specification = server(name, "1", "mcp-sse").to_string();
+    let fields = [("mcpName", name), ("serverSpecification", &specification)];
+    http.post("/v3/client/ai/mcp", &fields).data();
+}
+
+fn client(http: &Http, id: &str) -> Http {
+    http.with_header("X-Nacos-Client-Id", id)
+}
+
+fn endpoint(http: &Http, method: &str, name: &str, port: &str) -> Reply {
+    http.send(method, ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
+}
+
+fn heartbeat(http: &Http) -> Reply {
+    http.put(&format!("{ENDPOINTS}/heartbeat"), &[])
+}
+
+fn ports(http: &Http, name: &str) -> Vec<Value> {
+    let server = http.get("/v3/client/ai/mcp", &[("mcpName", name)]).data();
+    let endpoints = server["backendEndpoints"].as_array().into_iter().flatten();
+    endpoints.map(|endpoint| endpoint["port"].clone()).collect()
+}
+
+#[test]
+fn a_client_removes_only_its_own_registration() {
+    let (admin, name) = (shared().admin(0), "publishers-shared");
+    let stranger = client(&shared().user(0, name, &[("public:*:ai/*", "rw")]), "publishers-y");
+    let (x, y) = (client(&admin, "publishers-x"), client(&admin, "publishers-y"));
+    release(&admin, name);
+    let requests = [
+        (&x, "POST", "81"),
+        (&y, "POST", "81"),
+        (&x, "DELETE", "81"),
+        (&stranger, "DELETE", "81"),
+        (&stranger, "POST", "81"),
+        (&stranger, "DELETE", "81"),
+        (&x, "POST", "81"),
+        (&x, "POST", "82"),
+        (&x, "DELETE", "82"),
+    ];
+    for (http, method, port) in requests {
+        endpoint(http, method, name, port).data();
+    }
+    heartbeat(&y).data();
+    assert_eq!(heartbeat(&x).code(), 50404);
+    assert_eq!(ports(&admin, name), [81]);
+    endpoint(&y, "DELETE", name, "81").data();
+    assert!(ports(&admin, name).is_empty());
+}
+
+#[test]
+fn servers_of_one_client_may_share_an_address() {
+    let http = client(&shared().admin(0), "publishers-two");
+    let names = ["publishers-first", "publishers-second"];
+    for name in names {
+        release(&http, name);
+        endpoint(&http, "POST", name, "81").data();
+    }
+    endpoint(&http, "DELETE", names[1], "81").data();
+    heartbeat(&http).data();
+    assert_eq!(names.map(|name| ports(&http, name).len()), [1, 0]);
+}
+
+#[test]
+fn endpoints_need_no_quorum() {
+    let (mut cluster, name) = (Fixture::cluster(&[]), "alone");
+    let http = client(&cluster.admin(0), "x");
+    release(&http, name);
+    cluster.servers.truncate(1);
+    until("the endpoint is registered", || endpoint(&http, "POST", name, "81").status == 200);
+    until("the endpoint is listed", || ports(&http, name) == [81]);
+    heartbeat(&http).data();
+    endpoint(&http, "DELETE", name, "81").data();
+    until("the endpoint is removed", || ports(&http, name).is_empty());
+}
