@@ -50,6 +50,11 @@ impl ResourceType for Agent {
         Ok(vec![layout::card_file(record, version, content)])
     }
 
+    /// `layout::check_keys` recognizes an agent's index by its content.
+    fn owns_index(_: &Record) -> bool {
+        true
+    }
+
     fn index_keys(record: &Record) -> Vec<Key> {
         vec![layout::index_key(&record.name)]
     }

@@ -4,7 +4,9 @@
 //! update the configs in Nacos' layout. Readers use only the record and its blobs, so they see a
 //! version completely or not at all. The README has the details.
 
+mod addresses;
 mod blob;
+mod checks;
 mod projection;
 mod routes;
 mod write;
@@ -13,7 +15,7 @@ pub use crate::record::Transition;
 pub use routes::{parse_tags, routes, summary};
 
 use crate::record::{LATEST, Record, Scope, Version};
-use crate::store::{File, FixedService, Key, Store};
+use crate::store::{File, FixedService, Key, Service, Store};
 use crate::{Action, Context, Error, Result, metrics, naming};
 use nacre_shards::config::search::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
 use nacre_shards::message::answer::Reason;
@@ -56,6 +58,17 @@ pub trait ResourceType: 'static {
     /// The fixed address of a published version, in the record's namespace.
     fn version_service(_: &Record, _: &Version, _: &Self::Content) -> Option<FixedService> {
         None
+    }
+
+    /// The services whose instances a version exposes.
+    fn referenced_services(_: &Record, _: &Self::Content) -> Vec<Service> {
+        Vec::new()
+    }
+
+    /// Whether the configs at [`ResourceType::index_keys`] belong to the resource in this state.
+    /// Otherwise they are an application's, and are neither replaced nor removed.
+    fn owns_index(record: &Record) -> bool {
+        record.resolve(None, None).is_some()
     }
 
     /// Every key that [`ResourceType::index_files`] may return.
@@ -143,8 +156,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         (record.is_new() || self.cx.is_visible(record)).then_some(()).ok_or_else(taken)
     }
 
-    /// The visible resources, sorted by name. Unreadable ones are logged and left out.
-    pub async fn list(&self) -> Result<Vec<Record>> {
+    /// All records by name, whatever the caller may see. Unreadable ones are logged and left out.
+    async fn all(&self) -> BTreeMap<String, Record> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
         let mut records = BTreeMap::new();
         let keys = store.list_prefix(namespace, AI_RECORD_GROUP, &format!("{}.", T::KIND));
@@ -164,6 +177,12 @@ impl<'a, T: ResourceType> Resources<'a, T> {
                 yield_periodically(index).await;
             }
         }
+        records
+    }
+
+    /// The visible resources, sorted by name.
+    pub async fn list(&self) -> Result<Vec<Record>> {
+        let records = self.all().await;
         let is_all_allowed = self.is_allowed("").await?;
         let mut visible = Vec::new();
         for record in records.into_values().filter(|it| !it.is_new() && self.cx.is_visible(it)) {

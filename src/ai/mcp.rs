@@ -11,7 +11,7 @@ pub(crate) mod write;
 use crate::document::{self, date};
 use crate::lifecycle::{ResourceType, Resources, Transition};
 use crate::record::{Record, Version};
-use crate::store::{File, FixedService, Key, Store};
+use crate::store::{File, FixedService, Key, Service, Store};
 use crate::{Context, Error, Result, Route};
 use nacre_proto::code::Code;
 use serde_json::{Value, json};
@@ -46,6 +46,15 @@ impl ResourceType for Mcp {
         content: &Content,
     ) -> Option<FixedService> {
         endpoints::fixed_service(record, version, content)
+    }
+
+    fn referenced_services(record: &Record, content: &Content) -> Vec<Service> {
+        endpoints::services(&record.namespace, content)
+    }
+
+    /// The index is named after the server's unique ID.
+    fn owns_index(_: &Record) -> bool {
+        true
     }
 
     fn index_keys(record: &Record) -> Vec<Key> {

@@ -144,12 +144,16 @@ pub struct ServiceRef {
     pub name: String,
     /// The metadata key that marks the service as the registry's.
     pub marker: String,
+    /// The hosts and ports that the registry has registered. No other instance is ever removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<(String, u16)>,
 }
 
 impl From<&FixedService> for ServiceRef {
-    fn from(FixedService { service, metadata, .. }: &FixedService) -> Self {
+    fn from(FixedService { service, metadata, instances }: &FixedService) -> Self {
         let marker = metadata.first().map_or("", |(key, _)| key).to_owned();
-        Self { group: service.group.clone(), name: service.name.clone(), marker }
+        let addresses = instances.iter().map(|it| (it.ip.clone(), it.port)).collect();
+        Self { group: service.group.clone(), name: service.name.clone(), marker, addresses }
     }
 }
 
@@ -162,7 +166,7 @@ pub struct Pending {
     pub retired: Vec<Retired>,
     /// Configs to remove, unless a current version or the index has them.
     pub stale: BTreeSet<Key>,
-    /// Services to remove, unless a current version has them.
+    /// Fixed addresses to remove, unless a current version has them or refers to their service.
     pub stale_services: BTreeSet<ServiceRef>,
 }
 
@@ -229,6 +233,17 @@ impl Record {
             Some(found) => Err(format!("schema version {found}, expected {SCHEMA_VERSION}")),
             None => parsed.map_err(|error| error.to_string()),
         }
+    }
+
+    /// A copy with the longest encoding that disabling, hiding or taking versions offline can
+    /// produce, without pending work.
+    pub fn widest(&self) -> Self {
+        let mut widest = self.clone();
+        (widest.revision, widest.enabled, widest.scope) = (u64::MAX, false, Scope::Private);
+        widest.pending = None;
+        widest.labels.insert(LATEST.to_owned(), "0".repeat(NAME_CHARS_MAX));
+        widest.versions.iter_mut().for_each(|version| version.status = Status::Offline);
+        widest
     }
 
     /// Whether the resource does not exist yet.

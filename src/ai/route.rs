@@ -38,6 +38,7 @@ pub struct Route {
     action: Action,
     requirement: Requirement,
     allows_anonymous: bool,
+    is_ephemeral: bool,
     name_field: &'static str,
     parameters: &'static str,
     body_bytes_max: usize,
@@ -58,6 +59,7 @@ impl Route {
             action: if verb == Verb::Get { Action::Read } else { Action::Write },
             requirement: Requirement::Permission,
             allows_anonymous: false,
+            is_ephemeral: false,
             name_field: "",
             parameters: "",
             body_bytes_max: extension::FORM_BYTES_MAX,
@@ -120,6 +122,11 @@ impl Route {
         Self { requirement: Requirement::Resource(name.leak()), ..self }
     }
 
+    /// Its effect is not replicated by Raft, so it needs no quorum.
+    pub fn ephemeral(self) -> Self {
+        Self { is_ephemeral: true, ..self }
+    }
+
     /// Accepts a form as large as that of a config.
     pub fn large(self) -> Self {
         self.body_limit(extension::CONTENT_BYTES_MAX)
@@ -132,7 +139,8 @@ impl Route {
     async fn serve(&self, surface: Surface, cx: Result<Context>) -> Reply {
         let handle = async {
             let cx = cx?;
-            cx.store().begin(cx.namespace(), self.action == Action::Write).await?;
+            let is_durable = self.action == Action::Write && !self.is_ephemeral;
+            cx.store().begin(cx.namespace(), is_durable).await?;
             (self.handler)(&cx).await
         };
         let response = handle.await.unwrap_or_else(|error| match surface {

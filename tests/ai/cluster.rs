@@ -142,5 +142,6 @@ fn concurrent_writes_and_kills_lose_nothing() {
     one_writer_of_a_version_wins(&nodes);
     a_draft_update_never_changes_a_published_version(&nodes);
     a_deletion_never_removes_a_later_version(&nodes);
+    crate::addresses::a_deletion_that_races_releases_converges(&nodes);
     versions_survive_kills(&mut cluster, &nodes);
 }

@@ -5,6 +5,7 @@
 
 mod a2a;
 mod access;
+mod addresses;
 mod agentspec;
 mod cluster;
 mod import;
@@ -14,6 +15,7 @@ mod module;
 #[path = "../process/prepared.rs"]
 mod prepared;
 mod prompt;
+mod publishers;
 mod registry;
 #[path = "../process/server.rs"]
 mod server;

@@ -391,6 +391,18 @@ fn a_server_in_nacos_configs_is_served_extended_and_deleted() {
 }
 
 #[test]
+fn the_longest_name_and_a_tool_without_the_enabled_field_are_stored() {
+    let (http, name) = (shared().admin(0), "n".repeat(114));
+    let tools = json!({"toolsMeta": {"a": {}, "b": {"enabled": false}}});
+    let (server, parts) = (server(&name, "1", "mcp-sse"), json!({"toolSpecification": tools}));
+    let id = succeeded(try_release(&http.grpc(), &server, parts))["mcpId"].take();
+    let id = id.as_str().unwrap();
+    assert_eq!(http.get(MCP, &[("mcpId", id)]).data()["name"], name);
+    let stored = config(&http, "mcp-tools", &format!("{id}-1-mcp-tools.json")).unwrap();
+    assert_eq!(stored["toolsMeta"], json!({"a": {"enabled": true}, "b": {"enabled": false}}));
+}
+
+#[test]
 fn client_http_releases_and_searches() {
     let http = shared().admin(0);
     for (name, protocol, tools) in

@@ -1,6 +1,8 @@
 //! The stored format, interrupted writes, damaged records, quotas and the config API.
 
+use crate::addresses::{listed, release};
 use crate::lifecycle::Prompt;
+use crate::mcp::direct;
 use crate::support::*;
 use serde_json::{Value, json};
 
@@ -109,6 +111,50 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
     assert!(other.text().contains("limit exceeded"), "{other:?}");
     prompt.send("DELETE", "", &[]).data();
     Prompt(&http, "other").release("1.0.0", "fits").data();
+}
+
+#[test]
+fn a_server_can_be_withdrawn_and_deleted_above_the_storage_quota() {
+    let mut node = Fixture::node(&[]);
+    let (http, name) = (node.admin(0), ("mcpName", "full"));
+    let [id, ..] = ["1", "2", "3"].map(|version| release(&http, "full", version, &direct(81)));
+    node.servers[0].kill();
+    node.servers[0].add_arguments(&["-D", "nacre.quota.stored-bytes=*=1"]);
+    node.servers[0].start_again();
+    until("the quota applies", || Prompt(&http, "other").draft("1", "a").text().contains("quota"));
+    for (method, operation, field, versions) in [
+        ("POST", "/offline", ("version", "3"), json!(["1", "2"])),
+        ("PUT", "/status", ("enabled", "false"), json!(["1", "2"])),
+        ("PUT", "/scope", ("scope", "PRIVATE"), json!(["1", "2"])),
+        ("DELETE", "", ("version", "2"), json!(["1"])),
+        ("DELETE", "", ("mcpId", &id), json!([])),
+    ] {
+        http.send(method, &format!("/v3/admin/ai/mcp{operation}"), &[name, field]).data();
+        assert_eq!(listed(&http, &id), versions, "{method} {operation}");
+    }
+}
+
+#[test]
+fn an_unrelated_config_is_neither_replaced_nor_removed() {
+    let http = shared().admin(0);
+    let prompt = Prompt(&http, "store-taken");
+    let version_group = prompt.group("1");
+    for (group, data_id) in
+        [("nacos-ai-prompt", "store-taken.json"), (&*version_group, "content.json")]
+    {
+        prompt.draft("1", "text").data();
+        http.set_config(group, data_id, "unrelated");
+        assert_eq!(prompt.apply("submit", "1").status, 409);
+        prompt.send("DELETE", "", &[]).data();
+        assert_eq!(prompt.draft("1", "text").status, 409);
+        assert_eq!(prompt.release("1", "text").status, 409);
+        assert_eq!(http.config(group, data_id).as_deref(), Some("unrelated"));
+        http.delete("/v3/admin/cs/config", &[("groupName", group), ("dataId", data_id)]).data();
+    }
+    prompt.release("1", "text").data();
+    prompt.send("PUT", "/status", &[("enabled", "false")]).data();
+    http.set_config("nacos-ai-prompt", "store-taken.json", "unrelated");
+    assert_eq!(prompt.send("PUT", "/status", &[("enabled", "true")]).status, 409);
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use super::blob::INLINE_BYTES_MAX;
 use super::write::{ATTEMPTS_MAX, contended};
 use super::{ResourceType, Resources, Snapshot, compute, record_key};
-use crate::record::{Pending, Record, Retired, ServiceRef, Version};
+use crate::record::{Pending, Record, Retired, ServiceRef, Transition, Version};
 use crate::store::{File, FixedService, Key, Service};
 use crate::{Error, Result, naming};
 use futures_util::future::join_all;
@@ -29,37 +29,63 @@ fn hashed(files: Vec<File>) -> Vec<Hashed> {
 }
 
 /// One attempt for one state of the record.
-struct Pass<'a> {
-    snapshot: &'a Snapshot,
-    work: &'a mut Pending,
+pub(super) struct Pass<'a> {
+    pub snapshot: &'a Snapshot,
+    pub work: &'a mut Pending,
     /// The configs that this state has, among those of the index and the affected versions.
     wanted: BTreeSet<Key>,
-    wanted_services: BTreeSet<ServiceRef>,
+    pub wanted_services: Vec<ServiceRef>,
+    /// The services that versions refer to; read when first needed.
+    pub references: Option<Vec<Service>>,
+    /// Versions that could not be written. They delay no other work.
+    pub failures: Vec<(String, Error)>,
+    /// The failed versions that lack a config, and that the index therefore must not list.
+    incomplete: Vec<String>,
+    /// The work that is left for a later write.
+    pub remaining: Pending,
     has_written: bool,
 }
 
+impl<'a> Pass<'a> {
+    fn new(snapshot: &'a Snapshot, work: &'a mut Pending) -> Self {
+        Self {
+            snapshot,
+            work,
+            wanted: BTreeSet::new(),
+            wanted_services: Vec::new(),
+            references: None,
+            failures: Vec::new(),
+            incomplete: Vec::new(),
+            remaining: Pending::default(),
+            has_written: false,
+        }
+    }
+}
+
 impl<T: ResourceType> Resources<'_, T> {
-    /// Completes the pending work of a record, and returns the record.
-    pub(super) async fn complete(&self, mut snapshot: Snapshot) -> Result<Record> {
+    /// Completes the pending work of a record, and returns the record. A version that cannot be
+    /// written stays pending, and fails the request only if `is_requested` holds for it.
+    pub(super) async fn complete(
+        &self,
+        mut snapshot: Snapshot,
+        is_requested: impl Fn(&str) -> bool,
+    ) -> Result<Record> {
         let committed = snapshot.record.clone();
         let Some(mut work) = committed.pending.clone() else { return Ok(committed) };
         for attempt in 1..=ATTEMPTS_MAX {
-            let (wanted, wanted_services, has_written) = Default::default();
-            let mut pass =
-                Pass { snapshot: &snapshot, work: &mut work, wanted, wanted_services, has_written };
+            let mut pass = Pass::new(&snapshot, &mut work);
             let result = self.project(&mut pass).await;
-            let has_written = pass.has_written;
+            let Pass { failures, mut remaining, has_written, .. } = pass;
+            remaining.versions.extend(failures.iter().map(|(version, _)| version.clone()));
             match result {
-                Ok(()) if self.confirm(&snapshot).await? || !has_written => return Ok(committed),
-                Ok(()) => {}
-                Err(error) if error.is_conflict() || !self.is_current(&snapshot) => {}
-                Err(error) => {
-                    let message = format!(
-                        "the change is stored, but its configs could not be updated: {error}; \
-                         repeat the request"
-                    );
-                    return Err(error.with_message(message));
+                Ok(()) => {
+                    if self.confirm(&snapshot, remaining).await? || !has_written {
+                        let failure = failures.into_iter().find(|(it, _)| is_requested(it));
+                        return failure.map_or(Ok(committed), |(_, error)| Err(unfinished(error)));
+                    }
                 }
+                Err(error) if error.is_conflict() || !self.is_current(&snapshot) => {}
+                Err(error) => return Err(unfinished(error)),
             }
             snapshot = self.reload(&committed.name, attempt).await?;
             snapshot.record.pending.iter().for_each(|pending| work.merge(pending));
@@ -67,23 +93,28 @@ impl<T: ResourceType> Resources<'_, T> {
         Err(contended())
     }
 
-    /// Clears the pending work. Returns false if the record has changed.
-    async fn confirm(&self, snapshot: &Snapshot) -> Result<bool> {
-        if snapshot.record.pending.is_none() && !self.cx.store().may_lag() {
+    /// Replaces the pending work by what remains of it. Returns false if the record has changed.
+    async fn confirm(&self, snapshot: &Snapshot, remaining: Pending) -> Result<bool> {
+        let pending = (!remaining.versions.is_empty()).then_some(remaining);
+        if snapshot.record.pending == pending && !self.cx.store().may_lag() {
             self.cx.store().catch_up().await?;
             return Ok(self.is_current(snapshot));
         }
-        let record = Record { pending: None, ..snapshot.record.clone() };
+        let record = Record { pending, ..snapshot.record.clone() };
         Ok(self.replace(snapshot, record).await?.is_some())
     }
 
-    fn is_current(&self, Snapshot { record, md5 }: &Snapshot) -> bool {
+    pub(super) fn is_current(&self, Snapshot { record, md5 }: &Snapshot) -> bool {
         self.cx.store().md5(&record.namespace, &record_key::<T>(&record.name)) == *md5
     }
 
-    fn check_current(&self, snapshot: &Snapshot) -> Result<()> {
-        let changed = || Error::conflict("the record has changed");
-        self.is_current(snapshot).then_some(()).ok_or_else(changed)
+    /// Precedes each write of a pass. Fails with a conflict if the record has changed.
+    pub(super) fn begin_write(&self, pass: &mut Pass<'_>) -> Result<()> {
+        if !self.is_current(pass.snapshot) {
+            return Err(Error::conflict("the record has changed"));
+        }
+        pass.has_written = true;
+        Ok(())
     }
 
     /// Writes the versions, then the index that refers to them, and removes the rest.
@@ -91,23 +122,17 @@ impl<T: ResourceType> Resources<'_, T> {
         let record = &pass.snapshot.record;
         for version in record.versions.iter().filter(|it| it.status.is_published()) {
             if pass.work.versions.contains(&version.version) {
-                let (files, service) = self.layout(record, version).await?;
-                if let Some(service) = &service {
-                    self.write_service(pass, service).await?;
-                }
-                pass.wanted.extend(files.iter().map(|(file, _)| file.key.clone()));
-                // The configs of a version without a blob are its only copy.
-                if version.content.is_some() {
-                    self.write_files(pass, &files).await?;
-                }
+                self.write_version(pass, version).await?;
             }
         }
-        if !record.is_new() {
-            let files = self.index(record).await?;
-            pass.wanted.extend(files.iter().map(|(file, _)| file.key.clone()));
-            pass.work.stale.extend(T::index_keys(record));
-            self.write_files(pass, &files).await?;
-        }
+        let is_indexed = match self.write_index(pass).await {
+            Ok(()) => true,
+            Err(error) if error.is_conflict() => return Err(error),
+            Err(_) => {
+                pass.wanted.extend(T::index_keys(record));
+                false
+            }
+        };
         let mut stale = self.orphans(record, &pass.work.retired);
         stale.extend(pass.work.stale.iter().cloned());
         self.remove_files(pass, stale).await?;
@@ -117,7 +142,53 @@ impl<T: ResourceType> Resources<'_, T> {
         for retired in pass.work.retired.clone() {
             self.remove_retired(pass, retired).await?;
         }
-        Ok(())
+        // The removals may have freed the quota that the index lacked.
+        if is_indexed { Ok(()) } else { self.write_index(pass).await }
+    }
+
+    async fn write_version(&self, pass: &mut Pass<'_>, version: &Version) -> Result<()> {
+        let record = &pass.snapshot.record;
+        let (files, service) = match self.layout(record, version).await {
+            Ok(layout) => layout,
+            Err(error) if error.reason == Reason::Busy => return Err(error),
+            Err(error) => {
+                pass.failures.push((version.version.clone(), error));
+                return Ok(());
+            }
+        };
+        if let Some(service) = &service {
+            self.write_service(pass, &version.version, service).await?;
+        }
+        pass.wanted.extend(files.iter().map(|(file, _)| file.key.clone()));
+        // The configs of a version without a blob are its only copy.
+        if version.content.is_none() {
+            return Ok(());
+        }
+        match self.write_files(pass, &files).await {
+            Err(error) if !error.is_conflict() => {
+                let is_missing = |key| self.cx.store().entry(&record.namespace, key).is_none();
+                if files.iter().any(|(file, _)| is_missing(&file.key)) {
+                    pass.incomplete.push(version.version.clone());
+                }
+                pass.failures.push((version.version.clone(), error));
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    async fn write_index(&self, pass: &mut Pass<'_>) -> Result<()> {
+        let mut record = pass.snapshot.record.clone();
+        if record.is_new() || !T::owns_index(&record) {
+            return Ok(());
+        }
+        pass.work.stale.extend(T::index_keys(&record));
+        for version in &pass.incomplete {
+            record.apply(Transition::Offline, Some(version))?;
+        }
+        let files = self.index(&record).await?;
+        pass.wanted.extend(files.iter().map(|(file, _)| file.key.clone()));
+        self.write_files(pass, &files).await
     }
 
     async fn layout(
@@ -141,28 +212,6 @@ impl<T: ResourceType> Resources<'_, T> {
         compute(is_large, move || T::index_files(&record, content.as_ref()).map(hashed)).await?
     }
 
-    async fn write_service(&self, pass: &mut Pass<'_>, fixed: &FixedService) -> Result<()> {
-        pass.wanted_services.insert(fixed.into());
-        if fixed.instances.is_empty() || self.cx.store().has_addresses(fixed)? {
-            return Ok(());
-        }
-        self.check_current(pass.snapshot)?;
-        pass.has_written = true;
-        pass.work.stale_services.insert(fixed.into());
-        self.cx.store().put_service(fixed).await
-    }
-
-    async fn remove_service(&self, pass: &mut Pass<'_>, stale: ServiceRef) -> Result<()> {
-        let service = Service::new(self.cx.namespace(), &stale.group, &stale.name);
-        let store = self.cx.store();
-        if pass.wanted_services.contains(&stale) || !store.is_fixed(&service, &stale.marker) {
-            return Ok(());
-        }
-        self.check_current(pass.snapshot)?;
-        pass.has_written = true;
-        store.remove_service(&service).await
-    }
-
     async fn write_files(&self, pass: &mut Pass<'_>, files: &[Hashed]) -> Result<()> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
         for batch in files.chunks(BATCH_CONFIGS) {
@@ -175,8 +224,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 continue;
             }
             // The MD5s were read first, so the CAS fails if a later state is written meanwhile.
-            self.check_current(pass.snapshot)?;
-            pass.has_written = true;
+            self.begin_write(pass)?;
             pass.work.stale.extend(outdated.iter().map(|(file, ..)| file.key.clone()));
             let writes = outdated
                 .iter()
@@ -191,8 +239,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let may_exist = |key: &Key| store.may_lag() || store.entry(namespace, key).is_some();
         keys.retain(|key| !pass.wanted.contains(key) && may_exist(key));
         for batch in keys.chunks(BATCH_CONFIGS) {
-            self.check_current(pass.snapshot)?;
-            pass.has_written = true;
+            self.begin_write(pass)?;
             let removals = batch.iter().map(|key| store.remove(namespace, key));
             join_all(removals).await.into_iter().collect::<Result<()>>()?;
         }
@@ -220,6 +267,14 @@ impl<T: ResourceType> Resources<'_, T> {
         }
         self.remove_blob(&record.name, blob).await
     }
+}
+
+fn unfinished(error: Error) -> Error {
+    let message = format!(
+        "the change is stored, but its configs could not be updated: {}; repeat the request",
+        error.message.trim_end_matches('.')
+    );
+    error.with_message(message)
 }
 
 fn is_large(version: &Version) -> bool {

@@ -1,7 +1,7 @@
 //! Commits changes to a record by CAS.
 
 use super::{ResourceType, Resources, Snapshot, check_name, compute, record_key};
-use crate::record::{Blob, LATEST, Pending, Record, Retired, Status, Version};
+use crate::record::{Blob, LATEST, Pending, Record, Retired, ServiceRef, Status, Version};
 use crate::store::File;
 use crate::{Action, Error, Result, metrics, naming};
 use nacre_runtime::executor;
@@ -13,6 +13,12 @@ pub const ATTEMPTS_MAX: u32 = 32;
 
 /// Bytes of a record, without its pending work.
 const RECORD_BYTES_MAX: usize = 1 << 20;
+
+/// Upper bounds for the pending work of a withdrawal or deletion: in total, for each version, and
+/// for each version without a blob, whose configs and address it lists.
+const PENDING_BYTES: usize = 512;
+const PENDING_VERSION_BYTES: usize = 128;
+const PENDING_FOREIGN_BYTES: usize = 1024;
 
 impl<T: ResourceType> Resources<'_, T> {
     /// Stores `content` for the version that `edit` returns, and creates the resource if
@@ -51,7 +57,7 @@ impl<T: ResourceType> Resources<'_, T> {
         };
         let (sha256, json, content) = compute(T::IS_LARGE, encode).await??;
         let (mut unchecked, mut blob) = (Some(content), None::<Blob>);
-        let mut outcome = Err(None);
+        let (mut keys, mut outcome) = (Vec::new(), Err(None));
         for attempt in 0..ATTEMPTS_MAX {
             let old = self.reload(name, attempt).await?;
             let (mut new, version) = match self.edited(&old.record, may_overwrite, &edit) {
@@ -66,14 +72,24 @@ impl<T: ResourceType> Resources<'_, T> {
                 }
             };
             if let Some(content) = unchecked.take() {
-                self.check_publishable(&new, &version, content).await?;
+                keys = self.check_publishable(&new, &version, content).await?;
+            }
+            let free = self.check_version_keys(&old, &version, &keys);
+            if let Err(error) = free.and_then(|()| self.check_index_keys(&old)) {
+                outcome = Err(Some(error));
+                break;
+            }
+            if blob.is_none() {
                 blob = Some(self.write_blob(name, &json, &sha256).await?);
             }
             if let Some(version) = new.version_mut(&version) {
                 version.content.clone_from(&blob);
             }
             match self.commit(&old, new).await {
-                Ok(Some(new)) => return Ok((self.complete(new).await?, version)),
+                Ok(Some(new)) => {
+                    let record = self.complete(new, |it| it == version).await?;
+                    return Ok((record, version));
+                }
                 Ok(None) => {}
                 // The commit may have succeeded, so the blob must stay.
                 Err(error) if error.reason == Reason::Busy => return Err(error),
@@ -87,7 +103,8 @@ impl<T: ResourceType> Resources<'_, T> {
             self.discard_blob(name, blob).await;
         }
         let (snapshot, version) = outcome.map_err(|error| error.unwrap_or_else(contended))?;
-        Ok((self.complete(snapshot).await?, version))
+        let record = self.complete(snapshot, |it| it == version).await?;
+        Ok((record, version))
     }
 
     /// Applies the edit of a save to a copy of the record.
@@ -112,31 +129,6 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok((new, version))
     }
 
-    /// Rejects a content that could not be written in Nacos' layout after its commit.
-    async fn check_publishable(
-        &self,
-        record: &Record,
-        version: &str,
-        content: T::Content,
-    ) -> Result<()> {
-        let mut published = record.clone();
-        published.labels.insert(LATEST.to_owned(), version.to_owned());
-        let missing = || Error::internal("internal error: the saved version is not in its record");
-        let version = published.version_mut(version).ok_or_else(missing)?;
-        version.status = Status::Online;
-        let version = version.clone();
-        if let Some(fixed) = T::version_service(&published, &version, &content) {
-            self.cx.store().validate_service(&fixed).await?;
-        }
-        let files = move || {
-            let mut files = T::version_files(&published, &version, &content)?;
-            files.extend(T::index_files(&published, Some(&content))?);
-            Ok::<_, Error>(files)
-        };
-        let files = compute(T::IS_LARGE, files).await??;
-        files.iter().try_for_each(|file| self.cx.store().validate(&record.namespace, file))
-    }
-
     /// Changes an existing resource. `edit` runs again after each CAS conflict.
     pub async fn update(
         &self,
@@ -154,12 +146,15 @@ impl<T: ResourceType> Resources<'_, T> {
             let edited = if new.is_new() { Err(T::not_found(name)) } else { edit(&mut new) };
             if edited.is_err() || new == old.record && !self.cx.store().may_lag() {
                 // The request may be the retry of one that was interrupted after its commit.
-                let record = self.complete(old).await?;
+                let record = self.complete(old, |_| edited.is_ok()).await?;
                 return edited.map(|()| record);
             }
             self.stamp(&old.record, &mut new);
+            self.check_update(&old, &new).await?;
+            let changed = new.online().filter(|it| old.record.version(&it.version) != Some(it));
+            let changed: Vec<_> = changed.map(|it| it.version.clone()).collect();
             if let Some(new) = self.commit(&old, new).await? {
-                return self.complete(new).await;
+                return self.complete(new, |version| changed.iter().any(|it| it == version)).await;
             }
         }
         Err(contended())
@@ -238,7 +233,8 @@ impl<T: ResourceType> Resources<'_, T> {
         mut new: Record,
     ) -> Result<Option<Snapshot>> {
         new.revision = old.record.revision + 1;
-        let file = File::json(record_key::<T>(&new.name), encode(&new)?);
+        let bytes_max = self.cx.store().content_bytes_max(&new.namespace);
+        let file = File::json(record_key::<T>(&new.name), encode_padded(&new, bytes_max)?);
         match self.cx.store().put(&new.namespace, &file, old.md5.as_deref().into()).await {
             Ok(()) => {
                 let md5 = Some(naming::md5_hex(file.content.as_bytes()));
@@ -273,11 +269,16 @@ impl<T: ResourceType> Resources<'_, T> {
             if let Ok(content) = T::foreign_content(self.cx.store(), old, version) {
                 let files = T::version_files(old, version, &content).unwrap_or_default();
                 pending.stale.extend(files.into_iter().map(|file| file.key));
-                let service = T::version_service(old, version, &content);
-                pending.stale_services.extend(service.as_ref().map(Into::into));
+                if let Some(fixed) = T::version_service(old, version, &content) {
+                    // Nacos keeps a fixed address only in its service. Among several it is unknown.
+                    let mut stale = ServiceRef::from(&fixed);
+                    let address = self.cx.store().sole_address(&fixed.service, &stale.marker);
+                    stale.addresses.extend(address);
+                    pending.stale_services.insert(stale);
+                }
             }
         }
-        if !old.is_new() {
+        if !old.is_new() && T::owns_index(old) {
             pending.stale.extend(T::index_keys(old));
         }
         pending
@@ -308,6 +309,26 @@ fn interrupted_version(
 
 fn encode(record: &Record) -> Result<String> {
     serde_json::to_string(record).map_err(encoding_error)
+}
+
+/// Pads a record with spaces, so that no withdrawal or deletion makes its config grow. A full
+/// storage quota rejects only growth.
+fn encode_padded(record: &Record, bytes_max: usize) -> Result<String> {
+    let mut json = encode(record)?;
+    if record.is_new() {
+        return Ok(json);
+    }
+    // The quota counts a content as a JSON string.
+    let size = |json: &str| json.len() + json.bytes().filter(|it| b"\"\\".contains(it)).count();
+    let pending_bytes = |version: &Version| {
+        let foreign = if version.content.is_none() { PENDING_FOREIGN_BYTES } else { 0 };
+        PENDING_VERSION_BYTES + version.version.len() + foreign
+    };
+    let pending = PENDING_BYTES + record.versions.iter().map(pending_bytes).sum::<usize>();
+    let padding = (size(&encode(&record.widest())?) + pending).saturating_sub(size(&json));
+    let padding = padding.min(bytes_max.saturating_sub(json.len()));
+    json.insert_str(json.len() - 1, &" ".repeat(padding));
+    Ok(json)
 }
 
 fn encoding_error(error: serde_json::Error) -> Error {

@@ -100,6 +100,11 @@ fn front_services<'a>(namespace: &'a str, content: &'a Content) -> impl Iterator
     })
 }
 
+/// The services whose instances a version exposes.
+pub(super) fn services(namespace: &str, content: &Content) -> Vec<Service> {
+    front_services(namespace, content).chain(referenced(namespace, content.service_ref())).collect()
+}
+
 /// Checks the naming permission for a service, unless it is one of server `name`'s own.
 pub(super) async fn authorize(
     cx: &Context,
@@ -120,8 +125,7 @@ pub(super) async fn authorize_references(
     name: &str,
     content: &Content,
 ) -> Result<()> {
-    let backend = referenced(cx.namespace(), content.service_ref());
-    for service in front_services(cx.namespace(), content).chain(backend) {
+    for service in services(cx.namespace(), content) {
         authorize(cx, Action::Read, name, &service).await?;
     }
     Ok(())

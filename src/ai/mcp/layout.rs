@@ -19,6 +19,9 @@ const VERSIONS_SUFFIX: &str = "-mcp-versions.json";
 const TAG: &str = "nacos.internal.config=mcp";
 const NAME_TAG: &str = "mcpServerName=";
 
+/// The config API's limit for one tag.
+const TAG_CHARS_MAX: usize = 64;
+
 thread_local! {
     /// Names and IDs from this core's last scan, so that a list does not scan once per server.
     /// Entries are only hints, and are verified on use.
@@ -34,7 +37,9 @@ fn version_key(group: &str, record: &Record, version: &Version) -> Key {
 }
 
 fn file(record: &Record, key: Key, content: &Value) -> File {
-    let file = File::json(key, content.to_string());
+    // With the space, disabling the server does not make the config grow at a full quota.
+    let padding = if content["enabled"] == true { " " } else { "" };
+    let file = File::json(key, format!("{content}{padding}"));
     File { tags: TAG.to_owned(), app_name: record.name.clone(), ..file }
 }
 
@@ -63,6 +68,9 @@ pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> Fi
     info["latestPublishedVersion"] = latest.version.as_str().into();
     info["versionDetails"] = online_versions(record);
     let file = file(record, versions_key(id(record)), &info);
+    if NAME_TAG.len() + record.name.len() > TAG_CHARS_MAX {
+        return file;
+    }
     File { tags: format!("{TAG},{NAME_TAG}{}", record.name), ..file }
 }
 
@@ -77,7 +85,7 @@ pub fn name_by_id(store: &Store, namespace: &str, id: &str) -> Option<String> {
     let tags = store.tags(namespace, &key)?;
     match tags.split(',').find_map(|tag| tag.strip_prefix(NAME_TAG)) {
         Some(name) => Some(name.to_owned()),
-        // Programs that publish the file through the config SDK cannot set tags.
+        // A long name has no tag, and programs that use the config SDK cannot set one.
         None => text(&read(store, namespace, &key)?["name"]).map(str::to_owned),
     }
 }

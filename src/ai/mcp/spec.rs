@@ -174,7 +174,14 @@ impl Specification {
         check_name(&name)?;
         document::check_version(&version)?;
 
-        let (tools, resources) = (tools.filter(has_content), resources.filter(has_content));
+        let (mut tools, resources) = (tools.filter(has_content), resources.filter(has_content));
+        // Nacos stores this default, and gateways read an absent field as false.
+        let metas = tools.as_mut().and_then(|tools| tools.get_mut("toolsMeta")?.as_object_mut());
+        for meta in metas.into_iter().flat_map(|metas| metas.values_mut()) {
+            if let Some(meta) = meta.as_object_mut() {
+                meta.entry("enabled").or_insert(true.into());
+            }
+        }
         let has_prompts = items(&server["capabilities"]).iter().any(|it| it == "PROMPT");
         let capabilities =
             [("TOOL", tools.is_some()), ("PROMPT", has_prompts), ("RESOURCE", resources.is_some())];

@@ -2,9 +2,11 @@
 
 use super::{Store, unexpected_answer};
 use crate::{Error, Result};
+use nacre_proto::code::Code;
 use nacre_proto::naming::Instance as WireInstance;
 use nacre_proto::text::Pairs;
-use nacre_shards::message::answer::Answer;
+use nacre_runtime::executor;
+use nacre_shards::message::answer::{Answer, Reason};
 use nacre_shards::message::call::{Address, Call, Cluster, Name, Needs, Settings};
 use nacre_shards::naming::host::DEFAULT_CLUSTER;
 use nacre_shards::naming::replicated::Entry;
@@ -12,8 +14,14 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 const NO_HEALTH_CHECK: &str = r#"{"type":"NONE"}"#;
+
+/// Creating a service and registering in it are separate commands, between which a concurrent
+/// request may create or remove the service.
+const PUT_ATTEMPTS_MAX: u32 = 5;
+const PUT_BACKOFF: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Service {
@@ -124,7 +132,7 @@ impl Store {
     }
 
     /// Whether a service is persistent and has this metadata key.
-    pub fn is_fixed(&self, service: &Service, marker: &str) -> bool {
+    fn is_fixed(&self, service: &Service, marker: &str) -> bool {
         let entry = self.replicated(service).ok().flatten();
         entry.as_ref().and_then(|entry| entry.explicit.as_ref()).is_some_and(|explicit| {
             let metadata = serde_json::from_str::<Value>(&explicit.settings.metadata);
@@ -132,39 +140,70 @@ impl Store {
         })
     }
 
-    /// Whether a service has exactly the addresses of `fixed`.
-    pub fn has_addresses(&self, fixed: &FixedService) -> Result<bool> {
-        Ok(self.replicated(&fixed.service)?.is_some_and(|entry| {
-            entry.instances.len() == fixed.instances.len()
-                && fixed.instances.iter().all(|it| entry.instance(&it.ip, it.port.into()).is_some())
-        }))
+    /// Whether a service has a persistent instance at this address.
+    pub fn has_address(&self, service: &Service, host: &str, port: u16) -> bool {
+        let entry = self.replicated(service).ok().flatten();
+        entry.is_some_and(|entry| entry.instance(host, port.into()).is_some())
+    }
+
+    /// The address of a marked service that has exactly one persistent instance.
+    pub fn sole_address(&self, service: &Service, marker: &str) -> Option<(String, u16)> {
+        let entry = self.replicated(service).ok()??;
+        let host = &entry.instances.first()?.host;
+        let address = (host.ip().to_owned(), u16::try_from(host.port()).ok()?);
+        (entry.instances.len() == 1 && self.is_fixed(service, marker)).then_some(address)
+    }
+
+    /// Whether a service is persistent; `None` if it does not exist. Fails if it has ephemeral
+    /// instances.
+    async fn is_persistent(&self, service: &Service) -> Result<Option<bool>> {
+        match self.ask(Call::Service { name: service.to_name(), with_instances: false }).await {
+            Ok(Answer::Service(detail)) if !detail.persistent && detail.instances > 0 => {
+                Err(Error::conflict(format!(
+                    "service {} has ephemeral instances, so it cannot have a fixed address",
+                    service.name
+                )))
+            }
+            Ok(Answer::Service(detail)) => Ok(Some(detail.persistent)),
+            Ok(_) => Err(unexpected_answer()),
+            Err(error) if error.code == Code::ServiceNotExist => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Fails if the name of a fixed service is in use by ephemeral instances.
     pub async fn validate_service(&self, fixed: &FixedService) -> Result<()> {
-        let is_new = !fixed.instances.is_empty() && self.replicated(&fixed.service)?.is_none();
-        if is_new && !self.instances(&fixed.service).await?.is_empty() {
-            let name = &fixed.service.name;
-            let message =
-                format!("service {name} has live instances, so it cannot have a fixed address");
-            return Err(Error::conflict(message));
+        if !fixed.instances.is_empty() {
+            self.is_persistent(&fixed.service).await?;
         }
         Ok(())
     }
 
-    /// Creates or updates a fixed service. Idempotent.
+    /// Adds the addresses of a fixed service, and keeps its other instances. Idempotent.
     pub async fn put_service(&self, fixed: &FixedService) -> Result<()> {
+        for attempt in 1..PUT_ATTEMPTS_MAX {
+            match self.try_put_service(fixed).await {
+                Err(error) if error.reason == Reason::Invalid => {}
+                result => return result,
+            }
+            executor::sleep(PUT_BACKOFF * attempt).await;
+            self.catch_up().await?;
+        }
+        self.try_put_service(fixed).await
+    }
+
+    async fn try_put_service(&self, fixed: &FixedService) -> Result<()> {
         let FixedService { service, metadata, instances } = fixed;
-        let exists = || Ok::<_, Error>(self.replicated(service)?.is_some());
-        if !exists()? {
+        let is_persistent = self.is_persistent(service).await?;
+        if is_persistent == Some(false) {
+            // An ephemeral service outlives its last instance, and accepts no persistent one.
+            self.decide(Call::Delete { name: service.to_name() }).await?;
+        }
+        if is_persistent != Some(true) {
             let metadata = serde_json::json!(metadata.iter().copied().collect::<BTreeMap<_, _>>());
             let settings = Settings { metadata: metadata.to_string(), ..Settings::default() };
-            let call = Call::Create { name: service.to_name(), settings, ephemeral: false };
-            if let Err(error) = self.decide(call).await {
-                // A concurrent request may have created it.
-                self.catch_up().await?;
-                exists()?.then_some(()).ok_or(error)?;
-            }
+            self.decide(Call::Create { name: service.to_name(), settings, ephemeral: false })
+                .await?;
         }
         for instance in instances {
             let cluster = Cluster {
@@ -178,28 +217,29 @@ impl Store {
             let instance = instance.to_wire(false);
             self.decide(Call::Register { name: service.to_name(), instance }).await?;
         }
-        self.remove_other_instances(service, instances).await
-    }
-
-    async fn remove_other_instances(&self, service: &Service, kept: &[Instance]) -> Result<()> {
-        let Some(entry) = self.replicated(service)? else { return Ok(()) };
-        for host in entry.instances.iter().map(|instance| &instance.host) {
-            if !kept.iter().any(|it| it.ip == host.ip() && i32::from(it.port) == host.port()) {
-                let (ip, cluster) = (host.ip().to_owned(), host.cluster().to_owned());
-                let address = Address { ip, port: host.port().into(), cluster };
-                let name = service.to_name();
-                self.decide(Call::Deregister { name, address, ephemeral: false }).await?;
-            }
-        }
         Ok(())
     }
 
-    /// Removes a fixed service. Succeeds if there is none.
+    /// Deregisters a persistent instance.
+    pub async fn remove_address(&self, service: &Service, host: &str, port: u16) -> Result<()> {
+        let (ip, cluster) = (host.to_owned(), DEFAULT_CLUSTER.to_owned());
+        let address = Address { ip, port: port.into(), cluster };
+        self.decide(Call::Deregister { name: service.to_name(), address, ephemeral: false }).await
+    }
+
+    /// Whether a service has this marker and no instances.
+    pub fn is_unused(&self, service: &Service, marker: &str) -> bool {
+        let entry = self.replicated(service).ok().flatten();
+        entry.is_some_and(|entry| entry.instances.is_empty()) && self.is_fixed(service, marker)
+    }
+
+    /// Removes a service, unless it is gone or in use again.
     pub async fn remove_service(&self, service: &Service) -> Result<()> {
-        self.remove_other_instances(service, &[]).await?;
-        if self.replicated(service)?.is_some() {
-            self.decide(Call::Delete { name: service.to_name() }).await?;
+        let is_overtaken =
+            |code| matches!(code, Code::ServiceNotExist | Code::ServiceDeleteFailure);
+        match self.decide(Call::Delete { name: service.to_name() }).await {
+            Err(error) if is_overtaken(error.code) => Ok(()),
+            result => result,
         }
-        Ok(())
     }
 }

@@ -1,0 +1,90 @@
+//! Registers and removes the fixed addresses of versions.
+
+use super::projection::Pass;
+use super::{ResourceType, Resources, yield_periodically};
+use crate::Result;
+use crate::record::{Record, ServiceRef};
+use crate::store::{FixedService, Service};
+use nacre_shards::message::answer::Reason;
+
+impl<T: ResourceType> Resources<'_, T> {
+    pub(super) async fn write_service(
+        &self,
+        pass: &mut Pass<'_>,
+        version: &str,
+        fixed: &FixedService,
+    ) -> Result<()> {
+        let store = self.cx.store();
+        pass.wanted_services.push(fixed.into());
+        if fixed.instances.iter().all(|it| store.has_address(&fixed.service, &it.ip, it.port)) {
+            return Ok(());
+        }
+        self.begin_write(pass)?;
+        pass.work.stale_services.insert(fixed.into());
+        if let Err(error) = store.put_service(fixed).await {
+            pass.failures.push((version.to_owned(), error));
+        }
+        Ok(())
+    }
+
+    /// Removes the addresses that a version no longer has, and then its service if that is empty.
+    pub(super) async fn remove_service(
+        &self,
+        pass: &mut Pass<'_>,
+        stale: ServiceRef,
+    ) -> Result<()> {
+        let store = self.cx.store();
+        let service = Service::new(self.cx.namespace(), &stale.group, &stale.name);
+        let exists = |(host, port): &(String, u16)| store.has_address(&service, host, *port);
+        let wanted = pass.wanted_services.iter();
+        let wanted = wanted.filter(|it| it.group == stale.group && it.name == stale.name);
+        let successors: Vec<_> = wanted.flat_map(|it| it.addresses.clone()).collect();
+        let mut removed = stale.addresses.clone();
+        removed.retain(|address| exists(address) && !successors.contains(address));
+        if removed.is_empty() && !store.is_unused(&service, &stale.marker) {
+            return Ok(());
+        }
+        if !successors.iter().all(exists) {
+            // The old address serves until the new one is registered.
+            pass.remaining.stale_services.insert(stale);
+            return Ok(());
+        }
+        if successors.is_empty() {
+            if pass.references.is_none() {
+                pass.references = Some(self.references(&pass.snapshot.record).await?);
+            }
+            if pass.references.as_ref().is_some_and(|all| all.contains(&service)) {
+                return Ok(());
+            }
+        }
+        self.begin_write(pass)?;
+        for (host, port) in &removed {
+            store.remove_address(&service, host, *port).await?;
+        }
+        if store.is_unused(&service, &stale.marker) {
+            store.remove_service(&service).await?;
+        }
+        Ok(())
+    }
+
+    /// The services that any version in the namespace refers to, drafts included.
+    async fn references(&self, own: &Record) -> Result<Vec<Service>> {
+        let mut records = self.all().await;
+        records.insert(own.name.clone(), own.clone());
+        let versions: Vec<_> = records
+            .values()
+            .flat_map(|record| record.versions.iter().map(move |version| (record, version)))
+            .collect();
+        let mut services = Vec::new();
+        for (index, (record, version)) in versions.into_iter().enumerate() {
+            match self.content(record, version).await {
+                Ok(content) => services.extend(T::referenced_services(record, &content)),
+                Err(error) if error.reason == Reason::Busy => return Err(error),
+                // A damaged version is not served.
+                Err(_) => {}
+            }
+            yield_periodically(index).await;
+        }
+        Ok(services)
+    }
+}

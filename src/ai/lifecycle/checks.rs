@@ -1,0 +1,86 @@
+//! Rejects a change before its commit if it could not be written in Nacos' layout.
+
+use super::{ResourceType, Resources, Snapshot, compute};
+use crate::record::{LATEST, Record, Status};
+use crate::store::Key;
+use crate::{Error, Result};
+
+impl<T: ResourceType> Resources<'_, T> {
+    /// Checks a version as if it were online and the latest. Returns the keys of its configs.
+    pub(super) async fn check_publishable(
+        &self,
+        record: &Record,
+        version: &str,
+        content: T::Content,
+    ) -> Result<Vec<Key>> {
+        let mut published = record.clone();
+        published.labels.insert(LATEST.to_owned(), version.to_owned());
+        let missing = || Error::internal("internal error: the saved version is not in its record");
+        let version = published.version_mut(version).ok_or_else(missing)?;
+        version.status = Status::Online;
+        let version = version.clone();
+        if let Some(fixed) = T::version_service(&published, &version, &content) {
+            self.cx.store().validate_service(&fixed).await?;
+        }
+        let files = move || {
+            let files = T::version_files(&published, &version, &content)?;
+            Ok::<_, Error>((files, T::index_files(&published, Some(&content))?))
+        };
+        let (files, index) = compute(T::IS_LARGE, files).await??;
+        for file in files.iter().chain(&index) {
+            self.cx.store().validate(&record.namespace, file)?;
+        }
+        Ok(files.into_iter().map(|file| file.key).collect())
+    }
+
+    /// Checks the versions that an update publishes, and the index that it creates.
+    pub(super) async fn check_update(&self, old: &Snapshot, new: &Record) -> Result<()> {
+        for version in new.online().filter(|it| !is_published(&old.record, &it.version)) {
+            let content = self.content(new, version).await?;
+            let keys = self.check_publishable(new, &version.version, content).await?;
+            self.check_version_keys(old, &version.version, &keys)?;
+        }
+        if T::owns_index(new) { self.check_index_keys(old) } else { Ok(()) }
+    }
+
+    pub(super) fn check_version_keys(
+        &self,
+        old: &Snapshot,
+        version: &str,
+        keys: &[Key],
+    ) -> Result<()> {
+        let is_pending = old.record.pending.iter().any(|it| it.versions.contains(version));
+        let is_owned = is_pending || is_published(&old.record, version);
+        if is_owned { Ok(()) } else { self.check_keys_free(old, keys) }
+    }
+
+    pub(super) fn check_index_keys(&self, old: &Snapshot) -> Result<()> {
+        match T::owns_index(&old.record) {
+            true => Ok(()),
+            false => self.check_keys_free(old, &T::index_keys(&old.record)),
+        }
+    }
+
+    fn check_keys_free(&self, old: &Snapshot, keys: &[Key]) -> Result<()> {
+        let record = &old.record;
+        let is_taken = |key: &&Key| {
+            self.cx.store().entry(&record.namespace, key).is_some()
+                && !record.pending.iter().any(|pending| pending.stale.contains(key))
+        };
+        // If the record has changed, the config may be its own. The commit then fails its CAS.
+        let Some(Key { group, data_id }) =
+            keys.iter().find(is_taken).filter(|_| self.is_current(old))
+        else {
+            return Ok(());
+        };
+        Err(Error::conflict(format!(
+            "config {data_id} in group {group} exists and does not belong to {} `{}`",
+            T::KIND,
+            record.name
+        )))
+    }
+}
+
+fn is_published(record: &Record, version: &str) -> bool {
+    record.version(version).is_some_and(|it| it.status.is_published())
+}

@@ -1,0 +1,150 @@
+//! The fixed addresses of MCP servers, among instances and references that others have made.
+
+use crate::mcp::{column, config, direct, instances, put_direct, server};
+use crate::support::*;
+use serde_json::{Value, json};
+
+const MCP: &str = "/v3/admin/ai/mcp";
+
+fn try_release(http: &Http, name: &str, version: &str, endpoint: &str, is_draft: bool) -> Reply {
+    let server = server(name, version, "mcp-sse").to_string();
+    let fields = [
+        ("serverSpecification", &*server),
+        ("endpointSpecification", endpoint),
+        ("createDraft", if is_draft { "true" } else { "false" }),
+    ];
+    http.post("/v3/client/ai/mcp", &fields)
+}
+
+#[track_caller]
+pub fn release(http: &Http, name: &str, version: &str, endpoint: &str) -> String {
+    try_release(http, name, version, endpoint, false).data().as_str().unwrap().to_owned()
+}
+
+/// The versions that gateways see.
+pub fn listed(http: &Http, id: &str) -> Value {
+    let file = config(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"));
+    file.map_or(json!([]), |file| column(&file["versionDetails"], "version"))
+}
+
+fn instance(http: &Http, method: &str, service: &str, port: &str, ephemeral: &str) {
+    let fields = [
+        ("groupName", "mcp-endpoints"),
+        ("serviceName", service),
+        ("ip", "127.0.0.1"),
+        ("port", port),
+        ("ephemeral", ephemeral),
+    ];
+    http.send(method, "/v3/admin/ns/instance", &fields).data();
+}
+
+fn await_ports(http: &Http, service: &str, expected: &[u16]) {
+    until(&format!("{service} has the ports {expected:?}"), || {
+        let mut ports = column(&instances(http, "mcp-endpoints", service), "port");
+        ports.as_array_mut().unwrap().sort_by_key(Value::as_u64);
+        ports == json!(expected)
+    });
+}
+
+#[test]
+fn an_ephemeral_service_gets_a_fixed_address_once_it_is_empty() {
+    let (http, name) = (shared().admin(0), "fixed-ephemeral");
+    let id = release(&http, name, "1", "null");
+    instance(&http, "POST", "fixed-ephemeral::1", "80", "true");
+    instance(&http, "DELETE", "fixed-ephemeral::1", "80", "true");
+    put_direct(&http, &server(name, "1", "mcp-sse"), 81);
+    await_ports(&http, "fixed-ephemeral::1", &[81]);
+
+    try_release(&http, name, "2", &direct(82), true).data();
+    instance(&http, "POST", "fixed-ephemeral::2", "80", "true");
+    let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name)]);
+    assert_eq!(submit().status, 409);
+    release(&http, name, "3", &direct(83));
+    assert_eq!(listed(&http, &id), json!(["1", "3"]));
+    instance(&http, "DELETE", "fixed-ephemeral::2", "80", "true");
+    submit().data();
+    await_ports(&http, "fixed-ephemeral::2", &[82]);
+}
+
+#[test]
+fn an_address_that_cannot_be_registered_blocks_no_other_version() {
+    let (http, name) = (shared().admin(0), "fixed-blocked");
+    // The state of a submit that an ephemeral registration overtook after its check.
+    let id = try_release(&http, name, "1", &direct(81), true).data();
+    instance(&http, "POST", "fixed-blocked::1", "80", "true");
+    let mut record = config(&http, "nacre-ai-record", "mcp.fixed-blocked.json").unwrap();
+    record["versions"][0]["status"] = "online".into();
+    record["pending"] = json!({"versions": ["1"]});
+    http.set_config("nacre-ai-record", "mcp.fixed-blocked.json", &record.to_string());
+
+    release(&http, name, "2", &direct(82));
+    await_ports(&http, "fixed-blocked::2", &[82]);
+    assert_eq!(listed(&http, id.as_str().unwrap()), json!(["1", "2"]));
+    let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name), ("version", "1")]);
+    assert!(submit().text().contains("has ephemeral instances"));
+    instance(&http, "DELETE", "fixed-blocked::1", "80", "true");
+    submit().data();
+    await_ports(&http, "fixed-blocked::1", &[81]);
+}
+
+#[test]
+fn only_the_registered_address_is_removed() {
+    let (http, name) = (shared().admin(0), "fixed-shared");
+    release(&http, name, "1", &direct(81));
+    instance(&http, "POST", "fixed-shared::1", "90", "false");
+    release(&http, name, "2", &direct(82));
+    put_direct(&http, &server(name, "1", "mcp-sse"), 83);
+    await_ports(&http, "fixed-shared::1", &[83, 90]);
+    http.delete(MCP, &[("mcpName", name)]).data();
+    await_ports(&http, "fixed-shared::1", &[90]);
+}
+
+#[test]
+fn a_referenced_service_keeps_its_address() {
+    let (http, name) = (shared().admin(0), "fixed-target");
+    let reference = |service: &str| {
+        let data = json!({"groupName": "mcp-endpoints", "serviceName": service});
+        json!({"type": "REF", "data": data}).to_string()
+    };
+    release(&http, name, "1", &direct(81));
+    release(&http, name, "2", &direct(82));
+    release(&http, name, "3", &direct(83));
+    release(&http, name, "4", &reference("fixed-target::1"));
+    try_release(&http, "fixed-referrer", "1", &reference("fixed-target::2"), true).data();
+    for version in ["1", "2", "3"] {
+        http.delete(MCP, &[("mcpName", name), ("version", version)]).data();
+    }
+    await_ports(&http, "fixed-target::3", &[]);
+    await_ports(&http, "fixed-target::1", &[81]);
+    await_ports(&http, "fixed-target::2", &[82]);
+}
+
+/// Run by the cluster test, whose nodes it shares.
+pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
+    let settle = |request: &dyn Fn() -> Reply| {
+        until("the request has an outcome", || {
+            let reply = request();
+            assert!(matches!(reply.status, 200 | 404 | 409 | 503), "{reply:?}");
+            reply.status != 503
+        });
+    };
+    for round in 0..3 {
+        let name = &format!("fixed-race-{round}");
+        settle(&|| try_release(&nodes[0], name, "1", &direct(80), false));
+        std::thread::scope(|scope| {
+            scope.spawn(|| settle(&|| nodes[0].delete(MCP, &[("mcpName", name)])));
+            scope.spawn(|| settle(&|| try_release(&nodes[1], name, "1", &direct(81), false)));
+            scope.spawn(|| settle(&|| try_release(&nodes[2], name, "2", &direct(82), false)));
+        });
+        // Version 1 exists afterwards, whichever request came first.
+        settle(&|| try_release(&nodes[1], name, "1", &direct(81), false));
+        let detail = nodes[1].get(MCP, &[("mcpName", name)]).data();
+        for http in nodes {
+            await_ports(http, &format!("{name}::1"), &[81]);
+            until("the versions file is current", || {
+                listed(http, detail["id"].as_str().unwrap())
+                    == column(&detail["allVersions"], "version")
+            });
+        }
+    }
+}
