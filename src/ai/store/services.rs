@@ -164,7 +164,13 @@ impl Store {
                     service.name
                 )))
             }
-            Ok(Answer::Service(detail)) => Ok(Some(detail.persistent)),
+            Ok(Answer::Service(detail)) => {
+                // Setting a cluster just after a removal leaves ephemeral settings, which reject
+                // registrations even if the owner core still lists the service as persistent.
+                let entry = self.replicated(service)?;
+                let explicit = entry.as_ref().and_then(|entry| entry.explicit.as_ref());
+                Ok(Some(detail.persistent && explicit.is_none_or(|it| !it.ephemeral)))
+            }
             Ok(_) => Err(unexpected_answer()),
             Err(error) if error.code == Code::ServiceNotExist => Ok(None),
             Err(error) => Err(error),
