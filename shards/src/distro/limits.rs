@@ -24,7 +24,7 @@ pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
 /// a cluster accepts at least 1,000 returning clients per second.
 pub const RETURN_MS: u64 = 1;
 
-/// Publications that must be superseded in one interval for the others to be retained for another.
+/// Retained publications from which on the retention lasts as long as their clients return.
 pub const RETURNING_MIN: u32 = 100;
 
 /// Milliseconds after which returning clients no longer extend a retention.

@@ -9,35 +9,42 @@ use super::limits::{RETURN_MS, RETURN_WAIT_MS_MAX, RETURNING_MIN};
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Returns {
     /// The publications that were not superseded yet, when last counted.
-    outstanding: Option<u32>,
+    outstanding: u32,
+    is_waiting: bool,
 }
 
 impl Returns {
-    /// Starts from a count.
+    /// Those that another node is waiting for. Any first count is progress.
+    pub const UNCOUNTED: Self = Self { outstanding: u32::MAX, is_waiting: true };
+
+    /// Starts from a count. Only many clients are waited for.
     pub fn of(outstanding: u32) -> Self {
-        Self { outstanding: Some(outstanding) }
+        Self { outstanding, is_waiting: outstanding >= RETURNING_MIN }
+    }
+
+    /// Starts again from the last count.
+    pub fn resume(&mut self) {
+        *self = Self::of(self.outstanding);
     }
 
     /// Whether another count could postpone the expiry.
     pub fn may_continue(self) -> bool {
-        self.outstanding.is_none_or(|count| count >= RETURNING_MIN)
+        self.is_waiting
     }
 
-    /// Whether many were outstanding at the last count.
+    /// Whether many are still waited for.
     pub fn are_many(self) -> bool {
-        self.outstanding.is_some() && self.may_continue()
+        self.is_waiting && self.outstanding >= RETURNING_MIN
     }
 
-    /// Takes the count at the end of an interval. Returns whether to wait for another one: many
-    /// clients have returned in it, or the others cannot have had their turn in `waited_ms`.
+    /// Takes the count at the end of an interval. Returns whether to wait for another one: a client
+    /// has returned in it, or the others cannot have had their turn in `waited_ms`.
     pub fn continues(&mut self, outstanding: u32, waited_ms: u64) -> bool {
-        let returned = self.outstanding.map_or(outstanding, |it| it.saturating_sub(outstanding));
+        let has_progress = outstanding < std::mem::replace(&mut self.outstanding, outstanding);
         let is_early = waited_ms < u64::from(outstanding) * RETURN_MS;
-        let continues = outstanding > 0
-            && waited_ms < RETURN_WAIT_MS_MAX
-            && (returned >= RETURNING_MIN || is_early);
-        self.outstanding = Some(if continues { outstanding } else { 0 });
-        continues
+        self.is_waiting &=
+            outstanding > 0 && waited_ms < RETURN_WAIT_MS_MAX && (has_progress || is_early);
+        self.is_waiting
     }
 }
 
@@ -65,7 +72,9 @@ mod tests {
     fn the_wait_ends_one_interval_after_the_last_live_client_has_returned() {
         let three_are_dead = |seconds: u32| 6_000u32.saturating_sub(100 * seconds) + 3;
         assert_eq!(expiry(Returns::of(6_003), three_are_dead), 75);
-        assert_eq!(expiry(Returns::default(), three_are_dead), 75);
+        assert_eq!(expiry(Returns::UNCOUNTED, three_are_dead), 75);
+        let slowly = |seconds: u32| 120u32.saturating_sub(seconds) + 1;
+        assert_eq!(expiry(Returns::of(121), slowly), 135);
     }
 
     #[test]

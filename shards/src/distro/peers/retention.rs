@@ -118,7 +118,7 @@ impl Peers {
         let mut forgotten = Vec::new();
         for (peer, sender) in lost {
             let part = match sender.stage {
-                Stage::All if sender.returns.may_continue() => Part::Moved,
+                Stage::All | Stage::Spared if sender.returns.may_continue() => Part::Moved,
                 Stage::All => Part::Bearable,
                 Stage::Spared => Part::PromptRedo,
                 Stage::SlowRedo => Part::All,

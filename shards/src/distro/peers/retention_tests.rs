@@ -18,6 +18,8 @@ struct Node {
     dropped_ms: BTreeMap<u64, u64>,
     /// The publications of a departed node that are not superseded.
     outstanding: u32,
+    /// A service would lose too much at once.
+    spares: bool,
 }
 
 fn run(node: u64) -> Run {
@@ -31,7 +33,7 @@ impl Node {
         peers.send_to(0, &["2".to_owned(), "3".to_owned()]);
         let heard = heard.iter().copied().map(run).collect();
         let (refusing, dropped_ms) = Default::default();
-        Self { peers, now_ms: 0, heard, refusing, dropped_ms, outstanding: 0 }
+        Self { peers, now_ms: 0, heard, refusing, dropped_ms, outstanding: 0, spares: false }
     }
 
     /// One that serves, and has last heard both peers at `TICK_MS`.
@@ -65,8 +67,9 @@ impl Node {
         while let Some(act) = self.peers.next_act() {
             match act {
                 Act::Ask { request: Request::Changes, .. } => {}
-                Act::Ask { job, core, request: Request::Forget { part: Part::Moved, .. } } => {
-                    let reply = Reply::Forgotten { next: None, halved: 0, kept: self.outstanding };
+                Act::Ask { job, core, request: Request::Forget { part, .. } } => {
+                    let kept = if part == Part::Moved { self.outstanding } else { 0 };
+                    let reply = Reply::Forgotten { next: None, halved: self.spares.into(), kept };
                     self.peers.replied(self.now_ms, job, core, reply)
                 }
                 Act::Ask { job, core, .. } => {
@@ -138,8 +141,24 @@ fn a_member_that_is_down_is_retained_while_its_clients_return() {
     }
     let returned_ms = node.now_ms;
     assert!(node.peers.awaits_clients());
+    let sender = node.peers.senders.values().find(|of| of.is_gone).expect("it is retained");
+    let relayed = Sender::gone(sender.run, returned_ms, sender.expiry(returned_ms));
+    assert!(relayed.returns.may_continue(), "a starting node waits too");
     let expiry_ms = node.expiry_ms().expect("the dead client's instance expires");
     assert!((returned_ms..returned_ms + 2 * DISTRO_FORGET_MS).contains(&expiry_ms), "{expiry_ms}");
+}
+
+#[test]
+fn clients_that_begin_to_return_in_the_sudden_loss_period_extend_it() {
+    let mut node = Node::serving();
+    node.outstanding = 500;
+    node.lose(3);
+    node.refusing.push(3);
+    node.spares = true;
+    node.run_for(DISTRO_FORGET_MS + 3_000);
+    node.outstanding -= 1;
+    let expiry_ms = node.expiry_ms().expect("it expires");
+    assert_eq!(expiry_ms / DISTRO_FORGET_MS, 3, "{expiry_ms}");
 }
 
 #[test]

@@ -74,8 +74,11 @@ impl Sender {
 
     /// One that is gone, as others say.
     pub fn gone(run: Run, now_ms: u64, expiry: Expiry) -> Self {
+        let is_extended =
+            expiry.stage != Stage::SlowRedo && u64::from(expiry.left_ms) > DISTRO_FORGET_MS;
         Self {
             stage: expiry.stage,
+            returns: if is_extended { Returns::UNCOUNTED } else { Returns::default() },
             until_ms: now_ms + u64::from(expiry.left_ms),
             slow_until_ms: now_ms + u64::from(expiry.slow_left_ms),
             is_gone: true,
@@ -157,8 +160,10 @@ impl Sender {
         !self.is_gone && (self.was_equal || now_ms >= self.since_ms + SYNC_MS_MAX)
     }
 
+    /// More than one interval tells the receiver that this node waits for returning clients.
     pub fn expiry(&self, now_ms: u64) -> Expiry {
-        let left_ms = |until_ms: u64| until_ms.saturating_sub(now_ms) as u32;
+        let extra_ms = if self.returns.may_continue() { DISTRO_FORGET_MS + 1 } else { 0 };
+        let left_ms = |until_ms: u64| (until_ms.saturating_sub(now_ms) + extra_ms) as u32;
         let (left_ms, slow_left_ms) = (left_ms(self.until_ms), left_ms(self.slow_until_ms));
         Expiry { stage: self.stage, left_ms, slow_left_ms }
     }
@@ -186,6 +191,7 @@ impl Sender {
     pub fn spare(&mut self, now_ms: u64) {
         self.until_ms = now_ms + DISTRO_FORGET_MS;
         (self.stage, self.is_dropped) = (Stage::Spared, false);
+        self.returns.resume();
     }
 
     /// Only the publications of clients that register again late are left.
