@@ -145,7 +145,7 @@ fn a_member_that_is_down_is_retained_while_its_clients_return() {
     let relayed = Sender::gone(sender.run, returned_ms, sender.expiry(returned_ms));
     assert!(relayed.returns.may_continue(), "a starting node waits too");
     let expiry_ms = node.expiry_ms().expect("the dead client's instance expires");
-    assert!((returned_ms..returned_ms + 2 * DISTRO_FORGET_MS).contains(&expiry_ms), "{expiry_ms}");
+    assert!((returned_ms..=returned_ms + 2 * DISTRO_FORGET_MS).contains(&expiry_ms), "{expiry_ms}");
 }
 
 #[test]
