@@ -168,7 +168,7 @@ fn exit_codes_and_forwarded_signals() {
         ("job", 2, "COMMAND"),
         ("job --lease 31m -- true", 3, "expected 1s to 30m"),
         ("job --stop-timeout 16s -- true", 3, "at most half of --lease"),
-        (&long_name, 69, "was not acquired"),
+        (&long_name, 3, "expected 1 to 512 bytes"),
     ] {
         assert_contains(&home.lock(line).exits(code), message);
         assert_eq!(state(&server, "job").holder, None, "{line}");

@@ -220,7 +220,7 @@ fn the_context_path_is_the_operators() {
 
 #[test]
 fn what_is_off_or_not_there_says_so() {
-    let server = shared_server();
+    let server = Server::start_with(&["-D", "nacos.extension.ai.enabled=false"]);
     for (method, path, what) in [
         ("GET", "/v3/admin/ai/mcp/list", "the AI registry"),
         ("GET", "/v3/admin/ai/a2a/list?pageNo=1", "the AI registry"),
