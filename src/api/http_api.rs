@@ -48,6 +48,7 @@ pub use console_api::Kept;
 use extension::number_of;
 pub use extension::rows;
 pub use facts::{Facts, Ports, Switches};
+use futures_lite::future::BoxedLocal;
 use http::request::Parts;
 use input::Input;
 use nacre_auth::Authenticator;
@@ -76,9 +77,11 @@ use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::http1::body::{self, BodyRefusal, Room};
 use nacre_transport::http1::form::{self, Form};
 use nacre_transport::http1::reply::{self, Reply};
+use nacre_transport::http1::server::Server;
 use nacre_transport::http1::{Ends, Incoming, Method, Request, StatusCode, header, limits, pause};
 use route::{Found, Label, Route, Routes};
-use std::net::IpAddr;
+use std::io;
+use std::net::{IpAddr, TcpListener};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -273,8 +276,9 @@ impl Api {
     }
 
     /// Answers a question that another node of the cluster asks. Empty: it is not understood.
-    pub async fn answer_node(&self, question: &[u8]) -> Bytes {
-        console_api::nodes::answer(self, question).await
+    pub fn answer_node(&self, question: Bytes) -> BoxedLocal<Bytes> {
+        let api = self.clone();
+        Box::pin(async move { console_api::nodes::answer(&api, &question).await })
     }
 
     /// Bytes of request bodies held now.
@@ -287,8 +291,22 @@ impl Api {
         self.exports.taken()
     }
 
+    /// Serves the connections of `listener` until `stop` resolves; see [`Server::serve`].
+    ///
+    /// The future is boxed, so that the handlers are compiled in this crate, not in the caller's.
+    pub fn listen(
+        self,
+        server: Server,
+        listener: TcpListener,
+        stop: BoxedLocal<()>,
+    ) -> BoxedLocal<io::Result<()>> {
+        let api = Rc::new(self);
+        let answer = move |ends: Ends, request: Request| Rc::clone(&api).answer(ends, request);
+        Box::pin(async move { server.serve(listener, stop, answer).await })
+    }
+
     /// Handles one request.
-    pub async fn answer(self: Rc<Self>, ends: Ends, request: Request) -> Reply {
+    async fn answer(self: Rc<Self>, ends: Ends, request: Request) -> Reply {
         let (counted, epoch) = &self.counted;
         let begun_us = epoch.elapsed_us();
         let (head, body) = request.into_parts();

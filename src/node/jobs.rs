@@ -10,6 +10,7 @@ use nacre_runtime::executor::{self, run_tenant_job, with_task_local, within};
 use nacre_runtime::panic::{self, Panicked};
 use nacre_shards::message::answer::{Reason, Refused};
 use nacre_transport::http1::stand_back;
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
@@ -114,6 +115,18 @@ pub async fn run_until<T: Send + 'static>(
     component: &'static str,
     job: impl FnOnce(Deadline) -> Option<T> + Send + 'static,
 ) -> Result<T, JobError> {
+    let erased = move |deadline| job(deadline).map(|output| Box::new(output) as JobOutput);
+    let output = run_erased(component, Box::new(erased)).await?;
+    Ok(*output.downcast().expect("the output of `job`"))
+}
+
+type JobOutput = Box<dyn Any + Send>;
+
+/// Not generic, so that the queue, the timeouts and the task are compiled once for all jobs.
+async fn run_erased(
+    component: &'static str,
+    job: Box<dyn FnOnce(Deadline) -> Option<JobOutput> + Send>,
+) -> Result<JobOutput, JobError> {
     let result = async {
         let entry = QueueEntry::new(Tenant::current())?;
         within(WAIT_TIMEOUT, entry.is_first()).await.ok_or(JobError::WaitTimeout)?;

@@ -176,7 +176,7 @@ impl Local {
 /// Starts a task on this thread. Dropping the returned [`Task`] cancels it; `detach` lets it run
 /// on.
 pub fn spawn<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
-    current().tasks.spawn(future)
+    current().tasks.spawn(Box::pin(future))
 }
 
 /// Lets every other ready task run once.

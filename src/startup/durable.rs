@@ -21,7 +21,7 @@ use nacre_storage::at_rest::SmallFileCipher;
 use nacre_storage::raft::files::sealed::files;
 use nacre_storage::raft::group::Beginning;
 use nacre_storage::raft::marker::Marker;
-use nacre_storage::raft::{self, Disk, Fault, Folder, Group};
+use nacre_storage::raft::{self, Disk, Fault, Folder};
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -125,7 +125,7 @@ pub async fn open(
         return Err(Fault::Refused(UNLISTED.to_owned()));
     }
     store.folder = folder;
-    let group = Group::open(disk, store, durable.replica()).await?;
+    let group = durable.open_group(disk, store).await?;
     durable.serve(group.clone());
     if cluster.is_none() && group.has_others().await? {
         return Err(Fault::Refused(UNLISTED.to_owned()));

@@ -31,7 +31,6 @@ use nacre_runtime::process::failure::{Failure, exit};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_shards::config::table::Tables;
 use nacre_transport::http1::server::Server;
-use nacre_transport::http1::{Ends, Request};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixListener;
@@ -228,9 +227,8 @@ fn start_node_tasks(shared: &Shared, api: &Api) {
 
 /// Serves HTTP connections of one listener until a stop is requested.
 async fn serve_http(server: Server, listener: TcpListener, api: Api, stop: Stop, core: usize) {
-    let api = Rc::new(api);
-    let answer = move |ends: Ends, request: Request| Rc::clone(&api).answer(ends, request);
-    if let Err(error) = server.serve(listener, stop.asked(core), answer).await {
+    let stopped = Box::pin(async move { drop(stop.asked(core).await) });
+    if let Err(error) = api.listen(server, listener, stopped).await {
         tracing::error!(target: "nacre::boot::run", core, %error, "failed to accept HTTP connections");
     }
 }
@@ -300,10 +298,7 @@ async fn open_store(
         cores,
         core_links: shared.core_links.clone(),
     };
-    let console: Answering = Rc::new(move |question| {
-        let api = api.clone();
-        Box::pin(async move { api.answer_node(&question).await })
-    });
+    let console: Answering = Rc::new(move |question| api.answer_node(question));
     let cluster = of.map(|of| cluster::Node::new(of, node, peers, console)).transpose();
     let cluster = cluster.map_err(|error| Failure::new(exit::MACHINE, error.to_string()))?;
     if let Some(me) = cluster.as_ref().map(|node| node.me.clone()) {

@@ -68,7 +68,7 @@ impl<T: ResourceType> Resources<'_, T> {
     pub(super) async fn complete(
         &self,
         mut snapshot: Snapshot,
-        is_requested: impl Fn(&str) -> bool,
+        is_requested: &dyn Fn(&str) -> bool,
     ) -> Result<Record> {
         let committed = snapshot.record.clone();
         let Some(mut work) = committed.pending.clone() else { return Ok(committed) };

@@ -20,6 +20,9 @@ const PENDING_BYTES: usize = 512;
 const PENDING_VERSION_BYTES: usize = 128;
 const PENDING_FOREIGN_BYTES: usize = 1024;
 
+/// A change to a record. It is not generic, so that each write is compiled once per resource type.
+type Edit<'a, R> = &'a dyn Fn(&mut Record) -> Result<R>;
+
 impl<T: ResourceType> Resources<'_, T> {
     /// Stores `content` for the version that `edit` returns, and creates the resource if
     /// necessary. `edit` runs again after each CAS conflict. A published version is not replaced.
@@ -29,7 +32,7 @@ impl<T: ResourceType> Resources<'_, T> {
         content: T::Content,
         edit: impl Fn(&mut Record) -> Result<String>,
     ) -> Result<(Record, String)> {
-        self.save_content(name, content, false, edit).await
+        self.save_content(name, content, false, &edit).await
     }
 
     /// Like [`Resources::save`], but may replace the content of a published version.
@@ -39,7 +42,7 @@ impl<T: ResourceType> Resources<'_, T> {
         content: T::Content,
         edit: impl Fn(&mut Record) -> Result<String>,
     ) -> Result<(Record, String)> {
-        self.save_content(name, content, true, edit).await
+        self.save_content(name, content, true, &edit).await
     }
 
     async fn save_content(
@@ -47,7 +50,7 @@ impl<T: ResourceType> Resources<'_, T> {
         name: &str,
         content: T::Content,
         may_overwrite: bool,
-        edit: impl Fn(&mut Record) -> Result<String>,
+        edit: Edit<'_, String>,
     ) -> Result<(Record, String)> {
         check_name::<T>(name)?;
         self.cx.authorize(Action::Write, name).await?;
@@ -60,10 +63,10 @@ impl<T: ResourceType> Resources<'_, T> {
         let (mut keys, mut outcome) = (Vec::new(), Err(None));
         for attempt in 0..ATTEMPTS_MAX {
             let old = self.reload(name, attempt).await?;
-            let (mut new, version) = match self.edited(&old.record, may_overwrite, &edit) {
+            let (mut new, version) = match self.edited(&old.record, may_overwrite, edit) {
                 Ok(edited) => edited,
                 Err(error) => {
-                    let repeated = || interrupted_version(&old.record, &sha256, &edit);
+                    let repeated = || interrupted_version(&old.record, &sha256, edit);
                     outcome = match error.is_conflict().then(repeated).flatten() {
                         Some(version) => Ok((old, version)),
                         None => Err(Some(error)),
@@ -87,7 +90,7 @@ impl<T: ResourceType> Resources<'_, T> {
             }
             match self.commit(&old, new).await {
                 Ok(Some(new)) => {
-                    let record = self.complete(new, |it| it == version).await?;
+                    let record = self.complete(new, &|it| it == version).await?;
                     return Ok((record, version));
                 }
                 Ok(None) => {}
@@ -103,7 +106,7 @@ impl<T: ResourceType> Resources<'_, T> {
             self.discard_blob(name, blob).await;
         }
         let (snapshot, version) = outcome.map_err(|error| error.unwrap_or_else(contended))?;
-        let record = self.complete(snapshot, |it| it == version).await?;
+        let record = self.complete(snapshot, &|it| it == version).await?;
         Ok((record, version))
     }
 
@@ -112,7 +115,7 @@ impl<T: ResourceType> Resources<'_, T> {
         &self,
         old: &Record,
         may_overwrite: bool,
-        edit: impl Fn(&mut Record) -> Result<String>,
+        edit: Edit<'_, String>,
     ) -> Result<(Record, String)> {
         let mut new = old.clone();
         if old.is_new() {
@@ -135,6 +138,10 @@ impl<T: ResourceType> Resources<'_, T> {
         name: &str,
         edit: impl Fn(&mut Record) -> Result<()>,
     ) -> Result<Record> {
+        self.update_record(name, &edit).await
+    }
+
+    async fn update_record(&self, name: &str, edit: Edit<'_, ()>) -> Result<Record> {
         check_name::<T>(name)?;
         self.cx.authorize(Action::Write, name).await?;
         for attempt in 0..ATTEMPTS_MAX {
@@ -146,7 +153,7 @@ impl<T: ResourceType> Resources<'_, T> {
             let edited = if new.is_new() { Err(T::not_found(name)) } else { edit(&mut new) };
             if edited.is_err() || new == old.record && !self.cx.store().may_lag() {
                 // The request may be the retry of one that was interrupted after its commit.
-                let record = self.complete(old, |_| edited.is_ok()).await?;
+                let record = self.complete(old, &|_| edited.is_ok()).await?;
                 return edited.map(|()| record);
             }
             self.stamp(&old.record, &mut new);
@@ -154,7 +161,7 @@ impl<T: ResourceType> Resources<'_, T> {
             let changed = new.online().filter(|it| old.record.version(&it.version) != Some(it));
             let changed: Vec<_> = changed.map(|it| it.version.clone()).collect();
             if let Some(new) = self.commit(&old, new).await? {
-                return self.complete(new, |version| changed.iter().any(|it| it == version)).await;
+                return self.complete(new, &|version| changed.iter().any(|it| it == version)).await;
             }
         }
         Err(contended())
@@ -286,11 +293,7 @@ impl<T: ResourceType> Resources<'_, T> {
 }
 
 /// The version that an interrupted save with this content and this edit has committed.
-fn interrupted_version(
-    record: &Record,
-    sha256: &str,
-    edit: impl Fn(&mut Record) -> Result<String>,
-) -> Option<String> {
+fn interrupted_version(record: &Record, sha256: &str, edit: Edit<'_, String>) -> Option<String> {
     let pending = record.pending.as_ref()?;
     let would_add = |version: &str| {
         let mut before = record.clone();

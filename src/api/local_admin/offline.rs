@@ -103,7 +103,6 @@ fn on_the_store(
     let disk = Disk::start(place).map_err(lacking)?;
     let answered = cores::run_here(async {
         let durable: Rc<Durable> = Durable::new(core_waker, Arc::default());
-        let replica = durable.replica();
         // The reserve of free disk space may be used: no clients are served.
         let settings = Settings {
             reserve_bytes: 0,
@@ -111,7 +110,7 @@ fn on_the_store(
             applies_whole_log: is_read_only,
             ..Settings::default()
         };
-        let opened = Group::open(disk, settings, replica).await;
+        let opened = durable.open_group(disk, settings).await;
         let group = opened.map_err(|fault| match fault {
             Fault::Damaged(_) => Refusal::no(fault.text()),
             other => Refusal::unseen(other.text()),

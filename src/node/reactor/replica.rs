@@ -11,6 +11,7 @@ use crate::audit::{self, Submission};
 use crate::hooks::webhook::Queue;
 use crate::hooks::webhook::event::Write;
 use bytes::Bytes;
+use futures_lite::future::BoxedLocal;
 use nacre_proto::code::Code;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
@@ -29,8 +30,7 @@ use nacre_shards::message::Message;
 use nacre_shards::message::answer::{Answer, Refused};
 use nacre_shards::message::waiter::{Purpose, Waiter};
 use nacre_sql::{Database, Ends};
-use nacre_storage::raft::MachineError;
-use nacre_storage::raft::{self, Group, Machine, ProposeError};
+use nacre_storage::raft::{self, Disk, Fault, Group, Machine, MachineError, ProposeError};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::io;
@@ -248,6 +248,18 @@ impl Durable {
     /// borrowed during the call. Call it once, before the group is opened.
     pub(super) fn on_locks(&self, listener: impl Fn(&Locks, Vec<locks::Event>) + 'static) {
         let _ = self.lock_listener.set(Box::new(listener));
+    }
+
+    /// Opens the Raft group with this node's state machine; see [`Group::open`].
+    ///
+    /// A future is compiled in each crate that awaits it. This one contains the whole Raft engine,
+    /// so it is boxed, and compiled only here.
+    pub fn open_group(
+        &self,
+        disk: Disk,
+        settings: raft::Settings,
+    ) -> BoxedLocal<Result<Group<Replica>, Fault>> {
+        Box::pin(Group::open(disk, settings, self.replica()))
     }
 
     /// The state machine for [`Group::open`].

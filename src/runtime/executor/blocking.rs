@@ -51,17 +51,17 @@ fn work(cpus: Option<CpuSet>, jobs: &Receiver<Runnable>) {
 
 /// Runs the server's own blocking work, one job at a time. A panic aborts the process.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    run_on(|local| &local.blocking, work).await
+    run_on(|local| &local.blocking, Box::new(work)).await
 }
 
 /// Runs work on the thread for tenants' jobs. Only `jobs`, which schedules them, calls this.
 pub async fn run_tenant_job<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    run_on(|local| &local.tenant_jobs, work).await
+    run_on(|local| &local.tenant_jobs, Box::new(work)).await
 }
 
 async fn run_on<T: Send + 'static>(
     worker: fn(&Local) -> &Worker,
-    work: impl FnOnce() -> T + Send + 'static,
+    work: Box<dyn FnOnce() -> T + Send>,
 ) -> T {
     #[cfg(any(test, feature = "simulation"))]
     if super::simulated::is_on() {

@@ -3,6 +3,7 @@
 use super::CURRENT;
 use async_task::{Runnable, Task};
 use crossbeam::queue::SegQueue;
+use futures_lite::future::BoxedLocal;
 use rustix::event::{EventfdFlags, eventfd};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -56,7 +57,8 @@ impl Tasks {
         Self { ready: RefCell::default(), remote }
     }
 
-    pub fn spawn<T: 'static>(&self, future: impl Future<Output = T> + 'static) -> Task<T> {
+    /// The future is boxed, so that the task machinery is compiled once per output type.
+    pub fn spawn<T: 'static>(&self, future: BoxedLocal<T>) -> Task<T> {
         let remote = Arc::clone(&self.remote);
         let schedule = move |task: Runnable| {
             if is_own(&remote) {

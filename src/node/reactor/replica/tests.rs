@@ -7,7 +7,7 @@ async fn open(folder: &Path) -> (Rc<Durable>, Group<Replica>) {
     let durable = Durable::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
     let disk = Disk::start(Arc::new(Folder::new(folder).unwrap())).unwrap();
     let settings = Settings { reserve_bytes: 0, ..Settings::default() };
-    let group = Group::open(disk, settings, durable.replica()).await.unwrap();
+    let group = durable.open_group(disk, settings).await.unwrap();
     durable.serve(group.clone());
     (durable, group)
 }
