@@ -1,8 +1,17 @@
 """A server whose CPU time and memory the scripts beside this file measure."""
 
-import os, subprocess, sys, tempfile, time, urllib.request
+import os, shutil, subprocess, sys, tempfile, time, urllib.request
 
-BIN = os.environ.get("NACRE_BIN", "target/release/nacre")
+
+def binary(variable, name, package):
+    """The path in an environment variable, or else that of the `dist` build. Exits if it is missing."""
+    path = os.environ.get(variable, f"target/dist/{name}")
+    if not shutil.which(path):
+        sys.exit(f"{path} is missing: run `cargo build --profile dist -p {package}`, or set {variable}")
+    return path
+
+
+BIN = binary("NACRE_BIN", "nacre", "nacre")
 PORT = int(os.environ.get("PORT", "18848"))
 
 

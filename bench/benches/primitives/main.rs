@@ -1,5 +1,5 @@
-//! `cargo bench -p nacre-bench` runs all benchmarks, `cargo bench -p nacre-bench -- hpack` only
-//! those whose names contain a word.
+//! `cargo bench --profile dist -p nacre-bench` runs all benchmarks. With `-- hpack`, it runs only
+//! those whose names contain that word.
 
 mod authenticator;
 mod dns;

@@ -1,7 +1,7 @@
 //! The cost of instances with heartbeats on their owner core: per beat, per sweep, and in memory.
 //!
-//! `cargo run --release -p nacre-bench --bin beats`. Measures the CPU time of this thread, which is
-//! less sensitive to a busy machine. HTTP and messages between cores are not included.
+//! `cargo run --profile dist -p nacre-bench --bin beats`. Measures the CPU time of this thread,
+//! which is less sensitive to a busy machine. HTTP and messages between cores are not included.
 
 use nacre_bench::alloc::{Counting, live_bytes};
 use nacre_proto::naming::Instance;

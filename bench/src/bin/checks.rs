@@ -1,8 +1,8 @@
 //! The cost of instances with health checks on their owner core, without the checks' own I/O: per
 //! sweep over all of them, and in memory.
 //!
-//! `cargo run --release -p nacre-bench --bin checks`. Measures the CPU time of this thread, which
-//! is less sensitive to a busy machine. Sockets are not included.
+//! `cargo run --profile dist -p nacre-bench --bin checks`. Measures the CPU time of this thread,
+//! which is less sensitive to a busy machine. Sockets are not included.
 
 use ahash::RandomState;
 use nacre_bench::alloc::{Counting, live_bytes};

@@ -1,7 +1,7 @@
 //! Three nodes on this machine: how fast a change reaches watchers on all of them, and how long
 //! writes wait when a node is killed. Takes a minute.
 //!
-//!     cargo run --release -p nacre-bench --bin cluster -- target/release/nacre
+//!     cargo run --profile dist -p nacre-bench --bin cluster -- target/dist/nacre
 
 // A benchmark reads the time, waits and starts threads; code on a core may not.
 #![allow(clippy::disallowed_methods)]

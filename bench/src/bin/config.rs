@@ -1,9 +1,9 @@
 //! The cost of a publish and a query on the core that executes them, and the memory per config.
 //!
-//! `cargo run --release -p nacre-bench --bin config`. Measures the CPU time of this thread; the
-//! log, messages between cores and gRPC are not included. Budgets: a publish ≤ 8 µs of a planned
-//! total of 25, a query ≤ 1 µs of 2.5, memory ≤ 1.6 × content of the 2 that the whole process may
-//! have.
+//! `cargo run --profile dist -p nacre-bench --bin config`. Measures the CPU time of this thread;
+//! the log, messages between cores and gRPC are not included. Budgets: a publish ≤ 8 µs of a
+//! planned total of 25, a query ≤ 1 µs of 2.5, memory ≤ 1.6 × content of the 2 that the whole
+//! process may have.
 
 use nacre_bench::alloc::{Counting, live_bytes};
 use nacre_proto::request::{Kind, Request};

@@ -1,7 +1,7 @@
 //! The cost of naming requests on the owner core, and the memory per instance.
 //!
-//! `cargo run --release -p nacre-bench --bin naming`. Measures the CPU time of this thread, which
-//! is less sensitive to a busy machine. Parsing and messages between cores are not included.
+//! `cargo run --profile dist -p nacre-bench --bin naming`. Measures the CPU time of this thread,
+//! which is less sensitive to a busy machine. Parsing and messages between cores are not included.
 
 use nacre_bench::alloc::{Counting, allocations, live_bytes};
 use nacre_proto::naming::{Instance, InstanceRequest, ServiceQueryRequest};

@@ -1,7 +1,7 @@
 //! Long polls over HTTP: the memory of each, and the time until all have a response after the
 //! config has changed. Needs a running server. Budgets: 24 KiB and 1 s.
 //!
-//!     nacre --cores 0 & taskset -c 1 target/release/polls 127.0.0.1:8848 $! 15000
+//!     nacre --cores 0 & taskset -c 1 target/dist/polls 127.0.0.1:8848 $! 15000
 
 use std::io::{Error, Read, Result, Write};
 use std::net::TcpStream;

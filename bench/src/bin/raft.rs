@@ -4,7 +4,7 @@
 //! history record per command: 20,000 commands/s and at most 30 µs per command. For one in flight,
 //! its p50 is printed beside that of a plain fdatasync on the same disk, before and after.
 //!
-//! `cargo run --release -p nacre-bench --bin raft -- FOLDER [SECONDS]`
+//! `cargo run --profile dist -p nacre-bench --bin raft -- FOLDER [SECONDS]`
 
 use bytes::Bytes;
 use hdrhistogram::Histogram;

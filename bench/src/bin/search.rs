@@ -2,7 +2,7 @@
 //! the ordered list of names in memory and per change, and the cost of a page among 100,000
 //! services.
 //!
-//! `cargo run --release -p nacre-bench --bin search`. Measures the CPU time of this thread for
+//! `cargo run --profile dist -p nacre-bench --bin search`. Measures the CPU time of this thread for
 //! pages of 100; HTTP, JSON and the pauses between steps are not included. Budgets: exact or prefix
 //! p99 ≤ 5 ms, the worst pattern ≤ 300 ms with no step over 2 ms, 34 bytes a config; a page of
 //! services ≤ 1 ms.
