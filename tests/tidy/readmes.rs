@@ -1,4 +1,4 @@
-//! The tables of files in README pages name files that are there.
+//! The tables of files in README pages name files that are there, and stated versions are current.
 
 use super::{root, verdict};
 use std::fs;
@@ -70,4 +70,33 @@ fn readme_tables_name_files_that_are_there() {
     }
     assert!(found.len() > 20, "the walk found too few pages");
     verdict("a README page lists files that are not there", &broken);
+}
+
+/// The changelog, the Helm chart and the image tags in examples repeat the crate's version.
+#[test]
+fn files_state_the_crate_version() {
+    let version = env!("CARGO_PKG_VERSION");
+    let read = |path: &str| fs::read_to_string(root().join(path)).expect(path);
+    let mut broken = Vec::new();
+    for (path, prefix) in [
+        ("CHANGELOG.md", "## "),
+        ("tuning/packages/chart/Chart.yaml", "version: "),
+        ("tuning/packages/chart/Chart.yaml", "appVersion: "),
+    ] {
+        let text = read(path);
+        let first = text.lines().find_map(|line| line.strip_prefix(prefix));
+        if first != Some(version) {
+            broken.push(format!("{path}: {prefix}{}", first.unwrap_or("is missing")));
+        }
+    }
+    for path in ["docs/installing.md", "tuning/agent/pod.yaml", "tuning/packages/kubernetes.yaml"] {
+        for rest in read(path).split("nacre:").skip(1) {
+            let tag = rest.split([' ', '\n', '"', '`']).next().unwrap_or_default();
+            // Without a dot, it is a port or a volume.
+            if tag.contains('.') && tag != version {
+                broken.push(format!("{path}: nacre:{tag}"));
+            }
+        }
+    }
+    verdict(&format!("versions other than {version}"), &broken);
 }

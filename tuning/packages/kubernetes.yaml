@@ -12,7 +12,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -29,7 +29,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 data:
   application.properties: |
     nacre.cluster.secret.file=/etc/nacre/cluster/secret
@@ -46,7 +46,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 spec:
   type: ClusterIP
   selector:
@@ -65,7 +65,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -86,7 +86,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 spec:
   replicas: 3
   serviceName: nacre-nodes
@@ -103,9 +103,9 @@ spec:
       labels:
         app.kubernetes.io/name: nacre
         app.kubernetes.io/instance: nacre
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
       annotations:
-        checksum/settings: ae2b98690c3f71dbfa1ad067396db3c0950f5deee78643966cee67ec8ada2b61
+        checksum/settings: 035a8e9f1abd4cecd1179f1cc89229061fadc3e6b1caf781ad916a708e4b6a67
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -121,7 +121,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: nacre
-          image: "nacre:0.1.0"
+          image: "nacre:0.2.0"
           imagePullPolicy: IfNotPresent
           env:
             - name: POD_NAME
