@@ -211,7 +211,7 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
         "tar -xzf *.tar.gz -C .. && cmp THIRD-PARTY-NOTICES ../nacre-*/THIRD-PARTY-NOTICES
          dpkg-deb -x *.deb ../deb
          zcat ../deb/usr/share/doc/nacre/THIRD-PARTY-NOTICES.gz | cmp - THIRD-PARTY-NOTICES
-         zcat ../deb/usr/share/doc/nacre/CHANGELOG.md.gz | cmp - ../nacre-*/CHANGELOG.md
+         zcat ../deb/usr/share/doc/nacre/CHANGELOG.*.gz | cmp - ../nacre-*/CHANGELOG.*
          layer=$(tar -xOf *.oci.tar ./manifest.json | grep Layers | cut -d '\"' -f 4)
          tar -xOf *.oci.tar ./$layer | tar -xzO ./usr/share/doc/nacre/THIRD-PARTY-NOTICES |
              cmp - THIRD-PARTY-NOTICES",
