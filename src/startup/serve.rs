@@ -87,7 +87,7 @@ pub(super) async fn serve(
     offer_xds(&turn, &shared, core);
     passwords::maintain_baselines(&turn.core_state.authenticator, turn.durable.as_ref());
     of_dns.serve(&turn, &shared);
-    executor::spawn(shared.core_links.clone().serve(core, shard_client.clone())).detach();
+    shared.core_links.start(core, shard_client.clone());
     if let Some(datagrams) = &turn.core_state.datagrams {
         executor::spawn(datagrams.receive(shard_client.clone())?).detach();
     }
@@ -107,7 +107,7 @@ pub(super) async fn serve(
         kubernetes.serve(durable, &of_peers, &shared.facts.members)?;
     }
     turn.started = Some(started.clone());
-    let reactor = executor::spawn(turn.run());
+    let reactor = turn.spawn();
     look_after(&server, &api, &shared, core, core_waker);
     let mut serving = Vec::new();
     for (listener, api) in with_apis(&api, &shared, listeners, console) {

@@ -87,8 +87,12 @@ impl CoreLinks {
         Ok(())
     }
 
-    /// Runs the links of a core, on its own thread.
-    pub async fn serve(self, core: usize, shard_client: ShardClient) {
+    /// Starts the task that runs the links of a core. Call it on that core's thread.
+    pub fn start(&self, core: usize, shard_client: ShardClient) {
+        spawn(self.clone().serve(core, shard_client)).detach();
+    }
+
+    async fn serve(self, core: usize, shard_client: ShardClient) {
         let (inbox, core) = (&self.inboxes[core], Core(core as u16));
         let shard = Shard { core, shard_client, metrics: self.metrics.clone() };
         loop {

@@ -13,6 +13,7 @@ use super::report::Report;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::channels::{CoreWaker, MeshMessage, Port};
 use nacre_runtime::engine::{Engine, EngineError, Progress};
+use nacre_runtime::executor::{self, Task};
 use nacre_runtime::process::failure::{Failure, exit};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_shards::config::table::Tables;
@@ -59,8 +60,14 @@ impl Turn {
         Arc::clone(self.port.core_waker())
     }
 
-    /// Runs until the node has stopped.
-    pub async fn run(mut self) {
+    /// Starts the event loop as a task, which ends when the node has stopped.
+    ///
+    /// A future is compiled in the crate that spawns it, and this crate is optimized.
+    pub fn spawn(self) -> Task<()> {
+        executor::spawn(self.run())
+    }
+
+    async fn run(mut self) {
         while !self.has_stopped() {
             let began_ns = self.core_state.clock.precise_ns();
             self.core_state.read_ns = began_ns;
