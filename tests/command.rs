@@ -2,11 +2,11 @@
 //!
 //! Each test uses its own loopback address, so all of them can use the default ports.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use nacre_testkit::http::{Response, send};
+use std::io::{BufRead, BufReader, Read};
+use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::time::Duration;
 
 /// A test's own loopback address and data directory; the directory is removed on drop.
 struct Place {
@@ -63,18 +63,12 @@ struct Server {
 }
 
 impl Server {
-    fn get(&self, path: &str) -> String {
+    fn get(&self, path: &str) -> Response {
         self.get_from(8848, path)
     }
 
-    fn get_from(&self, port: u16, path: &str) -> String {
-        let mut stream = TcpStream::connect((self.host.as_str(), port)).expect("it listens");
-        stream.set_read_timeout(Some(Duration::from_secs(90))).expect("a timeout");
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-            .expect("sent");
-        let mut reply = String::new();
-        stream.read_to_string(&mut reply).expect("an answer");
-        reply
+    fn get_from(&self, port: u16, path: &str) -> Response {
+        send(SocketAddr::new(self.host.parse().expect("an IP address"), port), "GET", path)
     }
 
     /// Sends a signal, waits for the exit, and returns the exit status and the whole log.
@@ -135,12 +129,12 @@ fn serves_health_and_metrics_and_stops_in_order() {
     let place = Place::new(2);
     let server = place.serve(&[]);
     let ready = server.get("/nacos/v1/console/health/readiness");
-    assert!(ready.starts_with("HTTP/1.1 200") && ready.ends_with("\r\n\r\nOK"), "{ready}");
-    let metrics = server.get("/nacos/actuator/prometheus");
+    assert_eq!((ready.status, ready.text()), (200, "OK"));
+    let metrics = server.get("/nacos/actuator/prometheus").ok_text().expect("the metrics");
     assert!(metrics.contains("nacos_monitor{module=\"naming\",name=\"serviceCount\"} 0"));
     assert!(metrics.contains("nacre_core_busy_seconds_total{core=\"0\"}"), "{metrics}");
     let missing = server.get("/nacos/nothing");
-    assert!(missing.starts_with("HTTP/1.1 404") && missing.contains("port 9848"), "{missing}");
+    assert!(missing.status == 404 && missing.text().contains("port 9848"), "{missing:?}");
     let (status, log) = server.stop("TERM");
     assert_eq!(status.code(), Some(0), "{log}");
     let lines: Vec<_> = log.lines().filter(|line| !line.contains("open files")).collect();
@@ -155,14 +149,13 @@ fn the_consoles_port_is_taken_if_it_is_free_and_must_be_if_it_was_asked_for() {
     let place = Place::new(7);
     let state = "/v3/console/server/state";
     let server = place.serve(&[]);
-    let answer = server.get_from(8080, state);
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    assert_eq!(server.get_from(8080, state).status, 200);
     let (status, log) = server.stop("TERM");
     assert!(status.success() && log.contains("console="), "{log}");
 
     let taken = TcpListener::bind((place.host.as_str(), 8080)).expect("it is free again");
     let server = place.serve(&[]);
-    assert!(server.get(state).starts_with("HTTP/1.1 200"), "on the HTTP port as well");
+    assert_eq!(server.get(state).status, 200, "on the HTTP port as well");
     let (status, log) = server.stop("TERM");
     let warnings = log.lines().filter(|line| line.contains("the console port is disabled"));
     assert!(status.success() && warnings.count() == 1, "{log}");
@@ -171,7 +164,7 @@ fn the_consoles_port_is_taken_if_it_is_free_and_must_be_if_it_was_asked_for() {
     refused(&place.run(&asked), 6, "nacos.console.port");
     drop(taken);
     let server = place.serve(&asked);
-    assert!(server.get_from(8080, state).starts_with("HTTP/1.1 200"));
+    assert_eq!(server.get_from(8080, state).status, 200);
     assert!(server.stop("TERM").0.success());
     refused(&place.run(&["-D", "nacos.console.port=9848"]), 3, "gRPC");
     let server = place.serve(&["-D", "nacos.deployment.type=server"]);
@@ -217,7 +210,7 @@ fn an_existing_file_is_read_and_unknown_keys_are_told_once() {
     std::fs::write(&file, text).expect("a file");
     let server = place.serve(&[]);
     let ready = server.get("/registry/v3/admin/core/state/readiness");
-    assert!(ready.contains(r#""code":0"#), "{ready}");
+    assert!(ready.text().contains(r#""code":0"#), "{ready:?}");
     let (_, log) = server.stop("TERM");
     assert_eq!(log.matches("nacos.nonsense").count(), 1, "{log}");
     assert!(!log.contains("management.x"), "{log}");

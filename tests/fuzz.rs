@@ -1,10 +1,7 @@
 //! Fuzzes the parsers of the server that have no target beside their code: no input may panic.
 
-#[path = "../proto/tests/mutator.rs"]
-mod mutator;
-
 use bytes::Bytes;
-use mutator::fuzz;
+use nacre_mutator::fuzz;
 use nacre_node::cluster::hello::{Hello, View};
 use nacre_shards::config::table::Tables;
 use nacre_shards::distro::control::Control;

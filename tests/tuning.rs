@@ -1,14 +1,12 @@
 //! Tests of the files in `tuning/`: the server works under the seccomp profile and the systemd
 //! unit, and the unit starts after the targets that the server needs.
 
-#[path = "process/skip.rs"]
-mod skip;
-
-use skip::has_programs;
+use nacre_testkit::http::send_ok;
+use nacre_testkit::skip::has_programs;
 use std::collections::{BTreeSet, HashMap};
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -73,13 +71,8 @@ impl Confined {
 
     /// Exports configs: a thread beside the core packs them.
     fn export(&self) {
-        let path = "/nacos/v3/admin/cs/config/export";
-        let mut stream = TcpStream::connect((self.host.as_str(), 8848)).expect("it listens");
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-            .expect("sent");
-        let mut reply = Vec::new();
-        stream.read_to_end(&mut reply).expect("an answer");
-        assert!(reply.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&reply));
+        let address = SocketAddr::new(self.host.parse().expect("an IP address"), 8848);
+        send_ok(address, "GET", "/nacos/v3/admin/cs/config/export");
     }
 
     fn has_thread_that_stands_back(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Fuzzes the two parsers of this crate with mutated recordings, for a limited time.
 
-use crate::mutator::fuzz;
 use crate::{judge, samples};
+use nacre_mutator::fuzz;
 use nacre_proto::link::{Ack, ConnectionSetupRequest};
 use nacre_proto::open_api::{self, Beat, DatagramAck, Selector};
 use nacre_proto::payload::PayloadView;

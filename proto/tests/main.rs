@@ -6,6 +6,5 @@
 mod fuzz;
 mod golden;
 mod judge;
-mod mutator;
 mod oracle;
 mod samples;

@@ -47,7 +47,8 @@ impl fmt::Display for Failure {
         writeln!(f, "seed {}: {}", self.seed, self.text)?;
         write!(
             f,
-            "replay: NACRE_SIM_SEED={} cargo test -p nacre-shards --test {} replay -- --nocapture",
+            "replay: NACRE_SIM_SEED={} cargo test -p nacre-shards --test sim {}::replay \
+             -- --nocapture",
             self.seed, self.test
         )
     }
@@ -100,6 +101,6 @@ pub fn run(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Result<Summary,
     let mut world = World::new(seed, bug, verbose);
     let outcome = world.run();
     let trace = std::mem::take(&mut world.trace);
-    let failure = |text| Box::new(Failure { seed, test: "sim", text, trace });
+    let failure = |text| Box::new(Failure { seed, test: "nodes", text, trace });
     outcome.map(|()| world.summary()).map_err(failure)
 }

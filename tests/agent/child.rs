@@ -1,12 +1,12 @@
 //! The child process.
 
-use crate::agent::{APPLICATION, send_signal};
-use crate::server::free_port;
-use crate::skip::has_programs;
-use crate::support::{
+use crate::agent::support::{
     assert_contains, children, delete, is_root, listed, publish, start, wait_listed,
 };
-use crate::wait::until;
+use nacre_testkit::agent::{APPLICATION, send_signal};
+use nacre_testkit::server::free_port;
+use nacre_testkit::skip::has_programs;
+use nacre_testkit::wait::until;
 use rustix::process::Signal;
 use std::fs;
 use std::os::unix::fs::symlink;

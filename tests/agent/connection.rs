@@ -1,13 +1,13 @@
 //! Failover, authentication and TLS.
 
-use crate::agent::{Home, send_signal};
-use crate::certificates::{Certificates, borrowed};
-use crate::grpc_server::{GrpcServer, Reply};
-use crate::nodes::Nodes;
-use crate::port::Port;
-use crate::server::{Server, binary, free_port};
-use crate::support::{publish, start, wait_listed};
-use crate::wait::until;
+use crate::agent::support::{publish, start, wait_listed};
+use nacre_testkit::agent::{Home, send_signal};
+use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::grpc_server::{GrpcServer, Reply};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::port::Port;
+use nacre_testkit::server::{Server, binary, free_port};
+use nacre_testkit::wait::until;
 use rustix::process::Signal;
 use std::fs::File;
 use std::io::{self, Read, Write};

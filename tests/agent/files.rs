@@ -1,10 +1,10 @@
 //! Config files, templates, validation and reloads.
 
-use crate::server::Server;
-use crate::support::{
+use crate::agent::support::{
     Load, assert_contains, delete, instance, is_root, publish, start, wait_listed,
 };
-use crate::wait::until;
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 use rustix::process::Signal;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
@@ -13,7 +13,7 @@ use std::time::Instant;
 /// Runs until the test removes the file `hold`, or its directory.
 const HANG: &str = "touch began; while [ -e hold ]; do sleep 0.1; done";
 
-fn names(home: &crate::agent::Home) -> Vec<String> {
+fn names(home: &nacre_testkit::agent::Home) -> Vec<String> {
     let entries = fs::read_dir(home.path("")).unwrap().map(Result::unwrap);
     let mut names: Vec<_> = entries.map(|it| it.file_name().into_string().unwrap()).collect();
     names.sort();

@@ -1,15 +1,15 @@
 //! DNS, HTTP and the disk cache.
 
-use crate::agent::Home;
-use crate::nodes::ask;
-use crate::server::free_port;
-use crate::skip::has_programs;
-use crate::support::{assert_contains, body, hosts, http_get, instance, publish, start};
-use crate::wait::until;
+use crate::agent::support::{assert_contains, hosts, instance, publish, start};
+use nacre_testkit::agent::Home;
+use nacre_testkit::http::{self, get_text, send};
+use nacre_testkit::server::free_port;
+use nacre_testkit::skip::has_programs;
+use nacre_testkit::wait::until;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs::{self, Permissions};
-use std::io::{Read, Write};
+use std::io::Read;
 use std::net::{TcpStream, UdpSocket};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::process::Command;
@@ -48,9 +48,9 @@ fn a_restart_without_a_server_serves_the_cache_and_catches_up() {
     let agent = home.start(&format!("{line} --config new -- sh -c 'cp a seen; exec sleep 600'"));
     home.wait_for("seen", "1");
     agent.wait_status("/files/0/state", "cached");
-    assert_eq!(body(http, &format!("{CONFIG}a")).unwrap(), "1");
-    assert_contains(&http_get(http, &format!("{CONFIG}a")).unwrap(), "\r\nage: ");
-    assert_contains(&http_get(http, &format!("{CONFIG}new")).unwrap(), "HTTP/1.0 503");
+    assert_eq!(get_text(http, &format!("{CONFIG}a")).unwrap(), "1");
+    assert!(send(http, "GET", &format!("{CONFIG}a")).header("age").is_some());
+    assert_eq!(send(http, "GET", &format!("{CONFIG}new")).status, 503);
     assert_eq!(hosts(http)[0]["ip"], "127.0.0.2");
     assert_eq!(dig(dns, "+short orders.nacos"), "127.0.0.2\n");
     assert_eq!(agent.status()["live"], false);
@@ -128,7 +128,7 @@ fn http_only_reads_and_only_what_is_listed() {
         ("v2/ns/instance/list?serviceName=orders", ["/data/name", "/data/hosts/0/metadata"]),
     ] {
         let get =
-            |port| body(port, &format!("/nacos/{path}")).expect(path).parse::<Value>().unwrap();
+            |port| get_text(port, &format!("/nacos/{path}")).expect(path).parse::<Value>().unwrap();
         let (local, remote) = (get(http), get(server.http_port()));
         for pointer in pointers {
             assert_eq!(local.pointer(pointer).expect(pointer), remote.pointer(pointer).unwrap());
@@ -141,22 +141,16 @@ fn http_only_reads_and_only_what_is_listed() {
         (http, "", 400),
         (agent.status_port(), "a", 404),
     ] {
-        let response = http_get(port, &format!("{CONFIG}{data_id}")).unwrap();
-        assert_contains(&response, &format!("HTTP/1.0 {status}"));
+        assert_eq!(send(port, "GET", &format!("{CONFIG}{data_id}")).status, status, "{data_id}");
     }
-    assert_contains(&ask(http, "DELETE", &format!("{CONFIG}a"), "").unwrap(), "HTTP/1.1 405");
-    let (mut stream, mut response) =
-        (TcpStream::connect(("127.0.0.1", http)).unwrap(), String::new());
-    stream
-        .write_all(format!("GET {CONFIG}a HTTP/1.1\r\nhost: example.com\r\n\r\n").as_bytes())
-        .unwrap();
-    stream.read_to_string(&mut response).unwrap();
-    assert_contains(&response, "HTTP/1.1 403");
+    assert_eq!(send(http, "DELETE", &format!("{CONFIG}a")).status, 405);
+    let foreign = http::request(http, "GET", &format!("{CONFIG}a")).header("host", "example.com");
+    assert_eq!(foreign.send().status, 403);
 
     let connect = |_| TcpStream::connect(("127.0.0.1", agent.status_port())).unwrap();
     let mut idle: Vec<_> = (0..65).map(connect).collect();
     assert_eq!(idle[64].read(&mut [0]).unwrap(), 0);
-    assert!(body(http, "/ready").is_some());
+    assert!(get_text(http, "/ready").is_some());
     idle.clear();
     assert!(agent.limit_hits("connections") > 0);
 }

@@ -1,17 +1,18 @@
 //! `nacre lock`.
 
-use crate::agent::{Agent, Home, send_signal};
-use crate::connection::{AUTHENTICATION, PASSWORD, create_admin};
-use crate::grpc_server::{GrpcServer, Reply};
-use crate::nodes::Nodes;
-use crate::server::{Server, free_port};
-use crate::support::{assert_contains, children};
-use crate::wait::{WAIT, until};
+use crate::agent::connection::{AUTHENTICATION, PASSWORD, create_admin};
+use crate::agent::support::{assert_contains, children};
 use nacre_client::messages::Messages;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
     AcquireLockResponse, GetLockRequest, GetLockResponse, Key, RenewLockResponse,
 };
+use nacre_testkit::agent::{Agent, Home, send_signal};
+use nacre_testkit::grpc_server::{GrpcServer, Reply};
+use nacre_testkit::http;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::{Server, free_port};
+use nacre_testkit::wait::{WAIT, until};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::path::Path;
 use std::sync::Arc;
@@ -325,10 +326,9 @@ fn an_expired_token_is_replaced_and_bad_credentials_fail() {
         after_grant.split_once("logged in").is_some_and(|(_, rest)| rest.contains("lease renewed"))
     });
 
-    let login = format!("http://{}/nacos/v1/auth/login", server.address());
-    let response = ureq::post(login).send_form([("username", "nacos"), ("password", PASSWORD)]);
-    let body = response.unwrap().body_mut().read_to_string().unwrap();
-    let token = serde_json::from_str::<serde_json::Value>(&body).unwrap()["accessToken"].take();
+    let form = [("username", "nacos"), ("password", PASSWORD)];
+    let login = http::request(&server, "POST", "/nacos/v1/auth/login").form(&form).send_ok();
+    let token = login.json()["accessToken"].take();
     let mut waiter = Home::new(&server.address());
     waiter.environment.push(("NACRE_TOKEN", token.as_str().unwrap().into()));
     // The wait ends with the token, while the lock is still held.

@@ -1,11 +1,12 @@
 //! A real nginx, run and configured by an agent, in front of applications that agents run.
 
-use crate::agent::{Agent, Home};
-use crate::nodes::Nodes;
-use crate::server::{Server, free_port};
-use crate::skip::has_programs;
-use crate::support::{Load, body, children, publish};
-use crate::wait::until;
+use crate::agent::support::{Load, children, publish};
+use nacre_testkit::agent::{Agent, Home};
+use nacre_testkit::http::get_text;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::{Server, free_port};
+use nacre_testkit::skip::has_programs;
+use nacre_testkit::wait::until;
 use rustix::process::Signal;
 
 /// nginx does not retry, so a dead upstream is a failed request.
@@ -55,7 +56,7 @@ impl Nginx {
         until(&format!("nginx uses {ports}"), || {
             let workers = children(self.agent.pid()).into_iter().flat_map(children);
             let expected: Vec<_> = workers.map(|pid| format!("{pid} {ports}")).collect();
-            body(self.port, "/state").is_some_and(|state| expected == [state])
+            get_text(self.port, "/state").is_some_and(|state| expected == [state])
         });
     }
 
@@ -83,7 +84,7 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
     let (nginx, mut upstream) = (Nginx::start(&home), home.start_application("--drain 1h"));
     nginx.wait_for(&[upstream.1]);
     let port = nginx.port;
-    let load = Load::start(move || assert!(body(port, "/").is_some(), "a request has failed"));
+    let load = Load::start(move || assert!(get_text(port, "/").is_some(), "a request has failed"));
 
     for node in &mut cluster.nodes {
         assert!(node.terminate().success());
@@ -93,7 +94,7 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
     upstream = nginx.redeploy(&home, upstream);
     cluster.nodes.iter().for_each(Server::ask_to_stop);
     for node in &mut cluster.nodes {
-        node.wait_ended(crate::wait::WAIT).expect("the node stops");
+        node.wait_ended(nacre_testkit::wait::WAIT).expect("the node stops");
     }
     nginx.agent.wait_status("/live", false);
     load.progress();

@@ -1,9 +1,9 @@
 //! The Redis subset, byte for byte.
 
-use crate::agent::Home;
-use crate::server::free_port;
-use crate::support::{delete, publish, start};
-use crate::wait::{WAIT, until};
+use crate::agent::support::{delete, publish, start};
+use nacre_testkit::agent::Home;
+use nacre_testkit::server::free_port;
+use nacre_testkit::wait::{WAIT, until};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 

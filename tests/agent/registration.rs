@@ -1,43 +1,30 @@
 //! Health checks, leases and draining.
 
-use crate::grpc_server::{GrpcServer, Reply};
-use crate::port::Port;
-use crate::server::free_port;
-use crate::skip::has_programs;
-use crate::support::{Load, body, hosts, listed, request, start, wait_listed};
-use crate::wait::{WAIT, until};
+use crate::agent::support::{Load, hosts, listed, request, start, wait_listed};
+use nacre_testkit::grpc_server::{GrpcServer, Reply};
+use nacre_testkit::http::get_text;
+use nacre_testkit::http::mock::MockRequest;
+use nacre_testkit::port::Port;
+use nacre_testkit::server::free_port;
+use nacre_testkit::skip::has_programs;
+use nacre_testkit::wait::until;
 use rustix::process::Signal;
-use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
 const FAST: &str = "--service orders --check-interval 20ms --check-timeout 90s --drain 0";
 
-/// Waits for a check's request. Its arrival shows that the previous result was processed.
-fn next_check(listener: &TcpListener) -> TcpStream {
-    let mut accepted = None;
-    until("the next check", || {
-        accepted = listener.accept().ok();
-        accepted.is_some()
-    });
-    let (stream, _) = accepted.unwrap();
-    stream.set_read_timeout(Some(WAIT)).unwrap();
-    BufReader::new(&stream).lines().map(Result::unwrap).find(String::is_empty).expect("a head");
-    stream
-}
-
 #[test]
 fn only_the_set_number_of_results_changes_the_registration() {
     let ((server, home), application) = (start(), Port::open());
     let (listener, port) = (application.listener().unwrap(), application.number());
-    listener.set_nonblocking(true).unwrap();
+
     let check = format!("--check http://127.0.0.1:{port}/ --check-failures 3 --check-successes 2");
     let agent = home.start(&format!("{FAST} --port {port} {check}"));
     let (up, down, huge) =
         (r#"{"status":"UP"}"#, r#"{"status":"DOWN"}"#, "x".repeat((1 << 20) + 1));
-    let mut pending = next_check(&listener);
+    let mut pending = MockRequest::accept(&listener);
     for (status, body, is_healthy) in [
         (200, up, false),
         (200, "", true),
@@ -50,10 +37,9 @@ fn only_the_set_number_of_results_changes_the_registration() {
         (200, up, false),
         (200, up, true),
     ] {
-        let response =
-            format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-        pending.write_all(response.as_bytes()).unwrap();
-        pending = next_check(&listener);
+        pending.respond(status, body);
+        // The next request shows that this result was processed.
+        pending = MockRequest::accept(&listener);
         assert_eq!(agent.status()["services"][0]["healthy"], is_healthy, "{status} {body:.20}");
         wait_listed(&server, &[port][..usize::from(is_healthy)]);
     }
@@ -79,11 +65,11 @@ fn tcp_grpc_and_command_checks() {
     let agent = home.start("--settings agent.yaml");
     wait_listed(&server, &[1]);
     assert_eq!(hosts(server.http_port())[0]["metadata"]["v"], "2");
-    assert_eq!(body(agent.status_port(), "/ready"), None);
+    assert_eq!(get_text(agent.status_port(), "/ready"), None);
     tcp.set_open(true);
     home.write("up", "");
     wait_listed(&server, &[1, 2, port]);
-    until("the agent is ready", || body(agent.status_port(), "/ready").is_some());
+    until("the agent is ready", || get_text(agent.status_port(), "/ready").is_some());
     tcp.set_open(false);
     health.store(2, SeqCst);
     home.remove("up");
@@ -99,7 +85,7 @@ fn a_stop_under_load_loses_no_request() {
     let (mut agent, port) = home.start_application("--drain 1h");
     wait_listed(&server, &[port]);
     // A client that has not noticed the deregistration yet.
-    let load = Load::start(move || assert_eq!(body(port, "/"), Some(port.to_string())));
+    let load = Load::start(move || assert_eq!(get_text(port, "/"), Some(port.to_string())));
     load.progress();
     agent.signal(Signal::TERM);
     wait_listed(&server, &[]);
@@ -107,7 +93,7 @@ fn a_stop_under_load_loses_no_request() {
     load.finish();
     agent.signal(Signal::TERM);
     agent.exits(0);
-    assert_eq!(body(port, "/"), None);
+    assert_eq!(get_text(port, "/"), None);
 
     let mut agent = home.start("--service orders --port 1 --check none --drain 300ms");
     wait_listed(&server, &[1]);

@@ -1,10 +1,10 @@
 //! Invalid settings, and the examples.
 
-use crate::agent::Home;
-use crate::port::Port;
-use crate::server::{binary, free_port};
-use crate::skip::has_programs;
-use crate::support::{assert_contains, instance, publish, start};
+use crate::agent::support::{assert_contains, instance, publish, start};
+use nacre_testkit::agent::Home;
+use nacre_testkit::port::Port;
+use nacre_testkit::server::{binary, free_port};
+use nacre_testkit::skip::has_programs;
 use std::process::Command;
 
 fn offline() -> Home {
@@ -76,7 +76,7 @@ fn the_example_settings_render_their_files() {
     let (server, home) = start();
     publish(&server, "orders.yaml", "size: 1\n");
     instance(&server, "POST", "127.0.0.1", 80);
-    crate::support::wait_listed(&server, &[80]);
+    crate::agent::support::wait_listed(&server, &[80]);
     home.write("upstreams.j2", include_str!("../../tuning/agent/upstreams.j2"));
     let settings = include_str!("../../tuning/agent/agent.yaml").replace("/etc/nacre/", "");
     home.write("agent.yaml", settings.replace("/var/lib/nacre-agent/", "").replace('\n', "\r\n"));

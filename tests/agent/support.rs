@@ -1,13 +1,12 @@
 //! The server's HTTP API, processes, and a client that keeps sending requests.
 
-use crate::agent::Home;
-use crate::server::Server;
-use crate::skip::skipped;
-use crate::wait::{LOOK_AGAIN, WAIT, until};
+use nacre_testkit::agent::Home;
+use nacre_testkit::http::{self, get_text, send_ok};
+use nacre_testkit::server::Server;
+use nacre_testkit::skip::skipped;
+use nacre_testkit::wait::{LOOK_AGAIN, until};
 use serde_json::Value;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread::{self, JoinHandle};
@@ -19,10 +18,8 @@ pub fn start() -> (Server, Home) {
 }
 
 pub fn publish(server: &Server, data_id: &str, content: &str) {
-    let client: ureq::Agent = ureq::Agent::config_builder().proxy(None).build().into();
     let form = [("dataId", data_id), ("group", "DEFAULT_GROUP"), ("content", content)];
-    let url = format!("http://{}/nacos/v1/cs/configs", server.address());
-    client.post(url).send_form(form).expect("publish");
+    http::request(server, "POST", "/nacos/v1/cs/configs").form(&form).send_ok();
 }
 
 pub fn delete(server: &Server, data_id: &str) {
@@ -38,30 +35,12 @@ pub fn instance(server: &Server, method: &str, ip: &str, port: u16) {
 
 #[track_caller]
 pub fn request(server: &Server, method: &str, target: &str) {
-    let response =
-        crate::nodes::ask(server.http_port(), method, &format!("/nacos/v1/{target}"), "");
-    assert_contains(&response.expect("a response"), "HTTP/1.1 200");
-}
-
-/// The whole response. With HTTP/1.0, its body is not chunked.
-pub fn http_get(port: u16, path: &str) -> Option<String> {
-    let (mut stream, mut response) = (TcpStream::connect(("127.0.0.1", port)).ok()?, String::new());
-    stream.set_read_timeout(Some(WAIT)).ok()?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: 127.0.0.1\r\n\r\n").as_bytes()).ok()?;
-    stream.read_to_string(&mut response).ok()?;
-    Some(response)
-}
-
-/// The body of a response with status 200.
-pub fn body(port: u16, path: &str) -> Option<String> {
-    let response = http_get(port, path)?;
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    (head.split(' ').nth(1) == Some("200")).then(|| body.to_owned())
+    send_ok(server, method, &format!("/nacos/v1/{target}"));
 }
 
 /// The healthy instances of `orders`, from a server or an agent.
 pub fn hosts(port: u16) -> Vec<Value> {
-    let list = body(port, "/nacos/v1/ns/instance/list?serviceName=orders&healthyOnly=true");
+    let list = get_text(port, "/nacos/v1/ns/instance/list?serviceName=orders&healthyOnly=true");
     let list: Value = serde_json::from_str(&list.expect("a list")).expect("JSON");
     list["hosts"].as_array().expect("hosts").clone()
 }

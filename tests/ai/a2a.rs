@@ -1,7 +1,7 @@
 //! A2A agent cards and their endpoints.
 
-use crate::mcp::{column, config, instances, publish_config, succeeded};
-use crate::support::*;
+use crate::ai::mcp::{column, config, instances, publish_config, succeeded};
+use crate::ai::support::*;
 use serde_json::{Value, json};
 
 const A2A: &str = "/v3/admin/ai/a2a";

@@ -1,7 +1,7 @@
 //! Permissions, visibility, anonymous access and audit records.
 
-use crate::lifecycle::Prompt;
-use crate::support::*;
+use crate::ai::lifecycle::Prompt;
+use crate::ai::support::*;
 use nacre_api::http_api::Endpoint;
 use nacre_api::http_api::extension::Requirement;
 use nacre_api::http_api::route::{Action, Verb};

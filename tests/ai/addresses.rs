@@ -1,12 +1,12 @@
 //! The fixed addresses of MCP servers, among instances and references that others have made.
 
-use crate::mcp::{column, config, direct, instances, put_direct, server};
-use crate::support::*;
+use crate::ai::mcp::{column, config, direct, instances, put_direct, server};
+use crate::ai::support::*;
 use serde_json::{Value, json};
 
 const MCP: &str = "/v3/admin/ai/mcp";
 
-fn try_release(http: &Http, name: &str, version: &str, endpoint: &str, is_draft: bool) -> Reply {
+fn try_release(http: &Http, name: &str, version: &str, endpoint: &str, is_draft: bool) -> Response {
     let server = server(name, version, "mcp-sse").to_string();
     let fields = [
         ("serverSpecification", &*server),
@@ -121,7 +121,7 @@ fn a_referenced_service_keeps_its_address() {
 
 /// Run by the cluster test, whose nodes it shares.
 pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
-    let settle = |request: &dyn Fn() -> Reply| {
+    let settle = |request: &dyn Fn() -> Response| {
         until("the request has an outcome", || {
             let reply = request();
             assert!(matches!(reply.status, 200 | 404 | 409 | 503), "{reply:?}");

@@ -1,7 +1,7 @@
 //! Agent specs, where they differ from skills.
 
-use crate::skill::pack;
-use crate::support::*;
+use crate::ai::skill::pack;
+use crate::ai::support::*;
 use serde_json::{Value, json};
 
 const ADMIN: &str = "/v3/admin/ai/agentspecs";
@@ -11,7 +11,7 @@ fn path(suffix: &str) -> String {
     format!("{ADMIN}/{suffix}")
 }
 
-fn upload(http: &Http, files: &[(&str, &[u8])]) -> Reply {
+fn upload(http: &Http, files: &[(&str, &[u8])]) -> Response {
     http.upload(&path("upload"), &[], "spec.zip", &pack(files))
 }
 

@@ -1,7 +1,7 @@
 //! Concurrent writers on three nodes, and nodes that are killed during writes.
 
-use crate::lifecycle::Prompt;
-use crate::support::*;
+use crate::ai::lifecycle::Prompt;
+use crate::ai::support::*;
 use serde_json::Value;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
@@ -142,6 +142,6 @@ fn concurrent_writes_and_kills_lose_nothing() {
     one_writer_of_a_version_wins(&nodes);
     a_draft_update_never_changes_a_published_version(&nodes);
     a_deletion_never_removes_a_later_version(&nodes);
-    crate::addresses::a_deletion_that_races_releases_converges(&nodes);
+    crate::ai::addresses::a_deletion_that_races_releases_converges(&nodes);
     versions_survive_kills(&mut cluster, &nodes);
 }

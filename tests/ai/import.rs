@@ -1,42 +1,28 @@
 //! Imports of tools from a mock MCP server, and of servers from another node, all on loopback.
 
-use crate::mcp::{column, put_direct, server};
-use crate::support::*;
+use crate::ai::mcp::{column, put_direct, server};
+use crate::ai::support::*;
+use nacre_testkit::http;
+use nacre_testkit::http::mock::{CLOSE, MockRequest, MockServer};
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
-use std::thread::Builder;
+use std::io::Write;
+use std::net::TcpStream;
 
 const ALLOWED: &str = "nacos.console.ai.mcp.import.allowed-private-addresses=127.0.0.1";
 const EVENTS: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n";
 
-/// An MCP server whose behaviour depends on the path. It runs until the test process ends.
-struct Mock {
-    port: u16,
-    connections: Arc<AtomicUsize>,
-}
+/// An MCP server whose behaviour depends on the path.
+struct Mock(MockServer);
 
 impl Mock {
     fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (port, connections) = (listener.local_addr().unwrap().port(), Arc::default());
-        let mock = Self { port, connections: Arc::clone(&connections) };
-        let serve = move || {
-            let mut held = Vec::new();
-            for stream in listener.incoming().flatten() {
-                connections.fetch_add(1, SeqCst);
-                // The client closes early when it rejects a response.
-                let _ = respond(stream, &mut held);
-            }
-        };
-        Builder::new().spawn(serve).unwrap();
-        mock
+        let mut held = Vec::new();
+        // The client closes early when it rejects a response.
+        Self(MockServer::start(move |request| _ = respond(request, &mut held)))
     }
 
-    fn import(&self, console: &Http, host: &str, transport: &str, path: &str) -> Reply {
-        let base = format!("http://{host}:{}", self.port);
+    fn import(&self, console: &Http, host: &str, transport: &str, path: &str) -> Response {
+        let base = format!("http://{host}:{}", self.0.port());
         let parameters = [
             ("transportType", transport),
             ("baseUrl", &base),
@@ -48,15 +34,9 @@ impl Mock {
 }
 
 /// `held` has the connections that stay open; the last is the SSE stream.
-fn respond(mut stream: TcpStream, held: &mut Vec<TcpStream>) -> std::io::Result<()> {
-    let (mut reader, mut head) = (BufReader::new(&stream), String::new());
-    while reader.read_line(&mut head)? > 2 {}
-    let head = head.to_lowercase();
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
-    let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
-    reader.read_exact(&mut body)?;
-    let request: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let path = head.split(' ').nth(1).unwrap_or_default();
+fn respond(http: &MockRequest, held: &mut Vec<TcpStream>) -> std::io::Result<()> {
+    let (mut stream, path) = (&http.stream, &*http.target);
+    let request: Value = serde_json::from_slice(&http.body).unwrap_or_default();
     let result = match (request["method"].as_str(), request["params"]["cursor"].as_str()) {
         (Some("initialize"), _) => json!({"protocolVersion": "2025-03-26"}),
         _ if path == "/many" => json!({"tools": vec![json!({"name": "a"}); 1001]}),
@@ -64,43 +44,43 @@ fn respond(mut stream: TcpStream, held: &mut Vec<TcpStream>) -> std::io::Result<
         (_, Some(_)) => json!({"tools": [{"name": "b"}]}),
     };
     let message = json!({"jsonrpc": "2.0", "id": request["id"], "result": result});
-    let has_session = request["method"] == "initialize" || head.contains("mcp-session-id: 7");
-    let mut status =
-        |status: &str| write!(stream, "HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n");
+    let has_session =
+        request["method"] == "initialize" || http.header("mcp-session-id") == Some("7");
+    let status = |status| http.respond_with(status, &[CLOSE], "");
     match path {
-        _ if !head.contains("authorization: bearer secret") => status("401 Unauthorized"),
-        "/redirect" => status("307 Temporary Redirect\r\nLocation: /json"),
+        _ if http.header("authorization") != Some("Bearer secret") => status(401),
+        "/redirect" => http.respond_with(307, &[("location", "/json"), CLOSE], ""),
         "/sse" | "/elsewhere" | "/stall" => {
             let target = if path == "/sse" { "/messages?id=7" } else { "http://127.0.0.1:0/" };
             if path != "/stall" {
                 write!(stream, "{EVENTS}event: endpoint\r\ndata: {target}\r\n\r\n")?;
             }
-            held.push(stream);
-            Ok(())
+            held.push(stream.try_clone()?);
         }
         "/release" => {
             held.clear();
-            Ok(())
+            status(200);
         }
-        _ if request["id"].is_null() => status("202 Accepted"),
+        _ if request["id"].is_null() => status(202),
         "/messages?id=7" => {
-            status("202 Accepted")?;
-            write!(held.last().unwrap(), "event: message\r\ndata: {message}\r\n\r\n")
+            status(202);
+            write!(held.last().unwrap(), "event: message\r\ndata: {message}\r\n\r\n")?;
         }
-        _ if !has_session => status("400 Bad Request"),
-        "/large" => write!(stream, "{EVENTS}{}", ":".repeat(11 << 20)),
-        "/html" => write!(stream, "HTTP/1.1 200 OK\r\n\r\n<p>internal</p>"),
+        _ if !has_session => status(400),
+        "/large" => write!(stream, "{EVENTS}{}", ":".repeat(11 << 20))?,
+        "/html" => write!(stream, "HTTP/1.1 200 OK\r\n\r\n<p>internal</p>")?,
         "/stream" => write!(
             stream,
             "HTTP/1.1 200 OK\r\nMcp-Session-Id: 7\r\nContent-Type: text/event-stream\r\n\r\n\
              data: {message}\n\n"
-        ),
-        _ => write!(stream, "HTTP/1.1 200 OK\r\nMcp-Session-Id: 7\r\n\r\n{message}"),
+        )?,
+        _ => write!(stream, "HTTP/1.1 200 OK\r\nMcp-Session-Id: 7\r\n\r\n{message}")?,
     }
+    Ok(())
 }
 
 #[track_caller]
-fn assert_fails(reply: &Reply, expected: &str) {
+fn assert_fails(reply: &Response, expected: &str) {
     let text = reply.text();
     assert!(reply.status == 200 && reply.code() != 0 && text.contains(expected), "{text}");
 }
@@ -113,13 +93,13 @@ fn a_private_address_is_refused_by_default() {
             assert_fails(&mock.import(&console, host, transport, "/json"), "private or local");
         }
     }
-    let url = format!("http://127.0.0.1:{}/json", mock.port);
+    let url = format!("http://127.0.0.1:{}/json", mock.0.port());
     for path in [&url, &url["http:".len()..]] {
         assert_fails(&mock.import(&console, "127.0.0.1", "mcp-sse", path), "must be a path");
     }
     assert_fails(&mock.import(&console, "a:b@127.0.0.1", "mcp-sse", "/sse"), "credentials");
     assert_fails(&mock.import(&console, "127.0.0.1", "stdio", "/sse"), "transportType");
-    assert_eq!(mock.connections.load(SeqCst), 0);
+    assert_eq!(mock.0.connections(), 0);
 }
 
 #[test]
@@ -141,14 +121,14 @@ fn tools_are_imported_from_an_allowed_address_within_limits() {
     assert_fails(&import("mcp-streamable", "/html"), "not JSON");
     assert_fails(&import("mcp-sse", "/elsewhere"), "another server");
 
-    let stalled = mock.connections.load(SeqCst) + 4;
+    let stalled = mock.0.connections() + 4;
     std::thread::scope(|scope| {
         let imports = [(); 4].map(|()| scope.spawn(|| import("mcp-sse", "/stall")));
-        until("four imports have connected", || mock.connections.load(SeqCst) == stalled);
+        until("four imports have connected", || mock.0.connections() == stalled);
         assert_fails(&import("mcp-streamable", "/json"), "4 imports are in progress");
         // The node's own limit would take 10 s.
-        let mut release = TcpStream::connect(("127.0.0.1", mock.port)).unwrap();
-        write!(release, "GET /release HTTP/1.1\r\nAuthorization: Bearer secret\r\n\r\n").unwrap();
+        let release = http::request(mock.0.port(), "GET", "/release");
+        release.header("authorization", "Bearer secret").send_ok();
         for import in imports {
             assert_fails(&import.join().unwrap(), "import failed");
         }

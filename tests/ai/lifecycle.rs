@@ -1,27 +1,27 @@
 //! The lifecycle that all resource types share, with prompts as the example.
 
-use crate::support::*;
+use crate::ai::support::*;
 use serde_json::{Value, json};
 
 /// A prompt, as one client sees it.
 pub struct Prompt<'a>(pub &'a Http, pub &'a str);
 
 impl Prompt<'_> {
-    pub fn send(&self, method: &str, operation: &str, fields: Fields<'_>) -> Reply {
+    pub fn send(&self, method: &str, operation: &str, fields: Fields<'_>) -> Response {
         let fields = [&[("promptKey", self.1)], fields].concat();
         self.0.send(method, &format!("/v3/admin/ai/prompt{operation}"), &fields)
     }
 
-    pub fn draft(&self, version: &str, template: &str) -> Reply {
+    pub fn draft(&self, version: &str, template: &str) -> Response {
         self.send("POST", "/draft", &[("targetVersion", version), ("template", template)])
     }
 
-    pub fn apply(&self, transition: &str, version: &str) -> Reply {
+    pub fn apply(&self, transition: &str, version: &str) -> Response {
         self.send("POST", &format!("/{transition}"), &[("version", version)])
     }
 
     /// Publishes a version in one step.
-    pub fn release(&self, version: &str, template: &str) -> Reply {
+    pub fn release(&self, version: &str, template: &str) -> Response {
         self.send("POST", "", &[("version", version), ("template", template)])
     }
 

@@ -1,6 +1,6 @@
 //! MCP servers: releases, the lifecycle, endpoints and the configs that gateways read.
 
-use crate::support::*;
+use crate::ai::support::*;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -206,11 +206,11 @@ fn an_endpoint_lasts_as_long_as_its_connection() {
     assert_eq!(endpoint(&provider, "registerEndpoint", "mcp-local", None, 82)["errorCode"], 404);
 }
 
-fn publish(http: &Http, name: &str, port: &str) -> Reply {
+fn publish(http: &Http, name: &str, port: &str) -> Response {
     http.post(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
 }
 
-fn heartbeat(http: &Http) -> Reply {
+fn heartbeat(http: &Http) -> Response {
     http.put(&format!("{ENDPOINTS}/heartbeat"), &[])
 }
 

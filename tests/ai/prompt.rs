@@ -1,6 +1,6 @@
 //! Prompts: selection of a version, conditional queries, drafts and Nacos' layout.
 
-use crate::support::*;
+use crate::ai::support::*;
 use serde_json::{Value, json};
 
 const ADMIN: &str = "/v3/admin/ai/prompt";
@@ -10,7 +10,7 @@ fn path(suffix: &str) -> String {
     format!("{ADMIN}/{suffix}")
 }
 
-fn publish(http: &Http, key: &str, version: &str, template: &str) -> Reply {
+fn publish(http: &Http, key: &str, version: &str, template: &str) -> Response {
     http.post(ADMIN, &[("promptKey", key), ("version", version), ("template", template)])
 }
 

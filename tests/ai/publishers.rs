@@ -1,7 +1,7 @@
 //! MCP endpoints of HTTP clients.
 
-use crate::mcp::server;
-use crate::support::{Fixture, Http, Reply, shared, until};
+use crate::ai::mcp::server;
+use crate::ai::support::{Fixture, Http, Response, shared, until};
 use serde_json::Value;
 
 const ENDPOINTS: &str = "/v3/client/ai/mcp/endpoints";
@@ -16,11 +16,11 @@ fn client(http: &Http, id: &str) -> Http {
     http.with_header("X-Nacos-Client-Id", id)
 }
 
-fn endpoint(http: &Http, method: &str, name: &str, port: &str) -> Reply {
+fn endpoint(http: &Http, method: &str, name: &str, port: &str) -> Response {
     http.send(method, ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
 }
 
-fn heartbeat(http: &Http) -> Reply {
+fn heartbeat(http: &Http) -> Response {
     http.put(&format!("{ENDPOINTS}/heartbeat"), &[])
 }
 

@@ -1,7 +1,7 @@
 //! The community's MCP registry API.
 
-use crate::mcp::{column, put_direct, server};
-use crate::support::*;
+use crate::ai::mcp::{column, put_direct, server};
+use crate::ai::support::*;
 use serde_json::{Value, json};
 
 const MCP: &str = "/v3/admin/ai/mcp";

@@ -3,7 +3,7 @@
 mod archives;
 mod cli;
 
-use crate::support::*;
+use crate::ai::support::*;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ pub fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
     zip.finish().unwrap().into_inner()
 }
 
-fn unpack(reply: &Reply) -> BTreeMap<String, Vec<u8>> {
+fn unpack(reply: &Response) -> BTreeMap<String, Vec<u8>> {
     assert_eq!(reply.status, 200, "{}", reply.text());
     let mut zip = ZipArchive::new(Cursor::new(&reply.body)).unwrap();
     let read = |index| {
@@ -49,7 +49,7 @@ fn markdown(name: &str, more: &str) -> Vec<u8> {
     format!("---\nname: {name}\ndescription: About {name}\n{more}---\n# Rules\n").into_bytes()
 }
 
-fn upload(http: &Http, fields: &[(&str, &str)], archive: &[u8]) -> Reply {
+fn upload(http: &Http, fields: &[(&str, &str)], archive: &[u8]) -> Response {
     http.upload(&path("upload"), fields, "skill.zip", archive)
 }
 

@@ -1,9 +1,9 @@
 //! The stored format, interrupted writes, damaged records, quotas and the config API.
 
-use crate::addresses::{listed, release};
-use crate::lifecycle::Prompt;
-use crate::mcp::direct;
-use crate::support::*;
+use crate::ai::addresses::{listed, release};
+use crate::ai::lifecycle::Prompt;
+use crate::ai::mcp::direct;
+use crate::ai::support::*;
 use serde_json::{Value, json};
 
 const FIXTURE: &str = include_str!("../../src/ai/testdata/record.json");
@@ -28,7 +28,7 @@ fn interrupted<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
 #[test]
 fn a_repeated_request_completes_an_interrupted_one() {
     let http = shared().admin(0);
-    type Request = fn(&Prompt<'_>) -> Reply;
+    type Request = fn(&Prompt<'_>) -> Response;
     let requests: [(&str, Request); 2] = [
         ("store-release", |prompt| prompt.release("1.0.0", "Hello")),
         ("store-submit", |prompt| prompt.apply("submit", "1.0.0")),

@@ -1,19 +1,17 @@
 //! Servers with authentication, and clients of their HTTP and gRPC ports.
 
-pub use crate::wait::{WAIT, until};
+pub use nacre_testkit::http::Response;
+pub use nacre_testkit::wait::{WAIT, until};
 
-use crate::server::{Directory, Server, free_port};
 use nacre_client::{Client, Profile};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use nacre_testkit::http::{self, Error, Request};
+use nacre_testkit::server::{Directory, Server, free_port};
 use serde_json::Value;
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::io::Write;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 pub const PASSWORD: &str = "first-secret";
-
-/// Larger bodies are sent after `100 Continue`, so that a rejection is not lost to a TCP reset.
-const EAGER_BYTES_MAX: usize = 64 * 1024;
 
 pub type Fields<'a> = &'a [(&'a str, &'a str)];
 
@@ -135,13 +133,6 @@ pub struct Http {
     fixture: Option<Arc<Fixture>>,
 }
 
-fn encoded(fields: Fields<'_>) -> String {
-    let pair = |(name, value): &(&str, &str)| {
-        format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC))
-    };
-    fields.iter().map(pair).collect::<Vec<_>>().join("&")
-}
-
 impl Http {
     pub fn with_header(&self, name: &str, value: &str) -> Self {
         let mut http = self.clone();
@@ -161,38 +152,47 @@ impl Http {
         token.expect("a token")
     }
 
-    pub fn get(&self, path: &str, fields: Fields<'_>) -> Reply {
+    pub fn get(&self, path: &str, fields: Fields<'_>) -> Response {
         self.send("GET", path, fields)
     }
 
-    pub fn post(&self, path: &str, fields: Fields<'_>) -> Reply {
+    pub fn post(&self, path: &str, fields: Fields<'_>) -> Response {
         self.send("POST", path, fields)
     }
 
-    pub fn put(&self, path: &str, fields: Fields<'_>) -> Reply {
+    pub fn put(&self, path: &str, fields: Fields<'_>) -> Response {
         self.send("PUT", path, fields)
     }
 
-    pub fn delete(&self, path: &str, fields: Fields<'_>) -> Reply {
+    pub fn delete(&self, path: &str, fields: Fields<'_>) -> Response {
         self.send("DELETE", path, fields)
     }
 
-    pub fn send(&self, method: &str, path: &str, fields: Fields<'_>) -> Reply {
+    pub fn send(&self, method: &str, path: &str, fields: Fields<'_>) -> Response {
         self.try_send(method, path, fields)
             .unwrap_or_else(|error| panic!("{method} {path}: {error}"))
     }
 
     /// Sends the fields as a form with POST and PUT, and in the query otherwise.
-    pub fn try_send(&self, method: &str, path: &str, fields: Fields<'_>) -> io::Result<Reply> {
-        const FORM: &str = "application/x-www-form-urlencoded";
-        match (method, encoded(fields)) {
-            ("POST" | "PUT", form) => self.exchange(method, path, FORM, form.as_bytes()),
-            (_, query) if query.is_empty() => self.exchange(method, path, FORM, b""),
-            (_, query) => self.exchange(method, &format!("{path}?{query}"), FORM, b""),
+    pub fn try_send(
+        &self,
+        method: &str,
+        path: &str,
+        fields: Fields<'_>,
+    ) -> Result<Response, Error> {
+        let request = self.request(method, path);
+        match method {
+            "POST" | "PUT" => request.form(fields).try_send(),
+            _ => request.query(fields).try_send(),
         }
     }
 
-    pub fn upload(&self, path: &str, fields: Fields<'_>, file_name: &str, file: &[u8]) -> Reply {
+    fn request(&self, method: &str, path: &str) -> Request {
+        http::request(self.port, method, &format!("{}{path}", self.context_path))
+            .headers(&self.headers)
+    }
+
+    pub fn upload(&self, path: &str, fields: Fields<'_>, file_name: &str, file: &[u8]) -> Response {
         const PART: &str = "--nacre-test-boundary\r\ncontent-disposition: form-data; name=";
         let mut body = Vec::new();
         for (name, value) in fields {
@@ -202,37 +202,7 @@ impl Http {
         body.extend_from_slice(file);
         body.extend_from_slice(b"\r\n--nacre-test-boundary--\r\n");
         let content_type = "multipart/form-data; boundary=nacre-test-boundary";
-        self.exchange("POST", path, content_type, &body).expect("a response")
-    }
-
-    fn exchange(&self, method: &str, target: &str, kind: &str, body: &[u8]) -> io::Result<Reply> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
-        stream.set_read_timeout(Some(WAIT))?;
-        let mut request = format!(
-            "{method} {}{target} HTTP/1.1\r\nhost: 127.0.0.1:{}\r\nconnection: close\r\n\
-             content-type: {kind}\r\ncontent-length: {}\r\n",
-            self.context_path,
-            self.port,
-            body.len()
-        );
-        request.extend(self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")));
-        let mut head = None;
-        if body.len() > EAGER_BYTES_MAX {
-            stream.write_all(format!("{request}expect: 100-continue\r\n\r\n").as_bytes())?;
-            head = Some(read_head(&mut stream)?).filter(|head| !head.starts_with("HTTP/1.1 100"));
-            if head.is_none() {
-                stream.write_all(body)?;
-            }
-        } else {
-            stream.write_all(&[request.as_bytes(), b"\r\n", body].concat())?;
-        }
-        let head = head.map_or_else(|| read_head(&mut stream), Ok)?;
-        let status = head[9..12].parse().expect("a status");
-        let mut reply = Reply { status, head, body: Vec::new() };
-        let length = reply.header("content-length").map_or(0, |it| it.parse().expect("a length"));
-        reply.body.resize(length, 0);
-        stream.read_exact(&mut reply.body)?;
-        Ok(reply)
+        self.request("POST", path).header("content-type", content_type).body(body).send()
     }
 
     /// The content of a config in the default namespace.
@@ -266,59 +236,6 @@ impl Http {
         let mut client = Client::connect(self.grpc_address, profile).expect("connect");
         client.set_call_timeout(WAIT);
         Grpc { client, _fixture: self.fixture.clone() }
-    }
-}
-
-fn read_head(stream: &mut TcpStream) -> io::Result<String> {
-    let (mut head, mut byte) = (Vec::new(), [0]);
-    while !head.ends_with(b"\r\n\r\n") {
-        stream.read_exact(&mut byte)?;
-        head.extend(byte);
-    }
-    Ok(String::from_utf8_lossy(&head).into_owned())
-}
-
-pub struct Reply {
-    pub status: u16,
-    pub body: Vec<u8>,
-    head: String,
-}
-
-impl std::fmt::Debug for Reply {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let shown = &self.body[..self.body.len().min(2_000)];
-        write!(f, "{} {}", self.status, String::from_utf8_lossy(shown))
-    }
-}
-
-impl Reply {
-    pub fn text(&self) -> &str {
-        std::str::from_utf8(&self.body).expect("text")
-    }
-
-    #[track_caller]
-    pub fn json(&self) -> Value {
-        let Ok(json) = serde_json::from_slice(&self.body) else { panic!("not JSON: {self:?}") };
-        json
-    }
-
-    /// `code` of the envelope.
-    #[track_caller]
-    pub fn code(&self) -> i64 {
-        let Some(code) = self.json()["code"].as_i64() else { panic!("no envelope: {self:?}") };
-        code
-    }
-
-    /// `data` of the envelope, which must report success.
-    #[track_caller]
-    pub fn data(&self) -> Value {
-        assert_eq!((self.status, self.code()), (200, 0), "{self:?}");
-        self.json()["data"].take()
-    }
-
-    pub fn header(&self, name: &str) -> Option<&str> {
-        let mut fields = self.head.lines().filter_map(|line| line.split_once(": "));
-        fields.find_map(|(key, value)| key.eq_ignore_ascii_case(name).then_some(value))
     }
 }
 

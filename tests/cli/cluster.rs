@@ -1,10 +1,10 @@
 //! `--wait`, failover and status on three nodes.
 
-use crate::nodes::Nodes;
-use crate::server::Server;
-use crate::support::{Cli, assert_contains};
-use crate::wait::until;
+use crate::cli::support::{Cli, assert_contains};
 use nacre_client::{Client, Profile};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 
 /// A listener that reads the config only when the test calls [`read`].

@@ -1,8 +1,8 @@
 //! The commands on single configs.
 
-use crate::nodes::ask;
-use crate::support::{assert_contains, request, start};
-use crate::wait::until;
+use crate::cli::support::{assert_contains, request, start};
+use nacre_testkit::http;
+use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 
 #[test]
@@ -175,8 +175,8 @@ fn wait_expects_long_polling_clients_to_return() {
     let poll =
         format!("/nacos/v1/cs/configs/listener?Listening-Configs=p%02DEFAULT_GROUP%02{md5}%01");
     let port = server.http_port();
-    let once =
-        std::thread::spawn(move || ask(port, "POST", &poll, "long-pulling-timeout: 90000\r\n"));
+    let poll = http::request(port, "POST", &poll).header("long-pulling-timeout", "90000");
+    let once = std::thread::spawn(move || poll.try_send().ok());
     until("the client polls", is_polling);
     let output = cli.start("config put p - --wait --wait-timeout 1", "third").exits(6);
     assert_contains(&output.stderr, "listener 127.0.0.1");

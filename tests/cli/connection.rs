@@ -1,9 +1,9 @@
 //! Authentication, TLS, context paths and environment variables.
 
-use crate::certificates::{Certificates, borrowed};
-use crate::server::{Directory, Server, free_port};
-use crate::support::{Cli, assert_contains};
-use crate::wait::until;
+use crate::cli::support::{Cli, assert_contains};
+use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::wait::until;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 

@@ -1,7 +1,7 @@
 //! `nacre config pull`, `diff` and `apply`.
 
-use crate::server::Server;
-use crate::support::{Cli, assert_contains, request, start};
+use crate::cli::support::{Cli, assert_contains, request, start};
+use nacre_testkit::server::Server;
 use std::fs;
 use std::os::unix::fs::symlink;
 

@@ -1,8 +1,8 @@
 //! The commands on services and instances, and the escaping of their output.
 
-use crate::support::{assert_contains, start};
-use crate::wait::until;
+use crate::cli::support::{assert_contains, start};
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::wait::until;
 use serde_json::json;
 
 #[test]

@@ -1,7 +1,8 @@
 //! Runs the command in a working directory of its own, with only the given environment.
 
-use crate::server::{Directory, Server, binary};
-use crate::wait::until;
+use nacre_testkit::http::send_ok;
+use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::wait::until;
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -142,11 +143,7 @@ pub fn start() -> (Server, Cli) {
 /// Sends a request without a body, and returns the data of its successful response.
 #[track_caller]
 pub fn request(server: &Server, method: &str, target: &str) -> Value {
-    let response = crate::nodes::ask(server.http_port(), method, &format!("/nacos{target}"), "");
-    let response = response.expect("a response");
-    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
-    let (_, body) = response.split_once("\r\n\r\n").unwrap();
-    serde_json::from_str::<Value>(body).expect("JSON")["data"].take()
+    send_ok(server, method, &format!("/nacos{target}")).json()["data"].take()
 }
 
 #[track_caller]

@@ -1,9 +1,9 @@
 //! A live provider stays listed through redirects, shutdowns and partitions. Timings are tested by
 //! the unit tests and the simulation of `nacre-shards`.
 
-use crate::testbed::network::Link;
-use crate::testbed::{DEADLINE, Testbed, throughout, wait_for, wait_until};
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::testbed::network::Link;
+use nacre_testkit::testbed::{DEADLINE, Testbed, throughout, wait_for, wait_until};
 use rustix::process::Signal;
 use std::time::Duration;
 

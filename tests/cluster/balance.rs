@@ -1,16 +1,15 @@
 //! Clients spread over the nodes.
 
-use crate::nodes::{Nodes, ask};
-use crate::wait::until;
+use nacre_testkit::http::get_json;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::wait::until;
 
 const CLIENTS: usize = 60;
 
 /// Clients of each node, sorted, as a node tells them.
 fn clients(nodes: &Nodes) -> Vec<u64> {
     let path = "/nacos/v3/admin/core/loader/cluster";
-    let answer = ask(nodes.nodes[2].http_port(), "GET", path, "").unwrap_or_default();
-    let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    let json: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
+    let json = get_json(&nodes.nodes[2], path);
     let detail = json["data"]["detail"].as_array().into_iter().flatten();
     let mut counts: Vec<u64> = detail.filter_map(|of| of["sdkConCount"].as_u64()).collect();
     counts.sort_unstable();

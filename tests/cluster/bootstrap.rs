@@ -1,6 +1,6 @@
 //! A member list bootstraps one cluster, however its nodes start, restart or lose their disks.
 
-use crate::testbed::{Testbed, throughout, wait_until};
+use nacre_testkit::testbed::{Testbed, throughout, wait_until};
 use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];

@@ -1,12 +1,12 @@
 //! Clients that work while nodes fail: writers that replace one value, providers and watchers. No
 //! acknowledged write may be lost, and no watcher be told an empty list.
 
-use crate::nodes::ask;
-use crate::random::Random;
-use crate::server::Server;
-use crate::swaps::{Outcome, Swap, judge};
-use crate::wait::until;
+use crate::cluster::swaps::{Outcome, Swap, judge};
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::http::{self, get_text, send};
+use nacre_testkit::random::Random;
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -67,8 +67,8 @@ impl Clients {
     /// Starts the providers, and writes the first value.
     pub fn provide(nodes: Vec<Place>) -> Self {
         let work = Arc::new(Work { nodes, is_over: AtomicBool::new(false) });
-        let written = ask(work.nodes[0].http, "POST", &format!("{TARGET}&content=first"), "");
-        assert!(written.is_some_and(|answer| answer.ends_with("true")), "the first value");
+        let written = send(work.nodes[0].http, "POST", &format!("{TARGET}&content=first"));
+        assert_eq!(written.text(), "true", "the first value");
         let providers = (1..=PROVIDERS).map(|of| run(&work, move |work| provide(work, of)));
         Self { providers: providers.collect(), writers: Vec::new(), watchers: Vec::new(), work }
     }
@@ -108,7 +108,7 @@ impl Clients {
 /// Whether a node takes writes and shows all instances.
 pub fn is_whole(node: Place, round: u64) -> bool {
     let list = "/nacos/v1/ns/instance/list?serviceName=kept&healthyOnly=true";
-    let list = ask(node.http, "GET", list, "").unwrap_or_default();
+    let list = get_text(node.http, list).unwrap_or_default();
     publishes(node, &format!("round-of-{}", node.http), &format!("round-{round}"))
         && (1..=PROVIDERS).all(|number| list.contains(&format!("\"10.0.0.{number}\"")))
 }
@@ -116,8 +116,8 @@ pub fn is_whole(node: Place, round: u64) -> bool {
 /// Whether a node acknowledges a write.
 pub fn publishes(node: Place, data_id: &str, content: &str) -> bool {
     let target = format!("/nacos/v1/cs/configs?dataId={data_id}&group=g&content={content}");
-    let answer = ask(node.http, "POST", &target, "").unwrap_or_default();
-    answer.starts_with("HTTP/1.1 200") && answer.ends_with("true")
+    let response = http::request(node.http, "POST", &target).try_send();
+    response.is_ok_and(|response| response.status == 200 && response.body == b"true")
 }
 
 fn service() -> ServiceName {
@@ -134,10 +134,9 @@ fn write(work: &Work, writer: u64) -> Vec<Swap> {
         let Some((replaced, md5)) = read(node) else { continue };
         let written = format!("{writer}-{}", swaps.len());
         let target = format!("{TARGET}&content={written}");
-        let answer = ask(node, "POST", &target, &format!("casMd5: {md5}\r\n"));
-        let outcome = match answer {
-            Some(answer) if answer.ends_with("\r\n\r\ntrue") => Outcome::Done,
-            Some(answer) if answer.ends_with("\r\n\r\nfalse") => Outcome::Lost,
+        let outcome = match http::request(node, "POST", &target).header("casMd5", &md5).try_send() {
+            Ok(response) if response.body == b"true" => Outcome::Done,
+            Ok(response) if response.body == b"false" => Outcome::Lost,
             _ => Outcome::Unknown,
         };
         swaps.push(Swap { replaced, written, outcome });
@@ -147,11 +146,9 @@ fn write(work: &Work, writer: u64) -> Vec<Swap> {
 
 /// The value on a node, and its MD5.
 fn read(node: SocketAddr) -> Option<(String, String)> {
-    let answer = ask(node, "GET", TARGET, "")?;
-    let (head, value) = answer.split_once("\r\n\r\n")?;
-    let head = head.to_ascii_lowercase();
-    let md5 = head.lines().find_map(|line| line.strip_prefix("content-md5: "))?;
-    head.starts_with("http/1.1 200").then(|| (value.to_owned(), md5.to_owned()))
+    let response = http::request(node, "GET", TARGET).try_send().ok()?;
+    let md5 = response.header("content-md5")?.to_owned();
+    Some((response.ok_text()?, md5))
 }
 
 /// Keeps an instance registered, on another node whenever its connection ends.

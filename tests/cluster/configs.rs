@@ -1,8 +1,9 @@
 //! Configs: what was acknowledged is on every node, and stays.
 
-use crate::nodes::Nodes;
-use crate::server::{Server, http_get};
-use crate::wait::until;
+use nacre_testkit::http;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 use std::fs;
 
 /// Each node is killed in turn, the leader among them. The others go on, and it catches up.
@@ -83,6 +84,6 @@ fn a_node_that_waits_for_a_majority_can_be_stopped() {
     nodes.nodes.iter_mut().for_each(Server::kill);
     nodes.nodes[0].begin_again();
     let port = nodes.nodes[0].http_port();
-    until("it says that it is starting", || http_get(port, "/").is_some());
+    until("it says that it is starting", || http::request(port, "GET", "/").try_send().is_ok());
     assert!(nodes.nodes[0].terminate().success(), "with data, and without a majority");
 }

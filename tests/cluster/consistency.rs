@@ -1,8 +1,5 @@
 //! The cluster version, unknown commands, and the comparison of the members' states.
 
-use crate::nodes::{Nodes, WAIT};
-use crate::server::{Server, binary, http_get};
-use crate::wait::until;
 use bytes::Bytes;
 use nacre_shards::durable::Table;
 use nacre_storage::raft::encoding::{Stored, pack};
@@ -10,6 +7,10 @@ use nacre_storage::raft::store::redb_file::Identity;
 use nacre_storage::raft::store::{LogFile, Shared, StateFile};
 use nacre_storage::raft::types::{Payload, log_id};
 use nacre_storage::raft::{FOLDER, Folder};
+use nacre_testkit::http::{self, get_text, metric};
+use nacre_testkit::nodes::{Nodes, WAIT};
+use nacre_testkit::server::{Server, binary};
+use nacre_testkit::wait::until;
 use std::fs;
 use std::process::Command;
 use std::sync::Arc;
@@ -23,18 +24,12 @@ const MISMATCH: &str = "nacre_cluster_state_mismatch";
 /// Existing files keep their own identity.
 const ANY: Identity = Identity { node: 0, cluster: 0 };
 
-fn metric(node: &Server, name: &str) -> Option<u64> {
-    let page = http_get(node.http_port(), "/metrics")?;
-    page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
-}
-
 fn has_version(node: &Server, version: u64) -> bool {
-    metric(node, "nacre_cluster_version") == Some(version)
+    metric(node, "nacre_cluster_version") == Some(version as f64)
 }
 
 fn is_ready(node: &Server) -> bool {
-    let response = http_get(node.http_port(), "/nacos/v1/console/health/readiness");
-    response.is_some_and(|response| response.starts_with("HTTP/1.1 200"))
+    get_text(node, "/nacos/v1/console/health/readiness").is_some()
 }
 
 fn log(node: &Server) -> String {
@@ -56,7 +51,7 @@ fn files(node: &Server) -> Shared {
 }
 
 fn await_checks(node: &Server, count: u64) {
-    let target = metric(node, CHECKS).expect("the counter") + count;
+    let target = metric(node, CHECKS).expect("the counter") + count as f64;
     until("the node compares its state", || metric(node, CHECKS) >= Some(target));
 }
 
@@ -85,7 +80,7 @@ fn the_version_rises_only_when_every_member_is_up_and_agrees() {
 #[test]
 fn the_previous_release_can_return_only_until_the_version_has_risen() {
     let Some(old) = std::env::var_os("NACRE_OLD_BIN") else {
-        crate::skip::skipped("NACRE_OLD_BIN is not set; see tests/cluster/upgrade");
+        nacre_testkit::skip::skipped("NACRE_OLD_BIN is not set; see tests/cluster/upgrade");
         return;
     };
     let mut nodes = Nodes::start_as(old.clone().into(), 3);
@@ -167,13 +162,13 @@ fn a_node_that_a_quorum_contradicts_leaves_service_until_its_data_is_replaced() 
     assert!(nodes.nodes[2].terminate().success());
     alter_config(&nodes.nodes[2], "right", "wrong");
     nodes.nodes[2].begin_again();
-    let is_out = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1);
+    let is_out = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1.0);
     until("it finds that it has diverged", || is_out(&nodes.nodes[2]));
-    assert_eq!(metric(&nodes.nodes[2], MISMATCH), Some(2));
+    assert_eq!(metric(&nodes.nodes[2], MISMATCH), Some(2.0));
     assert!(!is_ready(&nodes.nodes[2]) && log(&nodes.nodes[2]).contains("tables=[Config]"));
     assert_eq!(nodes.content(2, "kept"), None, "it does not serve its copy");
     for node in &nodes.nodes[..2] {
-        until("the others alert", || metric(node, MISMATCH) == Some(1));
+        until("the others alert", || metric(node, MISMATCH) == Some(1.0));
         let (text, is_fine) = status(node);
         assert!(!is_fine && text.contains("differs from this node's"), "{text}");
         assert!(!is_out(node));
@@ -190,7 +185,9 @@ fn a_node_that_a_quorum_contradicts_leaves_service_until_its_data_is_replaced() 
     nodes.nodes[2].start_again();
     await_checks(&nodes.nodes[2], 1);
     assert_eq!(nodes.content(2, "kept").as_deref(), Some("right"));
-    until("the alerts clear", || nodes.nodes.iter().all(|node| metric(node, MISMATCH) == Some(0)));
+    until("the alerts clear", || {
+        nodes.nodes.iter().all(|node| metric(node, MISMATCH) == Some(0.0))
+    });
 }
 
 #[test]
@@ -210,7 +207,7 @@ fn writes_restarts_and_snapshots_raise_no_alert() {
                 let method = if n % 5 == 4 { "DELETE" } else { "POST" };
                 for target in [config, instance] {
                     // Writes to a node that is down fail; the others go on.
-                    crate::nodes::ask(port, method, &format!("/nacos/v1/{target}"), "");
+                    let _ = http::request(port, method, &format!("/nacos/v1/{target}")).try_send();
                 }
                 thread::sleep(std::time::Duration::from_millis(10));
             }

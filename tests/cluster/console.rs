@@ -1,16 +1,14 @@
 //! The console shows the whole cluster from whichever node is asked.
 
-use crate::nodes::{Nodes, ask};
-use crate::server::{Server, http_get};
-use crate::wait::until;
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::http::{get_json, send};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 use serde_json::{Map, Value, json};
 
 fn shown(node: &Server, path: &str) -> Value {
-    let answer = http_get(node.http_port(), &format!("/v3/console/nacre/{path}"));
-    let body = answer.as_deref().and_then(|answer| answer.split_once("\r\n\r\n"));
-    let json: Option<Value> = body.and_then(|(_, body)| serde_json::from_str(body).ok());
-    json.unwrap_or_default()["data"].take()
+    get_json(node, &format!("/v3/console/nacre/{path}"))["data"].take()
 }
 
 #[test]
@@ -68,11 +66,7 @@ fn subscribers_and_listeners_are_those_of_all_nodes() {
             client
         })
         .collect();
-    let ask = |path: &str| -> Value {
-        let answer = http_get(nodes.nodes[0].http_port(), path);
-        let body = answer.as_deref().and_then(|answer| answer.split_once("\r\n\r\n"));
-        body.and_then(|(_, body)| serde_json::from_str(body).ok()).unwrap_or_default()
-    };
+    let ask = |path: &str| get_json(&nodes.nodes[0], path);
     let subscribers = "/v3/console/ns/service/subscribers?serviceName=orders&pageSize=";
     until("both subscribers are listed", || {
         let page = ask(&format!("{subscribers}10"))["data"].take();
@@ -99,9 +93,7 @@ fn a_rule_reaches_every_node_that_answers() {
     let mut nodes = Nodes::start_with(3, &["nacos.plugin.control.manager.type=nacos"]);
     let put = |node: &Server, max: u32| -> Value {
         let target = format!("/nacos/v3/console/nacre/limits?pointName=ConfigQuery&maxCount={max}");
-        let answer = ask(node.http_port(), "PUT", &target, "").expect("an answer");
-        let (_, body) = answer.split_once("\r\n\r\n").unwrap_or(("", &answer));
-        serde_json::from_str::<Value>(body).expect("JSON")["data"].take()
+        send(node, "PUT", &target).json()["data"].take()
     };
     let rules = |node: &Server| -> Vec<Value> {
         let shown = shown(node, "limits");

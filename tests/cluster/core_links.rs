@@ -1,10 +1,11 @@
 //! From cluster version 3 on, each core replicates its slots on links of its own.
 
-use crate::nodes::{Nodes, WAIT};
-use crate::server::{Server, http_get};
-use crate::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
-use crate::wait::until;
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
+use nacre_testkit::http::get_text;
+use nacre_testkit::nodes::{Nodes, WAIT};
+use nacre_testkit::server::Server;
+use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
+use nacre_testkit::wait::until;
 
 /// Enough for every link to carry some.
 const SERVICES: usize = 32;
@@ -18,7 +19,7 @@ fn service(number: usize) -> ServiceName {
 
 /// The sum of the series of a metric that have all these labels.
 fn metric(node: &Server, name: &str, labels: &[&str]) -> usize {
-    let page = http_get(node.http_port(), "/metrics").expect("the metrics");
+    let page = get_text(node.http_port(), "/metrics").expect("the metrics");
     let series = page.lines().filter_map(|line| line.strip_prefix(name)?.rsplit_once(' '));
     let is_selected = |rest: &str| {
         (rest.is_empty() || rest.starts_with('{')) && labels.iter().all(|it| rest.contains(it))

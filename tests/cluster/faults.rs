@@ -1,11 +1,11 @@
 //! Faults in a row while clients write, provide and watch: no acknowledged write is lost, no
 //! watcher is told an empty list, and after each fault every node shows everything.
 
-use crate::clients::{Clients, Place, is_whole};
-use crate::nodes::Nodes;
-use crate::random::Random;
-use crate::server::Server;
-use crate::wait::until;
+use crate::cluster::clients::{Clients, Place, is_whole};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::random::Random;
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 use std::fs;
 use std::process::Command;
 use std::thread;
@@ -76,7 +76,8 @@ fn whatever_fails_nothing_is_lost_and_no_list_is_emptied() {
     let seed = from_environment("NACRE_SEED").unwrap_or_else(|| drawn() as u64);
     let number = if kills.is_some() { "NACRE_KILLS" } else { "NACRE_FAULTS" };
     println!(
-        "the same faults: NACRE_SEED={seed} {number}={faults} tests/run --test cluster faults"
+        "the same faults: NACRE_SEED={seed} {number}={faults} \
+         tests/run --test faults cluster::faults::"
     );
     let mut random = Random::new(seed);
     let mut nodes = Nodes::start(3);

@@ -1,8 +1,9 @@
 //! Members with different values of `nacos.functionMode` store everything, and share the work.
 
-use crate::nodes::{Nodes, ask};
-use crate::port::Port;
-use crate::wait::until;
+use nacre_testkit::http;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::port::Port;
+use nacre_testkit::wait::until;
 use serde_json::Value;
 
 /// Enough that every member is responsible for some.
@@ -18,9 +19,7 @@ fn restart(nodes: &mut Nodes, node: usize, mode: &str) {
 
 /// The body of a successful response.
 fn request(nodes: &Nodes, node: usize, method: &str, target: &str) -> Option<String> {
-    let response = ask(nodes.nodes[node].http_port(), method, &format!("/nacos{target}"), "")?;
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    head.starts_with("HTTP/1.1 200").then(|| body.to_owned())
+    http::request(&nodes.nodes[node], method, &format!("/nacos{target}")).try_send().ok()?.ok_text()
 }
 
 /// The numbers of healthy and of unhealthy instances.

@@ -1,8 +1,8 @@
 //! Readiness, `nacre status` and the metrics report the true state of a member.
 
-use crate::testbed::disk::DiskFault;
-use crate::testbed::{Testbed, throughout, wait_for, wait_until};
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::testbed::disk::DiskFault;
+use nacre_testkit::testbed::{Testbed, throughout, wait_for, wait_until};
 use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];

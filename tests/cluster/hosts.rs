@@ -1,8 +1,8 @@
 //! Hosts for nodes: network namespaces of this test's own, joined by a bridge. Links between two of
 //! them can be cut, in one direction or both, while the test reaches all of them.
 
-use crate::server::{Directory, binary, try_lock};
-use crate::skip::{has_programs, skipped};
+use nacre_testkit::server::{Directory, binary, try_lock};
+use nacre_testkit::skip::{has_programs, skipped};
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::net::UnixListener;

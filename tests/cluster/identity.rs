@@ -1,8 +1,8 @@
 //! A member keeps its identity when its address changes or its disk is rolled back, and neither a
 //! copy of its directory nor a restored backup can take its place.
 
-use crate::testbed::disk::copy_directory;
-use crate::testbed::{Testbed, throughout, wait_for, wait_until};
+use nacre_testkit::testbed::disk::copy_directory;
+use nacre_testkit::testbed::{Testbed, throughout, wait_for, wait_until};
 use rustix::process::Signal;
 use std::time::Duration;
 

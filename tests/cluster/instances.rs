@@ -1,8 +1,8 @@
 //! Instances of clients: every node shows those of all nodes.
 
-use crate::nodes::{Nodes, WAIT};
-use crate::wait::until;
 use nacre_client::{ServiceName, addresses, instance};
+use nacre_testkit::nodes::{Nodes, WAIT};
+use nacre_testkit::wait::until;
 
 fn orders() -> ServiceName {
     ServiceName::public("orders")

@@ -1,10 +1,10 @@
 //! Leadership moves on request, on shutdown, and away from a node whose disk fails.
 
-use crate::skip::skipped;
-use crate::testbed::disk::DiskFault;
-use crate::testbed::endpoint::HTTP_PORT;
-use crate::testbed::network::advertised;
-use crate::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
+use nacre_testkit::skip::skipped;
+use nacre_testkit::testbed::disk::DiskFault;
+use nacre_testkit::testbed::endpoint::HTTP_PORT;
+use nacre_testkit::testbed::network::advertised;
+use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
 use rustix::process::Signal;
 use std::fs::{self, File};
 use std::path::PathBuf;

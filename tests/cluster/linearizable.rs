@@ -1,11 +1,12 @@
 //! Linearizable config reads through every API.
 
-use crate::nodes::{Nodes, WAIT};
-use crate::server::{Server, http_get};
-use crate::wait::until;
 use nacre_client::http2::frame::{flag, kind};
 use nacre_client::raw::{RawPeer, header_block};
 use nacre_proto::typed::config::{GetConfigRequest, Key};
+use nacre_testkit::http::send;
+use nacre_testkit::nodes::{Nodes, WAIT};
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 use prost::Message;
 use serde_json::json;
 
@@ -26,8 +27,8 @@ const HTTP_PATHS: [&str; 5] = [
 const APIS: usize = HTTP_PATHS.len() + 2;
 
 fn read_http(node: &Server, path: &str) -> Read {
-    let response = http_get(node.http_port(), &format!("/nacos/{path}")).expect("a response");
-    (!response.starts_with("HTTP/1.1 503")).then_some(response)
+    let response = send(node, "GET", &format!("/nacos/{path}"));
+    (response.status != 503).then(|| response.text().to_owned())
 }
 
 fn read_grpc(nodes: &Nodes, node: usize) -> Read {

@@ -3,9 +3,9 @@
 pub mod client;
 mod standalone;
 
-use crate::testbed::{STABLE_LEADER, Testbed, throughout, wait_for, wait_until};
-use crate::wait::WAIT;
 use client::{LONG_MS, Nacos, Typed};
+use nacre_testkit::testbed::{STABLE_LEADER, Testbed, throughout, wait_for, wait_until};
+use nacre_testkit::wait::WAIT;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};

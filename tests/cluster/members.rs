@@ -1,9 +1,10 @@
 //! Who belongs to the cluster: nodes are added and removed while it runs.
 
-use crate::nodes::Nodes;
-use crate::server::{binary, http_get};
-use crate::wait::until;
-use std::io::{Read, Write};
+use nacre_testkit::http::get_json;
+use nacre_testkit::http::mock::MockRequest;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::binary;
+use nacre_testkit::wait::until;
 use std::net::TcpListener;
 use std::process::Command;
 use std::thread;
@@ -21,9 +22,7 @@ fn cluster(nodes: &Nodes, node: usize, arguments: &[&str]) -> (String, bool) {
 
 fn members(nodes: &Nodes, node: usize) -> Vec<String> {
     let path = "/nacos/v3/admin/core/cluster/node/list";
-    let page = http_get(nodes.nodes[node].http_port(), path).unwrap_or_default();
-    let body = page.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    let json: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
+    let json = get_json(&nodes.nodes[node], path);
     let all = json["data"].as_array().into_iter().flatten();
     all.filter_map(|member| Some(member["address"].as_str()?.to_owned())).collect()
 }
@@ -144,13 +143,10 @@ fn an_address_server_lists_the_members() {
     let count = 3;
     let answer = |list: String| {
         thread::spawn(move || {
-            for client in listener.incoming().take(count) {
-                let mut client = client.expect("a node asks");
-                let mut request = [0; 1_024];
-                let read = client.read(&mut request).expect("a request");
-                assert!(request[..read].starts_with(b"GET /nacos/serverlist "));
-                write!(client, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{list}", list.len())
-                    .expect("answer");
+            for _ in 0..count {
+                let request = MockRequest::accept(&listener);
+                assert_eq!((&*request.method, &*request.target), ("GET", "/nacos/serverlist"));
+                request.respond(200, &list);
             }
         });
     };

@@ -1,8 +1,8 @@
 //! The memory budget of a cluster is that of its smallest member.
 
-use crate::nodes::Nodes;
-use crate::server::http_get;
-use crate::wait::until;
+use nacre_testkit::http::metric;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::wait::until;
 use serde_json::json;
 
 #[test]
@@ -12,9 +12,8 @@ fn writes_through_a_large_member_are_limited_by_the_smallest() {
     nodes.nodes[2].add_arguments(&["-D", "nacre.memory.limit=64MiB"]);
     nodes.nodes[2].start_again();
     until("the limit is known to the others", || {
-        let page = http_get(nodes.nodes[0].http_port(), "/metrics").unwrap_or_default();
-        let limit = page.lines().find_map(|it| it.strip_prefix("nacre_memory_state_limit_bytes "));
-        limit.is_some_and(|bytes| bytes.parse::<u64>().unwrap() <= 32 << 20)
+        let limit = metric(&nodes.nodes[0], "nacre_memory_state_limit_bytes");
+        limit.is_some_and(|bytes| bytes <= f64::from(32 << 20))
     });
     until("writes are accepted", || nodes.publish(0, "first", "x"));
     let (client, content) = (nodes.client(0), "x".repeat(500_000));

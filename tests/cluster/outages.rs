@@ -1,15 +1,16 @@
 //! Outages that users of other registries have reported, as runs that tell what they see. Each can
 //! be watched alone:
 //!
-//!     tests/run --test cluster outages::a_restart -- --nocapture
+//!     tests/run --test faults cluster::outages::a_restart -- --nocapture
 //!
-//! The fourth, one client that does not read, is `tests/run --test wire one_slow_reader --
-//! --nocapture`.
+//! The fourth, one client that does not read, is
+//! `tests/run --test server wire::one_slow_reader -- --nocapture`.
 
-use crate::clients::{Clients, Place, is_whole};
-use crate::nodes::{Nodes, ask};
-use crate::server::{Server, http_get};
-use crate::wait::until;
+use crate::cluster::clients::{Clients, Place, is_whole};
+use nacre_testkit::http::{get_text, send};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -69,12 +70,11 @@ fn a_scan_leaves_the_log_as_it_is() {
     assert!(nodes.publish(0, "before", "the-scan"));
     for node in &nodes.nodes {
         for (method, path) in PATHS {
-            let answer = ask(node.http_port(), method, path, "").expect("an answer");
-            let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
-            let status = head.lines().next().unwrap_or_default();
+            let response = send(node, method, path);
+            let (status, body) = (response.status, response.text());
             println!("{method} {path}: {status} {body}");
             // Some old paths answer every error with 200.
-            assert!(!status.contains(" 200 ") || body.contains("\"code\":500"), "{answer}");
+            assert!(status != 200 || body.contains("\"code\":500"), "{response:?}");
         }
         for said in SCANS {
             let to = ("127.0.0.1", node.http_port() + PORT_OFFSET);
@@ -86,7 +86,7 @@ fn a_scan_leaves_the_log_as_it_is() {
             let _ = stream.read_to_end(&mut Vec::new());
         }
         until("they are counted", || {
-            let metrics = http_get(node.http_port(), "/metrics").expect("metrics");
+            let metrics = get_text(node.http_port(), "/metrics").expect("metrics");
             let mut lines = metrics.lines();
             let refused = lines.find(|line| line.starts_with("nacre_member_connections_refused"));
             refused.is_some_and(|line| !line.ends_with(" 0"))
@@ -119,7 +119,7 @@ fn edits_of_the_member_file_change_no_member() {
     let files: Vec<_> = nodes.nodes.iter().map(|node| node.home().join("data/conf")).collect();
     let members = |nodes: &Nodes, node: usize| {
         let path = "/nacos/v3/admin/core/cluster/node/list";
-        let answer = http_get(nodes.nodes[node].http_port(), path).unwrap_or_default();
+        let answer = get_text(nodes.nodes[node].http_port(), path).unwrap_or_default();
         let all = nodes.nodes.iter().map(|node| format!("\"{}\"", node.address()));
         all.into_iter().filter(|address| answer.contains(address)).count()
     };

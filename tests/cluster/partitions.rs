@@ -1,10 +1,10 @@
 //! Links between nodes are cut while clients work. A majority goes on, a minority says that it
 //! cannot write, and when the links are back every node shows everything.
 
-use crate::clients::{Clients, Place, is_whole, publishes};
-use crate::hosts::Hosts;
-use crate::nodes::ask;
-use crate::wait::until;
+use crate::cluster::clients::{Clients, Place, is_whole, publishes};
+use crate::cluster::hosts::Hosts;
+use nacre_testkit::http::get_text;
+use nacre_testkit::wait::until;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -50,10 +50,7 @@ fn a_majority_goes_on_and_all_meet_again() {
     let places: Vec<Place> =
         (1..=NODES).map(|host| Place { http: hosts.http(host), grpc: hosts.grpc(host) }).collect();
     let ready = "/nacos/v3/console/health/readiness";
-    until("all nodes serve", || {
-        let answers = places.iter().map(|node| ask(node.http, "GET", ready, ""));
-        answers.into_iter().all(|answer| answer.is_some_and(|text| text.contains(" 200 ")))
-    });
+    until("all nodes serve", || places.iter().all(|node| get_text(node.http, ready).is_some()));
     let mut clients = Clients::provide(places.clone());
     let all_whole = |round| places.iter().all(|node| is_whole(*node, round));
     until("all instances are there", || all_whole(0));
@@ -78,9 +75,8 @@ fn a_majority_goes_on_and_all_meet_again() {
                 let began = Instant::now();
                 assert!(!publishes(alone, "fewer", "of-them"), "a minority takes no write");
                 assert!(began.elapsed() < REFUSED_WITHIN, "after {:?}", began.elapsed());
-                let read =
-                    ask(alone.http, "GET", "/nacos/v1/cs/configs?dataId=swapped&group=g", "");
-                assert!(read.is_some_and(|answer| answer.contains(" 200 ")), "but it is read");
+                let read = get_text(alone.http, "/nacos/v1/cs/configs?dataId=swapped&group=g");
+                assert!(read.is_some(), "but it is read");
             }
             sleep(CUT_FOR.saturating_sub(began.elapsed()));
             ways(&hosts, victim, way, Hosts::mend);

@@ -1,18 +1,17 @@
 //! A password reset on one node revokes tokens and closes connections on all of them.
 
-use crate::nodes::{Nodes, WAIT, ask};
-use crate::wait::until;
+use nacre_testkit::http;
+use nacre_testkit::nodes::{Nodes, WAIT};
+use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 
 #[test]
 fn a_reset_revokes_on_every_node() {
     let nodes = Nodes::start_with(3, &["nacos.core.auth.enabled=true"]);
     let send = |node: usize, method: &str, target: &str, token: &str| {
-        let lines = format!("accessToken: {token}\r\n");
-        let response =
-            ask(nodes.nodes[node].http_port(), method, &format!("/nacos{target}"), &lines)?;
-        let body = response.strip_prefix("HTTP/1.1 200")?.split_once("\r\n\r\n")?.1;
-        serde_json::from_str::<Value>(body).ok()
+        let request = http::request(&nodes.nodes[node], method, &format!("/nacos{target}"));
+        let body = request.header("accessToken", token).try_send().ok()?.ok_text()?;
+        serde_json::from_str::<Value>(&body).ok()
     };
     let login = |password: &str| {
         let target = format!("/v1/auth/login?username=nacos&password={password}");

@@ -1,6 +1,6 @@
 //! Executes the commands of the runbooks in `docs/disaster-recovery.md`.
 
-use crate::testbed::Testbed;
+use nacre_testkit::testbed::Testbed;
 use std::fs;
 use std::path::Path;
 use std::process::Command;

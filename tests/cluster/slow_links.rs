@@ -1,8 +1,8 @@
 //! Replication makes progress on slow links, and does not send data repeatedly.
 
-use crate::random::Random;
-use crate::testbed::network::Link;
-use crate::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for};
+use nacre_testkit::random::Random;
+use nacre_testkit::testbed::network::Link;
+use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for};
 use std::time::{Duration, Instant};
 
 const ALL: [usize; 3] = [0, 1, 2];

@@ -1,7 +1,7 @@
 //! The port for other nodes: who does not know the secret changes nothing.
 
-use crate::nodes::Nodes;
-use crate::wait::{WAIT, until};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::wait::{WAIT, until};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 

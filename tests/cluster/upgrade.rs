@@ -1,13 +1,14 @@
 //! Nodes of an older version are replaced by this one, one after the other, while clients write,
 //! provide and watch. `tests/cluster/build_release` builds the older one.
 
-use crate::clients::{Clients, Place, is_whole};
-use crate::locks::assert_rejected_by_version;
-use crate::locks::client::Typed;
-use crate::nodes::Nodes;
-use crate::server::{Server, binary, http_get};
-use crate::wait::until;
+use crate::cluster::clients::{Clients, Place, is_whole};
+use crate::cluster::locks::assert_rejected_by_version;
+use crate::cluster::locks::client::Typed;
 use nacre_node::cluster::hello::VERSION;
+use nacre_testkit::http::get_text;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::{Server, binary};
+use nacre_testkit::wait::until;
 use std::time::Instant;
 
 /// Names the binary of the older version.
@@ -15,14 +16,14 @@ const OLD: &str = "NACRE_OLD_BIN";
 
 /// The cluster version in force on a node; `None` if its binary has no such metric.
 fn cluster_version(node: &Server) -> Option<u16> {
-    let page = http_get(node.http_port(), "/metrics").expect("the metrics");
+    let page = get_text(node.http_port(), "/metrics").expect("the metrics");
     page.lines().find_map(|line| line.strip_prefix("nacre_cluster_version ")?.parse().ok())
 }
 
 #[test]
 fn an_older_version_is_replaced_node_by_node() {
     let Some(old) = std::env::var_os(OLD) else {
-        crate::skip::skipped(&format!("{OLD} is not set; see tests/cluster/upgrade"));
+        nacre_testkit::skip::skipped(&format!("{OLD} is not set; see tests/cluster/upgrade"));
         return;
     };
     let mut nodes = Nodes::start_as(old.into(), 3);

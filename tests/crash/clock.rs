@@ -1,10 +1,10 @@
 //! A machine whose clock is wrong: the revisions and times that clients see never go back, and
 //! follow the clock once it is right.
 
-use crate::configs::{Outcome, connect, publish_sized, until};
-use crate::server::{Directory, Server};
-use crate::shim;
+use crate::crash::configs::{Outcome, connect, publish_sized, until};
+use crate::crash::shim;
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::server::{Directory, Server};
 use serde_json::json;
 use std::fs;
 use std::path::PathBuf;

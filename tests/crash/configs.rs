@@ -1,14 +1,15 @@
 //! Configs whose content, type and data key follow from key and number: a query shows whether a
 //! value was ever written, and whether all of its parts come from one write.
 
-use crate::random::mix;
-use crate::server::{Server, http_get};
 use nacre_client::{Client, ClientError, Profile};
 use nacre_loadgen::md5::Md5;
+
+use nacre_testkit::random::mix;
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
-pub use crate::wait::{WAIT, until};
+pub use nacre_testkit::wait::{WAIT, until};
 
 const GROUP: &str = "CRASH";
 /// Prefix of keys whose values may be large: so much is written that checkpoints and the purge of
@@ -158,9 +159,7 @@ fn whole(key: &str, answer: &Value) -> Option<Found> {
 /// # Panics
 /// If there is none of this name.
 pub fn metric(server: &Server, name: &str) -> f64 {
-    let page = http_get(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
-    let line = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    line.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {name} in {page}"))
+    nacre_testkit::http::metric(server, name).unwrap_or_else(|| panic!("no series {name}"))
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! A full disk: writes are refused with a message, everything else works, and writes work again
 //! once there is space.
 
-use crate::configs::{FULL, Outcome, connect, metric, until};
-use crate::mount::Mount;
-use crate::server::Server;
-use crate::store::{Published, all_but_writes_go_on};
+use crate::crash::configs::{FULL, Outcome, connect, metric, until};
+use crate::crash::mount::Mount;
+use crate::crash::store::{Published, all_but_writes_go_on};
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::server::Server;
 use std::fs;
 
 const DISK_BYTES: u64 = 64 << 20;

@@ -1,11 +1,11 @@
 //! Persistent instances, and metadata that administrators set on them, as values of keys. The value
 //! is a number in the metadata of the only instance of the service named like the key.
 
-use crate::configs::{FAILED, FULL, Outcome, STOPPING, UNKNOWN};
+use crate::crash::configs::{FAILED, FULL, Outcome, STOPPING, UNKNOWN};
 use nacre_client::{Client, ClientError};
+use nacre_testkit::http;
 use serde_json::json;
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 /// Prefix of keys whose value is set by registering the instance.
 pub const INSTANCE: &str = "instance";
@@ -38,29 +38,15 @@ pub fn register(client: &Client, key: &str, number: u64) -> Outcome {
 
 /// Sets this number as metadata of the key's instance, over HTTP.
 pub fn overlay(address: SocketAddr, key: &str, number: u64) -> Outcome {
-    let asked = || -> std::io::Result<String> {
-        let http = SocketAddr::new(address.ip(), address.port() - GRPC_PORT_OFFSET);
-        let mut stream = TcpStream::connect(http)?;
-        let query = format!(
-            "serviceName={key}&groupName={GROUP}&ip={IP}&port=80&ephemeral=false\
-             &metadata=laid={number}"
-        );
-        write!(
-            stream,
-            "PUT /nacos/v1/ns/instance?{query} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n"
-        )?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(answer)
-    };
-    let answer = match asked() {
-        Ok(answer) => answer,
-        Err(error) => return Outcome::Unknown(error.to_string()),
-    };
-    let Some((head, text)) = answer.split_once("\r\n\r\n") else {
-        return Outcome::Unknown(answer);
-    };
-    outcome(head.starts_with("HTTP/1.1 200 "), text.trim())
+    let http = SocketAddr::new(address.ip(), address.port() - GRPC_PORT_OFFSET);
+    let target = format!(
+        "/nacos/v1/ns/instance?serviceName={key}&groupName={GROUP}&ip={IP}&port=80&ephemeral=false\
+         &metadata=laid={number}"
+    );
+    match http::request(http, "PUT", &target).try_send() {
+        Ok(response) => outcome(response.status == 200, response.text().trim()),
+        Err(error) => Outcome::Unknown(error.to_string()),
+    }
 }
 
 fn outcome(done: bool, message: &str) -> Outcome {

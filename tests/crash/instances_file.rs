@@ -1,8 +1,8 @@
 //! The file of ephemeral instances at shutdown, and when it is damaged from outside.
 
-use crate::configs::{metric, until};
-use crate::server::Server;
+use crate::crash::configs::{metric, until};
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::server::Server;
 use std::fs;
 use std::path::PathBuf;
 

@@ -1,13 +1,13 @@
 //! `kill -9` at random moments: no acknowledged write is lost, no write is visible in part, and no
 //! client sees an older value after a newer one.
 
-use crate::configs::{Outcome, connect, metric, query, until};
-use crate::history::{self, Operation, What};
-use crate::instances::{self, METADATA};
-use crate::random::Random;
-use crate::round::{Field, Fresh, KEYS, Round, Seen, key_name, look, put};
-use crate::server::{Server, binary};
+use crate::crash::configs::{Outcome, connect, metric, query, until};
+use crate::crash::history::{self, Operation, What};
+use crate::crash::instances::{self, METADATA};
+use crate::crash::round::{Field, Fresh, KEYS, Round, Seen, key_name, look, put};
 use nacre_client::Client;
+use nacre_testkit::random::Random;
+use nacre_testkit::server::{Server, binary};
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -59,7 +59,7 @@ impl Drop for Repeat {
             let Self { seed, kills } = self;
             eprintln!(
                 "seed {seed}; the same draws again (the machine's timing is its own):\n    \
-                 NACRE_SEED={seed} NACRE_KILLS={kills} cargo test --test crash -- killed::"
+                 NACRE_SEED={seed} NACRE_KILLS={kills} cargo test --test faults -- crash::killed::"
             );
         }
     }
@@ -76,7 +76,7 @@ fn nothing_acknowledged_is_lost_by_kill_9() {
     for directories in (1..=(kills / KILLS_PER_DIRECTORY).max(1)).rev() {
         let these = left / directories;
         left -= these;
-        let (began, mut trial) = (Instant::now(), Trial::new(Random::new(random.next())));
+        let (began, mut trial) = (Instant::now(), Trial::new(Random::new(random.next_u64())));
         for round in 0..these {
             trial.round(round);
         }

@@ -1,8 +1,8 @@
 //! File systems that a test may fill and break, mounted as a server's data directory.
 
-use crate::configs::until;
-use crate::server::Directory;
-use crate::skip::skipped;
+use crate::crash::configs::until;
+use nacre_testkit::server::Directory;
+use nacre_testkit::skip::skipped;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;

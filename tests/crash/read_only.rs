@@ -1,10 +1,10 @@
 //! A file system that the kernel has turned read-only: nothing is written until an operator has
 //! repaired it and restarted the server.
 
-use crate::configs::{FAILED, Outcome, connect, metric, until};
-use crate::mount::Mount;
-use crate::server::Server;
-use crate::store::{Published, all_but_writes_go_on};
+use crate::crash::configs::{FAILED, Outcome, connect, metric, until};
+use crate::crash::mount::Mount;
+use crate::crash::store::{Published, all_but_writes_go_on};
+use nacre_testkit::server::Server;
 
 const DISK_BYTES: u64 = 64 << 20;
 

@@ -2,8 +2,9 @@
 //! there. `data/0.1.0` was written by that version and never changes. So it is with the instances
 //! of clients that such a version had when it ended.
 
-use crate::server::{Directory, Server, binary, http_get};
 use flate2::read::GzDecoder;
+use nacre_testkit::http::{get_text, send, send_ok};
+use nacre_testkit::server::{Directory, Server, binary};
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -34,7 +35,7 @@ fn tool(home: &Directory, arguments: &[&str]) -> String {
 
 /// Asserts that the answer of a path contains all of these texts.
 fn shows(server: &Server, path: &str, wanted: &[&str]) {
-    let answer = http_get(server.http_port(), path).expect("an answer");
+    let answer = get_text(server.http_port(), path).expect("an answer");
     for text in wanted {
         assert!(answer.contains(text), "{path}: no {text} in {answer}");
     }
@@ -48,9 +49,9 @@ fn holds_all(server: &Server) {
         ("dataId=long", &"l".repeat(30_000)),
     ] {
         let path = format!("/nacos/v1/cs/configs?group=g&{of}");
-        shows(server, &path, &["200 OK", &format!("\r\n\r\n{content}")]);
+        assert_eq!(send_ok(server, "GET", &path).text(), content, "{path}");
     }
-    shows(server, "/nacos/v1/cs/configs?group=g&dataId=gone", &["404 Not Found"]);
+    assert_eq!(send(server, "GET", "/nacos/v1/cs/configs?group=g&dataId=gone").status, 404);
     shows(server, "/nacos/v1/cs/configs?group=g&dataId=plain&beta=true", &["beta", "10.9.9.9"]);
     let of_plain = "/nacos/v1/cs/history?search=accurate&dataId=plain&group=g&pageNo=1&pageSize=9";
     shows(server, of_plain, &["\"totalCount\":3"]);
@@ -119,7 +120,7 @@ fn an_instances_file_with_appended_changes_is_loaded() {
     let saved = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data/appended/instances");
     fs::copy(saved, data.join("instances")).expect("copy the file");
     let server = Server::start_in(home, &[], &[]);
-    let list = http_get(server.http_port(), "/nacos/v1/ns/instance/list?serviceName=kept");
+    let list = get_text(server.http_port(), "/nacos/v1/ns/instance/list?serviceName=kept");
     let list = list.expect("a response");
     let listed = ["10.0.0.1", "10.0.0.3", "10.0.0.4"].map(|ip| list.contains(ip));
     assert_eq!(listed, [true, false, true], "{list}");

@@ -3,11 +3,11 @@
 //! values of shared keys (CAS), and create and remove new keys. Readers read all keys but the new
 //! ones.
 
-use crate::configs::{HEAVY, Outcome, connect, publish, query, remove};
-use crate::history::{Ended, Moment, Operation, What};
-use crate::instances::{self, INSTANCE, METADATA};
-use crate::random::Random;
+use crate::crash::configs::{HEAVY, Outcome, connect, publish, query, remove};
+use crate::crash::history::{Ended, Moment, Operation, What};
+use crate::crash::instances::{self, INSTANCE, METADATA};
 use nacre_client::Client;
+use nacre_testkit::random::Random;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
@@ -110,14 +110,14 @@ impl Round {
         field.over.store(false, Ordering::Release);
         let mut threads = Vec::new();
         for writer in 0..WRITERS {
-            let random = Random::new(random.next());
+            let random = Random::new(random.next_u64());
             let prefix = format!("{HEAVY}-{number}-{writer}");
             let client = connect(field.address).expect("a server that serves is connected to");
             let writer = Writer { field, client, random, own: writer, prefix };
             threads.push(thread::spawn(move || writer.run()));
         }
         for _ in 0..READERS {
-            let random = Random::new(random.next());
+            let random = Random::new(random.next_u64());
             let client = connect(field.address).expect("a server that serves is connected to");
             threads.push(thread::spawn(move || read(field, &client, random)));
         }

@@ -1,6 +1,6 @@
 //! Builds small C libraries that are preloaded into a server and change what system calls return.
 
-use crate::skip::skipped;
+use nacre_testkit::skip::skipped;
 use std::path::Path;
 use std::process::Command;
 

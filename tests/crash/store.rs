@@ -1,9 +1,9 @@
 //! A server whose disk will fail: the configs that it acknowledged, and checks of what works
 //! without the disk.
 
-use crate::configs::{Outcome, WAIT, connect, publish_sized, query};
-use crate::server::Server;
+use crate::crash::configs::{Outcome, WAIT, connect, publish_sized, query};
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
+use nacre_testkit::server::Server;
 
 /// Large enough to fill a small disk quickly, small enough that many fit.
 const CONTENT_BYTES: usize = 100_000;

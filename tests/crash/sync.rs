@@ -1,11 +1,11 @@
 //! A failing fsync: its page may be lost, and a second fsync may falsely succeed. So nothing is
 //! written until a restart, which continues from what is on the disk.
 
-use crate::configs::{FAILED, Outcome, connect, metric, until};
-use crate::mount::Mount;
-use crate::server::{Directory, Server};
-use crate::shim;
-use crate::store::{Published, all_but_writes_go_on};
+use crate::crash::configs::{FAILED, Outcome, connect, metric, until};
+use crate::crash::mount::Mount;
+use crate::crash::shim;
+use crate::crash::store::{Published, all_but_writes_go_on};
+use nacre_testkit::server::{Directory, Server};
 use std::fs;
 
 /// Size of the file system that will lose blocks.

@@ -1,9 +1,9 @@
 //! Revocation, isolation between groups and well-known passwords with users in the database.
 
-use crate::engine::Engine;
-use crate::every_store::revocation::{self, Sessions, is_accepted, is_revoked, metric};
-use crate::every_store::{Node, PASSWORD, matrix, unbound_token};
-use crate::support::until;
+use crate::database::support::until;
+use nacre_testkit::auth_checks::revocation::{self, Sessions, is_accepted, is_revoked, metric};
+use nacre_testkit::auth_checks::{Node, PASSWORD, matrix, unbound_token};
+use nacre_testkit::database::Engine;
 
 /// The hash of `nacos` in Nacos' schema.
 const PUBLISHED_HASH: &str = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";

@@ -1,9 +1,9 @@
 //! Namespaces, quotas, users and their rights, both ways.
 
-use crate::engine::{Engine, Kind};
-use crate::http_client::Answer;
-use crate::server::Server;
-use crate::support::*;
+use crate::database::support::*;
+use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::http::Response;
+use nacre_testkit::server::Server;
 
 pub fn namespaces_and_quotas_go_both_ways(engine: &mut Engine) {
     let node = node(engine, &[]);
@@ -34,7 +34,7 @@ pub fn namespaces_and_quotas_go_both_ways(engine: &mut Engine) {
     assert_eq!(rows, ["dev\t7\t100"]);
 }
 
-pub fn login(node: &Server, name: &str, password: &str) -> Answer {
+pub fn login(node: &Server, name: &str, password: &str) -> Response {
     call(node, "POST", "/nacos/v3/auth/user/login", &format!("username={name}&password={password}"))
 }
 

@@ -1,8 +1,8 @@
 //! The AI registry on two nodes that share a database, and see each other only by polling it.
 
-use crate::engine::Engine;
-use crate::server::Server;
-use crate::support::*;
+use crate::database::support::*;
+use nacre_testkit::database::Engine;
+use nacre_testkit::server::Server;
 
 fn write(node: &Server, operation: &str, form: &str) {
     let target = format!("/nacos/v3/admin/ai/prompt{operation}");

@@ -1,8 +1,8 @@
 //! Commands about the files of a node whose configs are in an external database.
 
-use crate::engine::Engine;
-use crate::server::{Directory, Server, binary};
-use crate::support::*;
+use crate::database::support::*;
+use nacre_testkit::database::Engine;
+use nacre_testkit::server::{Directory, Server, binary};
 use std::path::Path;
 use std::process::Command;
 

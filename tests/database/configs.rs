@@ -1,10 +1,11 @@
 //! Configs, both ways.
 
-use crate::engine::{Engine, Kind};
-use crate::http_client::Http;
-use crate::nacos;
-use crate::server::Server;
-use crate::support::*;
+use crate::database::nacos;
+use crate::database::support::*;
+use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::send_with;
+use nacre_testkit::server::Server;
 use std::time::Duration;
 
 /// How long a change by others may take to be seen. The tests of other folders run beside these, so
@@ -69,18 +70,18 @@ pub fn changes_of_others_arrive_within_a_second(engine: &mut Engine) {
 }
 
 /// Begins a long poll for one config.
-fn listen(node: &Server, data_id: &str, content: &str) -> Http {
+fn listen(node: &Server, data_id: &str, content: &str) -> RawConnection {
     let md5 = nacos::md5(content);
     let body = format!("Listening-Configs={data_id}%02g%02{md5}%01");
     let lines =
         "content-type: application/x-www-form-urlencoded\r\nlong-pulling-timeout: 30000\r\n";
-    let mut http = Http::connect(node);
+    let mut http = RawConnection::connect(node);
     http.begin("POST", "/nacos/v1/cs/configs/listener", lines, body.as_bytes());
     http
 }
 
-fn told(mut poll: Http) -> String {
-    poll.answer().expect("an answer to the poll").text().to_owned()
+fn told(mut poll: RawConnection) -> String {
+    poll.response().expect("an answer to the poll").text().to_owned()
 }
 
 pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
@@ -100,7 +101,7 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
             "content-type: application/x-www-form-urlencoded\r\ncasMd5: {}\r\n",
             nacos::md5("v0")
         );
-        let answer = Http::connect(node).ask_with("POST", target, &lines, form.as_bytes());
+        let answer = send_with(node, "POST", target, &lines, form.as_bytes());
         assert_ne!((answer.status, answer.text()), (200, "true"), "{stale}");
     }
     assert_eq!(content(&one, "shared").as_deref(), Some("v4"));
@@ -136,7 +137,7 @@ pub fn gray_releases_go_both_ways(engine: &mut Engine) {
     let form = "dataId=c&group=g&content=ours";
     let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";
     let target = "/nacos/v1/cs/configs";
-    let answer = Http::connect(&node).ask_with("POST", target, lines, form.as_bytes());
+    let answer = send_with(&node, "POST", target, lines, form.as_bytes());
     assert_eq!((answer.status, answer.text()), (200, "true"));
     assert_eq!(content(&node, "c").as_deref(), Some("ours"));
     let rows = engine.sql(

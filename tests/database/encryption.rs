@@ -1,8 +1,8 @@
 //! TLS to the database.
 
-use crate::engine::{Engine, Kind, OTHER_ADDRESS};
-use crate::starts::last_words;
-use crate::support::*;
+use crate::database::starts::last_words;
+use crate::database::support::*;
+use nacre_testkit::database::{Engine, Kind, OTHER_ADDRESS};
 
 pub fn connections_are_encrypted_as_asked(engine: &mut Engine) {
     // As users of each write them: any certificate, one by an authority, one for this host.

@@ -1,8 +1,8 @@
 //! The database goes away and comes back.
 
-use crate::engine::{Engine, Kind};
-use crate::support::*;
-use crate::wait::LOOK_AGAIN;
+use crate::database::support::*;
+use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::wait::LOOK_AGAIN;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 

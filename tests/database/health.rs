@@ -1,8 +1,8 @@
 //! Databases that are registered as instances, and checked by a command.
 
-use crate::engine::{Engine, Kind};
-use crate::server::Server;
-use crate::support::*;
+use crate::database::support::*;
+use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::server::Server;
 
 #[test]
 fn a_database_is_healthy_while_it_answers_and_takes_writes() {

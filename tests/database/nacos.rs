@@ -1,6 +1,6 @@
 //! The statements with which a Nacos server changes its tables, with their values filled in.
 
-use crate::engine::Engine;
+use nacre_testkit::database::Engine;
 
 pub fn md5(content: &str) -> String {
     let output = std::process::Command::new("sh")

@@ -1,9 +1,9 @@
 //! Names that a collation takes for equal, and the name that marks copies.
 
-use crate::engine::{Engine, Kind};
-use crate::nacos;
-use crate::server::Server;
-use crate::support::*;
+use crate::database::nacos;
+use crate::database::support::*;
+use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::server::Server;
 
 fn history_rows(node: &Server, tenant: &str, data_id: &str) -> serde_json::Value {
     let page = "/nacos/v1/cs/history?search=accurate&group=g";

@@ -1,8 +1,8 @@
 //! Tables of Nacos before 2.5.
 
-use crate::engine::{Engine, Kind};
-use crate::http_client::Http;
-use crate::support::*;
+use crate::database::support::*;
+use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::http::send_with;
 
 /// Makes today's tables those of Nacos 1.4.
 fn make_old(engine: &Engine) {
@@ -66,10 +66,10 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     let refused = call(&first, "POST", "/nacos/v3/admin/cs/config", comment);
     assert!(refused.text().contains("cannot store comments"), "{}", refused.text());
     assert_eq!(content(&first, "old").as_deref(), Some("later"));
-    let release = |node: &crate::server::Server| {
+    let release = |node: &nacre_testkit::server::Server| {
         let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";
         let form = "dataId=old&group=g&content=gray";
-        Http::connect(node).ask_with("POST", "/nacos/v1/cs/configs", lines, form.as_bytes())
+        send_with(node, "POST", "/nacos/v1/cs/configs", lines, form.as_bytes())
     };
     assert_ne!(release(&first).text(), "true");
     assert_eq!(content(&first, "old").as_deref(), Some("later"));

@@ -1,8 +1,8 @@
 //! Settings and schemas that only PostgreSQL has.
 
-use crate::engine::Kind;
-use crate::support::*;
-use crate::{nacos, with_tables};
+use crate::database::support::*;
+use crate::database::{nacos, with_tables};
+use nacre_testkit::database::Kind;
 
 #[test]
 fn every_form_of_tz_is_accepted() {

@@ -1,7 +1,7 @@
 //! A TCP relay in front of a test's database, which can stall and rewrite what a node sends.
 
-use crate::engine::Engine;
-use crate::wait::LOOK_AGAIN;
+use nacre_testkit::database::Engine;
+use nacre_testkit::wait::LOOK_AGAIN;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! The rows are the truth: starts, SQL edits, invalid rows and restores.
 
-use crate::engine::{Engine, Kind};
-use crate::nacos;
-use crate::support::*;
+use crate::database::nacos;
+use crate::database::support::*;
+use nacre_testkit::database::{Engine, Kind};
 
 /// Inserts a row without history. `tenant` and `content` are SQL expressions.
 fn insert(engine: &Engine, tenant: &str, data_id: &str, content: &str) {

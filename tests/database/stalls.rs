@@ -1,10 +1,10 @@
 //! Locks, and a database that responds late or not at all.
 
-use crate::accounts::login;
-use crate::engine::{Engine, Kind};
-use crate::nacos;
-use crate::relay::Relay;
-use crate::support::*;
+use crate::database::accounts::login;
+use crate::database::nacos;
+use crate::database::relay::Relay;
+use crate::database::support::*;
+use nacre_testkit::database::{Engine, Kind};
 use std::thread;
 
 const LOCK_ROW: &str = "BEGIN; UPDATE config_info SET app_name = 'x' \
@@ -87,7 +87,7 @@ pub fn logins_work_after_a_late_database(engine: &mut Engine) {
 /// From MariaDB 12 on, `read_only` is a word.
 #[test]
 fn read_only_may_be_a_word() {
-    crate::with_tables(Kind::MariaDb, |engine| {
+    crate::database::with_tables(Kind::MariaDb, |engine| {
         for (word, status) in [("'OFF'             ", 200), ("'NO_LOCK_NO_ADMIN'", 503)] {
             let relay = Relay::start(engine, Some(("@@global.read_only", word)));
             let node = node(engine, &[&relay.url(engine, "useSSL=false")]);

@@ -1,8 +1,8 @@
 //! Starts with a database that cannot be used.
 
-use crate::engine::Engine;
-use crate::server::{Server, free_port};
-use crate::support::*;
+use crate::database::support::*;
+use nacre_testkit::database::Engine;
+use nacre_testkit::server::{Server, free_port};
 
 /// Starts a node that must end by itself, and returns what it said.
 pub fn last_words(settings: &[String], more: &[&str]) -> String {

@@ -1,9 +1,10 @@
 //! What the tests share: calls of a node's HTTP API.
 
-use crate::engine::Engine;
-use crate::http_client::{Answer, Http};
-use crate::server::{Directory, Server, binary};
-pub use crate::wait::{WAIT, until};
+use nacre_testkit::database::Engine;
+pub use nacre_testkit::http::metric;
+use nacre_testkit::http::{Response, send_with};
+use nacre_testkit::server::{Directory, Server, binary};
+pub use nacre_testkit::wait::{WAIT, until};
 use std::process::{Command, Output};
 use std::time::Duration;
 
@@ -22,15 +23,15 @@ pub fn node_with_variable(engine: &Engine, variable: (&str, &str)) -> Server {
     Server::start_in(Directory::new("node"), &arguments, &[variable])
 }
 
-pub fn call(node: &Server, method: &str, target: &str, form: &str) -> Answer {
+pub fn call(node: &Server, method: &str, target: &str, form: &str) -> Response {
     let lines = "content-type: application/x-www-form-urlencoded\r\n";
-    Http::connect(node).ask_with(method, target, lines, form.as_bytes())
+    send_with(node, method, target, lines, form.as_bytes())
 }
 
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 
 /// Publishes a config of group `g`; `more` are further parameters. Returns the whole answer.
-pub fn publish(node: &Server, data_id: &str, content: &str, more: &str) -> Answer {
+pub fn publish(node: &Server, data_id: &str, content: &str, more: &str) -> Response {
     call(node, "POST", CONFIGS, &format!("dataId={data_id}&group=g&content={content}{more}"))
 }
 
@@ -59,9 +60,9 @@ pub fn sees(node: &Server, data_id: &str, expected: Option<&str>) -> Duration {
 }
 
 /// Publishes a config of group `g` with further header lines.
-pub fn publish_with(node: &Server, header: &str, form: &str) -> Answer {
+pub fn publish_with(node: &Server, header: &str, form: &str) -> Response {
     let lines = format!("content-type: application/x-www-form-urlencoded\r\n{header}\r\n");
-    Http::connect(node).ask_with("POST", CONFIGS, &lines, format!("group=g&{form}").as_bytes())
+    send_with(node, "POST", CONFIGS, &lines, format!("group=g&{form}").as_bytes())
 }
 
 fn run_status(node: &Server) -> Output {
@@ -78,12 +79,6 @@ pub fn status(node: &Server) -> String {
 /// The exit code of `nacre status`.
 pub fn status_code(node: &Server) -> Option<i32> {
     run_status(node).status.code()
-}
-
-/// The value of a metric, given with its labels.
-pub fn metric(node: &Server, name: &str) -> Option<f64> {
-    let answer = call(node, "GET", "/nacos/actuator/prometheus", "");
-    answer.text().lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
 }
 
 /// Waits until the node has polled all tables since this call, without changing any config.

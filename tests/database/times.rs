@@ -1,13 +1,13 @@
 //! Time zones and clocks. A Nacos server polls for rows with `gmt_modified >=` the time of its last
 //! poll in the zone of its URL, and ignores a row that is older than the one in its cache.
 
-use crate::engine::Kind;
-use crate::support::*;
+use crate::database::support::*;
+use nacre_testkit::database::Kind;
 use std::time::UNIX_EPOCH;
 
 #[test]
 fn writes_are_in_the_time_zone_of_the_url() {
-    crate::with_tables(Kind::MariaDb, |engine| {
+    crate::database::with_tables(Kind::MariaDb, |engine| {
         engine.try_sql("SET GLOBAL time_zone = '+00:00'").expect("set the server's zone");
         let shanghai = || engine.sql("SELECT UTC_TIMESTAMP(3) + INTERVAL 8 HOUR").remove(0);
         let node = node(engine, &[&engine.url("serverTimezone=Asia/Shanghai")]);
@@ -36,7 +36,7 @@ fn writes_are_in_the_time_zone_of_the_url() {
 
 #[test]
 fn a_wrong_clock_is_reported() {
-    crate::with_tables(Kind::MariaDb, |engine| {
+    crate::database::with_tables(Kind::MariaDb, |engine| {
         let behind = "SET GLOBAL init_connect = 'SET timestamp = UNIX_TIMESTAMP() - 7200'";
         engine.try_sql(behind).expect("set the clock of new sessions");
         let node = node(engine, &[]);

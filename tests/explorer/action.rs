@@ -1,6 +1,6 @@
 //! The steps of a plan. Nodes are indexes into the testbed.
 
-use crate::testbed::disk::DiskFault;
+use nacre_testkit::testbed::disk::DiskFault;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stop {

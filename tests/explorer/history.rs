@@ -4,8 +4,8 @@
 //! Of any two contents that are ever served or acknowledged, one must be a prefix of the other. A
 //! lost write, a split brain and a diverged replica all break that rule.
 
-use crate::testbed::endpoint::Endpoint;
-use crate::violation::{Invariant, Violation};
+use crate::explorer::violation::{Invariant, Violation};
+use nacre_testkit::testbed::endpoint::Endpoint;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -2,8 +2,7 @@
 //!
 //! All times come from this process's monotonic clock, so the nodes' clocks do not matter.
 
-use crate::random::Random;
-use crate::violation::{Invariant, Violation};
+use crate::explorer::violation::{Invariant, Violation};
 use nacre_client::messages::Messages;
 use nacre_client::raw::RawError;
 use nacre_proto::standard::Message;
@@ -11,6 +10,7 @@ use nacre_proto::typed::lock::{
     AcquireLockRequest, AcquireLockResponse, Key, ReleaseLockRequest, ReleaseLockResponse,
     RenewLockRequest, RenewLockResponse,
 };
+use nacre_testkit::random::Random;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;

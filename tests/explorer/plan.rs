@@ -4,10 +4,10 @@
 //! because they end. Data is destroyed on one member at a time, with a healthy cluster in between,
 //! unless a disaster recovery runbook follows.
 
-use crate::action::Action::{self, *};
-use crate::action::{Change, Fault, Stop, Victim};
-use crate::random::Random;
-use crate::testbed::disk::DiskFault;
+use crate::explorer::action::Action::{self, *};
+use crate::explorer::action::{Change, Fault, Stop, Victim};
+use nacre_testkit::random::Random;
+use nacre_testkit::testbed::disk::DiskFault;
 
 const MEMBERS_MIN: usize = 3;
 const MEMBERS_MAX: usize = 5;

@@ -3,11 +3,11 @@
 //! The clients behave like the Java SDK: they reconnect immediately after a redirect or a lost
 //! connection, and register again only when the redo task runs, up to 3 s later.
 
-use crate::random::Random;
-use crate::testbed::endpoint::Endpoint;
-use crate::testbed::network::advertised;
-use crate::violation::{Invariant, Violation};
+use crate::explorer::violation::{Invariant, Violation};
 use nacre_client::{Client, Profile, Push, ServiceName, instance};
+use nacre_testkit::random::Random;
+use nacre_testkit::testbed::endpoint::Endpoint;
+use nacre_testkit::testbed::network::advertised;
 use serde_json::Value;
 use std::collections::HashSet;
 use std::net::{Ipv4Addr, TcpStream};

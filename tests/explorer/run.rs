@@ -3,14 +3,14 @@
 mod checks;
 mod faults;
 
-use crate::action::{Action, Change, Fault, Stop};
-use crate::history::Writers;
-use crate::locks::Contenders;
-use crate::registry::Clients;
-use crate::server::binary;
-use crate::testbed::Testbed;
-use crate::testbed::disk::{DiskFault, copy_directory, remove_directory};
-use crate::violation::{Invariant, Violation};
+use crate::explorer::action::{Action, Change, Fault, Stop};
+use crate::explorer::history::Writers;
+use crate::explorer::locks::Contenders;
+use crate::explorer::registry::Clients;
+use crate::explorer::violation::{Invariant, Violation};
+use nacre_testkit::server::binary;
+use nacre_testkit::testbed::Testbed;
+use nacre_testkit::testbed::disk::{DiskFault, copy_directory, remove_directory};
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -198,7 +198,7 @@ impl Run {
                 self.check_no_crash(node, status)?;
                 self.writers.stop(node);
                 running.pop();
-            } else if began.elapsed() > crate::testbed::DEADLINE {
+            } else if began.elapsed() > nacre_testkit::testbed::DEADLINE {
                 return Err(Invariant::Availability.violated(format!("node {node} does not stop")));
             } else {
                 std::thread::sleep(Duration::from_millis(10));

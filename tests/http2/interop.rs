@@ -2,8 +2,8 @@
 
 use std::net::TcpListener;
 
-use super::prepared::{is_here, run};
-use super::server;
+use nacre_testkit::http2_peer;
+use nacre_testkit::prepared::{is_here, run};
 
 const CASES: [&str; 16] = [
     "empty_unary",
@@ -42,7 +42,7 @@ const PATIENCE: [&str; 2] =
 fn start() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("an address").port();
-    std::thread::spawn(move || server::serve(listener));
+    std::thread::spawn(move || http2_peer::serve(listener));
     port.to_string()
 }
 

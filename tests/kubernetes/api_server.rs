@@ -1,16 +1,14 @@
 //! A real kube-apiserver with etcd, shared by all tests of the process.
 
-use crate::server::{Directory, free_port};
-use crate::wait::WAIT;
+use nacre_testkit::http::{Client, Error};
+use nacre_testkit::server::{Directory, free_port};
+use nacre_testkit::skip::skipped;
 use serde_json::{Value, json};
 use std::fs::{self, File};
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
-use ureq::Agent;
-use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 
 /// Bearer tokens. `nacre` has the permissions that the manual lists, and `nobody` has none.
 pub const ADMIN_TOKEN: &str = "admin-token";
@@ -24,16 +22,20 @@ pub struct ApiServer {
     etcd_port: u16,
     binaries: PathBuf,
     directory: Directory,
-    agent: OnceLock<Agent>,
+    client: OnceLock<Client>,
     /// Stops the servers when this process exits and its stdin closes.
     _supervisor: Child,
 }
 
 impl ApiServer {
-    /// `None` if it cannot be installed here. In CI that is a failure.
+    /// `None` if it cannot be installed here; the calling test is then skipped.
     pub fn shared() -> Option<&'static Self> {
-        static SHARED: OnceLock<Option<ApiServer>> = OnceLock::new();
-        SHARED.get_or_init(|| install().map(Self::start)).as_ref()
+        static SHARED: OnceLock<Result<ApiServer, String>> = OnceLock::new();
+        SHARED
+            .get_or_init(|| install().map(Self::start))
+            .as_ref()
+            .inspect_err(|reason| skipped(reason))
+            .ok()
     }
 
     fn start(binaries: PathBuf) -> Self {
@@ -59,7 +61,7 @@ impl ApiServer {
             etcd_port: ports[1],
             binaries,
             directory,
-            agent: OnceLock::new(),
+            client: OnceLock::new(),
             _supervisor: supervisor.expect("start the control plane"),
         };
         server.wait_for("/readyz");
@@ -150,22 +152,16 @@ impl ApiServer {
         self.send(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"))
     }
 
-    fn send(
-        &self,
-        method: &str,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<(u16, Value), ureq::Error> {
+    fn send(&self, method: &str, path: &str, body: Option<&Value>) -> Result<(u16, Value), Error> {
         let format = if method == "PATCH" { "merge-patch+json" } else { "json" };
-        let request = ureq::http::Request::builder()
-            .method(method)
-            .uri(format!("https://127.0.0.1:{}{path}", self.port))
-            .header("Authorization", format!("Bearer {ADMIN_TOKEN}"))
-            .header("Content-Type", format!("application/{format}"))
-            .body(body.map(Value::to_string).unwrap_or_default())?;
-        let mut response = self.agent.get_or_init(|| agent(&self.ca_file())).run(request)?;
-        let body = serde_json::from_slice(&response.body_mut().read_to_vec()?);
-        Ok((response.status().as_u16(), body.unwrap_or_default()))
+        let client = self.client.get_or_init(|| Client::with_tls(self.port, &self.ca_file()));
+        let response = client
+            .request(method, path)
+            .header("Authorization", &format!("Bearer {ADMIN_TOKEN}"))
+            .header("Content-Type", &format!("application/{format}"))
+            .body(body.map(Value::to_string).unwrap_or_default())
+            .try_send()?;
+        Ok((response.status, serde_json::from_slice(&response.body).unwrap_or_default()))
     }
 
     pub fn create(&self, path: &str, object: &Value) {
@@ -186,30 +182,13 @@ impl ApiServer {
     }
 }
 
-fn install() -> Option<PathBuf> {
+/// Returns the directory of the binaries, or the reason why they cannot be installed.
+fn install() -> Result<PathBuf, String> {
     let output = Command::new(format!("{SCRIPTS}/prepare")).output().expect("run prepare");
     let stdout = String::from_utf8_lossy(&output.stdout);
     match output.status.code() {
-        Some(0) => Some(stdout.trim().into()),
-        Some(3) if std::env::var_os("CI").is_none_or(|ci| ci != "true") => {
-            // Not eprintln: the harness would capture it, and a skip must be visible.
-            let _ = std::io::stderr().write_all(stdout.as_bytes());
-            None
-        }
+        Some(0) => Ok(stdout.trim().into()),
+        Some(3) => Err(stdout.trim_start_matches("skipped: ").to_owned()),
         _ => panic!("prepare: {stdout}{}", String::from_utf8_lossy(&output.stderr)),
     }
-}
-
-fn agent(ca_file: &Path) -> Agent {
-    let pem = fs::read(ca_file).expect("read the certificate");
-    let certificate = |item| match item {
-        Ok(PemItem::Certificate(certificate)) => Some(certificate),
-        _ => None,
-    };
-    let roots: Vec<Certificate<'static>> = parse_pem(&pem).filter_map(certificate).collect();
-    let tls = TlsConfig::builder()
-        .root_certs(RootCerts::new_with_certs(&roots))
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let config = Agent::config_builder().http_status_as_error(false).proxy(None);
-    config.timeout_global(Some(WAIT)).tls_config(tls.build()).build().new_agent()
 }

@@ -1,9 +1,10 @@
 //! `DynamicConfiguration` resources sync configs with ConfigMaps and Secrets, and lose no data.
 
-use crate::server::{Server, binary, http_get};
-use crate::support::{
+use crate::kubernetes::support::{
     CONFIGURATIONS, MAPS, Namespace, SECRETS, must, until, wait_for_alert, wait_for_log,
 };
+use nacre_testkit::http::{get_text, send};
+use nacre_testkit::server::{Server, binary};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
@@ -43,9 +44,7 @@ impl Synced {
 
     fn config(&self, group: &str, key: &str) -> Option<String> {
         let path = format!("/nacos/v1/cs/configs?tenant=prod&dataId={key}&group={group}");
-        let response = http_get(self.node.http_port(), &path).expect("a response");
-        let (head, body) = response.split_once("\r\n\r\n")?;
-        head.starts_with("HTTP/1.1 200").then(|| body.to_owned())
+        send(&self.node, "GET", &path).ok_text()
     }
 
     fn publish(&self, group: &str, key: &str, content: &str) {
@@ -133,7 +132,7 @@ fn changes_are_synced_both_ways() {
     sync.wait_for("a", Some("3"));
     sync.wait_for("b", None);
     let path = format!("/nacos/v1/cs/configs?show=all&tenant=prod&dataId=a&group={APP}");
-    let details = http_get(sync.node.http_port(), &path).expect("a response");
+    let details = get_text(sync.node.http_port(), &path).expect("a response");
     assert!(details.contains(r#""type":"yaml""#) && details.contains("kept"), "{details}");
     sync.remove("a");
     sync.wait_for("a", None);

@@ -1,9 +1,9 @@
 //! Watches, outages and kubeconfig options.
 
-use crate::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
-use crate::incoming::{IMPORT, LISTS, wait_for};
-use crate::relay::Relay;
-use crate::support::{
+use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
+use crate::kubernetes::incoming::{IMPORT, LISTS, wait_for};
+use crate::kubernetes::relay::Relay;
+use crate::kubernetes::support::{
     Namespace, SERVICES, addresses, counter, listed, status, until, wait_for_alert, wait_for_log,
 };
 use serde_json::json;

@@ -1,9 +1,11 @@
 //! Credentials: rotation, impersonation and `exec` plugins.
 
-use crate::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
-use crate::certificates::Certificates;
-use crate::incoming::{IMPORT, wait_for};
-use crate::support::{Namespace, addresses, status, until, wait_for_alert, wait_for_log};
+use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
+use crate::kubernetes::incoming::{IMPORT, wait_for};
+use crate::kubernetes::support::{
+    Namespace, addresses, status, until, wait_for_alert, wait_for_log,
+};
+use nacre_testkit::certificates::Certificates;
 use serde_json::json;
 use std::fs;
 

@@ -1,7 +1,7 @@
 //! `ServiceDiscovery` resources of `nacos-controller`.
 
-use crate::outgoing::{published, register};
-use crate::support::{
+use crate::kubernetes::outgoing::{published, register};
+use crate::kubernetes::support::{
     DISCOVERIES, Namespace, SERVICES, addresses_of, listed_of, must, service, until, wait_for_alert,
 };
 use serde_json::json;

@@ -1,11 +1,11 @@
 //! Kubernetes Services are imported as nacre services.
 
-use crate::nodes::Nodes;
-use crate::server::http_get;
-use crate::support::{
+use crate::kubernetes::support::{
     Namespace, SERVICES, SLICES, addresses, command, counter, listed, must, slice, status, until,
     wait_for_alert,
 };
+use nacre_testkit::http::get_text;
+use nacre_testkit::nodes::Nodes;
 use serde_json::json;
 
 pub const IMPORT: [&str; 2] = ["enabled=true", "namespaces=NS=prod"];
@@ -28,7 +28,7 @@ fn endpoints_are_instances_while_they_are_ready() {
     let host = &listed(port, "prod", "orders")["hosts"][0];
     let expected = json!({"kubernetes.service": format!("{}/orders", kube.name), "app": "shop"});
     assert_eq!((&host["metadata"], &host["ephemeral"]), (&expected, &json!(false)));
-    let namespaces = http_get(port, "/nacos/v1/console/namespaces").expect("a response");
+    let namespaces = get_text(port, "/nacos/v1/console/namespaces").expect("a response");
     assert!(namespaces.contains(r#""namespace":"prod""#), "{namespaces}");
     kube.set_endpoints("orders", &["192.0.2.1", "192.0.2.2", "192.0.2.3"]);
     wait_for(port, "orders", &["192.0.2.1", "192.0.2.2", "192.0.2.3"]);

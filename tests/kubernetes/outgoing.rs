@@ -1,9 +1,9 @@
 //! nacre services are published as Kubernetes Services.
 
-use crate::server::Server;
-use crate::support::{
+use crate::kubernetes::support::{
     Namespace, SERVICES, SLICES, addresses, command, must, service, status, until, wait_for_alert,
 };
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const PUBLISH: &str = "publish=prod=NS";

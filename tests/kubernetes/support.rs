@@ -1,8 +1,8 @@
 //! A Kubernetes namespace for each test, kubeconfig files, and queries of a node.
 
-use crate::api_server::{ApiServer, NACRE_TOKEN};
-use crate::nodes::ask;
-use crate::server::{Directory, Server, binary, http_get};
+use crate::kubernetes::api_server::{ApiServer, NACRE_TOKEN};
+use nacre_testkit::http::{get_json, get_text, metric, send_ok};
+use nacre_testkit::server::{Directory, Server, binary};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -23,7 +23,7 @@ pub const CONFIGURATIONS: Kind = ["nacos.io/v1", "DynamicConfiguration", "dynami
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let started = Instant::now();
     while !holds() {
-        assert!(started.elapsed() < crate::wait::WAIT, "never: {what}");
+        assert!(started.elapsed() < nacre_testkit::wait::WAIT, "never: {what}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -132,7 +132,7 @@ impl Namespace {
 
     /// Whether the node's metrics name this object, for this reason.
     pub fn has_problem(&self, node: &Server, name: &str, reason: &str) -> bool {
-        let metrics = http_get(node.http_port(), "/nacos/actuator/prometheus").unwrap_or_default();
+        let metrics = get_text(node.http_port(), "/nacos/actuator/prometheus").unwrap_or_default();
         let labels = format!("object=\"{}/{name}\",reason=\"{reason}\"}} 1", self.name);
         let is_it = |line: &str| line.starts_with("nacre_kubernetes_object_problem{");
         metrics.lines().any(|line| is_it(line) && line.ends_with(&labels))
@@ -165,9 +165,7 @@ pub fn wait_for_log(node: &Server, text: &str) {
 
 /// Sends a request to the v1 API that must succeed.
 pub fn must(node: &Server, method: &str, target: &str) {
-    let response = ask(node.http_port(), method, &format!("/nacos/v1/{target}"), "");
-    let response = response.expect("a response");
-    assert!(response.starts_with("HTTP/1.1 200"), "{target}: {response}");
+    send_ok(node, method, &format!("/nacos/v1/{target}"));
 }
 
 /// A service with one port, 80.
@@ -198,9 +196,7 @@ pub fn listed_of(port: u16, [namespace, group, service]: [&str; 3]) -> Value {
     let path = format!(
         "/nacos/v1/ns/instance/list?namespaceId={namespace}&groupName={group}&serviceName={service}"
     );
-    let answer = http_get(port, &path).unwrap_or_default();
-    let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    serde_json::from_str(body).unwrap_or_default()
+    get_json(port, &path)
 }
 
 /// Its healthy instances, as `ip:port`, sorted.
@@ -222,7 +218,5 @@ pub fn addresses_of(port: u16, name: [&str; 3]) -> Vec<String> {
 
 /// A counter of a node, by its whole name with labels.
 pub fn counter(port: u16, name: &str) -> u64 {
-    let metrics = http_get(port, "/nacos/actuator/prometheus").unwrap_or_default();
-    let line = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    line.map_or(0, |value| value.trim().parse::<f64>().expect("a number") as u64)
+    metric(port, name).unwrap_or_default() as u64
 }

@@ -1,13 +1,11 @@
 //! Responses that an API server gives only under stress. A plain HTTP front sends them, and
 //! forwards everything else to the real one.
 
-use crate::incoming::{IMPORT, wait_for};
-use crate::support::{Namespace, until, wait_for_alert, wait_for_log};
+use crate::kubernetes::incoming::{IMPORT, wait_for};
+use crate::kubernetes::support::{Namespace, until, wait_for_alert, wait_for_log};
+use nacre_testkit::http::mock::{CLOSE, MockServer};
 use serde_json::json;
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::{Duration, Instant};
 
 /// The arrival times of the lists and watches of Services.
@@ -15,47 +13,40 @@ type Arrivals = Arc<Mutex<Vec<Instant>>>;
 
 enum Reply {
     Forward,
-    /// A status line and headers, without a body.
-    Head(&'static str),
+    /// A status and headers, without a body.
+    Status(u16, &'static [(&'static str, &'static str)]),
     Never,
 }
 
 /// `reply` gets the number of the request for Services, and whether it is a watch. Other watches
 /// end immediately.
 fn start_front(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> Arrivals {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let server = format!("http://{}", listener.local_addr().expect("its address"));
-    kube.write_kubeconfig(json!({ "server": server }), &json!({}));
     let (api, arrivals) = (kube.api, Arrivals::default());
-    let shared = arrivals.clone();
-    thread::spawn(move || {
-        let mut held = Vec::new();
-        for mut client in listener.incoming().flatten() {
-            let lines = BufReader::new(&client).lines().map_while(Result::ok);
-            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-            let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) else { continue };
-            let is_watch = path.contains("watch=true");
-            let reply = match path.contains("/services") {
-                true => {
-                    let mut arrivals = shared.lock().unwrap();
-                    arrivals.push(Instant::now());
-                    reply(arrivals.len() - 1, is_watch)
-                }
-                false => Reply::Forward,
-            };
-            let (head, body) = match reply {
-                Reply::Never => {
-                    held.push(client);
-                    continue;
-                }
-                Reply::Head(head) => (head, String::new()),
-                Reply::Forward if is_watch => ("200 OK", String::new()),
-                Reply::Forward => ("200 OK", api.request("GET", path, None).1.to_string()),
-            };
-            let headers = format!("Connection: close\r\nContent-Length: {}", body.len());
-            let _ = write!(client, "HTTP/1.1 {head}\r\n{headers}\r\n\r\n{body}");
+    let (shared, mut held) = (arrivals.clone(), Vec::new());
+    let front = MockServer::start(move |request| {
+        let path = &request.target;
+        let is_watch = path.contains("watch=true");
+        let reply = match path.contains("/services") {
+            true => {
+                let mut arrivals = shared.lock().unwrap();
+                arrivals.push(Instant::now());
+                reply(arrivals.len() - 1, is_watch)
+            }
+            false => Reply::Forward,
+        };
+        match reply {
+            Reply::Never => held.push(request.stream.try_clone().expect("clone the socket")),
+            Reply::Status(status, headers) => {
+                request.respond_with(status, &[headers, &[CLOSE]].concat(), "")
+            }
+            Reply::Forward if is_watch => request.respond_with(200, &[CLOSE], ""),
+            Reply::Forward => {
+                request.respond_with(200, &[CLOSE], &api.request("GET", path, None).1.to_string())
+            }
         }
     });
+    let server = format!("http://127.0.0.1:{}", front.port());
+    kube.write_kubeconfig(json!({ "server": server }), &json!({}));
     arrivals
 }
 
@@ -71,7 +62,7 @@ fn retry_after_is_honoured() {
     let Some(kube) = Namespace::create() else { return };
     kube.run("orders", &["192.0.2.1"]);
     let arrivals = start_front(&kube, |number, _| match number {
-        0 => Reply::Head("429 Too Many Requests\r\nRetry-After: 3"),
+        0 => Reply::Status(429, &[("Retry-After", "3")]),
         _ => Reply::Forward,
     });
     let node = kube.start(&IMPORT);
@@ -93,7 +84,7 @@ fn watches_that_end_immediately_are_reopened_with_backoff() {
 fn watches_that_always_expire_are_listed_with_backoff() {
     let Some(kube) = Namespace::create() else { return };
     let arrivals = start_front(&kube, |_, is_watch| match is_watch {
-        true => Reply::Head("410 Gone"),
+        true => Reply::Status(410, &[]),
         false => Reply::Forward,
     });
     let node = kube.start(&IMPORT);

@@ -1,8 +1,8 @@
 //! `nacre import` and the AI registry.
 
-use crate::recorded::Old;
-use crate::server::Server;
-use crate::support::{data, delete, import, post, post_with, put, until};
+use crate::moving::recorded::Old;
+use crate::moving::support::{data, delete, import, post, post_with, put, until};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 fn ai(path: &str) -> String {

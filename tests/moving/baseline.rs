@@ -1,11 +1,11 @@
 //! What the bridge stores on either server, and what it refuses to replace.
 
-use crate::process::{self, Address, Bridge};
-use crate::server::{Server, binary};
-use crate::support::{
+use crate::moving::process::{self, Address, Bridge};
+use crate::moving::support::{
     administrator, content, count, data, get, import, output, post, post_with, publish, remove,
-    until,
+    request, until,
 };
+use nacre_testkit::server::{Server, binary};
 use std::process::Command;
 
 fn has(server: &Server, data_id: &str, expected: &str) -> bool {
@@ -311,10 +311,7 @@ fn the_bridge_logs_in_again() {
     let _bridge =
         Bridge::start_with(&old.address(), &new, &["--user", "nacos", "--password-file", &file]);
     // A token that is younger than the bridge's expires while no login is possible.
-    let url = format!("http://{}/nacos/v1/auth/users/login", old.address());
-    let response = ureq::post(url).send_form(login).expect("log in").body_mut().read_to_string();
-    let response: serde_json::Value =
-        serde_json::from_str(&response.expect("a body")).expect("JSON");
+    let response = request(&old, "POST", "/v1/auth/users/login").form(&login).send_ok().json();
     let token = [("accessToken", response["accessToken"].as_str().expect("a token"))];
     old.kill();
     old.start_again();

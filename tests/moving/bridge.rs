@@ -1,9 +1,9 @@
 //! `nacre bridge` between two servers that clients use.
 
-use crate::process::{self, Address, Bridge};
-use crate::server::{Server, free_port};
-use crate::support::{WAIT, get, output, until};
+use crate::moving::process::{self, Address, Bridge};
+use crate::moving::support::{WAIT, get, output, until};
 use nacre_client::{self as client, Client, Profile, ServiceName};
+use nacre_testkit::server::{Server, free_port};
 use serde_json::Value;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;

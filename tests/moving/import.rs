@@ -1,11 +1,11 @@
 //! `nacre import` between two servers.
 
-use crate::process::{self, Address};
-use crate::server::{Directory, Server};
-use crate::support::{
+use crate::moving::process::{self, Address};
+use crate::moving::support::{
     administrator, command, content, count, data, delete, get, import, output, post, post_with,
-    publish, remove, until,
+    publish, remove, request, until,
 };
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::process::Stdio;
 
@@ -132,8 +132,7 @@ fn persistent_services_come_with_their_checks() {
     let mut pairs = service.to_vec();
     pairs.extend([("clusterName", "DEFAULT"), ("checkPort", "81")]);
     pairs.extend([("useInstancePort4Check", "false"), ("healthChecker", r#"{"type":"NONE"}"#)]);
-    let path = format!("http://{}/nacos/v3/admin/ns/cluster", old.address());
-    ureq::put(path).query_pairs(pairs).send_empty().expect("set the check");
+    request(&old, "PUT", "/v3/admin/ns/cluster").query(&pairs).send_ok();
 
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(text.contains("settings: 1 new, 0 equal, 0 differ; 2 instances"), "{text}");
@@ -151,11 +150,10 @@ fn an_exported_file_comes_too() {
     let (old, new) = (Server::start(), Server::start());
     publish(&old, "one", "1");
     publish(&old, "two", "2");
-    let path = format!("http://{}/nacos/v3/admin/cs/config/export", old.address());
-    let mut answer = ureq::get(path).query("namespaceId", "public").call().expect("export");
+    let export = request(&old, "GET", "/v3/admin/cs/config/export?namespaceId=public").send_ok();
     let directory = Directory::new("export");
     let file = directory.path().join("configs.zip");
-    std::fs::write(&file, answer.body_mut().read_to_vec().expect("a file")).expect("write it");
+    std::fs::write(&file, export.body).expect("write it");
     let file = file.to_str().expect("a path");
     let (text, exit) = import(file, &new, &[]);
     assert_eq!((exit, content(&new, "two")), (0, Some("2".to_owned())), "{text}");
@@ -168,7 +166,7 @@ fn an_exported_file_comes_too() {
 #[test]
 fn bad_addresses_and_files_are_named() {
     let new = Server::start();
-    let port = crate::server::free_port();
+    let port = nacre_testkit::server::free_port();
     let (text, exit) = import(&format!("127.0.0.1:{port}"), &new, &[]);
     assert!(exit == 2 && text.contains(&port.to_string()), "{text}");
     let grpc = new.grpc_address().to_string();

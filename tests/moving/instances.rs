@@ -1,8 +1,8 @@
 //! Overrides, long metadata, namespaces that were never created, and persistent instances.
 
-use crate::process::{Address, Bridge};
-use crate::server::Server;
-use crate::support::{data, delete, get, import, post, put, until};
+use crate::moving::process::{Address, Bridge};
+use crate::moving::support::{data, delete, get, import, post, put, until};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const INSTANCE: &str = "/v1/ns/instance";

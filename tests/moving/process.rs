@@ -1,7 +1,7 @@
 //! A bridge as a process, and a proxy that stands for an address.
 
-use crate::server::{Server, binary};
-use crate::support::{output, until};
+use crate::moving::support::{output, until};
+use nacre_testkit::server::{Server, binary};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

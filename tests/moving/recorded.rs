@@ -4,12 +4,11 @@
 //! All of them had the same: in the namespace `dev` a config with former versions and a beta, three
 //! more in the default one, a service with two persistent instances, and a user with a right.
 
-use crate::server::Server;
-use crate::support::{administrator, data, get, import, post};
+use crate::moving::support::{administrator, data, get, import, post, request};
+use nacre_testkit::http::mock::{MockRequest, MockServer};
+use nacre_testkit::server::Server;
 use serde_json::Value;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 
 /// One line of a recording.
 struct Recorded {
@@ -17,7 +16,7 @@ struct Recorded {
     path: &'static str,
     /// The parameters that tell this answer from others of the same path.
     pairs: Vec<&'static str>,
-    status: u64,
+    status: u16,
     body: String,
 }
 
@@ -30,7 +29,8 @@ fn read(recording: &'static str) -> Vec<Recorded> {
         let pairs = query.split('&').filter(|pair| !pair.is_empty()).collect();
         let answer = &line["answer"];
         let body = answer.as_str().map_or_else(|| answer.to_string(), str::to_owned);
-        Recorded { method, path, pairs, status: line["status"].as_u64().expect("a status"), body }
+        let status = line["status"].as_u64().expect("a status") as u16;
+        Recorded { method, path, pairs, status, body }
     };
     recording.lines().map(one).collect()
 }
@@ -47,66 +47,27 @@ pub struct Old {
 impl Old {
     /// Answers on a port of its own until the test ends.
     pub fn start(recording: &'static str) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = listener.local_addr().expect("an address").to_string();
-        let recorded = Arc::new(read(recording));
+        let recorded = read(recording);
         let (note, unknown) = mpsc::sync_channel(UNKNOWN_MAX);
-        std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
-                let (recorded, unknown) = (recorded.clone(), note.clone());
-                std::thread::spawn(move || serve(&stream, &recorded, &unknown));
-            }
+        let server = MockServer::start(move |request| {
+            let (status, body) = answer(&recorded, request).unwrap_or_else(|| {
+                let _ = note.try_send(format!("{} {}", request.method, request.target));
+                (404, "{}".to_owned())
+            });
+            request.respond(status, &body);
         });
-        Self { address, unknown }
-    }
-}
-
-fn serve(
-    stream: &TcpStream,
-    recorded: &[Recorded],
-    unknown: &mpsc::SyncSender<String>,
-) -> Option<()> {
-    let (mut reader, mut writer) = (BufReader::new(stream), stream);
-    loop {
-        let mut line = String::new();
-        reader.read_line(&mut line).ok().filter(|read| *read > 0)?;
-        let (mut length, mut authorized) = (0, false);
-        loop {
-            let mut header = String::new();
-            reader.read_line(&mut header).ok()?;
-            let header = header.trim().to_ascii_lowercase();
-            if header.is_empty() {
-                break;
-            }
-            authorized |= header == "authorization: bearer token-1";
-            if let Some(value) = header.strip_prefix("content-length:") {
-                length = value.trim().parse().ok()?;
-            }
-        }
-        let mut form = vec![0; length];
-        reader.read_exact(&mut form).ok()?;
-        let (status, body) = answer(recorded, &line, &form, authorized).unwrap_or_else(|| {
-            let _ = unknown.try_send(line.clone());
-            (404, "{}".to_owned())
-        });
-        let head = format!("HTTP/1.1 {status} x\r\ncontent-length: {}\r\n\r\n", body.len());
-        writer.write_all([head.as_bytes(), body.as_bytes()].concat().as_slice()).ok()?;
+        Self { address: format!("127.0.0.1:{}", server.port()), unknown }
     }
 }
 
 /// The recorded answer that has most in common with the request.
-fn answer(
-    recorded: &[Recorded],
-    line: &str,
-    form: &[u8],
-    authorized: bool,
-) -> Option<(u64, String)> {
-    let (method, target) = line.split_once(' ')?;
-    let target = target.split(' ').next()?.strip_prefix("/nacos")?.replace("%40", "@");
+fn answer(recorded: &[Recorded], request: &MockRequest) -> Option<(u16, String)> {
+    let authorized = request.header("authorization") == Some("Bearer token-1");
+    let target = request.target.strip_prefix("/nacos")?.replace("%40", "@");
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
     let given: Vec<&str> = query.split('&').collect();
     let is_open = path.ends_with("/state") || path.ends_with("/login");
-    if path.ends_with("/login") && form != b"username=nacos&password=secret"
+    if path.ends_with("/login") && request.body != b"username=nacos&password=secret"
         || !is_open && !authorized
     {
         return Some((403, r#"{"status":403,"message":"unknown user!"}"#.to_owned()));
@@ -120,7 +81,7 @@ fn answer(
         return Some((410, "gone".to_owned()));
     }
     let fits = |one: &&Recorded| {
-        one.method == method
+        one.method == request.method
             && one.path == path
             && one.pairs.iter().all(|pair| given.contains(pair))
     };
@@ -158,8 +119,8 @@ fn everything_comes(version: &str, recording: &'static str) {
     assert_eq!(data(&new, "/v3/client/cs/config", &read)["content"], "a: 3");
     let written = [("dataId", "limits"), ("group", "G"), ("tenant", "dev"), ("content", "mine")];
     let written = [&written[..], &user].concat();
-    let path = format!("http://{}/nacos/v1/cs/configs", new.address());
-    assert!(ureq::post(path).send_form(written).is_err(), "only reading is allowed");
+    let response = request(&new, "POST", "/v1/cs/configs").form(&written).send();
+    assert_eq!(response.status, 403, "only reading is allowed");
     assert!(get(&new, "/v1/cs/configs", &[("dataId", "c-1"), ("group", "G")]).is_none());
 }
 

@@ -1,19 +1,19 @@
 //! Requests and commands.
 
-use crate::server::{Server, binary};
-pub use crate::wait::{WAIT, until};
+use nacre_testkit::http::{self, Request};
+use nacre_testkit::server::{Server, binary};
+pub use nacre_testkit::wait::{WAIT, until};
 use serde_json::Value;
 use std::process::{Command, Output, Stdio};
 
-/// `http://127.0.0.1:PORT/nacos` and a path.
-fn address(server: &Server, path: &str) -> String {
-    format!("http://{}/nacos{path}", server.address())
+/// A request for a path below the context path.
+pub fn request(server: &Server, method: &str, path: &str) -> Request {
+    http::request(server, method, &format!("/nacos{path}"))
 }
 
 /// GET; the body of an answer with status 200.
 pub fn get(server: &Server, path: &str, pairs: &[(&str, &str)]) -> Option<String> {
-    let request = ureq::get(address(server, path)).query_pairs(pairs.iter().copied());
-    request.call().ok()?.body_mut().read_to_string().ok()
+    request(server, "GET", path).query(pairs).try_send().ok()?.ok_text()
 }
 
 /// GET; the data of an answer of 3.x.
@@ -29,22 +29,17 @@ pub fn post(server: &Server, path: &str, pairs: &[(&str, &str)]) {
 }
 
 pub fn post_with(server: &Server, path: &str, pairs: &[(&str, &str)], headers: &[(&str, &str)]) {
-    let request = ureq::post(address(server, path));
-    let request = headers.iter().fold(request, |request, (k, v)| request.header(*k, *v));
-    let answer = request.send_form(pairs.iter().copied());
-    answer.unwrap_or_else(|error| panic!("POST {path} {pairs:?}: {error}"));
+    request(server, "POST", path).headers(headers).form(pairs).send_ok();
 }
 
 /// PUT, which must succeed.
 pub fn put(server: &Server, path: &str, pairs: &[(&str, &str)]) {
-    let request = ureq::put(address(server, path)).query_pairs(pairs.iter().copied());
-    request.send_empty().unwrap_or_else(|error| panic!("PUT {path} {pairs:?}: {error}"));
+    request(server, "PUT", path).query(pairs).send_ok();
 }
 
 /// DELETE, which must succeed.
 pub fn delete(server: &Server, path: &str, pairs: &[(&str, &str)]) {
-    let request = ureq::delete(address(server, path)).query_pairs(pairs.iter().copied());
-    request.call().unwrap_or_else(|error| panic!("DELETE {path} {pairs:?}: {error}"));
+    request(server, "DELETE", path).query(pairs).send_ok();
 }
 
 /// Publishes a config in the default namespace.

@@ -1,11 +1,11 @@
 //! An SDK client uses an application that has no SDK.
 
-use crate::agent_process::Home;
-use crate::judge::Judge;
-use crate::prepared::has_sdk;
-use crate::server::Server;
-use crate::skip::has_programs;
-use crate::wait::until;
+use crate::sdk::judge::Judge;
+use nacre_testkit::agent::Home;
+use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::server::Server;
+use nacre_testkit::skip::has_programs;
+use nacre_testkit::wait::until;
 use rustix::process::Signal;
 use serde_json::json;
 

@@ -9,10 +9,12 @@ use std::thread::scope;
 
 use serde_json::{Value, json};
 
-use crate::judge::Judge;
-use crate::nodes::Nodes;
-use crate::prepared::has_sdk;
-use crate::wait::until;
+use crate::sdk::judge::Judge;
+use nacre_testkit::http;
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::wait::until;
+use std::net::SocketAddr;
 
 const JAVA_3_1: &str = "java-3.1.1";
 const JAVA_3_2: &str = "java-3.2.1";
@@ -64,18 +66,13 @@ impl Cluster {
         path: &str,
         fields: Fields<'_>,
     ) -> Result<Value, String> {
-        let url = format!("http://{}/nacos/v3/{path}", self.addresses[node]);
-        let config = ureq::config::Config::builder().proxy(None).http_status_as_error(false);
-        let (agent, fields) = (config.build().new_agent(), fields.iter().copied());
-        let response = match method {
-            "GET" => agent.get(url).header("accessToken", &self.token).query_pairs(fields).call(),
-            "PUT" => agent.put(url).header("accessToken", &self.token).send_form(fields),
-            _ => agent.post(url).header("accessToken", &self.token).send_form(fields),
-        };
-        let mut response = response.map_err(|error| error.to_string())?;
-        let text = response.body_mut().read_to_string().map_err(|error| error.to_string())?;
-        let json = serde_json::from_str(&text).ok().filter(|_| response.status().is_success());
-        json.ok_or(text)
+        let address: SocketAddr = self.addresses[node].parse().expect("a socket address");
+        let request = http::request(address, method, &format!("/nacos/v3/{path}"));
+        let request = request.header("accessToken", &self.token);
+        let request = if method == "GET" { request.query(fields) } else { request.form(fields) };
+        let response = request.try_send().map_err(|error| error.to_string())?;
+        let json = serde_json::from_slice(&response.body).ok().filter(|_| response.status == 200);
+        json.ok_or_else(|| response.text_lossy().into_owned())
     }
 
     fn write(&self, method: &str, path: &str, fields: Fields<'_>) -> Value {

@@ -3,11 +3,11 @@
 //!
 //! `NACRE_AVAILABILITY=long` selects the long form (`docs/instance-availability.md`).
 
-use crate::judge::{Instance, Judge, set};
-use crate::testbed::endpoint::{Endpoint, HTTP_PORT};
-use crate::testbed::network::Link;
-use crate::testbed::{DEADLINE, POLL_INTERVAL, Testbed, throughout, wait_for, wait_until};
+use crate::sdk::judge::{Instance, Judge, set};
 use nacre_client::{Client, Profile, ServiceName};
+use nacre_testkit::testbed::endpoint::{Endpoint, HTTP_PORT};
+use nacre_testkit::testbed::network::Link;
+use nacre_testkit::testbed::{DEADLINE, POLL_INTERVAL, Testbed, throughout, wait_for, wait_until};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -70,7 +70,7 @@ impl Drop for StopOnDrop<'_> {
 
 #[test]
 fn no_live_instance_disappears_and_no_write_is_lost() {
-    if !SDKS.iter().chain([&HTTP_SDK]).all(|sdk| crate::prepared::has_sdk(sdk)) {
+    if !SDKS.iter().chain([&HTTP_SDK]).all(|sdk| nacre_testkit::prepared::has_sdk(sdk)) {
         return;
     }
     let plan = Plan::from_environment();

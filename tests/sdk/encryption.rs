@@ -2,14 +2,13 @@
 //! writes, the other reads.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-use crate::judge::{GROUP, Judge, prepared};
-use crate::prepared::has_sdk;
-use crate::server::{Directory, Server};
+use crate::sdk::judge::{GROUP, Judge, prepared};
+use nacre_testkit::http::send;
+use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::server::{Directory, Server};
 
 const SDK: &str = "java-3.1.1";
 const DATA_ID: &str = "cipher-aes-app.yaml";
@@ -38,14 +37,8 @@ fn plugin() -> Directory {
 
 /// The body of an answer about the config.
 fn over_http(server: &Server, method: &str, more: &str) -> String {
-    let mut stream = TcpStream::connect(("127.0.0.1", server.http_port())).expect("connect");
     let path = format!("/nacos/v1/cs/configs?dataId={DATA_ID}&group={GROUP}{more}");
-    let head = "HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
-    write!(stream, "{method} {path} {head}").expect("the server reads");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("an answer");
-    let (_, body) = answer.split_once("\r\n\r\n").expect("a head");
-    body.to_owned()
+    send(server, method, &path).text().to_owned()
 }
 
 #[test]

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::server::{Directory, Server};
+use nacre_testkit::server::{Directory, Server};
 
 pub use config::GROUP;
 

@@ -1,10 +1,10 @@
 //! The lock clients of Java 3.1 and 3.2, which send no owner and neither wait nor renew.
 
-use crate::judge::Judge;
-use crate::nodes::{Nodes, ask};
-use crate::prepared::has_sdk;
-use crate::server::http_get;
-use crate::wait::until;
+use crate::sdk::judge::Judge;
+use nacre_testkit::http::{self, metric};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::wait::until;
 use serde_json::json;
 
 const LONG_MS: u32 = 1_800_000;
@@ -28,12 +28,12 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
         return;
     }
     let [mut old, mut new] = ["java-3.1.1", "java-3.2.1"].map(Judge::start);
-    let settings = ["nacos.core.auth.enabled=true", crate::testbed::STABLE_LEADER];
+    let settings = ["nacos.core.auth.enabled=true", nacre_testkit::testbed::STABLE_LEADER];
     let mut nodes = Nodes::start_with(3, &settings);
     let [first, second, third] = [0, 1, 2].map(|node| nodes.nodes[node].address());
     let post = |node: usize, target: &str| {
-        let response = ask(nodes.nodes[node].http_port(), "POST", target, "");
-        response.is_some_and(|response| response.starts_with("HTTP/1.1 200"))
+        let response = http::request(&nodes.nodes[node], "POST", target).try_send();
+        response.is_ok_and(|response| response.status == 200)
     };
     until("an administrator", || post(0, "/nacos/v3/auth/user/admin?password=secret-1"));
     let login = "/nacos/v1/auth/login?username=nacos&password=secret-1";
@@ -56,8 +56,7 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
         nodes.nodes[node].start_again();
     }
     until("both holders have moved", || {
-        let page = http_get(nodes.nodes[0].http_port(), "/metrics").unwrap_or_default();
-        page.contains("nacre_connections{module=\"lock\"} 2")
+        metric(&nodes.nodes[0], "nacre_connections{module=\"lock\"}") == Some(2.0)
     });
     for (judge, key) in [(&mut old, "old"), (&mut new, "new")] {
         assert_eq!(call(judge, "lock", "other", key), Ok(false), "the restart freed the lock");

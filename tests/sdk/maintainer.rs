@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use nacre_client::{Client, Profile, ServiceName, instance};
 use serde_json::json;
 
-use crate::server::{Directory, Server};
+use nacre_testkit::server::{Directory, Server};
 
 /// Limit of a run in seconds, for `timeout`: it needs a few, and only a run that hangs gets there.
 const SECONDS_MAX: &str = "120";

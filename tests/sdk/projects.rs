@@ -7,9 +7,9 @@ use std::process::{Child, Command, Stdio};
 use nacre_client::{Client, Profile, ServiceName, addresses};
 use serde_json::json;
 
-use crate::prepared::{has_sdk, run};
-use crate::server::{Directory, Server, free_port};
-use crate::wait::until;
+use nacre_testkit::prepared::{has_sdk, run};
+use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::wait::until;
 
 const SEATA_SERVER: &str = "seata_server-2.0.0";
 const SEATA_CLIENT: &str = "seata-2.6.0";

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::judge::{Instance, Instances, Judge, set};
-use crate::server::Server;
+use crate::sdk::judge::{Instance, Instances, Judge, set};
+use nacre_testkit::server::Server;
 
 /// Tries of [`queries_right_after_subscribe`]: one in two or three hung.
 const STARTS: u32 = 8;

@@ -1,13 +1,12 @@
 //! Properties that must hold for every SDK on a server that requires a login.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::judge::{Instance, Judge};
-use crate::server::{Server, http_get};
+use crate::sdk::judge::{Instance, Judge};
+use nacre_testkit::http::{self, metric, send, send_ok};
+use nacre_testkit::server::Server;
 
 /// Lifetime of tokens that must expire during the test, in seconds.
 const SHORT_S: u32 = 2;
@@ -98,8 +97,7 @@ impl TownHall {
         let arguments = ["-D", "nacos.core.auth.enabled=true", "-D", &ttl];
         let town_hall = Self { server: Server::start_with(&arguments) };
         let first = "/nacos/v3/auth/user/admin?password=mayor";
-        let (status, text) = town_hall.exchange("POST", first, "");
-        assert_eq!(status, 200, "{text}");
+        send_ok(&town_hall.server, "POST", first);
         town_hall.must("POST", "user", &format!("username={NAME}&password={PASSWORD}"));
         town_hall.must("POST", "role", &format!("username={NAME}&role=worker"));
         town_hall
@@ -107,9 +105,7 @@ impl TownHall {
 
     /// One series of the metrics by its full name; 0 when it is not there.
     fn metric(&self, series: &str) -> f64 {
-        let page = http_get(self.server.http_port(), "/nacos/metrics").unwrap_or_default();
-        let line = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
-        line.map_or(0.0, |value| value.parse().expect("a number"))
+        metric(&self.server, series).unwrap_or_default()
     }
 
     fn set_password(&self, password: &str) {
@@ -136,26 +132,13 @@ impl TownHall {
         const LOGIN: &str = "/nacos/v3/auth/user/login?username=nacos&password=mayor";
         let mut token = Value::Null;
         until("the administrator", "logs in", || {
-            let (status, text) = self.exchange("POST", LOGIN, "");
-            token = serde_json::from_str(&text).unwrap_or_default();
-            status == 200
+            let response = send(&self.server, "POST", LOGIN);
+            token = serde_json::from_slice(&response.body).unwrap_or_default();
+            response.status == 200
         });
         let token = token["accessToken"].as_str().expect("a token");
-        self.exchange(method, target, &format!("accessToken: {token}\r\n"))
-    }
-
-    fn exchange(&self, method: &str, target: &str, lines: &str) -> (u16, String) {
-        let at = ("127.0.0.1", self.server.http_port());
-        let mut stream = TcpStream::connect(at).expect("connect");
-        let head = format!(
-            "{method} {target} HTTP/1.1\r\nhost: nacre\r\nconnection: close\r\n\
-             content-length: 0\r\n{lines}\r\n"
-        );
-        stream.write_all(head.as_bytes()).expect("the server reads");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("the server answers");
-        let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
-        let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
-        (status.expect("a status"), body.to_owned())
+        let response =
+            http::request(&self.server, method, target).header("accessToken", token).send();
+        (response.status, response.text().to_owned())
     }
 }

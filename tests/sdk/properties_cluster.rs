@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::judge::{Instance, Judge, set};
-use crate::nodes::Nodes;
+use crate::sdk::judge::{Instance, Judge, set};
+use nacre_testkit::nodes::Nodes;
 
 /// Longest time until an SDK works again after the node it used was killed.
 const MOVES_WITHIN: Duration = Duration::from_secs(60);

@@ -1,15 +1,15 @@
 //! Properties that must hold for every SDK's config client. Each function is one test with its own
 //! server.
 
-use std::panic::{self, AssertUnwindSafe};
 use std::time::{Duration, Instant};
 
 use nacre_client::{Client, Profile};
 use serde_json::{Value, json};
 
-use crate::judge::{GROUP, Judge, is_rust};
-use crate::prepared::has_sdk;
-use crate::server::{Server, http_get};
+use crate::sdk::judge::{GROUP, Judge, is_rust};
+use nacre_testkit::http::{get_json, metric};
+use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::server::Server;
 
 /// Lowercase hex MD5 of the content "one".
 const MD5_OF_ONE: &str = "f97c5d29941bfb1b2fdab0874906ab82";
@@ -17,10 +17,6 @@ const MD5_OF_ONE: &str = "f97c5d29941bfb1b2fdab0874906ab82";
 const ELSEWHERE: &str = "192.0.2.77";
 /// Rust checks every 60 s which listeners it has to send again.
 const LISTENS_WITHIN: Duration = Duration::from_secs(100);
-
-/// Go's config client sometimes loses a listen or a notification: it writes its cache from two
-/// goroutines without a lock. Each try has a new server and new clients.
-const GO_TRIES: u32 = 3;
 
 /// What the Rust SDK does not report to its users, on any server: the first content of a config
 /// that did not exist when they began to listen, and removals.
@@ -32,23 +28,11 @@ fn tells_first_and_last(sdk: &str) -> bool {
 /// Then the server is killed: what was published is there, listeners are notified again, and all
 /// operations work again on the same clients.
 pub fn lives_and_outlives_a_crash(sdk: &str) {
-    lives_on(sdk, Server::start);
+    lives_on(sdk, Server::start());
 }
 
-/// The same on such a server.
-pub fn lives_on(sdk: &str, start: impl Fn() -> Server) {
-    let mut tries_left = if sdk.starts_with("go") { GO_TRIES } else { 1 };
-    loop {
-        tries_left -= 1;
-        match panic::catch_unwind(AssertUnwindSafe(|| whole_life(sdk, start()))) {
-            Ok(()) => return,
-            Err(why) if tries_left == 0 => panic::resume_unwind(why),
-            Err(_) => eprintln!("{sdk}: once more, with a new server"),
-        }
-    }
-}
-
-fn whole_life(sdk: &str, mut server: Server) {
+/// Runs [`lives_and_outlives_a_crash`] on a given server.
+pub fn lives_on(sdk: &str, mut server: Server) {
     let mut clients = Clients {
         writer: Judge::connect_config(sdk, &server),
         listener: Judge::connect_config(sdk, &server),
@@ -59,8 +43,10 @@ fn whole_life(sdk: &str, mut server: Server) {
         says_metrics(&server, &clients.writer.address());
     }
     clients.writer.publish("kept", "before the crash");
+    clients.listener.wait_listen_idle();
     clients.listener.listen("kept");
     until_listeners(&server, 2);
+    clients.listener.wait_listen_idle();
 
     server.kill();
     if sdk == "python-2.0.11" {
@@ -73,6 +59,7 @@ fn whole_life(sdk: &str, mut server: Server) {
     assert_eq!(elsewhere(&server).get("kept").as_deref(), Some("before the crash"));
     clients.writer.get_until("kept", "before the crash");
     until_listeners(&server, 2);
+    clients.listener.wait_listen_idle();
     clients.writer.publish_at_last("kept", "after the crash");
     clients.listener.told_content("kept", Some("after the crash"));
     clients.live(&server, "second-life", 3);
@@ -84,13 +71,11 @@ fn says_metrics(server: &Server, address: &str) {
     let path = format!("/nacos/v3/admin/cs/metrics/ip?ip={address}");
     let deadline = Instant::now() + LISTENS_WITHIN;
     loop {
-        let page = http_get(server.http_port(), &path).unwrap_or_default();
-        let json = page.find('{').map_or("", |at| &page[at..]);
-        let told: Value = serde_json::from_str(json).unwrap_or_default();
+        let told = get_json(server, &path);
         if told["data"].as_object().is_some_and(|metrics| !metrics.is_empty()) {
             return;
         }
-        assert!(Instant::now() < deadline, "nothing said: {page}");
+        assert!(Instant::now() < deadline, "no client metrics: {told}");
     }
 }
 
@@ -104,19 +89,19 @@ impl Clients {
     /// All operations on one config; its listener is the server's `listeners`th.
     fn live(&mut self, server: &Server, data_id: &str, listeners: u64) {
         let Self { writer, listener, .. } = self;
-        let settled = || until_listens_rest(server);
         assert_eq!(writer.get(data_id), None);
+        listener.wait_listen_idle();
         listener.listen(data_id);
         until_listeners(server, listeners);
 
-        settled();
+        until_idle(server, listener);
         writer.publish(data_id, "one");
         assert_eq!(writer.get(data_id).as_deref(), Some("one"));
         writer.finds(data_id);
         if self.tells_first_and_last {
             listener.told_content(data_id, Some("one"));
         }
-        settled();
+        until_idle(server, listener);
         assert!(writer.publish_after(data_id, MD5_OF_ONE, "two"), "it is still what it was");
         listener.told_content(data_id, Some("two"));
         assert!(!writer.publish_after(data_id, MD5_OF_ONE, "three"), "it has changed since");
@@ -125,7 +110,7 @@ impl Clients {
         self.show_beta(server, data_id);
 
         let Self { writer, listener, .. } = self;
-        until_listens_rest(server);
+        until_idle(server, listener);
         writer.remove(data_id);
         if self.tells_first_and_last {
             listener.told_content(data_id, None);
@@ -140,13 +125,13 @@ impl Clients {
         let address = writer.address();
         assert_ne!(address, ELSEWHERE);
 
-        until_listens_rest(server);
+        until_idle(server, listener);
         elsewhere.publish_beta(writer, data_id, &address, "for you alone");
         listener.told_content(data_id, Some("for you alone"));
         assert_eq!(writer.get(data_id).as_deref(), Some("for you alone"));
         assert_eq!(elsewhere.get(data_id).as_deref(), Some("two"));
 
-        until_listens_rest(server);
+        until_idle(server, listener);
         elsewhere.publish_beta(writer, data_id, ELSEWHERE, "for others");
         listener.told_content(data_id, Some("two"));
         assert_eq!(writer.get(data_id).as_deref(), Some("two"));
@@ -215,26 +200,21 @@ pub fn spells_the_default_namespace_either_way(three: &str) {
 /// s late.
 fn until_listeners(server: &Server, wanted: u64) {
     let deadline = Instant::now() + LISTENS_WITHIN;
-    let wanted = format!("nacre_config_listeners {wanted}");
     loop {
-        let page = http_get(server.http_port(), "/nacos/metrics").unwrap_or_default();
-        if page.lines().any(|line| line == wanted) {
+        let found = metric(server, "nacre_config_listeners");
+        if found == Some(wanted as f64) {
             return;
         }
-        let found = page.lines().find(|line| line.starts_with("nacre_config_listeners "));
         assert!(Instant::now() < deadline, "{found:?}, wanted {wanted}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
 
-/// Waits until no SDK has sent a listen for a while. Go loses a notification that arrives during a
-/// listen of its own: both write its whole cache, without a lock.
-fn until_listens_rest(server: &Server) {
+/// Waits until no SDK has sent a listen request for a while, which covers notifications that are
+/// still in transit, and until the listener has processed its last response.
+fn until_idle(server: &Server, listener: &mut Judge) {
     const REST: Duration = Duration::from_millis(400);
-    let listens = || {
-        let page = http_get(server.http_port(), "/nacos/metrics").unwrap_or_default();
-        page.lines().find(|line| line.starts_with("nacre_config_listens")).map(str::to_owned)
-    };
+    let listens = || metric(server, "nacre_config_listens_total").expect("the counter");
     let deadline = Instant::now() + LISTENS_WITHIN;
     let mut last = listens();
     let mut since = Instant::now();
@@ -246,6 +226,7 @@ fn until_listens_rest(server: &Server) {
             (last, since) = (now, Instant::now());
         }
     }
+    listener.wait_listen_idle();
 }
 
 /// Our own client at another address: it sees the formal content during a beta, and publishes betas

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use nacre_client::{Client, Profile};
 use serde_json::{Value, json};
 
-use crate::judge::{GROUP, Instance, Instances, Judge, set};
-use crate::server::{Server, http_get};
+use crate::sdk::judge::{GROUP, Instance, Instances, Judge, set};
+use nacre_testkit::http::metric;
+use nacre_testkit::server::Server;
 
 /// A little more than twice the time after which an instance without heartbeats is unhealthy.
 const BEATING_FOR: Duration = Duration::from_secs(35);
@@ -63,13 +64,9 @@ pub fn is_told_by_datagram(sdk: &str) {
     consumer.subscribe("orders");
     provider.register("orders", &first);
     consumer.told("orders", &set(&[&first]));
-    let acknowledged = || {
-        let page = http_get(server.http_port(), "/nacos/metrics").unwrap_or_default();
-        let series = r#"nacre_datagrams_total{outcome="acknowledged"} "#;
-        let line = page.lines().find_map(|line| line.strip_prefix(series));
-        line.map_or(0.0, |value| value.parse::<f64>().expect("a number"))
-    };
-    let deadline = Instant::now() + crate::wait::WAIT;
+    let series = r#"nacre_datagrams_total{outcome="acknowledged"}"#;
+    let acknowledged = || metric(&server, series).unwrap_or_default();
+    let deadline = Instant::now() + nacre_testkit::wait::WAIT;
     while acknowledged() < 1.0 {
         assert!(Instant::now() < deadline, "{sdk} acknowledged no datagram");
         std::thread::sleep(Duration::from_millis(50));
@@ -164,11 +161,8 @@ pub fn config_lives(sdk: &str) {
 
 /// Waits until the server holds the listener's poll.
 fn until_held(server: &Server) {
-    let deadline = Instant::now() + crate::wait::WAIT;
-    let held = || {
-        let page = http_get(server.http_port(), "/nacos/metrics").unwrap_or_default();
-        page.lines().any(|line| line == "nacre_config_long_polls 1")
-    };
+    let deadline = Instant::now() + nacre_testkit::wait::WAIT;
+    let held = || metric(&server, "nacre_config_long_polls") == Some(1.0);
     while !held() {
         assert!(Instant::now() < deadline, "nobody polls");
         std::thread::sleep(Duration::from_millis(20));

@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::judge::{GROUP, Instance, Judge, is_rust, set};
-use crate::server::Server;
+use crate::sdk::judge::{GROUP, Instance, Judge, is_rust, set};
+use nacre_testkit::server::Server;
 
 /// Kills without `NACRE_SDK_KILLS`. Most of the time for a kill is waiting, half a minute for
 /// Python.
 const KILLS: u32 = 2;
 /// Longest time from the server being ready to the last failed call: SDKs must have reconnected by
 /// then. The test prints the actual time: about 1 s for Java, Go, Python and npm, 4 s for Rust.
-const RECONNECTS_WITHIN: Duration = crate::wait::WAIT;
+const RECONNECTS_WITHIN: Duration = nacre_testkit::wait::WAIT;
 /// A client without a failed call for this long counts as connected.
 const CALM: Duration = Duration::from_secs(2);
 /// Between two rounds of calls. Go's client reads a config at most five times a second.

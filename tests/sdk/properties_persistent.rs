@@ -1,12 +1,12 @@
 //! Persistent instances as SDKs use them, Java over gRPC and Go over HTTP (`naming.md` 3.3, 17),
 //! and changes that an operator makes to instances of both kinds (`naming.md` 10, 11).
 
-use crate::judge::{Instance, Instances, Judge, set};
-use crate::port::{Answering, Port};
-use crate::properties_auth::until;
-use crate::server::Server;
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use crate::sdk::judge::{Instance, Instances, Judge, set};
+use crate::sdk::properties_auth::until;
+use nacre_testkit::http::mock::StatusServer;
+use nacre_testkit::http::send_ok;
+use nacre_testkit::port::Port;
+use nacre_testkit::server::Server;
 
 /// The service of the tests below, as v1 names it.
 const ORDERS: &str = "serviceName=JUDGED@@orders";
@@ -77,11 +77,11 @@ pub fn health_checks_flip_both_ways(sdk: &str) {
 /// HTTP checks: an instance is unhealthy after enough wrong statuses in a row, and healthy after as
 /// many right ones.
 pub fn http_checks_flip_both_ways(sdk: &str) {
-    let (peer, open) = (Answering::with(200), Port::open());
+    let (peer, open) = (StatusServer::start(200), Port::open());
     let server = Server::start();
     check_quickly(&server);
     let mut judge = Judge::connect(sdk, &server);
-    judge.register_persistent("orders", &Instance::here(peer.number())).expect("the first");
+    judge.register_persistent("orders", &Instance::here(peer.port())).expect("the first");
     // Setting a cluster by hand gives the service a threshold, and without a healthy instance all
     // would be shown as healthy (`naming.md` 5.2): so another one stays healthy.
     let open = open.number();
@@ -91,10 +91,10 @@ pub fn http_checks_flip_both_ways(sdk: &str) {
     let how = format!("checkPort=80&useInstancePort4Check=true&healthChecker={checker}");
     ask(&server, "PUT", &format!("/v1/ns/cluster?{ORDERS}&clusterName=DEFAULT&{how}"));
     judge.subscribe("orders");
-    judge.told_health_of("orders", peer.number(), true);
+    judge.told_health_of("orders", peer.port(), true);
     for (status, healthy) in [(500, false), (200, true)] {
-        peer.answer(status);
-        judge.told_health_of("orders", peer.number(), healthy);
+        peer.set_status(status);
+        judge.told_health_of("orders", peer.port(), healthy);
     }
 }
 
@@ -154,13 +154,5 @@ fn switch(server: &Server, entry: &str, value: &str) {
 
 /// One request below the context path, which must succeed.
 fn ask(server: &Server, method: &str, path: &str) {
-    let mut stream = TcpStream::connect(("127.0.0.1", server.http_port())).expect("connect");
-    let head = format!(
-        "{method} /nacos{path} HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\
-         connection: close\r\n\r\n"
-    );
-    stream.write_all(head.as_bytes()).expect("ask");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("an answer");
-    assert!(answer.starts_with("HTTP/1.1 200"), "{method} {path}: {answer}");
+    send_ok(server, method, &format!("/nacos{path}"));
 }

@@ -1,8 +1,8 @@
 //! Config clients of a node that keeps configs in a database instead of its own store.
 
-use crate::engine::{Engine, Kind};
-use crate::properties_config::lives_on;
-use crate::server::Server;
+use crate::sdk::properties_config::lives_on;
+use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::server::Server;
 
 pub fn lives_on_mariadb(sdk: &str) {
     lives_in(Kind::MariaDb, sdk);
@@ -17,11 +17,7 @@ fn lives_in(kind: Kind, sdk: &str) {
     engine.make_tables();
     let settings = engine.settings();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    lives_on(sdk, || {
-        // The try before has left its own.
-        engine.sql("DELETE FROM config_info; DELETE FROM config_info_gray");
-        Server::start_with(&arguments)
-    });
+    lives_on(sdk, Server::start_with(&arguments));
     let kept = "SELECT content FROM config_info WHERE data_id = 'kept' AND tenant_id = 'public'";
     assert_eq!(engine.sql(kept), ["after the crash"]);
 }

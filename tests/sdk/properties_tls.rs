@@ -1,8 +1,8 @@
 //! SDKs that speak TLS, on a server that lets nobody in without a certificate.
 
-use crate::certificates::{Certificates, borrowed};
-use crate::judge::{Instance, Judge, set};
-use crate::server::Server;
+use crate::sdk::judge::{Instance, Judge, set};
+use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::server::Server;
 use serde_json::json;
 use std::time::{Duration, Instant};
 

@@ -1,8 +1,8 @@
 //! Clients behind nginx and Envoy, configured as `tuning/proxies` has it.
 
-use crate::judge::{Instance, Judge, set};
-use crate::prepared::{has_sdk, is_here, run};
-use crate::server::{Directory, Server, free_port};
+use crate::sdk::judge::{Instance, Judge, set};
+use nacre_testkit::prepared::{has_sdk, is_here, run};
+use nacre_testkit::server::{Directory, Server, free_port};
 use serde_json::json;
 use std::fs;
 use std::net::TcpStream;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 const SDK: &str = "go-2.3.2";
 
 /// Ends a test whose proxy does not start.
-const START_TIMEOUT: Duration = crate::wait::WAIT;
+const START_TIMEOUT: Duration = nacre_testkit::wait::WAIT;
 
 /// A running proxy; killed when dropped.
 struct Proxy {

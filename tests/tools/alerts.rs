@@ -1,7 +1,7 @@
 //! The alert rules of `tuning/prometheus`: their `promtool` tests pass, and each rule is tested and
 //! documented. `prometheus.rs` checks that a real cluster exports what they select.
 
-use crate::{is_here, run};
+use crate::tools::{is_here, run};
 use std::collections::BTreeSet;
 
 const RULES: &str = include_str!("../../tuning/prometheus/alerts.yml");

@@ -1,8 +1,8 @@
 //! The console in a real browser: one test for each file in `browser/areas`. The journeys start
 //! their own servers.
 
-use crate::server::binary;
-use crate::{is_here, run};
+use crate::tools::{is_here, run};
+use nacre_testkit::server::binary;
 
 fn journeys(area: &str) {
     if !is_here("browser") {

@@ -1,9 +1,10 @@
 //! Dapr's own name resolver and configuration store (`dapr.md`). `dapr/main.go` has the commands.
 
-use crate::port::Answering;
-use crate::server::{Server, binary, free_port, http_get};
-use crate::wait::until;
-use crate::{http_post, is_here};
+use crate::tools::is_here;
+use nacre_testkit::http::mock::StatusServer;
+use nacre_testkit::http::{get_text, send_ok};
+use nacre_testkit::server::{Server, binary, free_port};
+use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -56,13 +57,12 @@ impl Component {
 }
 
 fn post(server: &Server, target: &str) {
-    let response = http_post(server.http_port(), target);
-    assert!(response.starts_with("HTTP/1.1 200 "), "{target}: {response}");
+    send_ok(server, "POST", target);
 }
 
 /// The requests that the server has counted for a route.
 fn requests(server: &Server, route: &str) -> f64 {
-    let page = http_get(server.http_port(), "/metrics").expect("the metrics");
+    let page = get_text(server.http_port(), "/metrics").expect("the metrics");
     let lines = page.lines().filter(|line| line.contains("_count{") && line.contains(route));
     lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
 }
@@ -75,13 +75,13 @@ fn the_consul_resolver_registers_resolves_and_deregisters() {
     let settings = ["-D", "nacre.consul.enabled=true", "-D", "nacos.core.auth.enabled=true"];
     let server = Server::start_with(&settings);
     post(&server, "/nacos/v3/auth/user/admin?password=first-secret");
-    let healthz = Answering::with(204);
+    let healthz = StatusServer::start(204);
     let start = |token: &str, dapr_port: u16, mut configuration: Value| {
         configuration["client"] =
             json!({"address": server.address(), "token": token, "datacenter": "dev"});
         let instance = json!({
             "AppID": "orders", "Address": "127.0.0.1", "AppPort": 8080,
-            "DaprHTTPPort": healthz.number(), "DaprInternalPort": dapr_port,
+            "DaprHTTPPort": healthz.port(), "DaprInternalPort": dapr_port,
         });
         let metadata = json!({"Instance": instance, "Configuration": configuration});
         Component::start("resolver", &metadata.to_string())

@@ -1,9 +1,9 @@
 //! Services found by resolvers that know nothing of us: dig, Java, and the C libraries of Debian
 //! and Alpine.
 
-use crate::server::{Directory, Server, free_port};
-use crate::skip::skipped;
-use crate::{is_here, run};
+use crate::tools::{is_here, run};
+use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::skip::skipped;
 use std::fs;
 use std::net::{TcpListener, UdpSocket};
 use std::time::{Duration, Instant};

@@ -1,13 +1,12 @@
 //! A real Envoy takes clusters, endpoints and routes from the server, with traffic through it.
 
-use crate::is_here;
-use crate::server::http_get as answer;
-use crate::server::{Directory, Server};
-use crate::wait::WAIT;
+use crate::tools::is_here;
+use nacre_testkit::http::get_text;
+use nacre_testkit::http::mock::MockServer;
+use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::wait::WAIT;
 use serde_json::{Value, json};
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -29,47 +28,9 @@ pub fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// The body of an answer with status 200.
-fn get(port: u16, path: &str) -> Option<String> {
-    let answer = answer(port, path)?;
-    let (head, mut rest) = answer.split_once("\r\n\r\n")?;
-    if !head.starts_with("HTTP/1.1 200 ") {
-        return None;
-    }
-    if !head.to_ascii_lowercase().contains("transfer-encoding: chunked") {
-        return Some(rest.to_owned());
-    }
-    let mut body = String::new();
-    loop {
-        let (length, behind) = rest.split_once("\r\n")?;
-        match usize::from_str_radix(length, 16).ok()? {
-            0 => return Some(body),
-            length => {
-                body.push_str(behind.get(..length)?);
-                rest = behind.get(length + 2..)?;
-            }
-        }
-    }
-}
-
 /// A server of one HTTP answer, until the test ends.
 fn backend() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let port = listener.local_addr().expect("its address").port();
-    thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            thread::spawn(move || {
-                let mut bytes = [0; 4096];
-                while stream.read(&mut bytes).is_ok_and(|read| read > 0) {
-                    let answer = "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nfine";
-                    if stream.write_all(answer.as_bytes()).is_err() {
-                        return;
-                    }
-                }
-            });
-        }
-    });
-    port
+    MockServer::start(|request| request.respond(200, "fine")).port()
 }
 
 struct Envoy {
@@ -99,7 +60,7 @@ impl Envoy {
         let read = || fs::read_to_string(&admin).ok().and_then(|text| port_of(&text));
         let admin = until("envoy has an admin port", read);
         let port = until("envoy listens", || {
-            let listeners = get(admin, "/listeners?format=json")?;
+            let listeners = get_text(admin, "/listeners?format=json")?;
             let listeners: Value = serde_json::from_str(&listeners).ok()?;
             let address = &listeners["listener_statuses"][0]["local_address"]["socket_address"];
             address["port_value"].as_u64().map(|port| port as u16).filter(|port| *port > 0)
@@ -109,7 +70,7 @@ impl Envoy {
 
     /// Ports of the endpoints of the service, with their weights and zones.
     fn endpoints(&self) -> Vec<(u64, u64, String)> {
-        let clusters = get(self.admin, "/clusters?format=json").expect("clusters");
+        let clusters = get_text(self.admin, "/clusters?format=json").expect("clusters");
         let clusters: Value = serde_json::from_str(&clusters).expect("JSON");
         let all = clusters["cluster_statuses"].as_array().into_iter().flatten();
         let is_ours = |of: &&Value| of["name"].as_str().is_some_and(|name| name.contains("orders"));
@@ -137,7 +98,7 @@ impl Envoy {
 
     /// The value of a counter or gauge.
     fn stat(&self, name: &str) -> u64 {
-        let text = get(self.admin, &format!("/stats?filter={name}")).expect("stats");
+        let text = get_text(self.admin, &format!("/stats?filter={name}")).expect("stats");
         let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
         value.and_then(|value| value.trim().parse().ok()).unwrap_or_default()
     }
@@ -212,7 +173,7 @@ impl Traffic {
         let thread = thread::spawn(move || {
             let mut failed = Vec::new();
             while !seen.load(Ordering::Relaxed) {
-                match get(port, "/") {
+                match get_text(port, "/") {
                     Some(body) if body == "fine" => {}
                     other => failed.push(format!("{other:?}")),
                 }
@@ -259,7 +220,7 @@ fn serves_while_things_change(api: &str) {
     instance(&server, "POST", first, "");
     let envoy = Envoy::start(&server, api);
     envoy.has(&[(first, 1, "")]);
-    until("a route", || get(envoy.port, "/").filter(|body| body == "fine"));
+    until("a route", || get_text(envoy.port, "/").filter(|body| body == "fine"));
     let traffic = Traffic::through(envoy.port);
     let mut slowest = Duration::ZERO;
     for _ in 0..10 {

@@ -1,7 +1,8 @@
 //! Health checks over gRPC, answered by grpcio.
 
-use crate::server::{Server, http_get};
-use crate::{http_post, is_here};
+use crate::tools::is_here;
+use nacre_testkit::http::{get_text, send_ok};
+use nacre_testkit::server::Server;
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
@@ -37,9 +38,7 @@ impl Drop for Peer {
 
 fn hosts(server: &Server) -> Vec<Value> {
     let list = "/nacos/v1/ns/instance/list?serviceName=asking";
-    let answer = http_get(server.http_port(), list).expect("a list");
-    let (_, body) = answer.split_once("\r\n\r\n").expect("a head");
-    let list: Value = serde_json::from_str(body).expect("JSON");
+    let list = send_ok(server, "GET", list).json();
     list["hosts"].as_array().expect("instances").clone()
 }
 
@@ -65,8 +64,7 @@ fn instances_that_ask_are_checked_over_grpc() {
         let metadata = metadata.map(|(key, value)| format!("%22{key}%22:%22{value}%22"));
         let metadata = format!("%7B{}%7D", metadata.join(","));
         let instance = format!("serviceName=asking&ip=127.0.0.1&port={port}&metadata={metadata}");
-        let answer = http_post(server.http_port(), &format!("/nacos/v1/ns/instance?{instance}"));
-        assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
+        send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{instance}"));
     }
     let begun = r#"nacre_health_probes_begun_total{how="grpc"} 4"#;
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -75,7 +73,7 @@ fn instances_that_ask_are_checked_over_grpc() {
         let is_so = |(port, _, healthy): &(i32, &str, bool)| {
             all.iter().any(|host| host["port"] == *port && host["healthy"] == *healthy)
         };
-        let metrics = http_get(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
+        let metrics = get_text(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
         metrics.contains(begun) && expected.iter().all(is_so)
     };
     while !is_so() {

@@ -1,8 +1,8 @@
 //! Logins by a real OpenID provider: `oidc-provider`, which the OpenID Foundation has certified.
 
-use crate::server::{Directory, Server};
-use crate::{is_here, run};
+use crate::tools::{is_here, run};
 use nacre_client::{Client, Profile};
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};

@@ -2,18 +2,18 @@
 //! registered instances, and has data for every query of our dashboard and alert rules.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::io::Write;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nacre_client::{Client, Profile, ServiceName, instance};
 use serde_json::{Value, json};
 
-use crate::nodes::Nodes;
-use crate::server::{Directory, Server, free_port, http_get};
-use crate::wait::{WAIT, until};
-use crate::{alerts, is_here};
+use crate::tools::{alerts, is_here};
+use nacre_testkit::http::{self, Response, send, send_ok};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::wait::{WAIT, until};
 
 /// Polling interval.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
@@ -29,9 +29,8 @@ const AGAINST_THE_RULES: [&str; 4] = [
 
 /// The output of `promtool check metrics` for a page; empty if nothing is wrong.
 fn promtool(server: &Server, path: &str) -> String {
-    let page = http_get(server.http_port(), path).expect("the page");
-    let (head, body) = page.split_once("\r\n\r\n").expect("a head");
-    assert!(head.starts_with("HTTP/1.1 200"), "{head}");
+    let page = send_ok(server, "GET", path);
+    let body = page.text();
     let mut tool = Command::new("promtool")
         .args(["check", "metrics"])
         .stdin(Stdio::piped())
@@ -61,7 +60,7 @@ fn live(server: &Server) -> Client {
     config.call_raw("ConfigQueryRequest", publish.as_bytes(), &[]).expect("query");
     config.call_raw("NoSuchRequest", b"{}", &[]).expect("a refusal");
     for path in ["/nacos/nothing", &target("tenant=")] {
-        http_get(server.http_port(), path).expect("an answer");
+        send(server, "GET", path);
     }
     client
 }
@@ -123,7 +122,7 @@ impl Prometheus {
         until("Prometheus is ready", || {
             let exit = prometheus.child.try_wait().expect("poll Prometheus");
             assert_eq!(exit, None, "{}", prometheus.log());
-            prometheus.get("/-/ready").is_some_and(|answer| answer.contains(" 200 "))
+            prometheus.get("/-/ready").is_some_and(|response| response.status == 200)
         });
         prometheus
     }
@@ -132,21 +131,13 @@ impl Prometheus {
         fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
     }
 
-    /// One HTTP/1.0 request, whose answer has no chunks.
-    fn get(&self, target: &str) -> Option<String> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
-        stream.set_read_timeout(Some(WAIT)).ok()?;
-        write!(stream, "GET {target} HTTP/1.0\r\nHost: x\r\n\r\n").ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        Some(answer)
+    fn get(&self, target: &str) -> Option<Response> {
+        http::request(self.port, "GET", target).try_send().ok()
     }
 
     /// The `data` in an answer of its API.
     fn api(&self, target: &str) -> Value {
-        let answer = self.get(target).unwrap_or_else(|| panic!("no answer\n{}", self.log()));
-        let body = answer.split_once("\r\n\r\n").map(|(_, body)| body).unwrap_or_default();
-        let json: Value = serde_json::from_str(body).unwrap_or_else(|_| panic!("{answer}"));
+        let json = self.get(target).unwrap_or_else(|| panic!("no response\n{}", self.log())).json();
         assert_eq!(json["status"], "success", "{target}: {json}");
         json["data"].clone()
     }

@@ -1,10 +1,10 @@
 //! gRPC clients without a proxy (`xds:///orders`) call a service while its instances change and the
 //! server is killed: no call fails. What a client prints is in `proxyless.py`.
 
-use crate::envoy::instance;
-use crate::is_here;
-use crate::server::Server;
-use crate::wait::WAIT;
+use crate::tools::envoy::instance;
+use crate::tools::is_here;
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::WAIT;
 use serde_json::json;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write};

@@ -1,7 +1,8 @@
 //! The typed API, called by grpcurl, which knows the schema from reflection alone.
 
-use crate::server::{Directory, Server, http_get};
-use crate::{TOOL_SECONDS_MAX, is_here, run};
+use crate::tools::{TOOL_SECONDS_MAX, is_here, run};
+use nacre_testkit::http::get_text;
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -111,7 +112,7 @@ fn typed_clients_register_query_and_are_told() {
     assert_eq!(registered, Ok(json!({"leaseMs": 30_000})));
     let first = watcher.until(|response| ports(response) == [80]);
     let list = "/nacos/v1/ns/instance/list?serviceName=orders";
-    let seen = http_get(server.http_port(), list).expect("the same over HTTP");
+    let seen = get_text(server.http_port(), list).expect("the same over HTTP");
     assert!(seen.contains(r#""ip":"192.0.2.1","port":80"#), "{seen}");
 
     let held = Stream::open(&server, NAMING, "HoldInstance", &instance(81));
@@ -322,7 +323,7 @@ fn typed_calls_need_the_right() {
     let refused = call(&server, EVENTS, "WatchEvents", &json!({})).expect_err("nobody");
     assert!(refused.contains("Unauthenticated"), "{refused}");
     let data = server.home().join("data");
-    let made = Command::new(crate::server::binary())
+    let made = Command::new(nacre_testkit::server::binary())
         .args(["user", "admin", "--generate", "--data"])
         .arg(data)
         .output()

@@ -4,12 +4,12 @@
 //! How many frames of each class are accepted is tested in `tests/http2/abuse.rs`; this tests the
 //! whole process.
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::envelope;
 use nacre_client::http2::frame::{self, flag, kind, setting};
 use nacre_client::raw::{RawError, RawPeer, header_block, unary_frames};
 use nacre_client::{Client, ClientError, instance};
+use nacre_testkit::server::Server;
 use std::io::Read;
 use std::net::TcpStream;
 use std::sync::Arc;

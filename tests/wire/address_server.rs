@@ -1,16 +1,17 @@
 //! The address server (`http-api.md` 10.3): lists of servers by product, which are written,
 //! removed, and read without a token.
 
-use crate::auth::Town;
-use crate::http_client::{Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::auth::Town;
+use crate::wire::support::*;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::server::Server;
 
 const NODES: &str = "/nacos/v1/as/nodes";
 
 /// Status and text of an answer.
 fn asked(server: &Server, method: &str, target: &str) -> (u16, String) {
-    let answer = ask(server, method, target);
+    let answer = send(server, method, target);
     (answer.status, answer.text().to_owned())
 }
 
@@ -30,14 +31,14 @@ fn a_list_is_put_read_and_taken_away() {
     let all = "10.0.0.1:8848\n10.0.0.2:8848\n[fe80::1]:9\n";
     assert_eq!(asked(&server, "GET", list), said(200, all));
     assert_eq!(asked(&server, "POST", list), said(200, all), "any method, as Nacos");
-    let told = must(&server, "GET", &format!("{NODES}?product=shop&cluster=east"));
+    let told = send_ok(&server, "GET", &format!("{NODES}?product=shop&cluster=east"));
     assert_eq!(told.text(), all);
     let west = "product=shop,cluster=west not found.";
     assert_eq!(asked(&server, "GET", "/shop/west"), said(404, west));
     assert_eq!(asked(&server, "GET", "/shop/east%2Cwest").0, 404);
     // The servers are persistent instances in the registry, always healthy: they are not checked.
     let instances = "/nacos/v1/ns/instance/list?serviceName=nacos.as.shop&clusters=east";
-    let host = must(&server, "GET", instances).json()["hosts"][0].clone();
+    let host = send_ok(&server, "GET", instances).json()["hosts"][0].clone();
     assert_eq!((&host["ephemeral"], &host["healthy"]), (&false.into(), &true.into()), "{host}");
     assert_eq!(
         (&host["metadata"]["app"], &host["metadata"]["tenant"]),
@@ -58,17 +59,17 @@ fn a_list_is_put_read_and_taken_away() {
 fn who_names_no_product_finds_this_node_until_others_are_put() {
     let server = Server::start();
     let own = format!("127.0.0.1:{}\n", server.http_port());
-    assert_eq!(must(&server, "GET", "/nacos/serverlist?namespace=dev").text(), own);
-    let other = ask(&server, "GET", "/nacos/other.html");
+    assert_eq!(send_ok(&server, "GET", "/nacos/serverlist?namespace=dev").text(), own);
+    let other = send(&server, "GET", "/nacos/other.html");
     assert!(other.status == 404 && other.text().contains("unknown path: "), "{other:?}");
     let done = "product=nacos,cluster=serverlist; put success with size=1";
     assert_eq!(asked(&server, "POST", &format!("{NODES}?ips=10.0.0.1")), said(200, done));
-    assert_eq!(must(&server, "GET", "/nacos/serverlist").text(), "10.0.0.1:8848\n");
+    assert_eq!(send_ok(&server, "GET", "/nacos/serverlist").text(), "10.0.0.1:8848\n");
     let other = "product=nacos,cluster=other.html not found.";
     assert_eq!(asked(&server, "GET", "/nacos/other.html"), said(404, other));
     let gone = "product=nacos, cluster=serverlist delete success.";
     assert_eq!(asked(&server, "DELETE", &format!("{NODES}?ips=10.0.0.1:8848")), said(200, gone));
-    assert_eq!(must(&server, "GET", "/nacos/serverlist").text(), own);
+    assert_eq!(send_ok(&server, "GET", "/nacos/serverlist").text(), own);
 }
 
 #[test]
@@ -76,7 +77,7 @@ fn what_is_no_address_is_named() {
     let server = shared_server();
     let lacking =
         "Required request parameter 'ips' for method parameter type String is not present";
-    let answer = ask(&server, "POST", NODES);
+    let answer = send(&server, "POST", NODES);
     assert_eq!((answer.status, &answer.json()["message"]), (400, &lacking.into()));
     let many = vec!["10.0.0.1"; 257].join(",");
     for (method, query, text) in [
@@ -96,20 +97,20 @@ fn what_is_no_address_is_named() {
     }
     let nothing = "product=as_nobodys not found.";
     assert_eq!(asked(&server, "GET", "/as_nobodys/c"), said(404, nothing), "nothing was made");
-    assert_eq!(ask(&server, "PUT", NODES).status, 405);
+    assert_eq!(send(&server, "PUT", NODES).status, 405);
 }
 
 #[test]
 fn lists_are_everybodys_and_putting_them_is_not() {
     let town = Town::guarded();
-    let mut http = Http::connect(&town.server);
+    let mut http = RawConnection::connect(&town.server);
     let put = format!("{NODES}?product=shop&ips=10.0.0.1");
     let writer = town.user("writer", "public:*:*", "rw");
     for lines in [String::new(), format!("accessToken: {writer}\r\n")] {
-        assert_eq!(http.ask_with("POST", &put, &lines, b"").status, 403);
-        assert_eq!(http.ask_with("DELETE", &put, &lines, b"").status, 403);
+        assert_eq!(http.request_with("POST", &put, &lines, b"").status, 403);
+        assert_eq!(http.request_with("DELETE", &put, &lines, b"").status, 403);
     }
     let lines = format!("accessToken: {}\r\n", town.admin);
-    assert_eq!(http.ask_with("POST", &put, &lines, b"").status, 200);
-    assert_eq!(http.ask("GET", "/shop/serverlist").text(), "10.0.0.1:8848\n");
+    assert_eq!(http.request_with("POST", &put, &lines, b"").status, 200);
+    assert_eq!(http.request("GET", "/shop/serverlist").text(), "10.0.0.1:8848\n");
 }

@@ -1,18 +1,18 @@
 //! A data directory that is encrypted by the key of a key service (Kubernetes' KMS v2).
 
-use crate::grpc_server::{GrpcServer, Reply};
-use crate::http_client::{ask, must};
-use crate::instances_file::{listed, register_and_save};
-use crate::scheduled_backups as scheduled;
-use crate::server::Server;
-use crate::support::*;
-use crate::tool::*;
+use crate::wire::instances_file::{listed, register_and_save};
+use crate::wire::scheduled_backups as scheduled;
+use crate::wire::support::*;
+use crate::wire::tool::*;
 use nacre_client::instance;
 use nacre_proto::services::Message;
 use nacre_proto::services::key_management::{
     DECRYPT, DecryptRequest, DecryptResponse, ENCRYPT, EncryptRequest, EncryptResponse, STATUS,
     StatusResponse,
 };
+use nacre_testkit::grpc_server::{GrpcServer, Reply};
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::server::Server;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -102,11 +102,11 @@ fn shown(folder: &Path, secrets: &[&[u8]]) -> Vec<PathBuf> {
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=db&group=G";
 
 fn publish(server: &Server) {
-    must(server, "POST", &format!("{CONFIG}&content={SECRET}"));
+    send_ok(server, "POST", &format!("{CONFIG}&content={SECRET}"));
 }
 
 fn reads(server: &Server) -> bool {
-    ask(server, "GET", CONFIG).text() == SECRET
+    send(server, "GET", CONFIG).text() == SECRET
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_stolen_directory_and_a_stolen_backup_show_nothing() {
     assert!(envelope().contains("key-2"));
     // While it is away what is open goes on, and what needs it is refused with the reason.
     service.server = None;
-    must(&server, "POST", &format!("/nacos/v1/cs/configs?dataId=x&group=G&content={SECRET}2"));
+    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?dataId=x&group=G&content={SECRET}2"));
     assert!(reads(&server));
     let second = scratch.path().join("second");
     tool(&folder, &["backup", second.to_str().unwrap()]).says(2, "key service");
@@ -179,11 +179,12 @@ fn a_directory_in_plain_text_is_encrypted_at_a_start() {
     let scratch = scratch("at-rest-later");
     let service = Service::start(scratch.path());
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    let made = crate::auth::post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
+    let made =
+        crate::wire::auth::post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
     assert_eq!(made.status, 200, "{}", made.text());
-    let token = crate::auth::logged_in(&server, "nacos", "first-secret");
+    let token = crate::wire::auth::logged_in(&server, "nacos", "first-secret");
     let path = format!("{CONFIG}&content={SECRET}");
-    assert_eq!(crate::auth::send(&server, "POST", &path, "", &token).status, 200);
+    assert_eq!(crate::wire::auth::send(&server, "POST", &path, "", &token).status, 200);
     let folder = data(&server);
     until("the key of tokens is copied", || folder.join("token.key").exists());
     let key = fs::read(folder.join("token.key")).expect("the key of tokens");
@@ -191,19 +192,19 @@ fn a_directory_in_plain_text_is_encrypted_at_a_start() {
     assert!(!shown(&folder, &[SECRET.as_bytes()]).is_empty());
     server.add_arguments(&["-D", &service.setting()]);
     server.start_again();
-    let read = crate::auth::send(&server, "GET", CONFIG, "", &token);
+    let read = crate::wire::auth::send(&server, "GET", CONFIG, "", &token);
     assert_eq!(read.text(), SECRET, "also with the token of before");
     server.kill();
     assert_eq!(shown(&folder, &[SECRET.as_bytes(), &key]), [] as [PathBuf; 0]);
     server.start_again();
-    assert_eq!(crate::auth::send(&server, "GET", CONFIG, "", &token).text(), SECRET);
+    assert_eq!(crate::wire::auth::send(&server, "GET", CONFIG, "", &token).text(), SECRET);
 }
 
 #[test]
 fn a_panic_in_the_key_service_client_fails_only_that_call() {
     let scratch = scratch("at-rest-panic");
     let service = Service::start(scratch.path());
-    let server = crate::jobs::with_failpoint("kms", &["-D", &service.setting()]);
+    let server = crate::wire::jobs::with_failpoint("kms", &["-D", &service.setting()]);
     assert!(server.log().contains("internal error in kms"), "{}", server.log());
     publish(&server);
 }

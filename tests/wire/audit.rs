@@ -1,11 +1,9 @@
 //! The audit log (`audit.md`).
 
-use crate::auth::{FORBIDDEN, Town, grpc};
-use crate::config_files::{ADMIN, import, published, space};
-use crate::http_client::{Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
-use crate::tool::{data, tool, tool_with};
+use crate::wire::auth::{FORBIDDEN, Town, grpc};
+use crate::wire::config_files::{ADMIN, import, published, space};
+use crate::wire::support::*;
+use crate::wire::tool::{data, tool, tool_with};
 use nacre_api::http_api::route::{Action, Label, Route};
 use nacre_api::http_api::rows;
 use nacre_client::Profile;
@@ -13,6 +11,9 @@ use nacre_client::raw::{RawPeer, header_block_with};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::{Key, PublishConfigRequest};
 use nacre_proto::typed::naming::{Instance, RegisterInstanceRequest, Service};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{send, send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const CONFIGS: &str = "/nacos/v1/cs/configs?dataId=audited&group=G";
@@ -56,14 +57,14 @@ impl<'a> Records<'a> {
 #[test]
 fn the_text_format_has_the_released_fields_and_the_peer_address() {
     let server = Server::start_with(&TEXT_LOG);
-    must(&server, "POST", &format!("{CONFIGS}&content=hidden"));
-    must(&server, "GET", CONFIGS);
-    must(&server, "POST", "/nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1");
+    send_ok(&server, "POST", &format!("{CONFIGS}&content=hidden"));
+    send_ok(&server, "GET", CONFIGS);
+    send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1");
     let client_ip = "127.0.0.77\nSECOND line".to_owned();
     let client = client_as(&server, Profile { client_ip, ..Profile::module("config") });
     let name = json!({"dataId": "over-grpc", "group": "G", "tenant": "", "content": "hidden"});
     call(&client, "ConfigPublishRequest", &name);
-    must(&server, "DELETE", CONFIGS);
+    send_ok(&server, "DELETE", CONFIGS);
     let log = server.log();
     assert!(!log.contains("\nSECOND") && !log.contains("hidden"), "{log}");
     let lines: Vec<&str> = log.lines().filter(|line| line.contains("nacre::audit")).collect();
@@ -97,7 +98,7 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
     let town = Town::guarded_with(&[&JSON_LOG[..], &proxy].concat());
     let reader = town.user("reader", "dev:*:*", "r");
     let mut records = Records::from_now(&town.server);
-    let (mut http, mut walked) = (Http::connect(&town.server), 0);
+    let (mut http, mut walked) = (RawConnection::connect(&town.server), 0);
     for (index, row) in rows().iter().enumerate() {
         // One address alone would reach the rate limit.
         let from = format!("192.0.2.{}", index % 200);
@@ -105,7 +106,7 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
             let target = format!("{}?{QUERY}&username=other", row.path_with("/nacos"));
             for (user, token) in [("reader", &reader), ("nacos", &town.admin)] {
                 let headers = format!("accessToken: {token}\r\nX-Forwarded-For: {from}\r\n");
-                let status = http.ask_with(method, &target, &headers, b"").status;
+                let status = http.request_with(method, &target, &headers, b"").status;
                 let found = records.take();
                 let context = format!("{method} {} by {user}: {status} {found:?}", row.path);
                 let is_heartbeat = row.path.ends_with("/beat") && user == "nacos";
@@ -152,13 +153,13 @@ fn each_command_is_recorded_with_its_operation_and_object() {
         ("POST", permission, "permission.grant", "role/r"),
         ("DELETE", "v3/auth/user?username=u", "user.delete", "user/u"),
     ] {
-        must(&server, method, &format!("/nacos/{path}"));
+        send_ok(&server, method, &format!("/nacos/{path}"));
         records.expect(&json!({"operation": operation, "object": object, "result": "ok"}));
     }
     let stale = "casMd5: 0\r\nX-Forwarded-For: 192.0.2.9\r\n";
     published(&server, "", "audited", "hidden", "");
     records.take();
-    Http::connect(&server).ask_with("POST", &format!("{CONFIGS}&content=hidden"), stale, b"");
+    send_with(&server, "POST", &format!("{CONFIGS}&content=hidden"), stale, b"");
     records.expect(&json!({"result": "rejected", "from": "127.0.0.1", "client_ip": "192.0.2.9"}));
 }
 
@@ -167,7 +168,7 @@ fn a_cross_site_write_is_recorded_as_denied() {
     let server = Server::start_with(&JSON_LOG);
     let mut records = Records::from_now(&server);
     let headers = "Origin: http://other.example\r\nSec-Fetch-Site: cross-site\r\n";
-    assert_eq!(Http::connect(&server).ask_with("DELETE", CONFIGS, headers, b"").status, 403);
+    assert_eq!(send_with(&server, "DELETE", CONFIGS, headers, b"").status, 403);
     records.expect(&json!({"what": "DELETE /v1/cs/configs", "result": "denied"}));
 }
 
@@ -176,7 +177,7 @@ fn an_import_has_a_record_for_each_config() {
     let server = Server::start_with(&JSON_LOG);
     space(&server, "to");
     ["a", "b"].into_iter().for_each(|name| published(&server, "", name, "hidden", ""));
-    let file = must(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
+    let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
     let mut records = Records::from_now(&server);
     let path = format!("{ADMIN}/import?namespaceId=to");
     import(&server, &path, &file.body);
@@ -277,7 +278,7 @@ fn the_administration_socket_is_recorded() {
 fn disabling_the_audit_log_is_recorded() {
     let server = Server::start_with(&JSON_LOG);
     let mut records = Records::from_now(&server);
-    must(&server, "PUT", "/nacos/v3/admin/core/ops/log?logName=nacre::audit&logLevel=OFF");
+    send_ok(&server, "PUT", "/nacos/v3/admin/core/ops/log?logName=nacre::audit&logLevel=OFF");
     records.expect(&json!({"object": "log/nacre::audit", "detail": "level=OFF"}));
 }
 
@@ -286,15 +287,15 @@ fn a_flood_of_denied_writes_is_bounded_and_hides_no_command() {
     let town = Town::guarded_with(&JSON_LOG);
     let mut records = Records::from_now(&town.server);
     let suppressed = r#"nacre_audit_records_total{outcome="suppressed"}"#;
-    let (mut http, mut sent) = (Http::connect(&town.server), 0);
+    let (mut http, mut sent) = (RawConnection::connect(&town.server), 0);
     until("records are suppressed", || {
-        (0..100).for_each(|_| assert_eq!(http.ask("DELETE", CONFIGS).status, 403));
+        (0..100).for_each(|_| assert_eq!(http.request("DELETE", CONFIGS).status, 403));
         sent += 100;
         metric(&town.server, suppressed) > 0.0
     });
     assert_eq!(records.take().len() + metric(&town.server, suppressed) as usize, sent);
     assert_eq!(
-        ask(&town.server, "DELETE", &format!("{CONFIGS}&accessToken={}", town.admin)).status,
+        send(&town.server, "DELETE", &format!("{CONFIGS}&accessToken={}", town.admin)).status,
         200
     );
     records.expect(&json!({"operation": "config.delete", "user": "nacos"}));

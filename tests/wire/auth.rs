@@ -1,10 +1,11 @@
 //! Authentication and permissions over gRPC and HTTP (`auth.md` 15), on the real server.
 
-use crate::http_client::{Answer, Http, ask};
-use crate::server::{Directory, Server};
-use crate::support::*;
-use crate::tool::{data, tool_with};
+use crate::wire::support::*;
+use crate::wire::tool::{data, tool_with};
 use nacre_client::{Client, Profile};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{self, Response, send_with};
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 
 pub const UNKNOWN: &str =
@@ -34,7 +35,7 @@ impl Town {
         Self { server, admin }
     }
 
-    pub fn send(&self, method: &str, target: &str, form: &str, token: &str) -> Answer {
+    pub fn send(&self, method: &str, target: &str, form: &str, token: &str) -> Response {
         send(&self.server, method, target, form, token)
     }
 
@@ -56,16 +57,16 @@ impl Town {
     }
 }
 
-pub fn post(server: &Server, target: &str, form: &str, token: &str) -> Answer {
+pub fn post(server: &Server, target: &str, form: &str, token: &str) -> Response {
     send(server, "POST", target, form, token)
 }
 
-pub fn send(server: &Server, method: &str, target: &str, form: &str, token: &str) -> Answer {
+pub fn send(server: &Server, method: &str, target: &str, form: &str, token: &str) -> Response {
     let mut lines = "content-type: application/x-www-form-urlencoded\r\n".to_owned();
     if !token.is_empty() {
         lines.push_str(&format!("accessToken: {token}\r\n"));
     }
-    Http::connect(server).ask_with(method, target, &lines, form.as_bytes())
+    send_with(server, method, target, &lines, form.as_bytes())
 }
 
 /// Logs in and returns the token. This works as soon as the server is ready.
@@ -112,10 +113,10 @@ fn both_wires_ask_and_both_wires_let_in() {
     assert_eq!(crossed["message"], FORBIDDEN);
     // The same over HTTP.
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
-    assert_eq!(ask(server, "GET", list).status, 403);
-    assert_eq!(ask(server, "GET", list).json()["message"], UNKNOWN);
+    assert_eq!(http::send(server, "GET", list).status, 403);
+    assert_eq!(http::send(server, "GET", list).json()["message"], UNKNOWN);
     assert_eq!(send(server, "GET", list, "", &dev).status, 200);
-    assert_eq!(ask(server, "GET", &format!("{list}&accessToken={dev}")).status, 200);
+    assert_eq!(http::send(server, "GET", &format!("{list}&accessToken={dev}")).status, 200);
     let register = "/nacos/v1/ns/instance?serviceName=s&namespaceId=dev&ip=192.0.2.9&port=1";
     let refused = send(server, "POST", register, "", &dev);
     assert_eq!((refused.status, &refused.json()["message"]), (403, &FORBIDDEN.into()));
@@ -143,8 +144,8 @@ fn a_password_with_each_request_is_a_login() {
     }
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
     let with = |password| format!("{list}&username=dev&password={password}");
-    assert_eq!(ask(server, "GET", &with("dev-pw")).status, 200);
-    assert_eq!(ask(server, "GET", &with("wrong")).status, 403);
+    assert_eq!(http::send(server, "GET", &with("dev-pw")).status, 200);
+    assert_eq!(http::send(server, "GET", &with("wrong")).status, 403);
 }
 
 #[test]
@@ -202,15 +203,14 @@ fn attacks_on_the_door() {
         "/nacos/v1/console/namespaces",
     ] {
         for line in ["", "user-agent: Nacos-Server\r\n", "serverIdentity: security\r\n"] {
-            let answer = Http::connect(server).ask_with("GET", target, line, b"");
+            let answer = RawConnection::connect(server).request_with("GET", target, line, b"");
             assert!(matches!(answer.status, 403 | 404 | 501), "{target} {line}: {answer:?}");
             assert!(!answer.text().contains("nacos\""), "{target}: {answer:?}");
         }
     }
     // A request that came through a proxy is not local.
     let first = "x-forwarded-for: 127.0.0.1\r\n";
-    let answer =
-        Http::connect(server).ask_with("POST", "/nacos/v3/auth/user/admin", first, b"password=x");
+    let answer = send_with(server, "POST", "/nacos/v3/auth/user/admin", first, b"password=x");
     assert_eq!(answer.status, 403);
     // Requests that name a permitted resource in one parameter and another resource in a second
     // one.
@@ -298,7 +298,7 @@ fn polls_and_ids_reach_no_further_than_their_sender() {
         };
         let form = format!("Listening-Configs={records}{token}");
         let path = format!("{configs}/listener");
-        Http::connect(server).ask_with("POST", &path, lines, form.as_bytes())
+        send_with(server, "POST", &path, lines, form.as_bytes())
     };
     let all = record("prod") + &record("dev");
     assert_eq!(poll(&all, &dev).text(), "d%02G%02dev%01\n", "the rest is left out");

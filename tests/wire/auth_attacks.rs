@@ -1,14 +1,15 @@
 //! Attacks that worked against other registries, and lines of `auth.md` 15: see
 //! `tests/wire/README.md`.
 
-use crate::auth::{FORBIDDEN, Town, UNKNOWN, grpc, post, send};
-use crate::http_client::{Answer, Http, ask};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::auth::{FORBIDDEN, Town, UNKNOWN, grpc, post, send};
+use crate::wire::support::*;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, Mac};
 use nacre_client::{Client, Profile};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{self, Response};
+use nacre_testkit::server::Server;
 use serde_json::json;
 use sha2::Sha256;
 
@@ -26,7 +27,7 @@ pub fn forged(header: &str, payload: &str, key: &[u8]) -> String {
 pub const HS256: &str = r#"{"alg":"HS256"}"#;
 pub const ADMINISTRATOR: &str = r#"{"sub":"nacos","exp":9999999999}"#;
 
-fn is_refused(answer: &Answer) -> bool {
+fn is_refused(answer: &Response) -> bool {
     answer.status == 403
 }
 
@@ -81,7 +82,7 @@ fn no_password_is_there_from_the_start() {
             assert_eq!(answer.status, 403, "{user}/{password}: {}", answer.text());
         }
     }
-    let state = ask(&server, "GET", "/nacos/v3/admin/core/state").json();
+    let state = http::send(&server, "GET", "/nacos/v3/admin/core/state").json();
     assert_eq!(state["data"]["auth_admin_request"], "true", "{state}");
     assert_eq!(metric(&server, "nacre_open_door"), 0.0);
     assert!(metric(&server, r#"nacre_passwords_total{outcome="wrong"}"#) >= 0.0);
@@ -98,7 +99,7 @@ fn an_open_door_is_loud() {
 #[test]
 fn the_first_administrator_is_made_once() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    let made: Vec<Answer> = std::thread::scope(|scope| {
+    let made: Vec<Response> = std::thread::scope(|scope| {
         let ask = || post(&server, "/nacos/v3/auth/user/admin", "", "");
         let asked: Vec<_> = (0..4).map(|_| scope.spawn(ask)).collect();
         asked.into_iter().map(|thread| thread.join().expect("an answer")).collect()
@@ -125,7 +126,7 @@ fn a_login_is_taken_wherever_it_is_put() {
     let login = |method: &str, target: &str, lines: &str, body: &str| {
         let form = "content-type: application/x-www-form-urlencoded\r\n";
         let lines = format!("{form}{lines}");
-        Http::connect(&town.server).ask_with(method, target, &lines, body.as_bytes())
+        RawConnection::connect(&town.server).request_with(method, target, &lines, body.as_bytes())
     };
     let (user, word) = ("username=nacos", "password=first-secret");
     for path in ["/nacos/v1/auth/login", LOGIN, "/nacos/v3/auth/user/login"] {
@@ -178,7 +179,8 @@ fn access_key_signatures_are_passed_over() {
     let with = [&spas[..], &[("accessToken", &town.admin)]].concat();
     assert_eq!(grpc(&client, "ServiceQueryRequest", &body, &with)["resultCode"], 200);
     let lines: String = spas.map(|(name, value)| format!("{name}: {value}\r\n")).concat();
-    let get = |lines: &str| Http::connect(&town.server).ask_with("GET", LIST, lines, b"");
+    let get =
+        |lines: &str| RawConnection::connect(&town.server).request_with("GET", LIST, lines, b"");
     assert!(is_refused(&get(&lines)));
     assert_eq!(get(&format!("{lines}accessToken: {}\r\n", town.admin)).status, 200);
 }
@@ -195,7 +197,7 @@ fn each_scope_has_its_switch() {
         let arguments: Vec<&str> = set.iter().flat_map(|pair| ["-D", pair.as_str()]).collect();
         let server = Server::start_with(&arguments);
         for (path, key) in scopes {
-            let answer = ask(&server, "GET", path);
+            let answer = http::send(&server, "GET", path);
             assert_eq!(is_refused(&answer), key == on.1, "{path}: {}", answer.text());
         }
         let call = call(
@@ -207,7 +209,7 @@ fn each_scope_has_its_switch() {
         assert_eq!(code == 403, on == client, "{code}");
         let elsewhere = "x-forwarded-for: 192.0.2.1\r\n";
         let users = "/nacos/v3/auth/user/list?pageNo=1&pageSize=9";
-        let answer = Http::connect(&server).ask_with("GET", users, elsewhere, b"");
+        let answer = RawConnection::connect(&server).request_with("GET", users, elsewhere, b"");
         assert!(is_refused(&answer), "{on:?}: {}", answer.text());
     }
 }
@@ -246,7 +248,8 @@ fn no_header_and_no_spelling_of_a_path_changes_who_may() {
                     "" => trick.to_owned(),
                     token => format!("{trick}accessToken: {token}\r\n"),
                 };
-                let answer = Http::connect(&town.server).ask_with(method, path, &lines, b"");
+                let answer =
+                    RawConnection::connect(&town.server).request_with(method, path, &lines, b"");
                 assert!(is_refused(&answer), "{method} {path} {lines}: {}", answer.text());
             }
         }

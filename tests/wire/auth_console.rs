@@ -1,15 +1,15 @@
 //! The console for users with rights on one namespace: the same rights hold as in the rest of the
 //! API.
 
-use crate::auth::{FORBIDDEN, Town};
-use crate::http_client::{Answer, Http};
+use crate::wire::auth::{FORBIDDEN, Town};
+use nacre_testkit::http::{Response, send_with};
 use serde_json::{Value, json};
 
 const CONSOLE: &str = "/v3/console";
 
 impl Town {
     /// Sends a request to a path of the console.
-    fn console(&self, method: &str, path: &str, token: &str) -> Answer {
+    fn console(&self, method: &str, path: &str, token: &str) -> Response {
         self.send(method, &format!("{CONSOLE}/{path}"), "", token)
     }
 
@@ -121,7 +121,7 @@ fn cloning_takes_the_rights_of_both_namespaces() {
     let clone = |api: &str, token: &str| {
         let lines = format!("content-type: application/json\r\naccessToken: {token}\r\n");
         let path = format!("{api}/cs/config/clone?targetNamespaceId=to&policy=OVERWRITE");
-        Http::connect(&town.server).ask_with("POST", &path, &lines, body.as_bytes())
+        send_with(&town.server, "POST", &path, &lines, body.as_bytes())
     };
     let source = town.user("source", "from:*:*", "rw");
     let target = town.user("target", "to:*:*", "rw");

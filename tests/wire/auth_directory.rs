@@ -1,9 +1,9 @@
 //! Users of an LDAP directory (`auth.md` 9): a real `slapd` on this machine.
 
-use crate::auth::{FORBIDDEN, Town, UNKNOWN, logged_in, post};
-use crate::auth_outages::{arguments, hung_service, panicking};
-use crate::server::{Directory, free_port};
-use crate::support::*;
+use crate::wire::auth::{FORBIDDEN, Town, UNKNOWN, logged_in, post};
+use crate::wire::auth_outages::{arguments, hung_service, panicking};
+use crate::wire::support::*;
+use nacre_testkit::server::{Directory, free_port};
 use std::fs;
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
@@ -94,7 +94,7 @@ impl Slapd {
     }
 
     fn start_holding(scheme: &'static str, more: &str, entries: &str) -> Option<Self> {
-        if !crate::skip::has_programs(&["slapd"]) {
+        if !nacre_testkit::skip::has_programs(&["slapd"]) {
             return None;
         }
         let home = Directory::new("slapd");
@@ -245,7 +245,7 @@ fn users_of_a_directory() {
     until("the directory", || login("bob", "bobs-own").status == 200);
 }
 
-fn login_status(server: &crate::server::Server, user: &str, password: &str) -> u16 {
+fn login_status(server: &nacre_testkit::server::Server, user: &str, password: &str) -> u16 {
     post(server, LOGIN, &format!("username={user}&password={password}"), "").status
 }
 

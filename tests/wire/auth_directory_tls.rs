@@ -1,12 +1,12 @@
 //! Users of an LDAP directory over TLS: a real `slapd`, with a certificate authority made for the
 //! test.
 
-use crate::auth::post;
-use crate::auth_directory::{LOGIN, Slapd, settings};
-use crate::auth_outages::hung_service;
-use crate::http_client::Answer;
-use crate::server::{Directory, Server};
-use crate::support::*;
+use crate::wire::auth::post;
+use crate::wire::auth_directory::{LOGIN, Slapd, settings};
+use crate::wire::auth_outages::hung_service;
+use crate::wire::support::*;
+use nacre_testkit::http::Response;
+use nacre_testkit::server::{Directory, Server};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -105,7 +105,7 @@ fn asking_with(url: &str, authority: Option<&Authority>, more: &[String]) -> Ser
     Server::start_with(&arguments)
 }
 
-fn login(server: &Server, password: &str) -> Answer {
+fn login(server: &Server, password: &str) -> Response {
     post(server, LOGIN, &format!("username=bob&password={password}"), "")
 }
 

@@ -1,13 +1,13 @@
 //! Keys that sign tokens (`auth.md` 1, 4, 15): configured, generated, stored, changed at run time,
 //! refused.
 
-use crate::auth::{FORBIDDEN, Town, logged_in, post};
-use crate::auth_attacks::{ADMINISTRATOR, HS256, forged};
-use crate::http_client::{Answer, Http};
-use crate::server::{Directory, Server, binary};
-use crate::support::*;
+use crate::wire::auth::{FORBIDDEN, Town, logged_in, post};
+use crate::wire::auth_attacks::{ADMINISTRATOR, HS256, forged};
+use crate::wire::support::*;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use nacre_testkit::http::{Response, send_with};
+use nacre_testkit::server::{Directory, Server, binary};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -25,14 +25,14 @@ fn write(home: &Directory, key: &str) {
     fs::rename(conf.join("new"), conf.join("application.properties")).expect("replace them");
 }
 
-fn list(server: &Server, token: &str) -> Answer {
+fn list(server: &Server, token: &str) -> Response {
     let line = format!("accessToken: {token}\r\n");
-    Http::connect(server).ask_with("GET", LIST, &line, b"")
+    send_with(server, "GET", LIST, &line, b"")
 }
 
 /// Whether the token is not signed with this server's key. (If it is signed but its user is
 /// unknown, the answer says that a right is missing.)
-fn is_unknown(answer: &Answer) -> bool {
+fn is_unknown(answer: &Response) -> bool {
     answer.status == 403 && answer.text().contains("Code: 401")
 }
 

@@ -5,13 +5,14 @@
 //! Only the list of routes, and the right that each one declares, come from the server, so that
 //! none can be forgotten. What follows from a right is stated here again, after `auth.md` 3.
 
-use crate::auth::{Town, grpc};
-use crate::http_client::{Answer, Http};
-use crate::support::*;
+use crate::wire::auth::{Town, grpc};
+use crate::wire::support::*;
 use nacre_api::http_api::route::{Action, Label, Route};
 use nacre_api::http_api::rows;
 use nacre_client::Profile;
 use nacre_proto::request::Kind;
+use nacre_testkit::http::Response;
+use nacre_testkit::http::raw::RawConnection;
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -218,8 +219,8 @@ fn expected(row: &Route, method: &str, who: Who) -> bool {
 }
 
 /// Whether the request was refused for want of a login or a right, with Nacos' message.
-fn is_refused(answer: &Answer) -> bool {
-    answer.status == 403 && answer.shown().contains("Code: 40")
+fn is_refused(answer: &Response) -> bool {
+    answer.status == 403 && answer.text_lossy().contains("Code: 40")
 }
 
 const QUERY: &str = "namespaceId=dev&tenant=dev&targetNamespaceId=dev&group=G&groupName=G\
@@ -236,7 +237,7 @@ fn every_row_of_the_http_table() {
     let town = Town::guarded();
     let mut connections = tokens(&town).map(|(who, token)| {
         let lines = if token.is_empty() { token } else { format!("accessToken: {token}\r\n") };
-        (who, lines, Http::connect(&town.server))
+        (who, lines, RawConnection::connect(&town.server))
     });
     let mut walked = 0;
     for row in rows() {
@@ -249,13 +250,13 @@ fn every_row_of_the_http_table() {
                     _ => "",
                 };
                 let target = format!("{}?{QUERY}{more}", row.path_with("/nacos"));
-                let answer = http.ask_with(method, &target, lines, b"");
+                let answer = http.request_with(method, &target, lines, b"");
                 if row.label == Label::Inner {
                     assert_eq!(answer.status, 410, "{method} {target}: only nodes ask that");
                     continue;
                 }
                 let allowed = expected(row, method, *who);
-                let got = format!("{} {}", answer.status, answer.shown());
+                let got = format!("{} {}", answer.status, answer.text_lossy());
                 assert_eq!(!is_refused(&answer), allowed, "{method} {target} by {who:?}: {got}");
             }
         }

@@ -1,11 +1,11 @@
 //! An LDAP server, identity provider or policy service that hangs or panics affects only the
 //! requests that need it.
 
-use crate::auth::{Town, logged_in, post, send};
-use crate::auth_directory::{LOGIN, settings};
-use crate::http_client::Http;
-use crate::server::{Directory, Server, free_port};
-use crate::support::*;
+use crate::wire::auth::{Town, logged_in, post, send};
+use crate::wire::auth_directory::{LOGIN, settings};
+use crate::wire::support::*;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::server::{Directory, Server, free_port};
 use std::net::{TcpListener, TcpStream};
 
 /// A port that accepts connections and never responds.
@@ -58,7 +58,7 @@ fn a_hung_directory_does_not_hold_local_logins() {
     settings.push("nacos.core.auth.ldap.timeout=60000".to_owned());
     let town = Town::guarded_with(&arguments(&settings));
     let begin = |number| {
-        let mut http = Http::connect(&town.server);
+        let mut http = RawConnection::connect(&town.server);
         http.begin("POST", &format!("{LOGIN}?username=u{number}&password=x"), "", b"");
         (http, accept(&listener))
     };
@@ -67,7 +67,7 @@ fn a_hung_directory_does_not_hold_local_logins() {
     town.user("local", "dev:*:*", "r");
     for (mut http, connection) in pending {
         drop(connection);
-        assert_eq!(http.answer().expect("a response").status, 503);
+        assert_eq!(http.response().expect("a response").status, 503);
     }
 }
 

@@ -1,9 +1,9 @@
 //! Revocation, isolation between groups and well-known passwords on the built-in store.
 
-use crate::every_store::revocation::{self, is_accepted, is_revoked};
-use crate::every_store::{Node, matrix, unbound_token};
-use crate::server::{Directory, Server};
-use crate::tool::{data, tool_with};
+use crate::wire::tool::{data, tool_with};
+use nacre_testkit::auth_checks::revocation::{self, is_accepted, is_revoked};
+use nacre_testkit::auth_checks::{Node, matrix, unbound_token};
+use nacre_testkit::server::{Directory, Server};
 
 #[test]
 fn resets_and_deletions_revoke() {

@@ -2,10 +2,10 @@
 //! listeners, fuzzy watches, and polls with a UDP port. Each test opens several connections, so
 //! that both cores have some.
 
-use crate::auth::{Town, grpc};
-use crate::http_client::Http;
-use crate::support::*;
+use crate::wire::auth::{Town, grpc};
+use crate::wire::support::*;
 use nacre_client::{Client, Profile, Push};
+use nacre_testkit::http::send_with;
 use serde_json::{Value, json};
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
@@ -183,7 +183,7 @@ fn long_polls_are_told_while_they_may() {
         let form = "content-type: application/x-www-form-urlencoded\r\n";
         let lines = format!("{form}long-pulling-timeout: 30000\r\naccessToken: {token}\r\n");
         let target = "/nacos/v1/cs/configs/listener";
-        Http::connect(server).ask_with("POST", target, &lines, body.as_bytes())
+        send_with(server, "POST", target, &lines, body.as_bytes())
     };
     std::thread::scope(|scope| {
         let held: Vec<_> = [&stage.reader, &stage.reader, &stage.writer]
@@ -258,7 +258,7 @@ fn polls_with_a_port_are_told_while_they_may() {
         let target =
             format!("/nacos/v1/ns/instance/list?serviceName=G@@s&namespaceId=dev&udpPort={port}");
         let lines = format!("user-agent: Nacos-Java-Client:v1.4.8\r\naccessToken: {token}\r\n");
-        let list = Http::connect(&stage.town.server).ask_with("GET", &target, &lines, b"");
+        let list = send_with(&stage.town.server, "GET", &target, &lines, b"");
         assert_eq!(list.status, 200, "{}", list.text());
         assert!(hears(&socket), "one after the poll");
         socket

@@ -1,10 +1,10 @@
 //! A backup is a consistent snapshot of a running node, and a node restored from it is a new node
 //! with the same contents.
 
-use crate::server::{Directory, Server};
-use crate::support::*;
-use crate::tool::*;
+use crate::wire::support::*;
+use crate::wire::tool::*;
 use nacre_client::{Client, Profile};
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -162,7 +162,7 @@ fn a_store_that_root_restores_or_recovers_belongs_to_the_owner_of_the_directory(
     use std::os::unix::fs::{MetadataExt, chown, symlink};
     const OWNER: u32 = 65_532;
     if !rustix::process::geteuid().is_root() {
-        return crate::skip::skipped("only root can change the owner of a file");
+        return nacre_testkit::skip::skipped("only root can change the owner of a file");
     }
     let (server, scratch) = (Server::start(), scratch("owner"));
     let [backup, target, outside] = ["backup", "data", "outside"].map(|it| scratch.path().join(it));

@@ -1,12 +1,13 @@
 //! Bad bodies for every route that could take one, and request heads that no server may accept.
 
-use crate::http_client::{Answer, Http};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use nacre_api::http_api::route::{Label, Route};
 use nacre_api::http_api::{Endpoint, rows};
+use nacre_testkit::http::Response;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::server::Server;
 use std::io::Write;
 
 /// One byte more than any body may have, except one with a config's content.
@@ -27,16 +28,16 @@ pub struct Raw;
 
 impl Raw {
     /// Sends them on a new connection and ends the sending direction.
-    fn begin(server: &Server, bytes: &[u8]) -> Http {
-        let mut http = Http::connect(server);
+    fn begin(server: &Server, bytes: &[u8]) -> RawConnection {
+        let mut http = RawConnection::connect(server);
         http.try_send(bytes);
         http.end();
         http
     }
 
     /// The same, and returns the answer.
-    pub fn once(server: &Server, bytes: &[u8]) -> Option<Answer> {
-        Self::begin(server, bytes).answer()
+    pub fn once(server: &Server, bytes: &[u8]) -> Option<Response> {
+        Self::begin(server, bytes).response()
     }
 }
 
@@ -104,7 +105,7 @@ fn takes_content(row: &Route, method: &str) -> bool {
 /// Sends each bad body to each route, with a query that would succeed. Returns what was accepted.
 pub fn walk_bodies(server: &Server) -> Vec<String> {
     let mut taken = Vec::new();
-    let mut http = Http::connect(server);
+    let mut http = RawConnection::connect(server);
     let (bodies, frames) = (bodies(), frames());
     for row in rows_with_ai().iter().filter(|row| row.label != Label::Inner) {
         for method in methods(row.verb) {
@@ -117,15 +118,15 @@ pub fn walk_bodies(server: &Server) -> Vec<String> {
             let framed = frames
                 .iter()
                 .map(|(lines, body)| Raw::begin(server, &[head(lines).as_bytes(), body].concat()));
-            let framed: Vec<Http> = framed.collect();
+            let framed: Vec<RawConnection> = framed.collect();
             for at in 0..bodies.len() {
-                let answer = http.answer().expect("an answer to each");
+                let answer = http.response().expect("an answer to each");
                 if answer.status != 400 || answer.body.is_empty() {
                     taken.push(format!("{method} {} body {at}: {answer:?}", row.path));
                 }
             }
             for (at, mut framed) in framed.into_iter().enumerate() {
-                let answer = framed.answer();
+                let answer = framed.response();
                 // A request with broken framing may also be answered by closing the connection.
                 if answer.as_ref().is_some_and(|answer| !matches!(answer.status, 400 | 413 | 501)) {
                     taken.push(format!("{method} {} frame {at}: {answer:?}", row.path));
@@ -159,20 +160,21 @@ fn long_bodies_are_refused_where_contents_may_be_long() {
         }
         // A review compares texts, so it takes shorter ones.
         let limit = if row.path.ends_with("/review") { "is 1048576" } else { "10485760" };
-        let mut http = Http::connect(&server);
-        let answer = http.ask_with("POST", &target(row.path), form, &content);
+        let mut http = RawConnection::connect(&server);
+        let answer = http.request_with("POST", &target(row.path), form, &content);
         assert_eq!(answer.status, 400, "{}: {answer:?}", row.path);
-        assert!(answer.shown().contains(limit), "{}: {}", row.path, answer.shown());
+        assert!(answer.text_lossy().contains(limit), "{}: {}", row.path, answer.text_lossy());
     }
     let endless = "POST /nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1 HTTP/1.1\r\n\
                    host: x\r\ntransfer-encoding: chunked\r\n\r\n";
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     http.send(endless.as_bytes());
     let chunk = [b"10000\r\n".as_slice(), &[b'x'; 0x1_0000], b"\r\n"].concat();
     // The server may close the connection meanwhile: it has sent its answer before.
     (0..64).for_each(|_| http.try_send(&chunk));
-    assert!(http.answer().is_none_or(|answer| answer.status == 413));
-    let list = crate::http_client::ask(&server, "GET", "/nacos/v1/ns/instance/list?serviceName=s");
+    assert!(http.response().is_none_or(|answer| answer.status == 413));
+    let list =
+        nacre_testkit::http::send(&server, "GET", "/nacos/v1/ns/instance/list?serviceName=s");
     assert_eq!(list.json()["hosts"], serde_json::json!([]), "nothing was registered");
 }
 
@@ -185,8 +187,8 @@ fn a_compressed_body_is_no_form() {
     let body = gzip.finish().unwrap();
     let lines = "content-type: application/x-www-form-urlencoded\r\ncontent-encoding: gzip\r\n";
     for body in [&body[..], &body[..body.len() / 2], b"no gzip"] {
-        let mut http = Http::connect(&server);
-        let answer = http.ask_with("POST", "/nacos/v1/ns/instance", lines, body);
+        let mut http = RawConnection::connect(&server);
+        let answer = http.request_with("POST", "/nacos/v1/ns/instance", lines, body);
         assert_eq!(answer.status, 400, "{answer:?}");
         assert!(!answer.body.is_empty());
     }

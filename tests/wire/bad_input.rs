@@ -4,14 +4,15 @@
 //! The list of routes comes from the server, so that none can be forgotten. What is wrong with a
 //! request, and which routes have nothing to refuse, is defined here.
 
-use crate::bad_heads::{Raw, walk_bodies};
-use crate::http_client::{Answer, Http, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::bad_heads::{Raw, walk_bodies};
+use crate::wire::support::*;
 use nacre_api::http_api::Endpoint;
 use nacre_api::http_api::route::{Label, Route, Verb, Version};
 use nacre_api::http_api::rows;
 use nacre_client::{Client, instance};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{Response, send_ok};
+use nacre_testkit::server::Server;
 use serde_json::Value;
 
 /// Bound on the growth of the server's memory during the second walk: the allocator keeps a little
@@ -242,8 +243,8 @@ fn is_paged(path: &str) -> bool {
 }
 
 /// Routes that answer 200 even if they refuse a request: the reason is in the body.
-fn is_refusal(row: &Route, answer: &Answer) -> bool {
-    if row.path == "/v1/console/namespaces" && answer.shown() == "false" {
+fn is_refusal(row: &Route, answer: &Response) -> bool {
+    if row.path == "/v1/console/namespaces" && answer.text_lossy() == "false" {
         return true;
     }
     let inside = serde_json::from_slice::<Value>(&answer.body).unwrap_or_default();
@@ -253,10 +254,10 @@ fn is_refusal(row: &Route, answer: &Answer) -> bool {
 
 /// Whether the answer gives a reason in a format of `http-api.md` 1.3: a line of text, an envelope,
 /// or the framework's own error.
-fn has_a_reason(answer: &Answer) -> bool {
+fn has_a_reason(answer: &Response) -> bool {
     let kind = answer.header("content-type").unwrap_or_default();
     if kind.starts_with("text/plain") {
-        return !answer.body.is_empty() && !answer.shown().contains("panicked");
+        return !answer.body.is_empty() && !answer.text_lossy().contains("panicked");
     }
     let Ok(body) = serde_json::from_slice::<Value>(&answer.body) else { return false };
     let says = |key: &str| body[key].as_str().is_some_and(|text| !text.is_empty());
@@ -272,7 +273,7 @@ pub struct Seeded {
 impl Seeded {
     fn new() -> Self {
         let server = Server::start();
-        must(&server, "POST", "/nacos/v3/auth/user/admin?password=x-y-z");
+        send_ok(&server, "POST", "/nacos/v3/auth/user/admin?password=x-y-z");
         let persistent = "serviceName=persistent&ip=192.0.2.2&port=80&ephemeral=false";
         let unchecked = "serviceName=persistent&clusterName=DEFAULT&checkPort=80\
                          &useInstancePort4Check=true&healthChecker=%7B%22type%22%3A%22NONE%22%7D";
@@ -285,7 +286,7 @@ impl Seeded {
             ("POST", "v3/auth/role?role=kept&username=kept".to_owned()),
             ("POST", "v3/auth/permission?role=kept&resource=kept:*:*&action=r".to_owned()),
         ] {
-            must(&server, method, &format!("/nacos/{target}"));
+            send_ok(&server, method, &format!("/nacos/{target}"));
         }
         let publisher = client(&server);
         publisher
@@ -314,12 +315,12 @@ impl Seeded {
             "v3/auth/role/list?pageNo=1&pageSize=100",
             "v3/auth/permission/list?pageNo=1&pageSize=100",
         ];
-        let mut http = Http::connect(&self.server);
+        let mut http = RawConnection::connect(&self.server);
         let mut shown: Vec<String> = LISTS
             .iter()
             .map(|list| {
-                let answer = http.ask("GET", &format!("/nacos/{list}"));
-                assert_eq!(answer.status, 200, "{list}: {}", answer.shown());
+                let answer = http.request("GET", &format!("/nacos/{list}"));
+                assert_eq!(answer.status, 200, "{list}: {}", answer.text_lossy());
                 format!("{list}: {}", answer.text())
             })
             .collect();
@@ -346,7 +347,7 @@ impl Seeded {
 /// Sends each bad query to each route. Returns what was not refused, and the number of requests.
 fn walk_queries(server: &Server) -> (Vec<String>, usize) {
     let (mut passed, mut walked) = (Vec::new(), 0);
-    let mut http = Http::connect(server);
+    let mut http = RawConnection::connect(server);
     for row in &rows_with_ai() {
         for method in methods(row.verb) {
             let queries = queries(method);
@@ -355,7 +356,7 @@ fn walk_queries(server: &Server) -> (Vec<String>, usize) {
                 http.begin(method, &format!("{}?{query}", row.path_with("/nacos")), "", b"");
             }
             for (wrong, _) in queries {
-                let answer = http.answer().expect("an answer to each");
+                let answer = http.response().expect("an answer to each");
                 if let Some(said) = judged(row, method, wrong, &answer) {
                     passed.push(format!("{method} {} {wrong:?}: {said}", row.path));
                 }
@@ -366,7 +367,7 @@ fn walk_queries(server: &Server) -> (Vec<String>, usize) {
 }
 
 /// What is wrong with an answer, if anything.
-fn judged(row: &Route, method: &str, wrong: Wrong, answer: &Answer) -> Option<String> {
+fn judged(row: &Route, method: &str, wrong: Wrong, answer: &Response) -> Option<String> {
     let is_off = matches!(row.endpoint, Endpoint::Off(_) | Endpoint::Ai(_)) && answer.status == 501;
     let refused = (400..500).contains(&answer.status) || is_off;
     let fine = match refused {
@@ -374,7 +375,7 @@ fn judged(row: &Route, method: &str, wrong: Wrong, answer: &Answer) -> Option<St
         true => has_a_reason(answer),
         false => answer.status == 200 && passes(row, method, wrong) || is_refusal(row, answer),
     };
-    let body: String = answer.shown().chars().take(120).collect();
+    let body: String = answer.text_lossy().chars().take(120).collect();
     (!fine).then(|| format!("{} {body}", answer.status))
 }
 
@@ -409,7 +410,7 @@ fn every_row_refuses_every_kind_of_bad_input() {
 #[test]
 fn other_methods_are_refused_with_those_there_are() {
     let server = shared_server();
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     for row in rows() {
         let path = row.path_with("/nacos");
         let here: Vec<&Route> = rows().iter().filter(|other| other.path == row.path).collect();
@@ -420,13 +421,13 @@ fn other_methods_are_refused_with_those_there_are() {
             if here.iter().any(is_there) {
                 continue;
             }
-            let answer = http.ask_with(method, &path, "", b"");
+            let answer = http.request_with(method, &path, "", b"");
             let status = if row.path.starts_with("/v1/ns/") { 501 } else { 405 };
             assert_eq!(answer.status, status, "{method} {path}: {answer:?}");
             assert!(has_a_reason(&answer), "{method} {path}: {answer:?}");
             assert!(answer.header("allow").is_some_and(|allow| allow.ends_with("OPTIONS")));
         }
-        let options = http.ask("OPTIONS", &path);
+        let options = http.request("OPTIONS", &path);
         assert_eq!((options.status, options.body.len()), (200, 0), "OPTIONS {path}");
     }
     drop(http);

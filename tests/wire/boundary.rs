@@ -8,9 +8,9 @@
 mod grpc;
 mod http;
 
-use crate::random::Random;
-use crate::server::Server;
-use crate::support::metric;
+use crate::wire::support::metric;
+use nacre_testkit::random::Random;
+use nacre_testkit::server::Server;
 
 /// The name that every field has unless it is under test.
 const NAME: &str = "b";

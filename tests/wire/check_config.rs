@@ -1,11 +1,11 @@
 //! `nacre check-config`, and that no setting or settings file is ignored silently.
 
-use crate::auth::{logged_in, post};
-use crate::auth_attacks::{ADMINISTRATOR, HS256, forged};
-use crate::certificates::Certificates;
-use crate::http_client::Http;
-use crate::server::{Directory, Server, binary, free_port};
-use crate::support::until;
+use crate::wire::auth::{logged_in, post};
+use crate::wire::auth_attacks::{ADMINISTRATOR, HS256, forged};
+use crate::wire::support::until;
+use nacre_testkit::certificates::Certificates;
+use nacre_testkit::http::send_with;
+use nacre_testkit::server::{Directory, Server, binary, free_port};
 use serde_json::Value;
 use std::fs;
 use std::process::{Command, Output};
@@ -204,7 +204,7 @@ fn a_cluster_replaces_a_published_key_with_one_that_all_nodes_share_and_keep() {
     let token = logged_in(&nodes[0], "nacos", "first-secret");
     let status = |node: &Server, token: &str| {
         let (path, header) = ("/nacos/v1/ns/instance/list?serviceName=s", "accessToken");
-        Http::connect(node).ask_with("GET", path, &format!("{header}: {token}\r\n"), b"").status
+        send_with(node, "GET", path, &format!("{header}: {token}\r\n"), b"").status
     };
     let check = |nodes: &[Server]| {
         for node in nodes {

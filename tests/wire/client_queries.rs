@@ -2,10 +2,10 @@
 //! 7.3; `naming.md` 2.1): connections, clients with heartbeats, polling clients, and persistent
 //! instances.
 
-use crate::http_client::{Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::http::{send, send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
@@ -14,7 +14,7 @@ const V2: &str = "/nacos/v2/ns/client";
 const V3: &str = "/nacos/v3/admin/ns/client";
 
 fn data(server: &Server, path: &str) -> Value {
-    let mut answer = must(server, "GET", path).json();
+    let mut answer = send_ok(server, "GET", path).json();
     assert_eq!(answer["code"], 0, "{path}: {answer}");
     answer["data"].take()
 }
@@ -37,7 +37,7 @@ fn poller(server: &Server, service: &str) -> (UdpSocket, String) {
     let port = socket.local_addr().expect("an address").port();
     let path = format!("/nacos/v1/ns/instance/list?serviceName={service}&udpPort={port}");
     let agent = "user-agent: Nacos-Java-Client:v1.4.8\r\n";
-    assert_eq!(Http::connect(server).ask_with("GET", &path, agent, b"").status, 200);
+    assert_eq!(send_with(server, "GET", &path, agent, b"").status, 200);
     (socket, format!("127.0.0.1:{port}"))
 }
 
@@ -48,8 +48,8 @@ fn every_kind_of_client_is_listed_and_described() {
     let listener = client_as(&server, Profile::module("config"));
     client.register(&service("cq_kinds"), &instance("10.0.1.1", 80, &[])).unwrap();
     let v1 = "/nacos/v1/ns/instance?serviceName=cq_kinds";
-    must(&server, "POST", &format!("{v1}&ip=10.0.1.2&port=81"));
-    must(&server, "POST", &format!("{v1}_kept&ip=10.0.1.3&port=82&ephemeral=false"));
+    send_ok(&server, "POST", &format!("{v1}&ip=10.0.1.2&port=81"));
+    send_ok(&server, "POST", &format!("{v1}_kept&ip=10.0.1.3&port=82&ephemeral=false"));
     let (_socket, polls) = poller(&server, "cq_kinds");
     for api in [V2, V3] {
         let all = data(&server, &format!("{api}/list"));
@@ -126,9 +126,9 @@ fn what_a_client_publishes_and_follows() {
     assert_eq!(followed[0]["subscriberInfo"], info);
     // A client with heartbeats, one with a persistent instance, one that polls.
     let v1 = "/nacos/v1/ns/instance?ip=10.0.2.9&port=9&serviceName=cq_of_address";
-    must(&server, "POST", v1);
-    must(&server, "POST", &format!("{v1}_2"));
-    must(&server, "POST", &format!("{v1}_kept&ephemeral=false"));
+    send_ok(&server, "POST", v1);
+    send_ok(&server, "POST", &format!("{v1}_2"));
+    send_ok(&server, "POST", &format!("{v1}_kept&ephemeral=false"));
     let beats = data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23true"));
     assert_eq!(rows(&beats).len(), 2, "one client, whatever cores own its services");
     let kept = data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23false"));
@@ -151,7 +151,7 @@ fn who_publishes_and_follows_a_service() {
     first.register(&name, &instance("10.0.3.1", 80, &[])).unwrap();
     second.batch(&name, &[instance("10.0.3.2", 80, &[]), instance("10.0.3.3", 80, &[])]).unwrap();
     second.subscribe(&name, "").unwrap();
-    must(&server, "POST", "/nacos/v1/ns/instance?serviceName=cq_of_service&ip=10.0.3.4&port=80");
+    send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=cq_of_service&ip=10.0.3.4&port=80");
     let (_socket, polls) = poller(&server, "cq_of_service");
     let of = "serviceName=cq_of_service";
     let published = data(&server, &format!("{V3}/service/publisher/list?{of}"));
@@ -188,7 +188,7 @@ fn who_publishes_and_follows_a_service() {
     assert_eq!(data(&server, &nobody), json!([]));
     // A persistent instance belongs to a client that is named by its address.
     let kept = "/nacos/v1/ns/instance?serviceName=cq_logged&ip=10.0.3.5&port=80&ephemeral=false";
-    must(&server, "POST", kept);
+    send_ok(&server, "POST", kept);
     let published = format!("{V2}/service/publisher/list?serviceName=cq_logged&ephemeral=false");
     assert_eq!(data(&server, &published)[0]["clientId"], "10.0.3.5:80#false");
     first.close().unwrap();
@@ -213,7 +213,7 @@ fn subscribers_are_shown_in_pages() {
     }
     let (_socket, polls) = poller(&server, "cq_pages");
     let of = "/nacos/v1/ns/service/subscribers?serviceName";
-    let all = must(&server, "GET", &format!("{of}=cq_pages")).json();
+    let all = send_ok(&server, "GET", &format!("{of}=cq_pages")).json();
     // The searched name is a part of both service names.
     assert_eq!((&all["count"], rows(&all["subscribers"]).len()), (&json!(8), 8));
     let polled = rows(&all["subscribers"]).iter().find(|row| row["port"] != 0).expect("a poller");
@@ -223,7 +223,7 @@ fn subscribers_are_shown_in_pages() {
         "serviceName": "DEFAULT_GROUP@@cq_pages", "cluster": "",
     });
     assert_eq!(*polled, expected);
-    let more = must(&server, "GET", &format!("{of}=DEFAULT_GROUP@@cq_pages_m")).json();
+    let more = send_ok(&server, "GET", &format!("{of}=DEFAULT_GROUP@@cq_pages_m")).json();
     assert_eq!((&more["count"], &more["subscribers"][0]["cluster"]), (&json!(2), &json!("a,b")));
     // From v3 on the list is of one service.
     for v3 in ["/nacos/v3/admin", "/v3/console"] {
@@ -239,7 +239,7 @@ fn subscribers_are_shown_in_pages() {
     let console = data(&server, "/v3/console/ns/service/subscribers?serviceName=cq_pages_more");
     let row = &console["pageItems"][0];
     assert_eq!((&row["groupName"], &row["port"]), (&json!("DEFAULT_GROUP"), &json!(0)));
-    let elsewhere = must(&server, "GET", &format!("{of}=cq_pages&namespaceId=other")).json();
+    let elsewhere = send_ok(&server, "GET", &format!("{of}=cq_pages&namespaceId=other")).json();
     assert_eq!(elsewhere, json!({"subscribers": [], "count": 0}));
     for client in clients {
         client.close().unwrap();
@@ -257,12 +257,12 @@ fn clients_of_one_process_are_one_subscriber() {
     clients.iter().for_each(|client| drop(client.subscribe(&name, "").unwrap()));
     let v1 = "/nacos/v1/ns/service/subscribers?serviceName=cq_merged";
     for path in [v1.to_owned(), format!("{v1}&aggregation=false")] {
-        let shown = must(&server, "GET", &path).json();
+        let shown = send_ok(&server, "GET", &path).json();
         let apps = rows(&shown["subscribers"]).iter().map(|row| row["app"].as_str().unwrap());
         assert_eq!((&shown["count"], apps.clone().count()), (&json!(2), 2), "{shown}");
         assert!(apps.collect::<BTreeSet<_>>().into_iter().eq(["one", "two"]), "{shown}");
     }
-    let second = must(&server, "GET", &format!("{v1}&pageNo=2&pageSize=1")).json();
+    let second = send_ok(&server, "GET", &format!("{v1}&pageNo=2&pageSize=1")).json();
     assert_eq!((&second["count"], rows(&second["subscribers"]).len()), (&json!(2), 1));
     let count = |api: &str| {
         let path = format!("{api}/ns/service/subscribers?serviceName=cq_merged");
@@ -285,10 +285,10 @@ fn names_and_statuses() {
     for (space, name) in [("public", "cq_name_a"), ("public", "cq_name_b"), ("cqdev", "cq_name_a")]
     {
         let path = format!("/nacos/v1/ns/instance?serviceName={name}&namespaceId={space}");
-        must(&server, "POST", &format!("{path}&ip=10.0.4.1&port=80"));
-        must(&server, "POST", &format!("{path}&ip=10.0.4.2&port=80&healthy=false"));
+        send_ok(&server, "POST", &format!("{path}&ip=10.0.4.1&port=80"));
+        send_ok(&server, "POST", &format!("{path}&ip=10.0.4.2&port=80&healthy=false"));
     }
-    let names = must(&server, "GET", "/nacos/v1/ns/service/names?expr=cq_name").json();
+    let names = send_ok(&server, "GET", "/nacos/v1/ns/service/names?expr=cq_name").json();
     let expected = json!({
         "META-INF/services": {
             "cqdev": ["DEFAULT_GROUP@@cq_name_a"],
@@ -299,13 +299,13 @@ fn names_and_statuses() {
     assert_eq!(names, expected);
     let one = "/nacos/v1/ns/service/names?namespaceId=cqdev&expr=DEFAULT.*name_b";
     let nothing = json!({"META-INF/services": {"cqdev": []}, "count": 0});
-    assert_eq!(must(&server, "POST", one).json(), nothing, "any method");
+    assert_eq!(send_ok(&server, "POST", one).json(), nothing, "any method");
     let statuses = "/nacos/v1/ns/instance/statuses?key";
-    let shown = must(&server, "GET", &format!("{statuses}=cqdev%23%23DEFAULT_GROUP@@cq_name_a"));
+    let shown = send_ok(&server, "GET", &format!("{statuses}=cqdev%23%23DEFAULT_GROUP@@cq_name_a"));
     assert_eq!(shown.json(), json!({"ips": ["10.0.4.1:80_true", "10.0.4.2:80_false"]}));
-    let shown = must(&server, "PUT", &format!("{statuses}=cq_name_b")).json();
+    let shown = send_ok(&server, "PUT", &format!("{statuses}=cq_name_b")).json();
     assert_eq!(rows(&shown["ips"]).len(), 2);
-    assert_eq!(must(&server, "GET", &format!("{statuses}=cq_no")).json(), json!({"ips": []}));
+    assert_eq!(send_ok(&server, "GET", &format!("{statuses}=cq_no")).json(), json!({"ips": []}));
 }
 
 #[test]
@@ -325,22 +325,22 @@ fn strangers_are_404_and_what_is_missing_400() {
     for api in [V2, V3] {
         for tail in ["", "/publish/list", "/subscribe/list"] {
             for id in nobody {
-                let answer = ask(&server, "GET", &format!("{api}{tail}?clientId={id}"));
+                let answer = send(&server, "GET", &format!("{api}{tail}?clientId={id}"));
                 assert_eq!(answer.status, 404, "{tail} {id}: {}", answer.text());
                 assert_eq!(answer.json()["code"], 20_004);
             }
-            let answer = ask(&server, "GET", &format!("{api}{tail}"));
+            let answer = send(&server, "GET", &format!("{api}{tail}"));
             assert_eq!((answer.status, &answer.json()["code"]), (400, &json!(10_000)));
         }
         for tail in ["/service/publisher/list", "/service/subscriber/list"] {
-            assert_eq!(ask(&server, "GET", &format!("{api}{tail}")).status, 400);
+            assert_eq!(send(&server, "GET", &format!("{api}{tail}")).status, 400);
             for wrong in ["port=x", "port=99999999999", "ephemeral=maybe"] {
                 let path = format!("{api}{tail}?serviceName=s&{wrong}");
-                assert_eq!(ask(&server, "GET", &path).status, 400, "{path}");
+                assert_eq!(send(&server, "GET", &path).status, 400, "{path}");
             }
             let long = "x".repeat(4_000);
             let path = format!("{api}{tail}?serviceName={long}");
-            assert_eq!(ask(&server, "GET", &path).status, 400);
+            assert_eq!(send(&server, "GET", &path).status, 400);
         }
     }
     for path in [
@@ -351,11 +351,11 @@ fn strangers_are_404_and_what_is_missing_400() {
         "/nacos/v1/ns/operator/distro/client?ip=1.1.1.1",
         "/nacos/v1/ns/operator/distro/client?ip=1.1.1.1&port=x",
     ] {
-        assert_eq!(ask(&server, "GET", path).status, 400, "{path}");
+        assert_eq!(send(&server, "GET", path).status, 400, "{path}");
     }
     let distro = "client/distro?ip=10.0.0.1&port=80";
     let here = json!(server.address());
     assert_eq!(data(&server, &format!("/nacos/v3/admin/ns/{distro}"))["responsibleServer"], here);
     let v1 = "/nacos/v1/ns/ops/distro/client?ip=10.0.0.1&port=80";
-    assert_eq!(must(&server, "GET", v1).json(), json!({"responsibleServer": here}));
+    assert_eq!(send_ok(&server, "GET", v1).json(), json!({"responsibleServer": here}));
 }

@@ -1,8 +1,8 @@
 //! Sockets that the kernel keeps after connections have ended, while others stay open.
 
-use crate::server::Server;
 use nacre_loadgen::scenario::Target;
 use nacre_loadgen::scenario::closes::{self, Plan};
+use nacre_testkit::server::Server;
 use std::time::Duration;
 
 /// On another Linux kernel: `tuning/kernels/try`.

@@ -1,7 +1,7 @@
 //! The command line: settings that stop the start, and the messages about them. Help, exit codes,
 //! files and signals are in `tests/command.rs`.
 
-use crate::server::{Directory, Server, binary};
+use nacre_testkit::server::{Directory, Server, binary};
 use std::process::{Command, Output};
 
 /// Exit codes as `nacre --help` lists them.

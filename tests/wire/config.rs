@@ -1,8 +1,8 @@
 //! The config centre over gRPC (`config.md` 19): publish, query, listen, and what survives a kill.
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile, Push};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 

@@ -1,10 +1,11 @@
 //! Requests of operators and tools to the config centre over HTTP (`http-api.md` 2, 4, 5, 7;
 //! `config.md` 11, 12, 15, 19): lists, details, betas, history, listeners, quotas, namespaces.
 
-use crate::http_client::{Answer, Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{Response, send, send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const CONFIGS: &str = "/nacos/v1/cs/configs";
@@ -14,11 +15,11 @@ const ADMIN: &str = "/nacos/v3/admin/cs";
 fn published(server: &Server, space: &str, data_id: &str, content: &str, more: &str) {
     let path =
         format!("{CONFIGS}?dataId={data_id}&group=G&tenant={space}&content={content}&{more}");
-    assert_eq!(must(server, "POST", &path).text(), "true");
+    assert_eq!(send_ok(server, "POST", &path).text(), "true");
 }
 
 fn get(server: &Server, path: &str) -> Value {
-    must(server, "GET", path).json()
+    send_ok(server, "GET", path).json()
 }
 
 fn data(server: &Server, path: &str) -> Value {
@@ -27,7 +28,7 @@ fn data(server: &Server, path: &str) -> Value {
     answer["data"].clone()
 }
 
-fn refused(answer: &Answer) -> (u16, i64) {
+fn refused(answer: &Response) -> (u16, i64) {
     (answer.status, answer.json()["code"].as_i64().expect("a code"))
 }
 
@@ -79,7 +80,7 @@ fn clients_are_asked_for_their_metrics() {
     });
     assert!(naming.drain_pushes().is_empty(), "it has no such metrics");
     assert_eq!(data(&server, &format!("{ADMIN}/metrics/cluster?ip=203.0.113.8")), json!({}));
-    assert_eq!(refused(&ask(&server, "GET", &format!("{ADMIN}/metrics/ip"))).0, 400);
+    assert_eq!(refused(&send(&server, "GET", &format!("{ADMIN}/metrics/ip"))).0, 400);
 }
 
 /// The queries of Python's `get_configs` and of the Go SDK's `SearchConfig`.
@@ -130,7 +131,7 @@ fn lists_are_searched_and_paged() {
         ("search=blur&dataId=&group=&pageNo=1", 400),
         ("search=blur&group=&pageNo=1&pageSize=1", 400),
     ] {
-        assert_eq!(ask(&server, "GET", &format!("{CONFIGS}?{query}")).status, status, "{query}");
+        assert_eq!(send(&server, "GET", &format!("{CONFIGS}?{query}")).status, status, "{query}");
     }
 }
 
@@ -156,7 +157,7 @@ fn details_and_removal_by_id() {
         assert_eq!(all[key], value, "{key}");
     }
     let absent = format!("{CONFIGS}?show=all&dataId=none&group=G&tenant=details");
-    assert_eq!(must(&server, "GET", &absent).text(), "");
+    assert_eq!(send_ok(&server, "GET", &absent).text(), "");
     let path = format!("{CONFIGS}/catalog?dataId=d1&group=G&tenant=details");
     assert_eq!(get(&server, &path)["data"]["desc"], "about");
     for (prefix, batch) in [(ADMIN, "batch"), ("/v3/console/cs", "batchDelete")] {
@@ -167,22 +168,22 @@ fn details_and_removal_by_id() {
         assert_eq!(shown, [json!("{}"), json!("about"), json!("me"), json!("json")]);
         let id = detail["id"].as_str().expect("an id").to_owned();
         let removed =
-            must(&server, "DELETE", &format!("{prefix}/config/{batch}?ids={id},999999999"));
+            send_ok(&server, "DELETE", &format!("{prefix}/config/{batch}?ids={id},999999999"));
         assert_eq!(removed.json()["data"], true);
-        assert_eq!(refused(&ask(&server, "GET", &path)), (404, 20_004));
+        assert_eq!(refused(&send(&server, "GET", &path)), (404, 20_004));
     }
     let page = format!("{ADMIN}/config/list?namespaceId=details");
     let id = data(&server, &page)["pageItems"][0]["id"].as_str().expect("an id").to_owned();
-    let removed = must(&server, "DELETE", &format!("{CONFIGS}?delType=ids&ids={id}"));
+    let removed = send_ok(&server, "DELETE", &format!("{CONFIGS}?delType=ids&ids={id}"));
     assert_eq!((&removed.json()["code"], &removed.json()["data"]), (&json!(200), &json!(true)));
     assert_eq!(data(&server, &page)["totalCount"], 0);
     let wrong = format!("{ADMIN}/config/batch?ids=1,x");
-    assert_eq!(refused(&ask(&server, "DELETE", &wrong)), (400, 20_002));
+    assert_eq!(refused(&send(&server, "DELETE", &wrong)), (400, 20_002));
     let published = format!("{ADMIN}/config?dataId=d3&groupName=G&namespaceId=details&content=x");
-    assert_eq!(must(&server, "POST", &published).json()["data"], true);
-    assert_eq!(must(&server, "DELETE", &published).json()["data"], true);
+    assert_eq!(send_ok(&server, "POST", &published).json()["data"], true);
+    assert_eq!(send_ok(&server, "DELETE", &published).json()["data"], true);
     let group = format!("{ADMIN}/config?dataId=d3&content=x");
-    assert_eq!(refused(&ask(&server, "POST", &group)), (400, 10_000));
+    assert_eq!(refused(&send(&server, "POST", &group)), (400, 10_000));
 }
 
 #[test]
@@ -194,11 +195,11 @@ fn betas_are_shown_and_stopped() {
     let none = get(&server, &format!("{CONFIGS}?beta=true&{name}"));
     assert_eq!((&none["message"], &none["data"]), (&json!("query beta ok"), &Value::Null));
     assert_eq!(
-        refused(&ask(&server, "GET", &format!("{ADMIN}/config/beta?{name}"))),
+        refused(&send(&server, "GET", &format!("{ADMIN}/config/beta?{name}"))),
         (404, 20_004)
     );
     for _ in 0..2 {
-        let made = Http::connect(&server).ask_with("POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
+        let made = send_with(&server, "POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
         assert_eq!(made.text(), "true");
         let shown = get(&server, &format!("{CONFIGS}?beta=true&{name}"))["data"].clone();
         assert_eq!((&shown["betaIps"], &shown["content"]), (&json!("10.0.0.1"), &json!("for you")));
@@ -208,13 +209,13 @@ fn betas_are_shown_and_stopped() {
         let expected = json!({"type": "beta", "version": "1.0.0", "expr": "10.0.0.1",
                               "priority": 2_147_483_647});
         assert_eq!(rule, expected);
-        let stopped = must(&server, "DELETE", &format!("{CONFIGS}?beta=true&{name}")).json();
+        let stopped = send_ok(&server, "DELETE", &format!("{CONFIGS}?beta=true&{name}")).json();
         assert_eq!((&stopped["message"], &stopped["data"]), (&json!("stop beta ok"), &json!(true)));
-        let stopped = must(&server, "DELETE", &format!("{ADMIN}/config/beta?{name}")).json();
+        let stopped = send_ok(&server, "DELETE", &format!("{ADMIN}/config/beta?{name}")).json();
         assert_eq!(stopped["data"], true, "also when there is none");
     }
     // Only the listed address sees the beta; the gRPC client reports its own address.
-    let made = Http::connect(&server).ask_with("POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
+    let made = send_with(&server, "POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
     assert_eq!(made.text(), "true");
     for (ip, content) in [("10.0.0.1", "for you"), ("10.0.0.2", "for all")] {
         let profile = Profile { client_ip: ip.to_owned(), ..Profile::module("config") };
@@ -233,7 +234,7 @@ fn history_keeps_what_was() {
     published(&server, space, "h", "two", "desc=second");
     let id = data(&server, &format!("{ADMIN}/config?dataId=h&groupName=G&namespaceId={space}"));
     let id = id["id"].as_str().expect("an id").to_owned();
-    must(&server, "DELETE", &format!("{CONFIGS}?dataId=h&group=G&tenant={space}"));
+    send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=h&group=G&tenant={space}"));
     published(&server, space, "other", "x", "");
     let name = format!("dataId=h&group=G&groupName=G&tenant={space}&namespaceId={space}");
     let v1 = "/nacos/v1/cs/history";
@@ -266,20 +267,20 @@ fn history_keeps_what_was() {
         assert_eq!(data(&server, &format!("{api}?nid={nid}&{name}"))["content"], "one");
         let before = data(&server, &format!("{api}/previous?id={id}&{name}"));
         assert_eq!(before["content"], "two", "the newest row of that config's id");
-        let gone = ask(&server, "GET", &format!("{api}?nid=999999999&{name}"));
+        let gone = send(&server, "GET", &format!("{api}?nid=999999999&{name}"));
         assert_eq!(refused(&gone), (404, 20_004));
         let others =
             format!("{api}?nid={nid}&dataId=other&group=G&groupName=G&namespaceId={space}");
-        assert_eq!(refused(&ask(&server, "GET", &others)), (404, 20_004), "another config's");
+        assert_eq!(refused(&send(&server, "GET", &others)), (404, 20_004), "another config's");
         let configs = data(&server, &format!("{api}/configs?namespaceId={space}"));
         assert_eq!(
             (configs[0]["dataId"].as_str(), configs.as_array().map(Vec::len)),
             (Some("other"), Some(1))
         );
     }
-    let strange = ask(&server, "GET", &format!("{v1}?nid=999999999&{name}"));
+    let strange = send(&server, "GET", &format!("{v1}?nid=999999999&{name}"));
     assert_eq!(strange.status, 403);
-    assert_eq!(ask(&server, "GET", &format!("{v1}?nid=x&{name}")).status, 400);
+    assert_eq!(send(&server, "GET", &format!("{v1}?nid=x&{name}")).status, 400);
     let configs = get(&server, &format!("{v1}/configs?tenant={space}"));
     assert_eq!((&configs[0]["dataId"], &configs[0]["content"]), (&json!("other"), &Value::Null));
     // A gray release has its own rows, with its rule.
@@ -333,7 +334,7 @@ fn listeners_of_both_wires_are_shown() {
     let body = json!({"listen": true, "configListenContexts": [
         {"dataId": "who-listens", "group": "G", "tenant": "", "md5": md5}]});
     call(&client, "ConfigBatchListenRequest", &body);
-    let mut held = Http::connect(&server);
+    let mut held = RawConnection::connect(&server);
     let poll = format!("Listening-Configs=who-listens%02G%02{md5}%01");
     let head = format!(
         "POST {CONFIGS}/listener HTTP/1.1\r\nhost: x\r\nLong-Pulling-Timeout: 30000\r\n\
@@ -358,8 +359,8 @@ fn listeners_of_both_wires_are_shown() {
         let other = data(&server, &format!("{api}?ip=192.0.2.99&namespaceId=elsewhere"));
         assert_eq!(other["listenersStatus"], json!({}));
     }
-    must(&server, "DELETE", &format!("{CONFIGS}?dataId=who-listens&group=G"));
-    assert_eq!(held.answer().expect("told").text(), "who-listens%02G%01\n");
+    send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=who-listens&group=G"));
+    assert_eq!(held.response().expect("told").text(), "who-listens%02G%01\n");
 }
 
 #[test]
@@ -372,16 +373,16 @@ fn quotas_are_set_and_shown() {
     let of = |shown: &Value| numbers.map(|name| shown[name].as_i64().expect("a number"));
     assert_eq!(of(&shown), [200, 1, 102_400, 10_000, 1_024]);
     assert_eq!(shown["namespaceId"], "quota");
-    let set = must(&server, "POST", &format!("{path}&quota=7"));
+    let set = send_ok(&server, "POST", &format!("{path}&quota=7"));
     assert_eq!(set.json()["data"], true);
     let admin = format!("{ADMIN}/capacity?namespaceId=quota");
-    assert_eq!(must(&server, "POST", &format!("{admin}&maxSize=9")).json()["data"], true);
+    assert_eq!(send_ok(&server, "POST", &format!("{admin}&maxSize=9")).json()["data"], true);
     assert_eq!(of(&data(&server, &admin)), [7, 1, 9, 10_000, 1_024]);
     let bare = format!("{ADMIN}/capacity");
-    assert_eq!(refused(&ask(&server, "GET", &bare)), (400, 10_000));
-    assert_eq!(refused(&ask(&server, "POST", &admin)), (400, 10_000));
-    assert_eq!(refused(&ask(&server, "POST", &format!("{admin}&quota=-1"))), (400, 20_002));
-    assert_eq!(ask(&server, "GET", "/nacos/v1/cs/capacity").status, 400);
+    assert_eq!(refused(&send(&server, "GET", &bare)), (400, 10_000));
+    assert_eq!(refused(&send(&server, "POST", &admin)), (400, 10_000));
+    assert_eq!(refused(&send(&server, "POST", &format!("{admin}&quota=-1"))), (400, 20_002));
+    assert_eq!(send(&server, "GET", "/nacos/v1/cs/capacity").status, 400);
     assert_eq!(get(&server, "/nacos/v1/cs/capacity?group=G")["data"]["groupName"], "G");
 }
 
@@ -390,10 +391,10 @@ fn a_quota_in_force_is_a_code_of_its_own() {
     let limits = ["-D", "isCapacityLimitCheck=true", "-D", "defaultMaxSize=10"];
     let server = Server::start_with(&limits);
     let path = format!("{ADMIN}/config?dataId=d&groupName=G&content=");
-    assert_eq!(must(&server, "POST", &format!("{path}1234567890")).json()["data"], true);
-    let over = ask(&server, "POST", &format!("{path}12345678901"));
+    assert_eq!(send_ok(&server, "POST", &format!("{path}1234567890")).json()["data"], true);
+    let over = send(&server, "POST", &format!("{path}12345678901"));
     assert_eq!(refused(&over), (500, 5_034));
-    let v1 = ask(&server, "POST", &format!("{CONFIGS}?dataId=d&group=G&content=12345678901"));
+    let v1 = send(&server, "POST", &format!("{CONFIGS}?dataId=d&group=G&content=12345678901"));
     assert_eq!((v1.status, v1.text()), (500, "false"));
 }
 
@@ -402,10 +403,10 @@ fn namespaces_live_in_three_versions() {
     let server = shared_server();
     let v1 = "/nacos/v1/console/namespaces";
     let made = format!("{v1}?customNamespaceId=space1&namespaceName=Space&namespaceDesc=d");
-    assert_eq!(must(&server, "POST", &made).text(), "true");
-    assert_eq!(must(&server, "POST", &made).text(), "false", "it is there");
+    assert_eq!(send_ok(&server, "POST", &made).text(), "true");
+    assert_eq!(send_ok(&server, "POST", &made).text(), "false", "it is there");
     assert_eq!(
-        must(&server, "POST", &format!("{v1}?customNamespaceId=a.b&namespaceName=n")).text(),
+        send_ok(&server, "POST", &format!("{v1}?customNamespaceId=a.b&namespaceName=n")).text(),
         "false"
     );
     published(&server, "space1", "d", "x", "");
@@ -417,16 +418,16 @@ fn namespaces_live_in_three_versions() {
     assert!(all["data"].as_array().expect("a list").contains(&expected));
     let exists = |id: &str| {
         let path = format!("{v1}?checkNamespaceIdExist=true&customNamespaceId={id}");
-        must(&server, "GET", &path).text().to_owned()
+        send_ok(&server, "GET", &path).text().to_owned()
     };
     assert_eq!([exists("space1"), exists("none"), exists("")], ["true", "false", "false"]);
     let renamed = format!("{v1}?namespace=space1&namespaceShowName=New&namespaceDesc=");
-    assert_eq!(must(&server, "PUT", &renamed).text(), "true");
+    assert_eq!(send_ok(&server, "PUT", &renamed).text(), "true");
     let v2 = "/nacos/v2/console/namespace";
     assert_eq!(data(&server, &format!("{v2}?namespaceId=space1"))["namespaceShowName"], "New");
-    assert_eq!(must(&server, "DELETE", &format!("{v1}?namespaceId=space1")).text(), "true");
-    assert_eq!(refused(&ask(&server, "GET", &format!("{v2}?namespaceId=space1"))), (404, 22_001));
-    let kept = must(&server, "GET", &format!("{CONFIGS}?dataId=d&group=G&tenant=space1"));
+    assert_eq!(send_ok(&server, "DELETE", &format!("{v1}?namespaceId=space1")).text(), "true");
+    assert_eq!(refused(&send(&server, "GET", &format!("{v2}?namespaceId=space1"))), (404, 22_001));
+    let kept = send_ok(&server, "GET", &format!("{CONFIGS}?dataId=d&group=G&tenant=space1"));
     assert_eq!(kept.text(), "x", "its configs stay");
 
     for (api, key) in [
@@ -435,23 +436,23 @@ fn namespaces_live_in_three_versions() {
         ("/v3/console/core/namespace", "customNamespaceId"),
     ] {
         let of = |id: &str| format!("{api}?{key}={id}&namespaceId={id}&namespaceName=N");
-        assert_eq!(must(&server, "POST", &of("space2")).json()["data"], true, "{api}");
-        assert_eq!(refused(&ask(&server, "POST", &of("space2"))), (400, 22_002));
-        assert_eq!(refused(&ask(&server, "POST", &of("a%20b"))), (400, 22_000));
-        assert_eq!(must(&server, "PUT", &of("space2")).json()["data"], true);
-        assert_eq!(refused(&ask(&server, "PUT", &of("space3"))), (404, 22_001));
+        assert_eq!(send_ok(&server, "POST", &of("space2")).json()["data"], true, "{api}");
+        assert_eq!(refused(&send(&server, "POST", &of("space2"))), (400, 22_002));
+        assert_eq!(refused(&send(&server, "POST", &of("a%20b"))), (400, 22_000));
+        assert_eq!(send_ok(&server, "PUT", &of("space2")).json()["data"], true);
+        assert_eq!(refused(&send(&server, "PUT", &of("space3"))), (404, 22_001));
         let list = data(&server, &format!("{api}/list"));
         assert!(list.as_array().expect("a list").iter().any(|one| one["namespace"] == "space2"));
         assert_eq!(
-            must(&server, "DELETE", &format!("{api}?namespaceId=space2")).json()["data"],
+            send_ok(&server, "DELETE", &format!("{api}?namespaceId=space2")).json()["data"],
             true
         );
-        assert_eq!(refused(&ask(&server, "POST", &format!("{api}?{key}=x"))), (400, 10_000));
+        assert_eq!(refused(&send(&server, "POST", &format!("{api}?{key}=x"))), (400, 10_000));
     }
     // Without an id the server generates one.
     let before = data(&server, &format!("{v2}/list")).as_array().map(Vec::len);
     assert_eq!(
-        must(&server, "POST", &format!("{v1}?customNamespaceId=&namespaceName=made")).text(),
+        send_ok(&server, "POST", &format!("{v1}?customNamespaceId=&namespaceName=made")).text(),
         "true"
     );
     let list = data(&server, &format!("{v2}/list"));
@@ -479,12 +480,12 @@ fn switches_published_over_either_wire_hold_for_polls() {
     let lines = "Long-Pulling-Timeout: 1\r\ncontent-type: application/x-www-form-urlencoded\r\n";
     let began = std::time::Instant::now();
     let path = format!("{CONFIGS}/listener");
-    let answer = Http::connect(&server).ask_with("POST", &path, lines, poll.as_bytes());
+    let answer = send_with(&server, "POST", &path, lines, poll.as_bytes());
     assert_eq!((answer.status, answer.text()), (200, ""));
     // Without the switch it is held for ten seconds.
     assert!(began.elapsed() < std::time::Duration::from_secs(9), "{:?}", began.elapsed());
     let path = "/nacos/v1/cs/configs?dataId=com.alibaba.nacos.meta.switch&group=DEFAULT_GROUP";
-    assert_eq!(must(&server, "DELETE", path).text(), "true");
+    assert_eq!(send_ok(&server, "DELETE", path).text(), "true");
 }
 
 /// With the v1 variants and v2 switched off, the requests of 1.x SDKs still work.
@@ -495,17 +496,17 @@ fn the_switches_of_compatibility_part_clients_from_tools() {
     let server = Server::start_with(&["-D", &off[0], "-D", &off[1]]);
     published(&server, "", "d", "x", "");
     let get =
-        |query: &str| ask(&server, "GET", &format!("{CONFIGS}?dataId=d&group=G{query}")).status;
+        |query: &str| send(&server, "GET", &format!("{CONFIGS}?dataId=d&group=G{query}")).status;
     assert_eq!(get(""), 200);
     for query in ["&show=all", "&beta=true", "&search=accurate&pageNo=1&pageSize=1"] {
         assert_eq!(get(query), 410, "{query}");
     }
-    let delete = |query: &str| ask(&server, "DELETE", &format!("{CONFIGS}?{query}")).status;
+    let delete = |query: &str| send(&server, "DELETE", &format!("{CONFIGS}?{query}")).status;
     assert_eq!(delete("delType=ids&ids=1"), 410);
     assert_eq!(delete("beta=true&dataId=d&group=G"), 410);
     for path in ["/nacos/v2/cs/config?dataId=d&group=G", "/nacos/v1/cs/capacity?group=G"] {
-        assert_eq!(ask(&server, "GET", path).status, 410, "{path}");
+        assert_eq!(send(&server, "GET", path).status, 410, "{path}");
     }
-    let client = must(&server, "GET", "/nacos/v3/client/cs/config?dataId=d&groupName=G");
+    let client = send_ok(&server, "GET", "/nacos/v3/client/cs/config?dataId=d&groupName=G");
     assert_eq!(client.json()["data"]["content"], "x");
 }

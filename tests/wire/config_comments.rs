@@ -1,9 +1,9 @@
 //! Comments on publishes.
 
-use crate::http_client::{ask, must};
-use crate::server::{Directory, Server};
-use crate::tool::{data, scratch, tool};
+use crate::wire::tool::{data, scratch, tool};
 use nacre_shards::config::entry::encoded;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 
 const CONFIG: &str = "/nacos/v3/admin/cs/config?groupName=g&dataId=d";
@@ -11,12 +11,12 @@ const GRAY: &str = "/nacos/v3/admin/cs/config/gray?groupName=g&dataId=d&grayName
                     &grayType=beta&grayVersion=1.0.0&grayRuleExp=::1";
 
 fn publish(server: &Server, content: &str, comment: &str) {
-    must(server, "POST", &format!("{CONFIG}&content={content}&comment={}", encoded(comment)));
+    send_ok(server, "POST", &format!("{CONFIG}&content={content}&comment={}", encoded(comment)));
 }
 
 fn history(server: &Server) -> Vec<Value> {
     let path = "/nacos/v3/admin/cs/history/list?groupName=g&dataId=d&pageNo=1&pageSize=9";
-    must(server, "GET", path).json()["data"]["pageItems"].as_array().expect("rows").clone()
+    send_ok(server, "GET", path).json()["data"]["pageItems"].as_array().expect("rows").clone()
 }
 
 /// Newest first.
@@ -35,9 +35,9 @@ fn comments_survive_trimming_a_restart_and_a_restore() {
     publish(&server, "1", "trimmed");
     publish(&server, "2", text);
     publish(&server, "3", "");
-    must(&server, "POST", &format!("{GRAY}&comment=canary"));
+    send_ok(&server, "POST", &format!("{GRAY}&comment=canary"));
     let directory = scratch("comments");
-    must(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=4&comment=v1");
+    send_ok(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=4&comment=v1");
     let backup = directory.path().join("backup");
     tool(&data(&server), &["backup", backup.to_str().unwrap()]).fine();
     server.kill();
@@ -48,7 +48,7 @@ fn comments_survive_trimming_a_restart_and_a_restore() {
         assert_eq!(comments(&server), json!(["v1", "canary", null, text]));
         let id = history(&server)[3]["id"].as_str().unwrap().to_owned();
         let path = format!("/nacos/v3/console/cs/history/detail?groupName=g&dataId=d&nid={id}");
-        let change = must(&server, "GET", &path).json()["data"].take();
+        let change = send_ok(&server, "GET", &path).json()["data"].take();
         assert_eq!((&change["comment"], &change["updatedContent"]), (&json!(text), &json!("2")));
     }
 }
@@ -57,7 +57,8 @@ fn comments_survive_trimming_a_restart_and_a_restore() {
 fn only_an_accepted_comment_raises_the_cluster_version() {
     let server = Server::start();
     publish(&server, "1", " ");
-    let rejected = ask(&server, "POST", &format!("{CONFIG}&content=2&comment={}", "x".repeat(513)));
+    let rejected =
+        send(&server, "POST", &format!("{CONFIG}&content=2&comment={}", "x".repeat(513)));
     assert_eq!(rejected.status, 400);
     assert!(rejected.text().contains("too long comment, over 512"), "{rejected:?}");
     assert_eq!((comments(&server), cluster_version(&server)), (json!([null]), json!(1)));
@@ -72,7 +73,7 @@ fn below_cluster_version_3_a_publish_with_a_comment_is_rejected() {
     publish(&server, "1", "");
     let v1 = "/nacos/v1/cs/configs?group=g&dataId=d&content=2";
     for target in [&*format!("{CONFIG}&content=2"), GRAY, v1] {
-        let rejected = ask(&server, "POST", &format!("{target}&comment=why"));
+        let rejected = send(&server, "POST", &format!("{target}&comment=why"));
         assert_eq!(rejected.status, 400, "{target}");
         assert!(rejected.text().contains("A comment needs cluster version 3"), "{rejected:?}");
     }

@@ -1,9 +1,10 @@
 //! Export, import with its three policies, and cloning of configs (`http-api.md` 2.2, `config.md`
 //! 14, 19).
 
-use crate::http_client::{Answer, Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{Response, send, send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 pub const CONFIGS: &str = "/nacos/v1/cs/configs";
@@ -11,38 +12,38 @@ pub const ADMIN: &str = "/nacos/v3/admin/cs/config";
 
 pub fn space(server: &Server, id: &str) {
     let path = format!("/nacos/v1/console/namespaces?customNamespaceId={id}&namespaceName={id}");
-    assert_eq!(must(server, "POST", &path).text(), "true");
+    assert_eq!(send_ok(server, "POST", &path).text(), "true");
 }
 
 pub fn published(server: &Server, space: &str, data_id: &str, content: &str, more: &str) {
     let path =
         format!("{CONFIGS}?dataId={data_id}&group=G&tenant={space}&content={content}&{more}");
-    assert_eq!(must(server, "POST", &path).text(), "true");
+    assert_eq!(send_ok(server, "POST", &path).text(), "true");
 }
 
 pub fn content(server: &Server, space: &str, data_id: &str) -> Option<String> {
     let path = format!("{CONFIGS}?dataId={data_id}&group=G&tenant={space}");
-    let answer = ask(server, "GET", &path);
+    let answer = send(server, "GET", &path);
     (answer.status == 200).then(|| answer.text().to_owned())
 }
 
 pub fn detail(server: &Server, space: &str, data_id: &str) -> Value {
     let path = format!("{ADMIN}?dataId={data_id}&groupName=G&namespaceId={space}");
-    must(server, "GET", &path).json()["data"].clone()
+    send_ok(server, "GET", &path).json()["data"].clone()
 }
 
 /// Uploads a file as a browser does.
-pub fn import(server: &Server, path: &str, file: &[u8]) -> Answer {
+pub fn import(server: &Server, path: &str, file: &[u8]) -> Response {
     let mut body = b"--edge\r\nContent-Disposition: form-data; name=\"file\"; \
                      filename=\"configs.zip\"\r\nContent-Type: application/zip\r\n\r\n"
         .to_vec();
     body.extend_from_slice(file);
     body.extend_from_slice(b"\r\n--edge--\r\n");
     let lines = "content-type: multipart/form-data; boundary=edge\r\n";
-    Http::connect(server).ask_with("POST", path, lines, &body)
+    send_with(server, "POST", path, lines, &body)
 }
 
-pub fn report(answer: &Answer) -> (i64, Value) {
+pub fn report(answer: &Response) -> (i64, Value) {
     assert_eq!(answer.status, 200, "{}", answer.text());
     let json = answer.json();
     (json["code"].as_i64().expect("a code"), json["data"].clone())
@@ -67,7 +68,7 @@ fn what_is_exported_is_imported_with_three_policies() {
     );
     published(&server, "files-from", "b", "%E4%BD%A0", "");
     published(&server, "files-from", "c", "c", "");
-    let file = must(&server, "GET", &format!("{ADMIN}/export?namespaceId=files-from"));
+    let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=files-from"));
     let name = file.header("content-disposition").expect("a name");
     assert!(name.starts_with("attachment;filename=nacos_config_export_20"), "{name}");
     assert!(name.ends_with(".zip") && file.body.starts_with(b"PK"), "{name}");
@@ -83,7 +84,7 @@ fn what_is_exported_is_imported_with_three_policies() {
     // Only the second config of the file is there, with another content.
     for gone in ["a.yaml", "c"] {
         let path = format!("{CONFIGS}?dataId={gone}&group=G&tenant=files-to");
-        must(&server, "DELETE", &path);
+        send_ok(&server, "DELETE", &path);
     }
     published(&server, "files-to", "b", "changed", "");
     let aborted = report(&import(&server, &path("ABORT"), &file.body));
@@ -117,14 +118,14 @@ fn a_long_file_is_sent_in_pieces_and_comes_back() {
     .take(6_000)
     .collect();
     let form = "content-type: application/x-www-form-urlencoded\r\n";
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     for number in 0..60 {
         let config = format!("dataId=long-{number}&group=G&tenant=files-long&content={content}");
-        assert_eq!(http.ask_with("POST", CONFIGS, form, config.as_bytes()).status, 200);
+        assert_eq!(http.request_with("POST", CONFIGS, form, config.as_bytes()).status, 200);
     }
     let export = format!("{ADMIN}/export?namespaceId=files-long");
     let before = server.anonymous_bytes();
-    let file = must(&server, "GET", &export);
+    let file = send_ok(&server, "GET", &export);
     assert_eq!(file.header("transfer-encoding"), Some("chunked"));
     assert_eq!(file.header("content-length"), None);
     assert!(file.body.len() > 2_000_000, "{}", file.body.len());
@@ -139,11 +140,11 @@ fn a_long_file_is_sent_in_pieces_and_comes_back() {
     assert!(last.as_deref() == Some(&*content));
     // A client that disconnects during an export leaves nothing behind, and its permit is released.
     for _ in 0..6 {
-        let mut http = Http::connect(&server);
+        let mut http = RawConnection::connect(&server);
         http.begin("GET", &export, "", b"");
         drop(http);
     }
-    until("a seat is free", || ask(&server, "GET", &export).status == 200);
+    until("a seat is free", || send(&server, "GET", &export).status == 200);
 }
 
 /// Four clients that do not read their exports block only a fifth export.
@@ -161,27 +162,27 @@ fn slow_readers_of_exports_keep_no_search_waiting() {
     };
     let content: String = (0..1_000_000).map(|_| letter()).collect();
     let form = "content-type: application/x-www-form-urlencoded\r\n";
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     for number in 0..7 {
         let config = format!("dataId=slow-{number}&group=G&tenant=files-slow&content={content}");
-        assert_eq!(http.ask_with("POST", CONFIGS, form, config.as_bytes()).status, 200);
+        assert_eq!(http.request_with("POST", CONFIGS, form, config.as_bytes()).status, 200);
     }
     let export = format!("{ADMIN}/export?namespaceId=files-slow");
-    let mut readers: Vec<Http> = (0..4).map(|_| Http::connect(&server)).collect();
+    let mut readers: Vec<RawConnection> = (0..4).map(|_| RawConnection::connect(&server)).collect();
     readers.iter_mut().for_each(|reader| reader.begin("GET", &export, "", b""));
     until_metric(&server, "nacre_config_exports", 4.0);
-    let refused = ask(&server, "GET", &export);
+    let refused = send(&server, "GET", &export);
     let sentence = "Too many concurrent exports, please try again later.";
     assert_eq!((refused.status, &refused.json()["data"]), (503, &sentence.into()));
     until_metric(&server, r#"nacre_limit_reached_total{limit="exports"}"#, 1.0);
     // Searches in contents also run beside the core, but with permits of their own.
     for _ in 0..6 {
         let search = format!("{ADMIN}/list?pageNo=1&pageSize=9&search=blur&configDetail=nobody");
-        assert_eq!(ask(&server, "GET", &search).status, 200);
+        assert_eq!(send(&server, "GET", &search).status, 200);
     }
     assert_eq!(metric(&server, r#"nacre_limit_reached_total{limit="searches"}"#), 0.0);
     assert_eq!(metric(&server, "nacre_config_exports"), 4.0, "nobody has read on");
-    let last = readers.pop().and_then(|mut reader| reader.answer()).expect("all of it, read now");
+    let last = readers.pop().and_then(|mut reader| reader.response()).expect("all of it, read now");
     assert!(last.status == 200 && last.body.len() > 5_000_000, "{}", last.body.len());
     drop(readers);
     until("all seats are free", || metric(&server, "nacre_config_exports") == 0.0);
@@ -195,7 +196,7 @@ fn v1_and_the_console_have_files_of_their_own() {
     }
     published(&server, "files-v1", "a.yaml", "a", "appName=shop&type=yaml&config_tags=x,y");
     published(&server, "files-v1", "b", "b", "");
-    let v2 = must(&server, "GET", &format!("{CONFIGS}?exportV2=true&tenant=files-v1&dataId=a*"));
+    let v2 = send_ok(&server, "GET", &format!("{CONFIGS}?exportV2=true&tenant=files-v1&dataId=a*"));
     let to = format!("{CONFIGS}?import=true&namespace=files-v1-to&policy=OVERWRITE");
     assert_eq!(
         report(&import(&server, &to, &v2.body)),
@@ -203,7 +204,7 @@ fn v1_and_the_console_have_files_of_their_own() {
     );
     let found = detail(&server, "files-v1-to", "a.yaml");
     assert_eq!((&found["configTags"], &found["type"]), (&json!("x,y"), &json!("yaml")));
-    let old = must(&server, "GET", &format!("{CONFIGS}?export=true&tenant=files-v1"));
+    let old = send_ok(&server, "GET", &format!("{CONFIGS}?export=true&tenant=files-v1"));
     assert_eq!(
         report(&import(&server, &to, &old.body)),
         (200, json!({"succCount": 2, "skipCount": 0}))
@@ -212,7 +213,7 @@ fn v1_and_the_console_have_files_of_their_own() {
     let ids = [detail(&server, "files-v1", "b")["id"].clone()];
     let ids = ids[0].as_str().expect("an id");
     let path = format!("/v3/console/cs/config/export2?namespaceId=files-v1&ids={ids}");
-    let one = must(&server, "GET", &path);
+    let one = send_ok(&server, "GET", &path);
     let to = "/v3/console/cs/config/import?namespaceId=files-v1-to&policy=SKIP";
     let expected = json!({"succCount": 0, "skipCount": 1, "skipData": [named("b")]});
     assert_eq!(report(&import(&server, to, &one.body)), (0, expected));
@@ -228,14 +229,14 @@ fn bad_files_are_refused_with_their_codes() {
     assert_eq!(code(&format!("{ADMIN}/import?namespaceId=nowhere"), b"x"), 22_001);
     assert_eq!(code(&format!("{CONFIGS}?import=true&namespace=nowhere"), b"x"), 100_001);
     published(&server, "", "files-old", "x", "appName=shop");
-    let old = must(&server, "GET", &format!("{CONFIGS}?export=true&dataId=files-old"));
+    let old = send_ok(&server, "GET", &format!("{CONFIGS}?export=true&dataId=files-old"));
     assert_eq!(code(&path, &old.body), 100_002, "v3 takes the new form alone");
     let policy = import(&server, &format!("{path}&policy=ALL"), &old.body);
     assert_eq!((policy.status, &policy.json()["code"]), (400, &json!(20_002)));
     let lines = "content-type: multipart/form-data; boundary=edge\r\n";
-    let answer = Http::connect(&server).ask_with("POST", &path, lines, b"--edge");
+    let answer = send_with(&server, "POST", &path, lines, b"--edge");
     assert_eq!(answer.status, 400);
-    must(&server, "DELETE", &format!("{CONFIGS}?dataId=files-old&group=G"));
+    send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=files-old&group=G"));
 }
 
 #[test]
@@ -252,7 +253,7 @@ fn configs_are_cloned() {
     };
     let post = |path: &str, body: &Value| {
         let lines = "content-type: application/json\r\n";
-        Http::connect(&server).ask_with("POST", path, lines, body.to_string().as_bytes())
+        send_with(&server, "POST", path, lines, body.to_string().as_bytes())
     };
     let v1 = format!("{CONFIGS}?clone=true&tenant=clone-to&policy=ABORT");
     let body = json!([{"cfgId": id("a"), "dataId": "", "group": ""},

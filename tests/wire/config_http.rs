@@ -1,10 +1,11 @@
 //! Configs over HTTP (`http-api.md` 2, 5, 6; `config.md` 16, 19): publish, read, poll, remove, and
 //! the same configs over gRPC.
 
-use crate::http_client::{Answer, Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, Profile};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{Response, send, send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -18,9 +19,9 @@ fn target(data_id: &str, more: &str) -> String {
 }
 
 /// A publish as 1.4.8 sends it: all parameters in the body, with a trailing `&`.
-fn publish(server: &Server, data_id: &str, content: &str, more: &str) -> Answer {
+fn publish(server: &Server, data_id: &str, content: &str, more: &str) -> Response {
     let body = format!("dataId={data_id}&content={}&group=G&{more}&", escaped(content));
-    Http::connect(server).ask_with("POST", CONFIGS, FORM, body.as_bytes())
+    send_with(server, "POST", CONFIGS, FORM, body.as_bytes())
 }
 
 fn escaped(text: &str) -> String {
@@ -33,7 +34,7 @@ fn published(server: &Server, data_id: &str, content: &str) {
 }
 
 fn content(server: &Server, data_id: &str) -> Option<String> {
-    let answer = ask(server, "GET", &target(data_id, ""));
+    let answer = send(server, "GET", &target(data_id, ""));
     match answer.status {
         200 => Some(answer.text().to_owned()),
         404 => None,
@@ -47,8 +48,8 @@ fn record(data_id: &str, md5: &str, tenant: &str) -> String {
 }
 
 /// Sends a poll without waiting for the answer.
-fn send_poll(server: &Server, records: &str, headers: &str) -> Http {
-    let mut http = Http::connect(server);
+fn send_poll(server: &Server, records: &str, headers: &str) -> RawConnection {
+    let mut http = RawConnection::connect(server);
     let body = format!("Listening-Configs={records}&");
     let head = format!(
         "POST {POLL} HTTP/1.1\r\nhost: x\r\n{FORM}{headers}content-length: {}\r\n\r\n",
@@ -62,8 +63,8 @@ fn send_poll(server: &Server, records: &str, headers: &str) -> Http {
 const LONG: &str = "Long-Pulling-Timeout: 30000\r\n";
 const LONG_POLLS: &str = "nacre_config_long_polls";
 
-fn polled(server: &Server, records: &str, headers: &str) -> Answer {
-    send_poll(server, records, headers).answer().expect("an answer")
+fn polled(server: &Server, records: &str, headers: &str) -> Response {
+    send_poll(server, records, headers).response().expect("an answer")
 }
 
 /// A config client over gRPC.
@@ -74,11 +75,11 @@ fn config_client(server: &Server) -> Client {
 #[test]
 fn a_config_is_published_read_and_removed_as_1_4_8_does() {
     let server = shared_server();
-    let missing = ask(&server, "GET", &target("http_life", ""));
+    let missing = send(&server, "GET", &target("http_life", ""));
     assert_eq!((missing.status, missing.text()), (404, "config data not exist\n"));
     let answer = publish(&server, "http_life", "a: v1 \u{e9}\n", "type=yaml&appName=&tenant=");
     assert_eq!((answer.status, answer.text()), (200, "true"));
-    let found = must(&server, "GET", &target("http_life", "&tenant="));
+    let found = send_ok(&server, "GET", &target("http_life", "&tenant="));
     assert_eq!(found.text(), "a: v1 \u{e9}\n");
     for (name, value) in [
         ("content-md5", MD5_OF_V1),
@@ -88,19 +89,19 @@ fn a_config_is_published_read_and_removed_as_1_4_8_does() {
         ("pragma", "no-cache"),
         ("expires", "Thu, 01 Jan 1970 00:00:00 GMT"),
     ] {
-        assert_eq!(found.header(name).map(str::trim), Some(value), "{name}: {}", found.head);
+        assert_eq!(found.header(name).map(str::trim), Some(value), "{name}: {found:?}");
     }
     assert!(found.header("last-modified").is_some_and(|date| date.ends_with(" GMT")));
     assert_eq!(found.header("isbeta"), None);
     // A publish without a type resets it to text; with type JSON, the content type is JSON.
     published(&server, "http_life", "plain");
-    let found = must(&server, "GET", &target("http_life", ""));
+    let found = send_ok(&server, "GET", &target("http_life", ""));
     assert_eq!(found.header("config-type"), Some("text"));
     publish(&server, "http_life", "{}", "type=json");
-    let found = must(&server, "GET", &target("http_life", ""));
+    let found = send_ok(&server, "GET", &target("http_life", ""));
     assert_eq!(found.header("content-type"), Some("application/json;charset=UTF-8"));
     for _ in 0..2 {
-        let removed = must(&server, "DELETE", &target("http_life", ""));
+        let removed = send_ok(&server, "DELETE", &target("http_life", ""));
         assert_eq!(removed.text(), "true", "also when nothing is there");
         assert_eq!(content(&server, "http_life"), None);
     }
@@ -112,12 +113,12 @@ fn a_config_is_published_read_and_removed_as_1_4_8_does() {
 fn other_clients_publish_in_their_ways() {
     let server = shared_server();
     let path = target("http_ways", "&content=v1+%C3%A9");
-    assert_eq!(must(&server, "POST", &path).text(), "true");
+    assert_eq!(send_ok(&server, "POST", &path).text(), "true");
     assert_eq!(content(&server, "http_ways").as_deref(), Some("v1 \u{e9}"));
     published(&server, "http_ways", "v2");
     assert_eq!(content(&server, "http_ways").as_deref(), Some("v2"));
     let slash = format!("{CONFIGS}/?dataId=http_ways&group=G");
-    assert_eq!(must(&server, "GET", &slash).text(), "v2");
+    assert_eq!(send_ok(&server, "GET", &slash).text(), "v2");
 }
 
 #[test]
@@ -125,22 +126,22 @@ fn v2_and_v3_put_it_in_envelopes() {
     let server = shared_server();
     let v2 = "/nacos/v2/cs/config?dataId=http_v2&group=G&namespaceId=ns2";
     let yes = json!({"code": 0, "message": "success", "data": true});
-    assert_eq!(must(&server, "POST", &format!("{v2}&content=here")).json(), yes);
-    let found = must(&server, "GET", v2);
+    assert_eq!(send_ok(&server, "POST", &format!("{v2}&content=here")).json(), yes);
+    let found = send_ok(&server, "GET", v2);
     assert_eq!(found.json(), json!({"code": 0, "message": "success", "data": "here"}));
     assert_eq!(found.header("config-type"), Some("text"));
     let v3 = "/nacos/v3/client/cs/config?dataId=http_v2&groupName=G&namespaceId=ns2";
-    let data = must(&server, "GET", v3).json()["data"].clone();
+    let data = send_ok(&server, "GET", v3).json()["data"].clone();
     assert_eq!((&data["content"], &data["contentType"]), (&json!("here"), &json!("text")));
     assert_eq!((&data["resultCode"], &data["beta"]), (&json!(200), &json!(false)));
     assert_eq!((&data["tag"], &data["success"]), (&Value::Null, &json!(true)));
-    let other = ask(&server, "GET", "/nacos/v2/cs/config?dataId=http_v2&group=G");
+    let other = send(&server, "GET", "/nacos/v2/cs/config?dataId=http_v2&group=G");
     assert_eq!((other.status, &other.json()["code"]), (404, &json!(20_004)), "another namespace");
     assert_eq!(other.json()["data"], "config data not exist");
-    assert_eq!(must(&server, "DELETE", v2).json(), yes);
-    let gone = must(&server, "GET", v3).json();
+    assert_eq!(send_ok(&server, "DELETE", v2).json(), yes);
+    let gone = send_ok(&server, "GET", v3).json();
     assert_eq!((&gone["code"], &gone["data"]), (&json!(20_004), &Value::Null));
-    let short = ask(&server, "POST", "/nacos/v2/cs/config?dataId=a&group=G");
+    let short = send(&server, "POST", "/nacos/v2/cs/config?dataId=a&group=G");
     assert_eq!((short.status, &short.json()["code"]), (400, &json!(10_000)));
 }
 
@@ -149,7 +150,7 @@ fn a_conditional_publish_wins_or_is_false() {
     let server = shared_server();
     let cas = |md5: &str, content: &str| {
         let path = target("http_cas", &format!("&content={content}"));
-        Http::connect(&server).ask_with("POST", &path, &format!("casMd5: {md5}\r\n"), b"")
+        send_with(&server, "POST", &path, &format!("casMd5: {md5}\r\n"), b"")
     };
     assert_eq!(cas("0123456789abcdef0123456789abcdef", "one").text(), "true", "nothing there");
     let one = "f97c5d29941bfb1b2fdab0874906ab82";
@@ -159,7 +160,7 @@ fn a_conditional_publish_wins_or_is_false() {
     assert_eq!(content(&server, "http_cas").as_deref(), Some("two"));
     let path = "/nacos/v2/cs/config?dataId=http_cas&group=G&content=three";
     let lines = format!("casMd5: {one}\r\n");
-    let lost = Http::connect(&server).ask_with("POST", path, &lines, b"");
+    let lost = send_with(&server, "POST", path, &lines, b"");
     assert_eq!((lost.status, &lost.json()["code"]), (500, &json!(20_005)));
     assert_eq!(lost.json()["data"], "Cas publish fail, server md5 may have changed.");
 }
@@ -169,9 +170,9 @@ fn grays_by_address_and_by_tag() {
     let server = shared_server();
     published(&server, "http_gray", "for all");
     let path = target("http_gray", "&content=for+you");
-    let beta = Http::connect(&server).ask_with("POST", &path, "betaIps: 127.0.0.1\r\n", b"");
+    let beta = send_with(&server, "POST", &path, "betaIps: 127.0.0.1\r\n", b"");
     assert_eq!((beta.status, beta.text()), (200, "true"));
-    let seen = must(&server, "GET", &target("http_gray", ""));
+    let seen = send_ok(&server, "GET", &target("http_gray", ""));
     assert_eq!((seen.text(), seen.header("isbeta")), ("for you", Some("true")));
     // The gRPC client reports another address.
     let profile = Profile { client_ip: "192.0.2.7".to_owned(), ..Profile::module("config") };
@@ -179,20 +180,20 @@ fn grays_by_address_and_by_tag() {
     let query = json!({"dataId": "http_gray", "group": "G", "tenant": ""});
     let found = call(&elsewhere, "ConfigQueryRequest", &query).json().expect("JSON");
     assert_eq!(found["content"], "for all");
-    let removed = must(&server, "DELETE", &target("http_gray", "&tag=beta"));
+    let removed = send_ok(&server, "DELETE", &target("http_gray", "&tag=beta"));
     assert_eq!(removed.text(), "true");
     assert_eq!(content(&server, "http_gray").as_deref(), Some("for all"));
 
     publish(&server, "http_gray", "for the tag", "tag=t1");
-    let tagged = must(&server, "GET", &target("http_gray", "&tag=t1"));
+    let tagged = send_ok(&server, "GET", &target("http_gray", "&tag=t1"));
     assert_eq!((tagged.text(), tagged.header("tag")), ("for the tag", Some("t1")));
     let labelled = |tag: &str| {
         let line = format!("Vipserver-Tag: {tag}\r\n");
-        Http::connect(&server).ask_with("GET", &target("http_gray", ""), &line, b"")
+        send_with(&server, "GET", &target("http_gray", ""), &line, b"")
     };
     assert_eq!(labelled("t1").text(), "for the tag");
     assert_eq!(labelled("t2").text(), "for all", "a label falls back");
-    let unknown = ask(&server, "GET", &target("http_gray", "&tag=t2"));
+    let unknown = send(&server, "GET", &target("http_gray", "&tag=t2"));
     assert_eq!((unknown.status, unknown.header("vipserver-tag")), (404, Some("t2")));
 }
 
@@ -217,14 +218,14 @@ fn a_poll_is_answered_at_once_or_when_something_changes() {
     let mut held = send_poll(&server, &held, LONG);
     until_metric(&server, LONG_POLLS, 1.0);
     published(&server, "http_poll_2", "new");
-    let told = held.answer().expect("told");
+    let told = held.response().expect("told");
     assert_eq!(told.text(), "http_poll_2%02G%01\n", "that one and no other");
     // The connection stays usable.
-    assert_eq!(held.ask("GET", &target("http_poll_2", "")).text(), "new");
+    assert_eq!(held.request("GET", &target("http_poll_2", "")).text(), "new");
     let mut held = send_poll(&server, &current, LONG);
     until_metric(&server, LONG_POLLS, 1.0);
-    must(&server, "DELETE", &target("http_poll", ""));
-    assert_eq!(held.answer().expect("told").text(), "http_poll%02G%01\n", "gone is a change");
+    send_ok(&server, "DELETE", &target("http_poll", ""));
+    assert_eq!(held.response().expect("told").text(), "http_poll%02G%01\n", "gone is a change");
 }
 
 /// Needs its own server: the gauge counts the polls of all tests.
@@ -239,11 +240,11 @@ fn a_poll_ends_with_its_time_its_client_or_the_server() {
     until_metric(&server, LONG_POLLS, 3.0);
     drop(left);
     until("who left is forgotten", || metric(&server, LONG_POLLS) == 2.0);
-    let answer = shortest.answer().expect("an answer");
+    let answer = shortest.response().expect("an answer");
     assert_eq!((answer.status, answer.text()), (200, ""));
     assert_lasted(asked.elapsed(), Duration::from_secs(10));
     server.ask_to_stop();
-    let answer = stopped.answer().expect("sent on, not cut off");
+    let answer = stopped.response().expect("sent on, not cut off");
     assert_eq!((answer.status, answer.text()), (200, ""));
     assert!(server.wait_ended(WAIT).expect("it ends").success());
 }
@@ -282,7 +283,7 @@ fn both_wires_see_one_config_centre() {
     until_metric(&server, LONG_POLLS, 1.0);
     let body = json!({"dataId": "http_both", "group": "G", "tenant": "", "content": "over gRPC"});
     call(&client, "ConfigPublishRequest", &body);
-    assert_eq!(held.answer().expect("told").text(), "http_both%02G%02public%01\n");
+    assert_eq!(held.response().expect("told").text(), "http_both%02G%02public%01\n");
     assert_eq!(content(&server, "http_both").as_deref(), Some("over gRPC"));
     let body = json!({"dataId": "http_both", "group": "G", "tenant": ""});
     call(&client, "ConfigRemoveRequest", &body);
@@ -292,12 +293,12 @@ fn both_wires_see_one_config_centre() {
 #[test]
 fn whoever_was_answered_reads_his_own_write_on_any_core() {
     let server = shared_server();
-    let mut readers: Vec<Http> = (0..8).map(|_| Http::connect(&server)).collect();
+    let mut readers: Vec<RawConnection> = (0..8).map(|_| RawConnection::connect(&server)).collect();
     for round in 0..20 {
         let value = format!("round {round}");
         published(&server, "http_own", &value);
         for reader in &mut readers {
-            assert_eq!(reader.ask("GET", &target("http_own", "")).text(), value);
+            assert_eq!(reader.request("GET", &target("http_own", "")).text(), value);
         }
     }
 }
@@ -305,9 +306,9 @@ fn whoever_was_answered_reads_his_own_write_on_any_core() {
 #[test]
 fn bad_input_is_refused_in_nacos_words() {
     let server = shared_server();
-    let status = |method: &str, path: &str| ask(&server, method, path).status;
+    let status = |method: &str, path: &str| send(&server, method, path).status;
     let refused = |method: &str, path: &str, text: &str| {
-        let answer = ask(&server, method, path);
+        let answer = send(&server, method, path);
         assert_eq!((answer.status, answer.text()), (400, text), "{method} {path}");
     };
     let dash = "illegal characters should not appear in the param.\r\n";
@@ -326,10 +327,10 @@ fn bad_input_is_refused_in_nacos_words() {
     refused("POST", &tags, "caused: too much config_tags, over 5;");
     // Errors that Nacos' web framework detects itself.
     for path in ["?group=G", "?dataId=a", "?dataId=a&group=G"] {
-        let answer = ask(&server, "POST", &format!("{CONFIGS}{path}"));
+        let answer = send(&server, "POST", &format!("{CONFIGS}{path}"));
         assert_eq!((answer.status, &answer.json()["status"]), (400, &json!(400)), "{path}");
     }
-    let answer = ask(&server, "GET", &format!("{CONFIGS}?group=G")).json();
+    let answer = send(&server, "GET", &format!("{CONFIGS}?group=G")).json();
     let text =
         "Required request parameter 'dataId' for method parameter type String is not present";
     assert_eq!((&answer["message"], &answer["path"]), (&json!(text), &json!(CONFIGS)));
@@ -338,13 +339,13 @@ fn bad_input_is_refused_in_nacos_words() {
         assert_eq!(status("GET", &target(path, "")), 400, "{path}");
     }
     assert_eq!(status("PUT", CONFIGS), 405);
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     let json = "content-type: application/json\r\n";
-    let answer = http.ask_with("POST", CONFIGS, json, br#"{"dataId":"a","group":"G"}"#);
+    let answer = http.request_with("POST", CONFIGS, json, br#"{"dataId":"a","group":"G"}"#);
     assert_eq!(answer.status, 400, "JSON is no form");
     // Of duplicate parameters the first counts.
     let twice = target("http_first", "&content=1&content=2&dataId=http_second");
-    must(&server, "POST", &twice);
+    send_ok(&server, "POST", &twice);
     assert_eq!(content(&server, "http_first").as_deref(), Some("1"));
     assert_eq!(content(&server, "http_second"), None);
     assert_eq!(content(&server, "a"), None, "nothing that was refused was made");
@@ -372,21 +373,21 @@ fn bad_polls_are_refused() {
 fn ten_mib_are_taken_and_not_one_character_more() {
     let server = shared_server();
     const MAX: usize = 10 * 1024 * 1024;
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     let mut body = format!("dataId=http_large&group=G&content={}", "x".repeat(MAX)).into_bytes();
-    let answer = http.ask_with("POST", CONFIGS, FORM, &body);
+    let answer = http.request_with("POST", CONFIGS, FORM, &body);
     assert_eq!((answer.status, answer.text()), (200, "true"));
-    let found = http.ask("GET", &target("http_large", ""));
+    let found = http.request("GET", &target("http_large", ""));
     assert_eq!(found.body.len(), MAX);
     body.push(b'x');
-    let answer = http.ask_with("POST", CONFIGS, FORM, &body);
+    let answer = http.request_with("POST", CONFIGS, FORM, &body);
     assert_eq!((answer.status, answer.text()), (400, "caused: invalid content, over 10485760;"));
-    must(&server, "DELETE", &target("http_large", ""));
+    send_ok(&server, "DELETE", &target("http_large", ""));
     // A body that is announced as longer than any content can be is not read.
     let head = format!("POST {CONFIGS} HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999\r\n\r\n");
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     http.send(head.as_bytes());
-    assert_eq!(http.answer().expect("an answer").status, 413);
+    assert_eq!(http.response().expect("an answer").status, 413);
 }
 
 #[test]
@@ -394,20 +395,20 @@ fn a_publish_keeps_absent_tags_and_application_and_clears_empty_ones() {
     let server = shared_server();
     let config = "/nacos/v3/admin/cs/config?dataId=attributes&groupName=G";
     let attributes = || {
-        let detail = must(&server, "GET", config).json();
+        let detail = send_ok(&server, "GET", config).json();
         ["appName", "configTags", "desc"]
             .map(|key| detail["data"][key].as_str().unwrap().to_owned())
     };
-    must(&server, "POST", &format!("{config}&content=1&appName=shop&configTags=a,b&desc=about"));
-    must(&server, "POST", &format!("{config}&content=2"));
+    send_ok(&server, "POST", &format!("{config}&content=1&appName=shop&configTags=a,b&desc=about"));
+    send_ok(&server, "POST", &format!("{config}&content=2"));
     assert_eq!(attributes(), ["shop", "a,b", ""]);
     let request = json!({"dataId": "attributes", "group": "G", "content": "3"});
     let client = client_as(&server, Profile::module("config"));
     assert_eq!(outcome(&call(&client, "ConfigPublishRequest", &request)).1, 200);
     assert_eq!(attributes(), ["shop", "a,b", ""]);
-    must(&server, "POST", &format!("{config}&content=4&appName="));
+    send_ok(&server, "POST", &format!("{config}&content=4&appName="));
     assert_eq!(attributes(), ["", "a,b", ""]);
     let metadata = "/nacos/v3/admin/cs/config/metadata?dataId=attributes&groupName=G";
-    must(&server, "PUT", &format!("{metadata}&configTags="));
+    send_ok(&server, "PUT", &format!("{metadata}&configTags="));
     assert_eq!(attributes(), ["", "", ""]);
 }

@@ -1,12 +1,12 @@
 //! The conformance checklist of the gRPC protocol (`grpc-protocol.md` 14), with the request
 //! handling, setup and error formats that it builds on (4 to 7, 9, 12, 15).
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::envelope;
 use nacre_client::http2::frame::{flag, kind};
 use nacre_client::raw::{RawPeer, header_block, header_block_with};
 use nacre_client::{Client, ClientError, Profile, instance};
+use nacre_testkit::server::Server;
 use serde_json::json;
 use std::time::{Duration, Instant};
 

@@ -1,9 +1,9 @@
 //! What only this server's console asks about configs: reviews, searches, comparisons, and what was
 //! deleted. Rights are judged for each config.
 
-use crate::auth::Town;
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::auth::Town;
+use crate::wire::support::*;
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const ROWS: &str = "/nacos/v3/console/nacre";
@@ -21,7 +21,7 @@ fn told(server: &Server, method: &str, path: &str, values: &[(&str, &str)], toke
         "POST" => (path.to_owned(), form(values)),
         _ => (format!("{path}?{}", form(values)), String::new()),
     };
-    let answer = crate::auth::send(server, method, &target, &body, token);
+    let answer = crate::wire::auth::send(server, method, &target, &body, token);
     assert_eq!(answer.status, 200, "{method} {path} {values:?}: {}", answer.text());
     answer.json()["data"].take()
 }
@@ -67,7 +67,7 @@ fn a_review_says_what_publishing_would_do() {
     assert_eq!(joined("a: 1\nb: 2\nc: 4\n"), asked);
 
     let named = "/nacos/v3/console/cs/config?namespaceId=public&groupName=G&dataId=reviewed";
-    crate::http_client::must(&server, "DELETE", named);
+    nacre_testkit::http::send_ok(&server, "DELETE", named);
     let found = review(&server, "reviewed", &[("content", "a: 1\n"), ("baseMd5", &*first)]);
     assert_eq!((&found["now"], &found["merge"]), (&Value::Null, &Value::Null));
     assert_eq!(found["deleted"]["srcIp"], "127.0.0.1");
@@ -182,7 +182,7 @@ fn what_was_deleted_is_listed_until_it_is_there_again() {
     for name in ["one", "two"] {
         publish(&server, "public", name, "kept", "");
         let named = "/nacos/v3/console/cs/config?namespaceId=public&groupName=G&dataId=";
-        crate::http_client::must(&server, "DELETE", &format!("{named}{name}"));
+        nacre_testkit::http::send_ok(&server, "DELETE", &format!("{named}{name}"));
     }
     let deleted = || {
         let values = [("namespaceId", "public"), ("opType", "D")];
@@ -213,7 +213,7 @@ fn a_review_takes_a_mebibyte() {
     {
         let body = form(&values.map(|(name, text)| (name, text.as_str())));
         let target = format!("{ROWS}/review?namespaceId=public&groupName=G&dataId=long");
-        let answer = crate::auth::send(&server, "POST", &target, &body, "");
+        let answer = crate::wire::auth::send(&server, "POST", &target, &body, "");
         assert_eq!(answer.status, 400, "{}", answer.text());
         let said = answer.text();
         assert!(said.contains("has 1048577 bytes; the limit for a review is 1048576"), "{said}");

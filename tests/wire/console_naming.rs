@@ -1,16 +1,16 @@
 //! What the console shows of services and clients beyond Nacos: why an instance is healthy, who
 //! does what, and what needs somebody.
 
-use crate::auth::Town;
-use crate::http_client::{ask, must};
-use crate::port::Port;
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::auth::Town;
+use crate::wire::support::*;
 use nacre_client::instance;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::port::Port;
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 fn shown(server: &Server, path: &str) -> Value {
-    must(server, "GET", &format!("/v3/console/nacre/{path}")).json()["data"].take()
+    send_ok(server, "GET", &format!("/v3/console/nacre/{path}")).json()["data"].take()
 }
 
 /// The row of a service's only instance.
@@ -46,7 +46,7 @@ fn an_instance_says_what_it_lives_by() {
     let times = "%7B%22preserved.heart.beat.interval%22:%22100%22,\
                  %22preserved.heart.beat.timeout%22:%22300%22%7D";
     let beats = format!("serviceName=beats&ip=10.0.0.2&port=80&metadata={times}");
-    must(&server, "POST", &format!("/nacos/v1/ns/instance?{beats}"));
+    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{beats}"));
     assert_eq!(sign(&server, "beats")["livesBy"], "beat");
     until("it is unhealthy", || sign(&server, "beats")["reason"] == "no beat");
     let silent = sign(&server, "beats");
@@ -62,13 +62,13 @@ fn a_failed_check_says_why() {
     let mut port = Port::open();
     let server = Server::start();
     let pace = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
-    must(
+    send_ok(
         &server,
         "PUT",
         &format!("/nacos/v1/ns/operator/switches?entry=tcpHealthParams&value={pace}"),
     );
     let at = format!("ip=127.0.0.1&port={}&ephemeral=false", port.number());
-    must(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName=checked&{at}"));
+    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName=checked&{at}"));
     until("it is checked", || !sign(&server, "checked")["lastSign"].is_null());
     let fine = sign(&server, "checked");
     assert_eq!((&fine["livesBy"], &fine["reason"]), (&json!("check"), &Value::Null));
@@ -91,10 +91,10 @@ fn many_instances_change_at_once_and_keep_the_rest() {
     let places = r#"[{"ip":"10.0.0.1","port":80},{"ip":"10.0.0.2","port":80}]"#;
     let places = places.replace('"', "%22").replace('{', "%7B").replace('}', "%7D");
     let path = format!("/v3/console/nacre/instances?serviceName=many&instances={places}");
-    must(&server, "PUT", &format!("{path}&enabled=false&weight=0.5"));
+    send_ok(&server, "PUT", &format!("{path}&enabled=false&weight=0.5"));
     let list = "/v3/console/ns/instance/list?serviceName=many&pageNo=1&pageSize=9";
     let now = |ip: &str| {
-        let all = must(&server, "GET", list).json();
+        let all = send_ok(&server, "GET", list).json();
         let mut all = all["data"]["pageItems"].as_array().expect("instances").iter();
         let host = all.find(|host| host["ip"] == ip).expect("the instance");
         json!([host["enabled"], host["weight"], host["metadata"]["zone"]])
@@ -107,7 +107,7 @@ fn many_instances_change_at_once_and_keep_the_rest() {
         assert_eq!(now(ip), expected, "{ip}");
     }
     for wrong in ["enabled=maybe", "weight=-1", "weight=20000"] {
-        assert_eq!(ask(&server, "PUT", &format!("{path}&{wrong}")).status, 400, "{wrong}");
+        assert_eq!(send(&server, "PUT", &format!("{path}&{wrong}")).status, 400, "{wrong}");
     }
 
     // One client's instances, wherever they are.
@@ -116,7 +116,7 @@ fn many_instances_change_at_once_and_keep_the_rest() {
     let third = signs.find(|sign| sign["ip"] == "10.0.0.3").expect("its row");
     let id = third["clientId"].as_str().expect("its client");
     let path = format!("/v3/console/nacre/clients/one?clientId={id}");
-    let changed = must(&server, "PUT", &format!("{path}&enabled=false")).json();
+    let changed = send_ok(&server, "PUT", &format!("{path}&enabled=false")).json();
     assert_eq!(changed["data"]["changed"][0]["serviceName"], "many");
     assert_eq!(now("10.0.0.3"), json!([false, 1.0, "a"]));
     drop(providers);
@@ -137,7 +137,7 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
     provider.batch(&service("large"), &all).expect("register");
     let first = encoded(r#"instances=[{"ip":"10.0.0.1","port":1}]"#);
     let change = format!("/v3/console/nacre/instances?serviceName=large&{first}");
-    must(&server, "PUT", &format!("{change}&enabled=false"));
+    send_ok(&server, "PUT", &format!("{change}&enabled=false"));
     let page = |query: &str| {
         shown(&server, &format!("health?serviceName=large&withInstances=true&pageSize=3&{query}"))
     };
@@ -160,7 +160,7 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
 
     // Metadata changes key by key, and leaves the instance disabled.
     let edit = |query: &str| {
-        must(&server, "PUT", &format!("{change}&{}", encoded(query)));
+        send_ok(&server, "PUT", &format!("{change}&{}", encoded(query)));
         let row = page("")["rows"][0].take();
         assert_eq!(row["enabled"], false);
         row["metadata"].clone()
@@ -169,7 +169,7 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
     assert_eq!(edit(r#"metadata={"Zone":"x"}"#), json!({"Zone": "x", "a": "1"}));
     assert_eq!(edit(r#"removeMetadata=["a","Zone"]"#), json!({"Zone": "west"}));
     for wrong in ["removeMetadata=a", "healthy=true"] {
-        assert_eq!(ask(&server, "PUT", &format!("{change}&{wrong}")).status, 400, "{wrong}");
+        assert_eq!(send(&server, "PUT", &format!("{change}&{wrong}")).status, 400, "{wrong}");
     }
 }
 
@@ -180,7 +180,7 @@ fn a_fully_disabled_service_needs_attention_and_is_found_in_any_case() {
     provider.register(&service("OrderQuery"), &instance("10.0.0.1", 80, &[])).expect("register");
     let list = |query: &str| {
         let path = format!("/v3/console/ns/service/list?{query}");
-        must(&server, "GET", &path).json()["data"]["pageItems"].take()
+        send_ok(&server, "GET", &path).json()["data"]["pageItems"].take()
     };
     until("it is listed", || list("serviceNameParam=Query")[0]["availableInstanceCount"] == 1);
     assert_eq!(list("serviceNameParam=query"), json!([]), "as in Nacos");
@@ -188,7 +188,7 @@ fn a_fully_disabled_service_needs_attention_and_is_found_in_any_case() {
 
     let place = encoded(r#"instances=[{"ip":"10.0.0.1","port":80}]"#);
     let path = format!("/v3/console/nacre/instances?serviceName=OrderQuery&{place}&enabled=false");
-    must(&server, "PUT", &path);
+    send_ok(&server, "PUT", &path);
     for more in ["", "&hasUnhealthy=true"] {
         let query = format!("serviceNameParam=rQUERY&groupNameParam=default&ignoreCase=true{more}");
         let line = list(&query)[0].take();
@@ -218,8 +218,8 @@ fn clients_are_listed_in_pages() {
     seen.sort_unstable();
     seen.dedup();
     assert_eq!((seen.len(), all), (clients.len(), clients.len()));
-    assert_eq!(ask(&server, "GET", "/v3/console/nacre/clients?from=x").status, 400);
-    assert_eq!(ask(&server, "GET", "/v3/console/nacre/clients/one?clientId=x").status, 404);
+    assert_eq!(send(&server, "GET", "/v3/console/nacre/clients?from=x").status, 400);
+    assert_eq!(send(&server, "GET", "/v3/console/nacre/clients/one?clientId=x").status, 404);
 }
 
 #[test]

@@ -1,14 +1,13 @@
 //! The Consul API for Dapr (`dapr.md`). `tests/tools/dapr.rs` runs Dapr's own resolver.
 
-#[path = "../cluster/nodes.rs"]
-mod nodes;
-
-use crate::auth::Town;
-use crate::http_client::{Answer, Http, ask, must};
-use crate::port::{Answering, Port};
-use crate::server::Server;
-use crate::support::*;
-use nodes::Nodes;
+use crate::wire::auth::Town;
+use crate::wire::support::*;
+use nacre_testkit::http::mock::StatusServer;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{self, Response, send_ok, send_with};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::port::Port;
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::TcpStream;
@@ -24,7 +23,7 @@ fn start(settings: &[&str]) -> Server {
 }
 
 fn set_switch(server: &Server, entry: &str, value: &str) {
-    must(server, "PUT", &format!("/nacos/v1/ns/operator/switches?entry={entry}&value={value}"));
+    send_ok(server, "PUT", &format!("/nacos/v1/ns/operator/switches?entry={entry}&value={value}"));
 }
 
 /// Instances are then healthy from the start, and stay so.
@@ -51,13 +50,13 @@ fn with(mut body: Value, pointer: &str, value: Value) -> Value {
     body
 }
 
-fn send(server: &Server, method: &str, target: &str, token: &str, body: &str) -> Answer {
+fn send(server: &Server, method: &str, target: &str, token: &str, body: &str) -> Response {
     let headers = format!("x-consul-token: {token}\r\n");
-    Http::connect(server).ask_with(method, target, &headers, body.as_bytes())
+    send_with(server, method, target, &headers, body.as_bytes())
 }
 
 #[track_caller]
-fn expect(response: &Answer, status: u16, text: &str) {
+fn expect(response: &Response, status: u16, text: &str) {
     let actual = (response.status, response.text());
     assert!(actual.0 == status && actual.1.contains(text), "{actual:?}, not {status} {text}");
 }
@@ -67,13 +66,13 @@ fn register(server: &Server, body: &Value) {
     expect(&send(server, "PUT", REGISTER, "", &body.to_string()), 200, "");
 }
 
-fn deregister(server: &Server, id: &str, token: &str) -> Answer {
+fn deregister(server: &Server, id: &str, token: &str) -> Response {
     send(server, "PUT", &format!("/v1/agent/service/deregister/{id}"), token, "")
 }
 
 /// The application ports in a service's entries.
 fn ports(server: &Server, service_and_query: &str) -> Vec<u64> {
-    let entries = must(server, "GET", &format!("/v1/health/service/{service_and_query}")).json();
+    let entries = send_ok(server, "GET", &format!("/v1/health/service/{service_and_query}")).json();
     let entries = entries.as_array().expect("a list").iter();
     let mut ports: Vec<_> = entries.map(|it| it["Service"]["Port"].as_u64().unwrap()).collect();
     ports.sort_unstable();
@@ -85,13 +84,13 @@ fn state(services: &[&str]) -> String {
     format!("/v1/health/state/any?filter={}", terms.join("+or+"))
 }
 
-fn index(response: &Answer) -> &str {
+fn index(response: &Response) -> &str {
     response.header("x-consul-index").unwrap_or_else(|| panic!("no index: {response:?}"))
 }
 
 /// Sends a blocking query for the change after `known`.
-fn watch(server: &Server, target: &str, known: &Answer, token: &str) -> Http {
-    let mut http = Http::connect(server);
+fn watch(server: &Server, target: &str, known: &Response, token: &str) -> RawConnection {
+    let mut http = RawConnection::connect(server);
     let headers = format!("x-consul-token: {token}\r\n");
     http.begin("GET", &format!("{target}&index={}", index(known)), &headers, b"");
     // Gives a query that does not block the time to respond with the old state.
@@ -104,7 +103,7 @@ fn the_api_is_off_by_default_and_without_the_naming_module() {
     let body = registration("orders", 1, 2).to_string();
     let disabled = shared_server();
     expect(&send(&disabled, "PUT", REGISTER, "", &body), 404, "nacre.consul.enabled");
-    expect(&ask(&disabled, "GET", "/v1/health/service/orders"), 404, "nacre.consul.enabled");
+    expect(&http::send(&disabled, "GET", "/v1/health/service/orders"), 404, "nacre.consul.enabled");
     let server = start(&["nacos.functionMode=config"]);
     expect(&send(&server, "PUT", REGISTER, "", &body), 501, "naming");
     assert!(server.log().contains("nacre.consul.enabled is ignored"), "{}", server.log());
@@ -112,27 +111,27 @@ fn the_api_is_off_by_default_and_without_the_naming_module() {
 
 #[test]
 fn health_follows_the_check_url_and_wakes_blocking_queries() {
-    let (server, sidecar, application) = (start(&[]), Answering::with(500), Port::closed());
+    let (server, sidecar, application) = (start(&[]), StatusServer::start(500), Port::closed());
     probe_often(&server);
-    register(&server, &registration("orders", application.number(), sidecar.number()));
+    register(&server, &registration("orders", application.number(), sidecar.port()));
     let target = state(&["orders", "unknown"]);
-    let mut known = must(&server, "GET", &target);
+    let mut known = send_ok(&server, "GET", &target);
     assert_eq!(known.json()[0]["Status"], "critical");
     assert_eq!(ports(&server, "orders?passing=1"), [0; 0]);
     for (status, expected, passing) in [(204, "passing", 1), (500, "critical", 0)] {
         let mut watcher = watch(&server, &target, &known, "");
-        sidecar.answer(status);
-        known = watcher.answer().expect("a response");
+        sidecar.set_status(status);
+        known = watcher.response().expect("a response");
         assert_eq!(known.json()[0]["Status"], expected);
         assert_eq!(ports(&server, "orders?cached=&passing=1").len(), passing);
     }
-    let entry = &must(&server, "GET", "/v1/health/service/orders").json()[0]["Service"];
+    let entry = &send_ok(&server, "GET", "/v1/health/service/orders").json()[0]["Service"];
     let expected = json!({
-        "ID": format!("orders-{}", sidecar.number()), "Service": "orders", "Address": "127.0.0.1",
+        "ID": format!("orders-{}", sidecar.port()), "Service": "orders", "Address": "127.0.0.1",
         "Port": application.number(), "Meta": {"DAPR_PORT": "50002"},
     });
     assert_eq!(entry, &expected);
-    let hosts = must(&server, "GET", "/nacos/v1/ns/instance/list?serviceName=orders").json();
+    let hosts = send_ok(&server, "GET", "/nacos/v1/ns/instance/list?serviceName=orders").json();
     assert_eq!(hosts["hosts"][0]["port"], application.number());
 }
 
@@ -141,9 +140,10 @@ fn a_query_blocks_until_its_own_result_changes() {
     let server = start(&[]);
     disable_checks(&server);
     let target = state(&["orders"]);
-    let empty = must(&server, "GET", &target);
+    let empty = send_ok(&server, "GET", &target);
     let began = Instant::now();
-    let unchanged = must(&server, "GET", &format!("{target}&index={}&wait=400ms", index(&empty)));
+    let unchanged =
+        send_ok(&server, "GET", &format!("{target}&index={}&wait=400ms", index(&empty)));
     assert_lasted(began.elapsed(), Duration::from_millis(400));
     assert_eq!((unchanged.text(), index(&unchanged)), ("[]", index(&empty)));
 
@@ -152,7 +152,7 @@ fn a_query_blocks_until_its_own_result_changes() {
     let elsewhere = registration("orders", 9, 2).to_string();
     expect(&send(&server, "PUT", &format!("{REGISTER}?dc=dev"), "", &elsewhere), 200, "");
     register(&server, &registration("orders", 1, 2));
-    let first = watcher.answer().expect("a response");
+    let first = watcher.response().expect("a response");
     assert_eq!(first.json()[0]["ServiceID"], "orders-2");
     assert_eq!((ports(&server, "orders"), ports(&server, "orders?dc=dev")), (vec![1], vec![9]));
 
@@ -160,9 +160,9 @@ fn a_query_blocks_until_its_own_result_changes() {
     let mut watcher = watch(&server, &target, &first, "");
     register(&server, &registration("orders", 1, 2));
     register(&server, &with(registration("orders", 1, 2), "/Meta/DAPR_PORT", json!("50003")));
-    let second = watcher.answer().expect("a response");
+    let second = watcher.response().expect("a response");
     assert_ne!(second.json()[0]["Node"], first.json()[0]["Node"]);
-    let outdated = must(&server, "GET", &format!("{target}&index={}", index(&empty)));
+    let outdated = send_ok(&server, "GET", &format!("{target}&index={}", index(&empty)));
     assert_eq!(index(&outdated), index(&second));
 
     register(&server, &registration("orders", 3, 2));
@@ -175,7 +175,7 @@ fn instances_of_other_apis_and_hosts_are_left_alone() {
     disable_checks(&server);
     let nacos = |method: &str, more: &str| {
         let query = format!("serviceName=orders&ip=127.0.0.1&ephemeral=false&{more}");
-        must(&server, method, &format!("/nacos/v1/ns/instance?{query}"));
+        send_ok(&server, method, &format!("/nacos/v1/ns/instance?{query}"));
     };
     nacos("POST", "port=1");
     nacos("POST", "port=2&metadata=DAPR_PORT=50002");
@@ -198,7 +198,7 @@ fn instances_of_other_apis_and_hosts_are_left_alone() {
     expect(&deregister(&server, "orders", ""), 409, "ambiguous");
     assert_eq!(ports(&server, "orders"), [2, 12, 13]);
 
-    must(&server, "POST", "/nacos/v1/ns/instance?serviceName=sdk&ip=127.0.0.1&port=1");
+    send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=sdk&ip=127.0.0.1&port=1");
     let ephemeral = registration("sdk", 2, 3).to_string();
     expect(&send(&server, "PUT", REGISTER, "", &ephemeral), 400, "is ephemeral service");
 }
@@ -257,9 +257,9 @@ fn bad_input_is_rejected_and_stores_nothing() {
         ("GET", "/v1/health/state/any", 400, "expected a filter"),
         ("GET", "/v1/health/state/any?filter=ServiceName==%22a%22+or+", 400, "expected a filter"),
     ] {
-        expect(&ask(&server, method, target), status, error);
+        expect(&http::send(&server, method, target), status, error);
     }
-    assert_eq!(must(&server, "GET", &state(&["orders", "a%20b"])).text(), "[]");
+    assert_eq!(send_ok(&server, "GET", &state(&["orders", "a%20b"])).text(), "[]");
 }
 
 #[test]
@@ -291,7 +291,7 @@ fn permissions_ownership_and_audit_apply() {
 
     let mut watcher = watch(server, &both, &send(server, "GET", &both, reader, ""), reader);
     town.must("PUT", "/nacos/v3/auth/user", "username=reader&newPassword=another-pw");
-    expect(&watcher.answer().expect("a response"), 403, "");
+    expect(&watcher.response().expect("a response"), 403, "");
 
     expect(&deregister(server, &id, &town.admin), 404, "unknown service ID");
     let permission = "role=of-orders&resource=public:DEFAULT_GROUP:naming/orders&action=rw";
@@ -328,13 +328,14 @@ fn the_quota_and_the_limits_of_queries_apply() {
 
     let names: Vec<String> = (0..257).map(|number| format!("app{number}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    expect(&ask(&server, "GET", &state(&names)), 400, "more than 256");
+    expect(&http::send(&server, "GET", &state(&names)), 400, "more than 256");
     let target = state(&names[..256]);
-    let target = format!("{target}&index={}", index(&must(&server, "GET", &target)));
-    let mut watchers: Vec<Http> = (0..8_192 / 256 + 1).map(|_| Http::connect(&server)).collect();
+    let target = format!("{target}&index={}", index(&send_ok(&server, "GET", &target)));
+    let mut watchers: Vec<RawConnection> =
+        (0..8_192 / 256 + 1).map(|_| RawConnection::connect(&server)).collect();
     watchers.iter_mut().for_each(|watcher| watcher.begin("GET", &target, "", b""));
     until_metric(&server, LIMITS, 2.0);
-    let brief = || ask(&server, "GET", &format!("{target}&wait=1ms"));
+    let brief = || http::send(&server, "GET", &format!("{target}&wait=1ms"));
     expect(&brief(), 503, "too many services are watched");
     assert_eq!(ports(&server, "orders"), [1]);
     drop(watchers);
@@ -350,7 +351,7 @@ fn the_clusters_of_old_check_ports_are_reused() {
     for check_port in 2..280 {
         register(&server, &registration("orders", 2, check_port));
         let service =
-            must(&server, "GET", "/nacos/v1/ns/catalog/service?serviceName=orders").json();
+            send_ok(&server, "GET", "/nacos/v1/ns/catalog/service?serviceName=orders").json();
         let clusters = service["clusters"].as_array().expect("a list").iter();
         names.extend(clusters.clone().map(|cluster| cluster["name"].to_string()));
         let ports = clusters.map(|cluster| cluster["defaultCheckPort"].as_u64().unwrap());
@@ -363,12 +364,13 @@ fn the_clusters_of_old_check_ports_are_reused() {
 fn only_dead_sidecars_are_removed() {
     let server = start(&["nacre.consul.remove-after-seconds=1"]);
     probe_often(&server);
-    let (healthy, failing, dead) = (Answering::with(204), Answering::with(500), Port::closed());
+    let (healthy, failing, dead) =
+        (StatusServer::start(204), StatusServer::start(500), Port::closed());
     let foreign = format!("serviceName=orders&ip=127.0.0.1&port={}", dead.number());
     let foreign = format!("{foreign}&ephemeral=false&metadata=DAPR_PORT=1");
-    must(&server, "POST", &format!("/nacos/v1/ns/instance?{foreign}"));
-    register(&server, &registration("orders", 1, healthy.number()));
-    register(&server, &registration("orders", 2, failing.number()));
+    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{foreign}"));
+    register(&server, &registration("orders", 1, healthy.port()));
+    register(&server, &registration("orders", 2, failing.port()));
     let failed = r#"nacre_health_probes_total{outcome="failed"}"#;
     until_metric(&server, failed, 3.0);
     register(&server, &registration("orders", 3, dead.number()));
@@ -376,7 +378,7 @@ fn only_dead_sidecars_are_removed() {
     assert_eq!(ports(&server, "orders"), [1, 2, dead.number().into()]);
 
     // Another process has the address of the failing sidecar.
-    let check = json!({"TCP": format!("127.0.0.1:{}", failing.number()), "Status": "passing"});
+    let check = json!({"TCP": format!("127.0.0.1:{}", failing.port()), "Status": "passing"});
     register(&server, &with(registration("billing", 4, 0), "/Checks/0", check));
     until("the replaced sidecar is removed", || !ports(&server, "orders").contains(&2));
     assert_eq!(ports(&server, "orders"), [1, dead.number().into()]);
@@ -385,39 +387,39 @@ fn only_dead_sidecars_are_removed() {
 
 #[test]
 fn registrations_checks_and_indexes_survive_a_restart() {
-    let (mut server, sidecar) = (start(&[]), Answering::with(500));
+    let (mut server, sidecar) = (start(&[]), StatusServer::start(500));
     probe_often(&server);
-    register(&server, &registration("orders", 1, sidecar.number()));
+    register(&server, &registration("orders", 1, sidecar.port()));
     let target = state(&["orders"]);
-    let known = must(&server, "GET", &target);
+    let known = send_ok(&server, "GET", &target);
     server.kill();
     server.begin_again();
     // Accepted even if the node is still replaying its log.
     until("the port opens", || TcpStream::connect(("127.0.0.1", server.http_port())).is_ok());
-    register(&server, &registration("early", 2, sidecar.number()));
+    register(&server, &registration("early", 2, sidecar.port()));
     let mut watcher = watch(&server, &target, &known, "");
-    sidecar.answer(204);
-    let known = watcher.answer().expect("a response");
+    sidecar.set_status(204);
+    let known = watcher.response().expect("a response");
     assert_eq!(known.json()[0]["Status"], "passing");
-    expect(&deregister(&server, &format!("early-{}", sidecar.number()), ""), 200, "");
+    expect(&deregister(&server, &format!("early-{}", sidecar.port()), ""), 200, "");
     assert_eq!(ports(&server, "early"), [0; 0]);
 }
 
 #[test]
 fn every_node_of_a_cluster_serves_the_same_registrations() {
     let mut cluster = Nodes::start_with(3, &[ENABLED[1]]);
-    let (sidecar, target) = (Answering::with(204), state(&["orders"]));
+    let (sidecar, target) = (StatusServer::start(204), state(&["orders"]));
     let nodes = &mut cluster.nodes;
     let passing = |port| {
-        let mut body = registration("orders", port, sidecar.number());
+        let mut body = registration("orders", port, sidecar.port());
         body["Checks"][0]["Status"] = json!("passing");
         with(body, "/ID", json!(format!("orders-{port}")))
     };
     disable_checks(&nodes[0]);
-    let mut watcher = watch(&nodes[2], &target, &must(&nodes[1], "GET", &target), "");
+    let mut watcher = watch(&nodes[2], &target, &send_ok(&nodes[1], "GET", &target), "");
     register(&nodes[0], &passing(1));
-    let known = watcher.answer().expect("a response");
-    assert_eq!(index(&known), index(&must(&nodes[0], "GET", &target)));
+    let known = watcher.response().expect("a response");
+    assert_eq!(index(&known), index(&send_ok(&nodes[0], "GET", &target)));
 
     // The first node bootstraps the cluster, so it usually leads.
     nodes[0].kill();

@@ -1,17 +1,18 @@
 //! The requests of nacos-coredns-plugin, replayed (`ecosystem.md` 7): its headers, and what it
 //! reads of the answers.
 
-use crate::auth::Town;
-use crate::http_client::{Http, must};
-use crate::support::*;
+use crate::wire::auth::Town;
+use crate::wire::support::*;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::send_ok;
 use serde_json::{Value, json};
 
 const HEAD: &str = "user-agent: Go-http-client/1.1\r\nclient-version: Nacos-DNS:v1.0.1\r\n";
 const API: &str = "/nacos/v1/ns/api";
 
-fn asked(http: &mut Http, call: &str) -> Value {
-    let answer = http.ask_with("GET", &format!("{API}/{call}"), HEAD, b"");
-    assert_eq!(answer.status, 200, "{}", answer.shown());
+fn asked(http: &mut RawConnection, call: &str) -> Value {
+    let answer = http.request_with("GET", &format!("{API}/{call}"), HEAD, b"");
+    assert_eq!(answer.status, 200, "{}", answer.text_lossy());
     answer.json()
 }
 
@@ -19,9 +20,9 @@ fn asked(http: &mut Http, call: &str) -> Value {
 fn the_plugin_finds_names_and_their_instances() {
     let server = shared_server();
     for instance in ["coredns_a&ip=10.0.0.1&port=80&weight=2.5", "coredns_b&ip=10.0.0.2&port=81"] {
-        must(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName={instance}"));
+        send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName={instance}"));
     }
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     let names = asked(&mut http, "allDomNames?udpPort=55021");
     let public = names["doms"]["public"].as_array().expect("names of a namespace");
     assert!(["coredns_a", "coredns_b"].iter().all(|name| public.contains(&json!(name))), "{names}");

@@ -1,9 +1,9 @@
 //! The `curl` examples of Nacos' documentation, run with the real `curl` and unchanged but for the
 //! address: without authentication, with authentication but no token, and with a token.
 
-use crate::auth::Town;
-use crate::server::{Directory, Server};
-use crate::support::*;
+use crate::wire::auth::Town;
+use crate::wire::support::*;
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -39,7 +39,7 @@ fn run(server: &Server, recipe: &str, more: &str) -> Answer {
 
 /// Whether `curl` is installed. If not, prints that the test is skipped; fails with `CI=true`.
 pub fn has_curl() -> bool {
-    crate::skip::has_programs(&["curl"])
+    nacre_testkit::skip::has_programs(&["curl"])
 }
 
 /// Whether all of `wanted` is in `said`.

@@ -1,9 +1,9 @@
 //! UDP datagrams to 1.x clients that poll (`http-api.md` 3.5, `naming.md` 14): they arrive, their
 //! number is bounded, and they go only to the address that the poll came from.
 
-use crate::http_client::{Http, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
+use nacre_testkit::http::{send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::Value;
 use std::io::Read;
 use std::net::UdpSocket;
@@ -20,7 +20,7 @@ fn poll(server: &Server, service: &str, port: u16, agent: &str) -> Value {
     let path = format!(
         "/nacos/v1/ns/instance/list?serviceName={service}&clientIP=127.0.0.3&udpPort={port}&clusters="
     );
-    Http::connect(server).ask_with("GET", &path, agent, b"").json()
+    send_with(server, "GET", &path, agent, b"").json()
 }
 
 /// The next datagram: its number, and how many hosts are in its list.
@@ -48,7 +48,7 @@ fn ack(socket: &UdpSocket, number: u64) {
 }
 
 fn register(server: &Server, service: &str, last: usize) {
-    must(
+    send_ok(
         server,
         "POST",
         &format!("/nacos/v1/ns/instance?serviceName={service}&ip=10.0.0.{last}&port=80"),

@@ -1,8 +1,9 @@
 //! Checks the OpenAPI document that the server serves: leaving out a parameter that it calls
 //! required is an error, and no other parameter is required.
 
-use crate::http_client::{Answer, Http, must};
-use crate::server::Server;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{Response, send_ok};
+use nacre_testkit::server::Server;
 use serde_json::Value;
 
 /// A parameter or a form field; both may be sent in the query.
@@ -61,16 +62,16 @@ fn requires_more(operation: &Value) -> bool {
         || multipart["schema"]["required"][0].is_string()
 }
 
-fn ask(http: &mut Http, method: &str, path: &str, given: &[&Taken]) -> Answer {
+fn ask(http: &mut RawConnection, method: &str, path: &str, given: &[&Taken]) -> Response {
     let query: Vec<String> =
         given.iter().map(|taken| format!("{}={}", taken.name, taken.value)).collect();
-    http.ask(method, &format!("/nacos{path}?{}", query.join("&")))
+    http.request(method, &format!("/nacos{path}?{}", query.join("&")))
 }
 
 /// Whether the answer says that a parameter is missing, in the words of any of the three API
 /// versions.
-fn is_missing(answer: &Answer) -> bool {
-    let text = answer.shown();
+fn is_missing(answer: &Response) -> bool {
+    let text = answer.text_lossy();
     answer.status == 400
         && ["is required", "not present", "is missing", "parameter missing"]
             .iter()
@@ -80,10 +81,10 @@ fn is_missing(answer: &Answer) -> bool {
 #[test]
 fn what_is_called_required_is() {
     let server = Server::start();
-    let document = must(&server, "GET", "/nacos/openapi.json").json();
+    let document = send_ok(&server, "GET", "/nacos/openapi.json").json();
     assert_eq!(document["openapi"], "3.1.0");
     assert_eq!(document["servers"][0]["url"], "/nacos");
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     let (mut minded, mut wrong) = (0, Vec::new());
     for (path, operations) in document["paths"].as_object().expect("paths") {
         for (method, operation) in operations.as_object().expect("operations") {
@@ -96,7 +97,7 @@ fn what_is_called_required_is() {
             let method = method.to_ascii_uppercase();
             let required: Vec<&Taken> = all.iter().filter(|taken| taken.required).collect();
             let enough = ask(&mut http, &method, path, &required);
-            let shown = format!("{method} {path}: {} {}", enough.status, enough.shown());
+            let shown = format!("{method} {path}: {} {}", enough.status, enough.text_lossy());
             // A few routes need one of several parameters, which a list of parameters cannot
             // express.
             let takes_one = path.ends_with("/capacity")
@@ -111,7 +112,7 @@ fn what_is_called_required_is() {
                 let given: Vec<&Taken> =
                     required.iter().copied().filter(|taken| taken.name != left_out.name).collect();
                 let answer = ask(&mut http, &method, path, &given);
-                let shown = format!("{method} {path}: {} {}", answer.status, answer.shown());
+                let shown = format!("{method} {path}: {} {}", answer.status, answer.text_lossy());
                 // v1's namespaces answer only `false`, and this server requires no login.
                 let is_quiet = path == "/v1/console/namespaces" && answer.text() == "false"
                     || path.ends_with("/login");

@@ -1,8 +1,8 @@
 //! DNS over its own packets: names, changes, negative answers, long lists, forwarding, restarts.
 
-use crate::http_client::must;
-use crate::server::{Server, free_port};
-use crate::support::*;
+use crate::wire::support::*;
+use nacre_testkit::http::send_ok;
+use nacre_testkit::server::{Server, free_port};
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
@@ -165,7 +165,7 @@ impl Node {
 
     fn register(&self, service: &str, more: &str) {
         let path = format!("/nacos/v1/ns/instance?serviceName={service}&port=80&{KEPT}&{more}");
-        must(&self.server, "POST", &path);
+        send_ok(&self.server, "POST", &path);
     }
 }
 
@@ -205,7 +205,7 @@ fn healthy_instances_are_answered_by_any_spelling_and_changes_follow() {
     // It is followed, so a change needs no time to run out.
     node.register("Order.Service", "ip=10.0.0.7");
     until("a new one", || node.ask("order-service.nacos", A).hosts() == [1, 7]);
-    must(
+    send_ok(
         &node.server,
         "DELETE",
         "/nacos/v1/ns/instance?serviceName=Order.Service&ip=10.0.0.1&port=80",
@@ -316,8 +316,8 @@ fn services_with_one_name_are_both_left_out() {
     node.register("Twin-A", "ip=10.0.0.2");
     until("both", || node.ask("twin-a.nacos", A).code == SERVFAIL);
     assert!(node.server.log_tail().contains("public@@DEFAULT_GROUP@@Twin-A"));
-    must(&node.server, "DELETE", "/nacos/v1/ns/instance?serviceName=Twin-A&ip=10.0.0.2&port=80");
-    must(&node.server, "DELETE", "/nacos/v1/ns/service?serviceName=Twin-A");
+    send_ok(&node.server, "DELETE", "/nacos/v1/ns/instance?serviceName=Twin-A&ip=10.0.0.2&port=80");
+    send_ok(&node.server, "DELETE", "/nacos/v1/ns/service?serviceName=Twin-A");
     until("one again", || node.ask("twin-a.nacos", A).hosts() == [1]);
 }
 

@@ -1,11 +1,12 @@
 //! Encrypted configs, dataIds `cipher-aes-…` (`wire/plugins.md` 3 and 15): the store and gRPC have
 //! the encrypted text, HTTP the readable one. With a Java client: `tests/sdk/encryption.rs`.
 
-use crate::config_files::{ADMIN, CONFIGS, import, published, report, space};
-use crate::http_client::{Answer, Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::config_files::{ADMIN, CONFIGS, import, published, report, space};
+use crate::wire::support::*;
 use nacre_client::{Client, Profile};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{Response, send, send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 /// "nacos", encrypted with OpenSSL as the official plugin does it.
@@ -47,29 +48,33 @@ fn what_a_client_encrypted_every_reader_over_http_can_read() {
     let found = stored(&client, id);
     assert_eq!((&found["content"], &found["encryptedDataKey"]), (&json!(TEXT), &json!(KEY)));
 
-    let plain = must(&server, "GET", &v1(id, ""));
+    let plain = send_ok(&server, "GET", &v1(id, ""));
     assert_eq!((plain.text(), plain.header("encrypted-data-key")), ("nacos", Some(KEY)));
-    let in_data = |answer: &Answer| answer.json()["data"].clone();
+    let in_data = |answer: &Response| answer.json()["data"].clone();
     let v2 = format!("/nacos/v2/cs/config?dataId={id}&group=G");
-    assert_eq!(in_data(&must(&server, "GET", &v2)), "nacos");
+    assert_eq!(in_data(&send_ok(&server, "GET", &v2)), "nacos");
     let name = format!("dataId={id}&groupName=G");
-    let of_client = in_data(&must(&server, "GET", &format!("/nacos/v3/client/cs/config?{name}")));
+    let of_client =
+        in_data(&send_ok(&server, "GET", &format!("/nacos/v3/client/cs/config?{name}")));
     // Without a key, so that nobody decrypts the readable text.
     assert_eq!(
         (&of_client["content"], &of_client["encryptedDataKey"]),
         (&json!("nacos"), &json!(""))
     );
     for path in [ADMIN, "/nacos/v3/console/cs/config"] {
-        assert_eq!(in_data(&must(&server, "GET", &format!("{path}?{name}")))["content"], "nacos");
+        assert_eq!(
+            in_data(&send_ok(&server, "GET", &format!("{path}?{name}")))["content"],
+            "nacos"
+        );
     }
     let list = format!("{CONFIGS}?search=accurate&dataId={id}&group=G&pageNo=1&pageSize=9");
-    assert_eq!(must(&server, "GET", &list).json()["pageItems"][0]["content"], "nacos");
+    assert_eq!(send_ok(&server, "GET", &list).json()["pageItems"][0]["content"], "nacos");
 
     let list = format!("/nacos/v3/admin/cs/history/list?{name}&pageNo=1&pageSize=9");
-    let row = in_data(&must(&server, "GET", &list))["pageItems"][0]["id"].clone();
+    let row = in_data(&send_ok(&server, "GET", &list))["pageItems"][0]["id"].clone();
     let row = row.as_str().expect("an id");
     let history = format!("/nacos/v3/admin/cs/history?{name}&nid={row}");
-    assert_eq!(in_data(&must(&server, "GET", &history))["content"], "nacos");
+    assert_eq!(in_data(&send_ok(&server, "GET", &history))["content"], "nacos");
 }
 
 #[test]
@@ -77,14 +82,14 @@ fn what_http_writes_is_stored_encrypted() {
     let server = shared_server();
     let client = config_client(&server);
     let id = "cipher-aes-written";
-    must(&server, "POST", &v1(id, "&content=secret"));
+    send_ok(&server, "POST", &v1(id, "&content=secret"));
     let first = stored(&client, id);
     assert!(is_hex(&first["content"]) && first["encryptedDataKey"] != "", "{first}");
-    assert_eq!(must(&server, "GET", &v1(id, "")).text(), "secret");
+    assert_eq!(send_ok(&server, "GET", &v1(id, "")).text(), "secret");
     // The same content once more is no change, another content has another key.
-    must(&server, "POST", &v1(id, "&content=secret"));
+    send_ok(&server, "POST", &v1(id, "&content=secret"));
     assert_eq!(stored(&client, id)["md5"], first["md5"]);
-    must(&server, "POST", &v1(id, "&content=other"));
+    send_ok(&server, "POST", &v1(id, "&content=other"));
     let second = stored(&client, id);
     assert_ne!(second["encryptedDataKey"], first["encryptedDataKey"]);
 
@@ -93,13 +98,13 @@ fn what_http_writes_is_stored_encrypted() {
     let body = format!("Listening-Configs={id}%02G%02{md5_of_other}%01");
     let form = "content-type: application/x-www-form-urlencoded\r\nLong-Pulling-Timeout: 10000\r\n\
                 Long-Pulling-Timeout-No-Hangup: true\r\n";
-    let mut http = crate::http_client::Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     let poll = "/nacos/v1/cs/configs/listener";
-    assert_eq!(http.ask_with("POST", poll, form, body.as_bytes()).text(), "");
+    assert_eq!(http.request_with("POST", poll, form, body.as_bytes()).text(), "");
     let cas = format!("casMd5: {md5_of_other}\r\n");
-    let done = http.ask_with("POST", &v1(id, "&content=third"), &cas, b"");
+    let done = http.request_with("POST", &v1(id, "&content=third"), &cas, b"");
     assert_eq!(done.text(), "true", "a conditional publish after the readable text");
-    assert_eq!(http.ask_with("POST", &v1(id, "&content=lost"), &cas, b"").text(), "false");
+    assert_eq!(http.request_with("POST", &v1(id, "&content=lost"), &cas, b"").text(), "false");
 }
 
 #[test]
@@ -107,13 +112,13 @@ fn plain_text_and_other_names_stay_as_they_are() {
     let server = shared_server();
     let client = config_client(&server);
     publish_over_grpc(&client, "cipher-aes-plain", "was never encrypted", "");
-    assert_eq!(must(&server, "GET", &v1("cipher-aes-plain", "")).text(), "was never encrypted");
+    assert_eq!(send_ok(&server, "GET", &v1("cipher-aes-plain", "")).text(), "was never encrypted");
     for id in ["cipher-kms-aes-128-x", "my-cipher-aes-x"] {
-        must(&server, "POST", &v1(id, "&content=plain"));
+        send_ok(&server, "POST", &v1(id, "&content=plain"));
         let found = stored(&client, id);
         assert_eq!((&found["content"], &found["encryptedDataKey"]), (&json!("plain"), &json!("")));
     }
-    let blank = ask(&server, "POST", &v1("cipher-aes-blank", "&content=+"));
+    let blank = send(&server, "POST", &v1("cipher-aes-blank", "&content=+"));
     assert_ne!(blank.status, 200, "a blank content is refused, not encrypted");
 }
 
@@ -125,7 +130,7 @@ fn an_import_encrypts_and_an_export_decrypts() {
         space(&server, id);
     }
     published(&server, "cipher-from", "cipher-aes-moved", "secret", "");
-    let file = must(&server, "GET", &format!("{ADMIN}/export?namespaceId=cipher-from"));
+    let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=cipher-from"));
     let path = format!("{ADMIN}/import?namespaceId=cipher-to");
     assert_eq!(report(&import(&server, &path, &file.body)).1["succCount"], 1);
     let keys = ["cipher-from", "cipher-to"].map(|tenant| {
@@ -133,7 +138,7 @@ fn an_import_encrypts_and_an_export_decrypts() {
         let found = call(&client, "ConfigQueryRequest", &body).json().expect("JSON");
         assert!(is_hex(&found["content"]), "{found}");
         let path = v1("cipher-aes-moved", &format!("&tenant={tenant}"));
-        assert_eq!(must(&server, "GET", &path).text(), "secret");
+        assert_eq!(send_ok(&server, "GET", &path).text(), "secret");
         found["encryptedDataKey"].clone()
     });
     assert_ne!(keys[0], keys[1], "the file had the readable text");
@@ -143,10 +148,10 @@ fn an_import_encrypts_and_an_export_decrypts() {
 fn it_can_be_switched_off_for_writers() {
     let server = Server::start_with(&["-D", "nacre.config.encryption=false"]);
     let client = config_client(&server);
-    must(&server, "POST", &v1("cipher-aes-off", "&content=plain"));
+    send_ok(&server, "POST", &v1("cipher-aes-off", "&content=plain"));
     assert_eq!(stored(&client, "cipher-aes-off")["content"], "plain");
     publish_over_grpc(&client, "cipher-aes-off", TEXT, KEY);
-    assert_eq!(must(&server, "GET", &v1("cipher-aes-off", "")).text(), "nacos");
+    assert_eq!(send_ok(&server, "GET", &v1("cipher-aes-off", "")).text(), "nacos");
 }
 
 #[test]
@@ -155,7 +160,7 @@ fn clones_and_imports_keep_the_key_of_ciphertext() {
     let client = config_client(&server);
     let id = "cipher-kms-db";
     publish_over_grpc(&client, id, "first", "key-1");
-    let detail = must(&server, "GET", &format!("{ADMIN}?dataId={id}&groupName=G")).json();
+    let detail = send_ok(&server, "GET", &format!("{ADMIN}?dataId={id}&groupName=G")).json();
     assert_eq!(detail["data"]["isCiphertext"], true);
     let state = |data_id| {
         let found = stored(&client, data_id);
@@ -165,12 +170,12 @@ fn clones_and_imports_keep_the_key_of_ciphertext() {
     let body = json!([{ "cfgId": detail["data"]["id"], "dataId": "cipher-kms-copy" }]).to_string();
     let (target, lines) =
         (format!("{ADMIN}/clone?namespaceId=public"), "content-type: application/json\r\n");
-    let cloned = Http::connect(&server).ask_with("POST", &target, lines, body.as_bytes());
+    let cloned = send_with(&server, "POST", &target, lines, body.as_bytes());
     assert_eq!(report(&cloned).1["succCount"], 1);
     assert_eq!(state("cipher-kms-copy"), json!(["first", "key-1"]));
 
     // An archive has no keys.
-    let archive = must(&server, "GET", &format!("{ADMIN}/export?namespaceId=public")).body;
+    let archive = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public")).body;
     publish_over_grpc(&client, id, "second", "key-2");
     let target = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");
     let (_, imported) = report(&import(&server, &target, &archive));

@@ -1,10 +1,10 @@
 //! `nacre events`: every change, with its cause, as it happens.
 
-use crate::http_client::must;
-use crate::server::{Server, binary};
-use crate::support::*;
-use crate::tool::{data, tool};
+use crate::wire::support::*;
+use crate::wire::tool::{data, tool};
 use nacre_client::instance;
+use nacre_testkit::http::send_ok;
+use nacre_testkit::server::{Server, binary};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -69,7 +69,7 @@ fn every_change_is_told_and_a_reader_goes_on_where_it_was() {
     let mut number = 0;
     until("events are kept", || {
         number += 1;
-        must(&server, "POST", &format!("{config}{number}"));
+        send_ok(&server, "POST", &format!("{config}{number}"));
         metric(&server, "nacre_events") > 0.0
     });
     let publisher = client(&server);
@@ -85,7 +85,7 @@ fn every_change_is_told_and_a_reader_goes_on_where_it_was() {
     let position = follower.position();
 
     drop(publisher);
-    must(&server, "DELETE", "/nacos/v1/cs/configs?dataId=app.yaml&group=G");
+    send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=app.yaml&group=G");
     let mut again = Follower::start(&server, &["--after", &position]);
     let mut seen = [again.next(), again.next()];
     seen.sort_by_key(|event| event["kind"].to_string());
@@ -98,7 +98,7 @@ fn every_change_is_told_and_a_reader_goes_on_where_it_was() {
     let mut dev = Follower::start(&server, &["--namespace", "dev", "--after", &position]);
     for namespace in ["public", "dev"] {
         let what = format!("serviceName=beats&ip=10.0.0.2&port=81&namespaceId={namespace}");
-        must(&server, "POST", &format!("/nacos/v1/ns/instance?{what}"));
+        send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{what}"));
     }
     dev.tells(&json!({"kind": "instance-registered", "namespace": "dev", "service": "beats"}));
 }

@@ -1,15 +1,15 @@
 //! A policy service (Envoy's `ext_authz`) that decides on one namespace, and what happens without
 //! its answers.
 
-use crate::auth::{Town, grpc, send};
-use crate::grpc_server::{GrpcServer, Reply};
-use crate::http_client::ask;
-use crate::server::{Server, free_port};
-use crate::support::*;
+use crate::wire::auth::{Town, grpc, send};
+use crate::wire::support::*;
 use nacre_client::{Client, Profile};
 use nacre_proto::services::Message;
 use nacre_proto::services::authorization::{CHECK, CheckRequest, CheckResponse};
 use nacre_proto::xds::Status;
+use nacre_testkit::grpc_server::{GrpcServer, Reply};
+use nacre_testkit::http;
+use nacre_testkit::server::{Server, free_port};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -116,7 +116,7 @@ fn it_decides_on_its_namespace_over_every_api() {
     let count = || asked.lock().unwrap().len();
     let before = count();
     let text = query("open", "shop", &weak)["message"].clone();
-    assert_eq!(text, crate::auth::FORBIDDEN);
+    assert_eq!(text, crate::wire::auth::FORBIDDEN);
     assert_eq!(query("closed", "free", &boss)["content"], "x", "another namespace");
     assert_eq!(count(), before);
     let asked = asked.lock().unwrap();
@@ -144,7 +144,7 @@ fn without_its_answer_the_configured_one_counts() {
         let server = Server::start_with(&settings.iter().map(String::as_str).collect::<Vec<_>>());
         let list = |namespace: &str| {
             let path = format!("/nacos/v1/ns/instance/list?serviceName=s&namespaceId={namespace}");
-            ask(&server, "GET", &path)
+            http::send(&server, "GET", &path)
         };
         // Nobody listens.
         let answer = list("shop");
@@ -200,7 +200,7 @@ fn the_log_distinguishes_an_error_response_from_a_timeout() {
         let server = Server::start_with(&settings.iter().map(String::as_str).collect::<Vec<_>>());
         until("the failure is logged", || {
             let path = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=shop";
-            assert_eq!(ask(&server, "GET", path).status, 503);
+            assert_eq!(http::send(&server, "GET", path).status, 503);
             server.log().lines().any(|line| expected.iter().all(|part| line.contains(part)))
         });
     }

@@ -1,10 +1,7 @@
 //! `nacos.functionMode` removes a module from every API and stops its background work, and keeps
 //! its data.
 
-use crate::http_client::{Http, ask, must};
-use crate::port::Port;
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_api::http_api::rows;
 use nacre_client::messages::Messages;
 use nacre_client::{ClientError, Profile};
@@ -13,8 +10,11 @@ use nacre_proto::standard::health::{HealthListRequest, HealthListResponse};
 use nacre_proto::standard::reflection::{
     MessageRequest, MessageResponse, ServerReflectionRequest, ServerReflectionResponse,
 };
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::port::Port;
+use nacre_testkit::server::Server;
 use serde_json::json;
-use std::time::Duration;
 
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=kept&group=g";
 const NAMING_SERVICE: &str = "nacre.naming.v1.NamingService";
@@ -51,10 +51,10 @@ fn the_http_api_and_its_description_lack_the_other_module() {
         [("naming", "config", "/cs/", "/ns/"), ("config", "naming", "/ns/", "/cs/")]
     {
         let server = start(mode);
-        let state = must(&server, "GET", "/nacos/v3/admin/core/state").json();
+        let state = send_ok(&server, "GET", "/nacos/v3/admin/core/state").json();
         assert_eq!(state["data"]["function_mode"], mode);
-        let document = must(&server, "GET", "/nacos/openapi.json").json();
-        let mut http = Http::connect(&server);
+        let document = send_ok(&server, "GET", "/nacos/openapi.json").json();
+        let mut http = RawConnection::connect(&server);
         let mut rejected = 0;
         for route in rows() {
             let is_described = document["paths"].get(route.path).is_some();
@@ -62,7 +62,7 @@ fn the_http_api_and_its_description_lack_the_other_module() {
                 assert!(is_described, "{}", route.path);
             } else if route.path.contains(part) || other_routes(disabled).contains(&route.path) {
                 assert!(!is_described, "{}", route.path);
-                let response = http.ask(methods(route.verb)[0], &route.path_with("/nacos"));
+                let response = http.request(methods(route.verb)[0], &route.path_with("/nacos"));
                 assert_eq!(response.status, 501, "{}: {response:?}", route.path);
                 let reason = format!("the {disabled} module is disabled");
                 assert!(response.text().contains(&reason), "{}: {response:?}", route.path);
@@ -70,7 +70,7 @@ fn the_http_api_and_its_description_lack_the_other_module() {
             }
         }
         assert!(rejected > 70, "{rejected}");
-        must(&server, "GET", "/nacos/v3/admin/core/namespace/list");
+        send_ok(&server, "GET", "/nacos/v3/admin/core/namespace/list");
     }
 }
 
@@ -124,31 +124,37 @@ fn the_data_of_a_disabled_module_is_kept_and_is_not_probed() {
     let mut port = Port::open();
     let mut server = start("all");
     let pace = "entry=tcpHealthParams&value=%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
-    must(&server, "PUT", &format!("/nacos/v1/ns/operator/switches?{pace}"));
-    must(&server, "POST", &format!("{CONFIG}&content=one"));
+    send_ok(&server, "POST", &format!("{CONFIG}&content=one"));
     let instance =
         format!("/nacos/v1/ns/instance?serviceName=kept&ip=127.0.0.1&port={}", port.number());
-    must(&server, "POST", &format!("{instance}&ephemeral=false"));
+    let create_instance = |server: &Server| {
+        send_ok(server, "PUT", &format!("/nacos/v1/ns/operator/switches?{pace}"));
+        send_ok(server, "POST", &format!("{instance}&ephemeral=false"));
+    };
+    create_instance(&server);
     let found = |server: &Server| {
-        let found = must(server, "GET", "/nacos/v3/console/nacre/find?text=kept").json();
+        let found = send_ok(server, "GET", "/nacos/v3/console/nacre/find?text=kept").json();
         ["configs", "services"].map(|kind| found["data"][kind].as_array().unwrap().len())
     };
 
     restart(&mut server, "naming");
-    assert_eq!(ask(&server, "DELETE", CONFIG).status, 501);
+    assert_eq!(send(&server, "DELETE", CONFIG).status, 501);
     until("the service is found", || found(&server) == [0, 1]);
 
     restart(&mut server, "config");
     port.set_open(false);
-    assert_eq!(must(&server, "GET", CONFIG).text(), "one");
+    assert_eq!(send_ok(&server, "GET", CONFIG).text(), "one");
     assert_eq!(found(&server), [1, 0]);
-    // The first probe would be due within 5 s.
-    std::thread::sleep(Duration::from_secs(6));
+    // A first probe is due after 2 to 5 s and the next one 3 s later. So the first probe of
+    // `server` is overdue when a node that got the instance later has completed two.
+    let control = start("all");
+    create_instance(&control);
+    until_metric(&control, r#"nacre_health_probes_total{outcome="failed"}"#, 2.0);
     assert_eq!(metric(&server, r#"nacre_health_probes_total{outcome="failed"}"#), 0.0);
 
     restart(&mut server, "all");
     until("the instance is probed again", || {
-        must(&server, "GET", &instance).json()["healthy"] == false
+        send_ok(&server, "GET", &instance).json()["healthy"] == false
     });
     until_metric(&server, r#"nacre_health_probes_total{outcome="failed"}"#, 1.0);
 }

@@ -1,10 +1,10 @@
 //! Fuzzy watch (`naming.md` 8, 17, 18).
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Push, ServiceName, instance};
 use nacre_proto::client::Named;
 use nacre_proto::client::push::{NamingFuzzyWatchChangeNotifyRequest, NamingFuzzyWatchSyncRequest};
+use nacre_testkit::server::Server;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -188,7 +188,7 @@ fn the_twenty_first_pattern_is_50310() {
     assert_eq!(error.error_code(), Some(50_310), "{error}");
     until_metric(&server, r#"nacre_limit_reached_total{limit="fuzzy_patterns"}"#, 1.0);
     // A pattern that is already watched does not count again, whichever client watches it.
-    crate::support::client(&server).fuzzy_watch("public>>*>>p0*", &[], true).unwrap();
+    crate::wire::support::client(&server).fuzzy_watch("public>>*>>p0*", &[], true).unwrap();
 }
 
 #[test]

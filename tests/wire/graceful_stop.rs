@@ -1,12 +1,13 @@
 //! SIGTERM: clients are notified and may leave, and no list of instances changes because of it
 //! (`grpc-protocol.md` 15).
 
-use crate::server::{Server, http_get};
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::http2::frame::kind;
 use nacre_client::raw::RawPeer;
 use nacre_client::{AckMode, instance};
 use nacre_proto::client::push::ConnectResetRequest;
+use nacre_testkit::http::get_text;
+use nacre_testkit::server::Server;
 use std::net::TcpStream;
 
 #[test]
@@ -97,9 +98,7 @@ fn readiness_says_no_while_it_stops() {
     holder.set_ack_mode(AckMode::Manual);
     server.ask_to_stop();
     let path = "/nacos/v1/console/health/readiness";
-    until("not ready any more", || {
-        http_get(server.http_port(), path).is_none_or(|answer| !answer.starts_with("HTTP/1.1 200"))
-    });
+    until("not ready any more", || get_text(&server, path).is_none());
     assert_eq!(server.wait_ended(WAIT).and_then(|ended| ended.code()), Some(0));
 }
 

@@ -1,24 +1,24 @@
 //! Named gray releases with label rules (`config.md` 8).
 
-use crate::http_client::{Answer, Http, ask, must};
-use crate::server::{Directory, Server};
-use crate::support::*;
-use crate::tool::{data, scratch, tool};
+use crate::wire::support::*;
+use crate::wire::tool::{data, scratch, tool};
 use nacre_client::{Client, Profile};
 use nacre_shards::config::entry::encoded;
+use nacre_testkit::http::{Response, send, send_ok, send_with};
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 
 const GRAY: &str = "/nacos/v3/admin/cs/config/gray?groupName=g";
 
 fn publish_formal(server: &Server, data_id: &str) {
     let target = "/nacos/v3/admin/cs/config?groupName=g&content=formal&type=yaml";
-    must(server, "POST", &format!("{target}&dataId={data_id}"));
+    send_ok(server, "POST", &format!("{target}&dataId={data_id}"));
 }
 
 /// Publishes a release whose content is its name.
-fn publish(server: &Server, data_id: &str, name: &str, rule: &str, priority: i32) -> Answer {
+fn publish(server: &Server, data_id: &str, name: &str, rule: &str, priority: i32) -> Response {
     let rule = format!("grayVersion=1.1.0&grayRuleExp={}&grayPriority={priority}", encoded(rule));
-    ask(server, "POST", &format!("{GRAY}&dataId={data_id}&grayName={name}&content={name}&{rule}"))
+    send(server, "POST", &format!("{GRAY}&dataId={data_id}&grayName={name}&content={name}&{rule}"))
 }
 
 fn labelled(server: &Server, labels: &[(&str, &str)]) -> Client {
@@ -68,11 +68,11 @@ fn a_release_reaches_the_listeners_whose_labels_match() {
     assert_eq!(query(&south, id)["content"], "north");
     assert_eq!(query(&north, id)["content"], "formal");
 
-    must(&server, "DELETE", &format!("{GRAY}&dataId={id}&grayName=north"));
+    send_ok(&server, "DELETE", &format!("{GRAY}&dataId={id}&grayName=north"));
     wait_notified(&south);
     assert_eq!(query(&south, id)["content"], "formal");
     let history = format!("/nacos/v3/admin/cs/history/list?groupName=g&dataId={id}");
-    let history = must(&server, "GET", &history).json();
+    let history = send_ok(&server, "GET", &history).json();
     let rows = history["data"]["pageItems"].as_array().unwrap();
     assert_eq!(rows.iter().filter(|row| row["publishType"] == "gray").count(), 3, "{history}");
 }
@@ -101,8 +101,8 @@ fn the_matching_release_with_the_highest_priority_wins() {
         assert_eq!(query(&labelled(&server, labels), id)["content"], expected, "{labels:?}");
     }
     let target = format!("/nacos/v1/cs/configs?group=g&dataId={id}");
-    assert_eq!(must(&server, "GET", &target).text(), "formal");
-    let tagged = Http::connect(&server).ask_with("GET", &target, "Vipserver-Tag: t\r\n", b"");
+    assert_eq!(send_ok(&server, "GET", &target).text(), "formal");
+    let tagged = send_with(&server, "GET", &target, "Vipserver-Tag: t\r\n", b"");
     assert_eq!((tagged.text(), tagged.header("tag")), ("local", None));
 }
 
@@ -132,26 +132,26 @@ fn invalid_requests_get_the_codes_of_nacos() {
     ] {
         let target = format!("{GRAY}&dataId=gray-invalid&content=x");
         let lines = "content-type: application/x-www-form-urlencoded\r\n";
-        let response = Http::connect(&server).ask_with("POST", &target, lines, form.as_bytes());
+        let response = send_with(&server, "POST", &target, lines, form.as_bytes());
         assert_eq!((response.status, &response.json()["code"]), (400, &json!(code)), "{text}");
         assert!(response.text().contains(text), "{response:?}");
     }
-    let absent = ask(&server, "GET", &format!("{GRAY}&dataId=gray-invalid&grayName=n"));
+    let absent = send(&server, "GET", &format!("{GRAY}&dataId=gray-invalid&grayName=n"));
     assert_eq!((absent.status, &absent.json()["code"]), (404, &json!(20_004)));
 }
 
 #[test]
 fn releases_are_limited_and_are_removed_by_their_exact_name() {
     let server = Server::start_with(&["-D", "nacos.config.gray.version.max.count=2"]);
-    must(&server, "POST", "/nacos/v1/cs/configs?dataId=d&group=g&content=tagged&tag=t");
+    send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=d&group=g&content=tagged&tag=t");
     let name = "longer_than_the_limit_for_a_tag";
     assert_eq!(publish(&server, "d", name, "a=1", 0).status, 200);
     assert_eq!(publish(&server, "d", "third", "a=1", 0).json()["code"], 20_010);
     assert_eq!(publish(&server, "d", name, "a=2", 0).status, 200);
     for name in ["t", name] {
-        must(&server, "DELETE", &format!("{GRAY}&dataId=d&grayName={name}"));
+        send_ok(&server, "DELETE", &format!("{GRAY}&dataId=d&grayName={name}"));
     }
-    must(&server, "GET", &format!("{GRAY}&dataId=d&grayName=tag_t"));
+    send_ok(&server, "GET", &format!("{GRAY}&dataId=d&grayName=tag_t"));
     assert_eq!(publish(&server, "d", "third", "a=1", 0).status, 200);
 }
 
@@ -160,12 +160,12 @@ fn a_release_outlives_its_config_and_the_history_names_it() {
     let server = Server::start();
     publish_formal(&server, "d");
     assert_eq!(publish(&server, "d", "north", "zone=north", 0).status, 200);
-    must(&server, "DELETE", "/nacos/v3/admin/cs/config?groupName=g&dataId=d");
+    send_ok(&server, "DELETE", "/nacos/v3/admin/cs/config?groupName=g&dataId=d");
     let client = labelled(&server, &[("app_zone", "north")]);
     assert_eq!(query(&client, "d")["content"], "north");
     let history = "/nacos/v1/cs/history?search=accurate&dataId=d&group=g";
-    assert!(must(&server, "GET", history).text().contains(r#""grayName":"north""#));
-    must(&server, "DELETE", &format!("{GRAY}&dataId=d&grayName=north"));
+    assert!(send_ok(&server, "GET", history).text().contains(r#""grayName":"north""#));
+    send_ok(&server, "DELETE", &format!("{GRAY}&dataId=d&grayName=north"));
     assert_eq!(query(&client, "d")["errorCode"], 300);
 }
 
@@ -181,7 +181,7 @@ fn a_release_survives_a_restart_and_a_restore() {
     let home = Directory::new("gray-restored");
     tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).fine();
     for server in [server, Server::start_in(home, &[], &[])] {
-        let found = must(&server, "GET", &format!("{GRAY}&dataId=d&grayName=north")).json();
+        let found = send_ok(&server, "GET", &format!("{GRAY}&dataId=d&grayName=north")).json();
         let rule: Value =
             serde_json::from_str(found["data"]["grayRule"].as_str().unwrap()).unwrap();
         let expected =
@@ -196,13 +196,17 @@ fn the_console_api_lists_and_changes_releases() {
     let (server, id) = (shared_server(), "gray-console");
     publish_formal(&server, id);
     let target = |path: &str| format!("/nacos/v3/console/cs/config{path}?groupName=g&dataId={id}");
-    let get = |target: &str| must(&server, "GET", target).json()["data"].clone();
+    let get = |target: &str| send_ok(&server, "GET", target).json()["data"].clone();
     let release = format!("{}&grayName=north", target("/gray"));
-    must(&server, "POST", &format!("{release}&content=gray&grayVersion=1.1.0&grayRuleExp=a%3Db"));
+    send_ok(
+        &server,
+        "POST",
+        &format!("{release}&content=gray&grayVersion=1.1.0&grayRuleExp=a%3Db"),
+    );
     assert_eq!(get(&release)["content"], "gray");
     assert_eq!(get(&target(""))["grayNames"], json!(["north"]));
     assert_eq!(get(&target("/list"))["pageItems"][0]["grayCount"], 1);
-    must(&server, "DELETE", &release);
+    send_ok(&server, "DELETE", &release);
     assert_eq!(get(&target(""))["grayNames"], json!([]));
 }
 
@@ -212,5 +216,5 @@ fn label_rules_require_cluster_version_2() {
     let rejected = publish(&server, "d", "north", "zone=north", 0);
     assert!(rejected.status == 503 && rejected.text().contains("version"), "{rejected:?}");
     let beta = "dataId=d&grayName=ips&content=x&grayType=beta&grayVersion=1.0.0&grayRuleExp=::1";
-    must(&server, "POST", &format!("{GRAY}&{beta}"));
+    send_ok(&server, "POST", &format!("{GRAY}&{beta}"));
 }

@@ -1,12 +1,13 @@
 //! Files and parameters as editors, operating systems and tools make them: read as they are meant,
 //! or refused with a message that says what is wrong and where. All import routes accept the same.
 
-use crate::config_files::{
+use crate::wire::config_files::{
     ADMIN, CONFIGS, content, detail, import, named, published, report, space,
 };
-use crate::http_client::{Answer, Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{Response, send, send_ok};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::io::{Cursor, Write};
 use zip::ZipWriter;
@@ -38,14 +39,14 @@ fn ways_in(space: &str) -> [String; 3] {
 }
 
 /// What an answer says: v1 has Nacos' text as its message, and the details beside it.
-fn message(answer: &Answer) -> String {
+fn message(answer: &Response) -> String {
     let json = answer.json();
     let text = json["data"]["reason"].as_str().or_else(|| json["message"].as_str());
     text.unwrap_or_else(|| panic!("{json}")).to_owned()
 }
 
-fn sent(server: &Server, path: &str, lines: &str, body: &[u8]) -> Answer {
-    Http::connect(server).ask_with("POST", path, lines, body)
+fn sent(server: &Server, path: &str, lines: &str, body: &[u8]) -> Response {
+    RawConnection::connect(server).request_with("POST", path, lines, body)
 }
 
 #[test]
@@ -66,7 +67,7 @@ fn an_export_packed_again_on_a_mac_or_on_windows_is_imported() {
             [(&of_mac, &["__MACOSX/export/G/._a.yaml", "export/G/b.yaml"][..]), (&of_windows, &[])]
         {
             let gone = format!("{CONFIGS}?dataId=a.yaml&group=G&tenant=hand-packed");
-            must(&server, "DELETE", &gone);
+            send_ok(&server, "DELETE", &gone);
             let (_, report) = report(&import(&server, &path, file));
             assert_eq!(report["succCount"], 1, "{path}: {report}");
             let names = report["unrecognizedData"].as_array().cloned().unwrap_or_default();
@@ -122,8 +123,8 @@ fn every_export_keeps_tags_and_every_import_reads_them() {
     .iter()
     .zip(to)
     {
-        let file = must(&server, "GET", from);
-        ask(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-tags-to"));
+        let file = send_ok(&server, "GET", from);
+        send(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-tags-to"));
         assert_eq!(report(&import(&server, &to, &file.body)).1["succCount"], 1, "{from}");
         assert_eq!(detail(&server, "hand-tags-to", "a")["configTags"], "x,y", "{from}");
     }
@@ -181,7 +182,7 @@ fn what_an_import_lacks_is_said_in_nacos_words() {
     let chinese = ["未在文件中找到: G/gone", "未在元数据中找到: G/more"];
     let english = ["Item not found in file: G/gone", "Item not found in metadata: G/more"];
     for (path, names) in [(&v1, chinese), (&v3, english), (&console, english)] {
-        ask(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-words"));
+        send(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-words"));
         let (_, report) = report(&import(&server, path, &odd));
         assert_eq!((&report["succCount"], &report["unrecognizedCount"]), (&json!(1), &json!(2)));
         let others = report["unrecognizedData"].as_array().expect("a list");
@@ -209,7 +210,7 @@ fn contents_are_published_from_files() {
     };
     for path in [CONFIGS, "/nacos/v2/cs/config", ADMIN, CONSOLE] {
         for file in [&b"a: 1\n"[..], b"\xef\xbb\xbfa: 1\n", b"\xfe\xff\0a\0:\0 \x001\0\n"] {
-            ask(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-content"));
+            send(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-content"));
             let answer = publish(path, file);
             assert_eq!(answer.status, 200, "{path}: {}", answer.text());
             assert_eq!(content(&server, "hand-content", "a").as_deref(), Some("a: 1\n"), "{path}");
@@ -231,9 +232,9 @@ fn forms_and_json_saved_by_editors_are_read() {
         let answer = sent(&server, path, FORM, &body);
         assert_eq!((answer.status, answer.text()), (200, "ok"));
         let found =
-            must(&server, "GET", &format!("{path}?serviceName=hand_form&ip=192.0.2.1&port=80"));
+            send_ok(&server, "GET", &format!("{path}?serviceName=hand_form&ip=192.0.2.1&port=80"));
         assert_eq!(found.json()["metadata"], json!({"lane": "a"}));
-        must(&server, "DELETE", &format!("{path}?serviceName=hand_form&ip=192.0.2.1&port=80"));
+        send_ok(&server, "DELETE", &format!("{path}?serviceName=hand_form&ip=192.0.2.1&port=80"));
     }
     for id in ["hand-json", "hand-json-to"] {
         space(&server, id);
@@ -262,7 +263,7 @@ fn a_parameter_that_cannot_be_read_is_named() {
         ("metadata=100%", "parameter 'metadata' has a % at character 4"),
         ("metadata=a%00", "parameter 'metadata' contains a NUL character"),
     ] {
-        let answer = ask(&server, "POST", &format!("{path}&{query}"));
+        let answer = send(&server, "POST", &format!("{path}&{query}"));
         assert_eq!(answer.status, 400, "{query}");
         assert!(answer.text().contains(why), "{query}: {}", answer.text());
     }

@@ -1,14 +1,15 @@
 //! Health checks of persistent instances, as a subscriber sees them (`naming.md` 10).
 
-use crate::grpc_server::{GrpcServer, Reply};
-use crate::http_client::{ask, must};
-use crate::port::{Answering, Port};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, ServiceName};
 use nacre_proto::client::ServiceInfo;
 use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{HealthCheckResponse, ServingStatus};
+use nacre_testkit::grpc_server::{GrpcServer, Reply};
+use nacre_testkit::http::mock::StatusServer;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::port::Port;
+use nacre_testkit::server::Server;
 
 const PASSED: &str = r#"nacre_health_probes_total{outcome="passed"}"#;
 
@@ -18,19 +19,19 @@ fn quick(server: &Server) {
     let pace = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
     for kind in ["tcp", "http"] {
         let path = format!("entry={kind}HealthParams&value={pace}");
-        must(server, "PUT", &format!("/nacos/v1/ns/operator/switches?{path}"));
+        send_ok(server, "PUT", &format!("/nacos/v1/ns/operator/switches?{path}"));
     }
 }
 
 fn register(server: &Server, name: &ServiceName, ip: &str, port: u16) {
     let query = format!("serviceName={}&ip={ip}&port={port}&ephemeral=false", name.name);
-    must(server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
+    send_ok(server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
 }
 
 fn check(server: &Server, name: &ServiceName, checker: &str, port: u16) {
     let cluster = format!("serviceName={}&clusterName=DEFAULT&checkPort={port}", name.name);
     let how = format!("useInstancePort4Check=false&healthChecker={checker}");
-    must(server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{how}"));
+    send_ok(server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{how}"));
 }
 
 /// Waits until the subscriber gets this health for the instance at this port.
@@ -65,7 +66,7 @@ fn an_http_check_asks_for_200_at_the_clusters_port() {
     let server = Server::start();
     quick(&server);
     let name = service("checked-http");
-    let peer = Answering::with(500);
+    let peer = StatusServer::start(500);
     // The instance's own port is never checked. Another instance, in another cluster, stays
     // healthy: setting a cluster by hand gives the service a threshold, and without a healthy
     // instance all would be shown as healthy (`naming.md` 5.2).
@@ -73,11 +74,11 @@ fn an_http_check_asks_for_200_at_the_clusters_port() {
     let open = Port::open();
     register(&server, &name, "127.0.0.1&clusterName=other", open.number());
     let checker = "%7B%22type%22:%22HTTP%22,%22path%22:%22/up%22%7D";
-    check(&server, &name, checker, peer.number());
+    check(&server, &name, checker, peer.port());
     let subscriber = client(&server);
     subscriber.subscribe(&name, "").unwrap();
     told(&subscriber, 1, false);
-    peer.answer(200);
+    peer.set_status(200);
     told(&subscriber, 1, true);
 }
 
@@ -110,7 +111,7 @@ fn a_check_that_cannot_be_sent_is_refused() {
     ] {
         let cluster = format!("serviceName={}&clusterName=DEFAULT&checkPort=80", name.name);
         let how = format!("useInstancePort4Check=true&healthChecker=%7B%22type%22:{checker}%7D");
-        let answer = ask(&server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{how}"));
+        let answer = send(&server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{how}"));
         assert_eq!(answer.status, 400, "{checker}: {}", answer.text());
         assert!(answer.text().contains(why), "{checker}: {}", answer.text());
     }
@@ -118,11 +119,11 @@ fn a_check_that_cannot_be_sent_is_refused() {
 
 #[test]
 fn a_panic_in_a_grpc_check_fails_only_that_check() {
-    let port = crate::server::free_port();
+    let port = nacre_testkit::server::free_port();
     let _peer = GrpcServer::on_port(port, |_, _| {
         Reply::Message(HealthCheckResponse::new(ServingStatus::Serving).encode_to_vec())
     });
-    let server = crate::jobs::with_failpoint("probe", &[]);
+    let server = crate::wire::jobs::with_failpoint("probe", &[]);
     quick(&server);
     let client = client(&server);
     let mut instance = nacre_proto::client::Instance {

@@ -1,15 +1,17 @@
 //! Hooks on changes of configs (`wire/plugins.md` 8, 15): the webhook, the types that may be
 //! imported, and the check of formats.
 
-use crate::certificates::{Certificates, borrowed};
-use crate::config_files::{ADMIN, CONFIGS, import, published, report, space};
-use crate::http_client::{Http, ask, must};
-use crate::port::Port;
-use crate::server::{Server, free_port};
-use crate::support::*;
+use crate::wire::config_files::{ADMIN, CONFIGS, import, published, report, space};
+use crate::wire::support::*;
 use nacre_client::{Client, Profile};
+use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::http::mock::MockRequest;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::port::Port;
+use nacre_testkit::server::{Server, free_port};
 use serde_json::{Value, json};
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::TcpStream;
 
 /// `whsec_` and 24 bytes in Base64.
@@ -20,9 +22,8 @@ struct Receiver(Port);
 
 /// One request to it.
 struct Event {
-    head: String,
+    request: MockRequest,
     body: Value,
-    stream: TcpStream,
 }
 
 impl Receiver {
@@ -38,27 +39,8 @@ impl Receiver {
 
     /// The next request, not answered yet.
     fn next(&self) -> Event {
-        let listener = self.0.listener().expect("an open port");
-        listener.set_nonblocking(true).expect("do not block");
-        let mut accepted = None;
-        until("an event", || {
-            accepted = listener.accept().ok();
-            accepted.is_some()
-        });
-        let (mut stream, _) = accepted.expect("a connection");
-        stream.set_nonblocking(false).expect("block again");
-        stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
-        let mut head = Vec::new();
-        let mut byte = [0];
-        while !head.ends_with(b"\r\n\r\n") {
-            stream.read_exact(&mut byte).expect("a head");
-            head.push(byte[0]);
-        }
-        let head = String::from_utf8(head).expect("text");
-        let length = header(&head, "content-length").parse().expect("a length");
-        let mut body = vec![0; length];
-        stream.read_exact(&mut body).expect("a body");
-        Event { head, body: serde_json::from_slice(&body).expect("JSON"), stream }
+        let request = MockRequest::accept(&self.0.listener().expect("an open port"));
+        Event { body: serde_json::from_slice(&request.body).expect("JSON"), request }
     }
 
     /// The body of the next event, which is taken.
@@ -71,19 +53,17 @@ impl Receiver {
 
 impl Event {
     fn answer(&self, status: u16) {
-        let answer = format!("HTTP/1.1 {status} X\r\ncontent-length: 0\r\n\r\n");
-        (&self.stream).write_all(answer.as_bytes()).expect("the server reads");
+        self.request.respond(status, "");
     }
 
     fn id(&self) -> &str {
-        header(&self.head, "webhook-id")
+        self.header("webhook-id")
     }
-}
 
-fn header<'a>(head: &'a str, name: &str) -> &'a str {
-    let lines = head.lines().filter_map(|line| line.split_once(": "));
-    let mut values = lines.filter(|(key, _)| key.eq_ignore_ascii_case(name));
-    values.next().map(|(_, value)| value).unwrap_or_default()
+    /// Empty if the header is missing.
+    fn header(&self, name: &str) -> &str {
+        self.request.header(name).unwrap_or_default()
+    }
 }
 
 fn target(data_id: &str, more: &str) -> String {
@@ -101,11 +81,11 @@ fn every_change_is_told_with_what_nacos_tells() {
     let limit = "nacos.core.config.plugin.webhook.contentMaxCapacity=8";
     let (receiver, server) = Receiver::with_node(&["-D", limit]);
     let more = "&content=%22%0A%7B%C3%A9%7D+and+more&type=yaml&desc=d&appName=shop&config_tags=a,b";
-    must(&server, "POST", &target("a", more));
+    send_ok(&server, "POST", &target("a", more));
     let event = receiver.next();
-    assert!(event.head.starts_with("POST /hook?token=t HTTP/1.1\r\n"), "{}", event.head);
-    assert_eq!(header(&event.head, "content-type"), "application/json;charset=UTF-8");
-    assert_eq!(header(&event.head, "webhook-signature"), "", "without a secret");
+    assert_eq!((&*event.request.method, &*event.request.target), ("POST", "/hook?token=t"));
+    assert_eq!(event.header("content-type"), "application/json;charset=UTF-8");
+    assert_eq!(event.header("webhook-signature"), "", "without a secret");
     let expected = json!({
         "action": "publishOrUpdateByHttp", "rs": true, "errorMsg": null, "dataId": "a",
         "group": "G", "tenant": "public", "namespace": "public", "content": "\"\n{\u{e9}} an",
@@ -116,15 +96,15 @@ fn every_change_is_told_with_what_nacos_tells() {
     assert_eq!(event.body, expected);
     assert_eq!(event.body["modifyTime"].as_str().map(str::len), Some("2026-11-21 12:44:16".len()));
     // The write is done before it is told.
-    assert_eq!(ask(&server, "GET", &target("a", "")).status, 200);
+    assert_eq!(send(&server, "GET", &target("a", "")).status, 200);
     event.answer(204);
 
-    let mut http = Http::connect(&server);
-    http.ask_with("POST", &target("a", "&content=x"), "casMd5: 0\r\n", b"");
+    let mut http = RawConnection::connect(&server);
+    http.request_with("POST", &target("a", "&content=x"), "casMd5: 0\r\n", b"");
     let refused = receiver.take();
     assert_eq!(told(&refused), ("publishOrUpdateByHttp", false, "a"));
     assert_eq!(refused["errorMsg"], "Cas publish fail, server md5 may have changed.");
-    must(&server, "DELETE", &target("a", ""));
+    send_ok(&server, "DELETE", &target("a", ""));
     assert_eq!(told(&receiver.take()), ("removeSingleByHttp", true, "a"));
 
     let client: Client = client_as(&server, Profile::module("config"));
@@ -134,15 +114,15 @@ fn every_change_is_told_with_what_nacos_tells() {
     call(&client, "ConfigRemoveRequest", &name);
     assert_eq!(told(&receiver.take()), ("removeSingleByRpc", true, "b"));
 
-    must(&server, "POST", &target("c", "&content=x"));
+    send_ok(&server, "POST", &target("c", "&content=x"));
     receiver.take();
-    let file = must(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
+    let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
     let path = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");
     assert_eq!(report(&import(&server, &path, &file.body)).1["succCount"], 1);
     assert_eq!(told(&receiver.take()), ("importFileByHttp", true, "c"));
-    let detail = must(&server, "GET", &format!("{ADMIN}?dataId=c&groupName=G"));
+    let detail = send_ok(&server, "GET", &format!("{ADMIN}?dataId=c&groupName=G"));
     let id = detail.json()["data"]["id"].as_str().expect("an id").to_owned();
-    must(&server, "DELETE", &format!("{ADMIN}/batch?ids={id}"));
+    send_ok(&server, "DELETE", &format!("{ADMIN}/batch?ids={id}"));
     assert_eq!(told(&receiver.take()), ("removeBatchByHttp", true, "c"));
     // Counted when the answer was read.
     until_metric(&server, "nacre_webhook_events_total{outcome=\"sent\"}", 8.0);
@@ -153,7 +133,7 @@ fn every_change_is_told_with_what_nacos_tells() {
 fn what_a_receiver_missed_it_gets_afterwards_in_order() {
     let (mut receiver, mut server) = Receiver::with_node(&[]);
     let publish = |server: &Server, number: usize| {
-        must(server, "POST", &target("kept", &format!("&content=v{number}")));
+        send_ok(server, "POST", &target("kept", &format!("&content=v{number}")));
     };
     publish(&server, 0);
     let first = receiver.next();
@@ -181,7 +161,7 @@ fn what_a_receiver_missed_it_gets_afterwards_in_order() {
 fn an_event_that_is_refused_does_not_hold_up_the_next() {
     let (receiver, server) = Receiver::with_node(&[]);
     for (data_id, status) in [("a", 400), ("b", 302), ("c", 200)] {
-        must(&server, "POST", &target(data_id, "&content=x"));
+        send_ok(&server, "POST", &target(data_id, "&content=x"));
         let event = receiver.next();
         assert_eq!(told(&event.body).2, data_id);
         event.answer(status);
@@ -198,9 +178,9 @@ fn informational_responses_do_not_count_as_the_status() {
         (2.0, "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n"),
         (3.0, "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\n\r\n"),
     ] {
-        must(&server, "POST", &target("a", &format!("&content={count}")));
+        send_ok(&server, "POST", &target("a", &format!("&content={count}")));
         let event = receiver.next();
-        (&event.stream).write_all(interim.as_bytes()).expect("the server reads");
+        (&event.request.stream).write_all(interim.as_bytes()).expect("the server reads");
         event.answer(204);
         until_metric(&server, &series("sent"), count);
     }
@@ -221,12 +201,13 @@ fn the_request_matches_the_url_and_ignores_proxy_variables() {
         let on = ["-D", "nacos.core.config.plugin.webhook.enabled=true", "-D", &url];
         let proxy = format!("http://127.0.0.1:{}", proxy.number());
         let environment = [("ALL_PROXY", &*proxy), ("NO_PROXY", ""), ("no_proxy", "")];
-        let server = Server::start_in(crate::server::Directory::new("url"), &on, &environment);
-        must(&server, "POST", &target("a", "&content=x"));
+        let server =
+            Server::start_in(nacre_testkit::server::Directory::new("url"), &on, &environment);
+        send_ok(&server, "POST", &target("a", "&content=x"));
         let event = receiver.next();
-        assert_eq!(event.head.lines().next(), Some(&*format!("POST {expected} HTTP/1.1")));
+        assert_eq!((&*event.request.method, &*event.request.target), ("POST", expected));
         let host = host.replace("7f00:1", "127.0.0.1");
-        assert_eq!(header(&event.head, "host"), format!("{host}:{port}"));
+        assert_eq!(event.header("host"), format!("{host}:{port}"));
         event.answer(200);
     }
 }
@@ -237,8 +218,8 @@ fn an_event_is_sent_again_after_a_panic() {
     let url = format!("http://127.0.0.1:{}/", receiver.0.number());
     let url = format!("nacos.core.config.plugin.webhook.url={url}");
     let on = ["-D", "nacos.core.config.plugin.webhook.enabled=true", "-D", &url];
-    let server = crate::jobs::with_failpoint("webhook", &on);
-    must(&server, "POST", &target("a", "&content=x"));
+    let server = crate::wire::jobs::with_failpoint("webhook", &on);
+    send_ok(&server, "POST", &target("a", "&content=x"));
     assert_eq!(told(&receiver.take()).2, "a");
     assert!(server.log().contains("NACRE_FAILPOINT_PANIC=webhook"));
 }
@@ -247,11 +228,11 @@ fn an_event_is_sent_again_after_a_panic() {
 fn a_receiver_that_responds_endlessly_does_not_hold_up_the_next_event() {
     let (receiver, server) = Receiver::with_node(&[]);
     for data_id in ["a", "b"] {
-        must(&server, "POST", &target(data_id, "&content=x"));
+        send_ok(&server, "POST", &target(data_id, "&content=x"));
     }
     let first = receiver.next();
     first.answer(200);
-    until("the server closes the connection", || (&first.stream).write_all(b"x").is_err());
+    until("the server closes the connection", || (&first.request.stream).write_all(b"x").is_err());
     assert_eq!(told(&receiver.take()).2, "b");
 }
 
@@ -260,9 +241,9 @@ fn cloud_events_are_signed() {
     let secret = format!("nacre.webhook.secret={SECRET}");
     let (receiver, server) =
         Receiver::with_node(&["-D", "nacre.webhook.format=cloudevents", "-D", &secret]);
-    must(&server, "POST", &target("signed", "&content=x"));
+    send_ok(&server, "POST", &target("signed", "&content=x"));
     let event = receiver.next();
-    let type_of = header(&event.head, "content-type");
+    let type_of = event.header("content-type");
     assert_eq!(type_of, "application/cloudevents+json;charset=UTF-8");
     let body = &event.body;
     assert_eq!((&body["specversion"], &body["id"]), (&json!("1.0"), &json!(event.id())));
@@ -271,9 +252,9 @@ fn cloud_events_are_signed() {
         (&json!("nacre.config.published"), &json!("public/G/signed"))
     );
     assert_eq!(body["data"]["content"], "x");
-    let signature = header(&event.head, "webhook-signature");
+    let signature = event.header("webhook-signature");
     assert!(signature.starts_with("v1,") && signature.len() == 3 + 44, "{signature}");
-    assert!(!header(&event.head, "webhook-timestamp").is_empty());
+    assert!(!event.header("webhook-timestamp").is_empty());
     event.answer(200);
 }
 
@@ -292,7 +273,7 @@ fn an_https_address_must_prove_who_it_is() {
         let authority = format!("nacre.webhook.ca-file={}", certificates.path("authority"));
         let on = "nacos.core.config.plugin.webhook.enabled=true";
         let server = Server::start_with(&["-D", on, "-D", &url, "-D", &authority]);
-        must(&server, "POST", &target("sealed", "&content=x"));
+        send_ok(&server, "POST", &target("sealed", "&content=x"));
         let series = |outcome| format!("nacre_webhook_events_total{{outcome=\"{outcome}\"}}");
         until_metric(&server, &series(outcome), 1.0);
         if outcome == outcomes[1] {
@@ -312,32 +293,36 @@ fn an_import_takes_the_types_that_are_allowed() {
     space(&server, "to");
     published(&server, "", "a.yaml", "a:+1", "type=yaml");
     published(&server, "", "b.txt", "b", "");
-    let file = must(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
+    let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
     let done = report(&import(&server, &format!("{ADMIN}/import?namespaceId=to"), &file.body)).1;
     assert_eq!((&done["succCount"], &done["unrecognizedCount"]), (&json!(1), &json!(1)));
     let left = &done["unrecognizedData"][0];
     assert_eq!(left["itemName"], "G/b.txt");
     assert_eq!(left["reason"], "importing configs of type text is not allowed");
-    assert_eq!(ask(&server, "GET", &target("b.txt", "&tenant=to")).status, 404);
+    assert_eq!(send(&server, "GET", &target("b.txt", "&tenant=to")).status, 404);
 }
 
 #[test]
 fn a_content_must_be_what_it_is_said_to_be() {
     let on = "nacos.core.config.plugin.fileformatcheck.enabled=true";
     let server = Server::start_with(&["-D", on]);
-    must(&server, "POST", &target("x.json", "&type=json&content=%7B%7D"));
+    send_ok(&server, "POST", &target("x.json", "&type=json&content=%7B%7D"));
     let client = client_as(&server, Profile::module("config"));
     let listened = json!({"listen": true, "configListenContexts":
         [{"dataId": "x.json", "group": "G", "tenant": "", "md5": "99914b932bd37a50b983c5e7c90ae93b"}]});
     call(&client, "ConfigBatchListenRequest", &listened);
-    let refused = ask(&server, "POST", &target("x.json", "&type=json&content=%7B"));
+    let refused = send(&server, "POST", &target("x.json", "&type=json&content=%7B"));
     assert_eq!(refused.status, 400);
     let text =
         "content of publish content is not consistent with type: EOF while parsing an object";
     assert!(refused.text().contains(text), "{}", refused.text());
     let v3 = format!("{ADMIN}?dataId=x.json&groupName=G&type=xml&content=%7B");
-    assert_eq!(ask(&server, "POST", &v3).status, 400);
-    assert_eq!(must(&server, "GET", &target("x.json", "")).text(), "{}", "the store is untouched");
+    assert_eq!(send(&server, "POST", &v3).status, 400);
+    assert_eq!(
+        send_ok(&server, "GET", &target("x.json", "")).text(),
+        "{}",
+        "the store is untouched"
+    );
     let notify = "ConfigChangeNotifyRequest";
     let told = client.wait_push(QUIET, notify, |push| push.kind == notify);
     assert!(told.is_err(), "listeners are told nothing: {told:?}");
@@ -349,8 +334,8 @@ fn a_content_must_be_what_it_is_said_to_be() {
     let long = "x".repeat(100_000);
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let body = format!("type=yaml&content={long}");
-    let mut http = Http::connect(&server);
-    let refused = http.ask_with("POST", &target("long", ""), form, body.as_bytes());
+    let mut http = RawConnection::connect(&server);
+    let refused = http.request_with("POST", &target("long", ""), form, body.as_bytes());
     assert_eq!(refused.status, 400, "{}", refused.text());
 }
 
@@ -365,8 +350,8 @@ fn a_webhook_needs_an_address_of_the_web() {
         let url = format!("nacos.core.config.plugin.webhook.url={url}");
         let secret = format!("nacre.webhook.secret={secret}");
         let on = "nacos.core.config.plugin.webhook.enabled=true";
-        let data = crate::server::Directory::new("webhook");
-        let ended = std::process::Command::new(crate::server::binary())
+        let data = nacre_testkit::server::Directory::new("webhook");
+        let ended = std::process::Command::new(nacre_testkit::server::binary())
             .args(["--data"])
             .arg(data.path())
             .args(["-D", &url, "-D", on, "-D", &secret])

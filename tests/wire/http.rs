@@ -1,28 +1,12 @@
 //! The HTTP port: health, state, metrics, and a 404 with a helpful message (`http-api.md` 4.3, 5,
 //! 7.1, 8).
 
-use crate::http_client::ask;
-use crate::server::{Server, http_get};
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::instance;
 use nacre_client::raw::RawPeer;
-use std::io::{Read, Write};
-use std::net::TcpStream;
-
-/// One request with any method and further header lines.
-fn exchange(server: &Server, method: &str, path: &str, more: &str) -> String {
-    let mut stream = TcpStream::connect(("127.0.0.1", server.http_port())).unwrap();
-    stream.set_read_timeout(Some(WAIT)).unwrap();
-    let head = format!("{method} {path} HTTP/1.1\r\nhost: x\r\n{more}connection: close\r\n\r\n");
-    stream.write_all(head.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
-}
-
-fn body(answer: &str) -> &str {
-    answer.split_once("\r\n\r\n").expect("a head and a body").1
-}
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{self, send, send_ok};
+use nacre_testkit::server::Server;
 
 #[test]
 fn health_paths_answer_200() {
@@ -37,12 +21,11 @@ fn health_paths_answer_200() {
         "/v3/console/health/liveness",
         "/v3/console/health/readiness",
     ] {
-        let answer = http_get(server.http_port(), path).unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200"), "{path}: {answer}");
-        let body = body(&answer);
+        let response = send_ok(&server, "GET", path);
+        let body = response.text();
         let fine = match path.contains("v1") {
             true => body == "OK",
-            false => serde_json::from_str::<serde_json::Value>(body).unwrap()["code"] == 0,
+            false => response.code() == 0,
         };
         assert!(fine, "{path}: {body}");
     }
@@ -51,8 +34,7 @@ fn health_paths_answer_200() {
 #[test]
 fn the_state_names_mode_version_and_port() {
     let server = shared_server();
-    let answer = http_get(server.http_port(), "/nacos/v3/admin/core/state").unwrap();
-    let state: serde_json::Value = serde_json::from_str(body(&answer)).unwrap();
+    let state = send(&server, "GET", "/nacos/v3/admin/core/state").json();
     assert_eq!(state["data"]["startup_mode"], "standalone");
     assert_eq!(state["data"]["version"], env!("CARGO_PKG_VERSION"));
     assert_eq!(state["data"]["server_port"], server.http_port().to_string());
@@ -62,9 +44,9 @@ fn the_state_names_mode_version_and_port() {
 fn any_other_path_is_a_404_with_a_sentence() {
     let server = shared_server();
     for path in ["/x", "/nacos/x", "/nacos/v1/cs/nothing", "/v1/ns/instance/list?serviceName=x"] {
-        let answer = http_get(server.http_port(), path).unwrap();
-        assert!(answer.starts_with("HTTP/1.1 404"), "{path}: {answer}");
-        let told: serde_json::Value = serde_json::from_str(body(&answer)).unwrap();
+        let response = send(&server, "GET", path);
+        assert_eq!(response.status, 404, "{path}: {response:?}");
+        let told = response.json();
         let grpc = format!("gRPC on port {}", server.grpc_address().port());
         assert!(told["message"].as_str().unwrap().contains(&grpc), "{told}");
     }
@@ -73,14 +55,13 @@ fn any_other_path_is_a_404_with_a_sentence() {
 #[test]
 fn head_is_get_without_the_body() {
     let server = shared_server();
-    let answer = exchange(&server, "HEAD", "/nacos/v1/console/health/liveness", "");
-    assert!(answer.starts_with("HTTP/1.1 200") && body(&answer).is_empty(), "{answer}");
-    assert!(answer.to_lowercase().contains("content-length: 2\r\n"), "{answer}");
-    let answer = exchange(&server, "POST", "/nacos/metrics", "content-length: 0\r\n");
-    assert!(answer.starts_with("HTTP/1.1 405"), "{answer}");
-    assert!(answer.to_lowercase().contains("allow: get, head, options\r\n"), "{answer}");
-    let answer = exchange(&server, "OPTIONS", "/nacos/v1/ns/instance", "");
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    // A body after the response to HEAD would corrupt the next response on this connection.
+    let mut connection = RawConnection::connect(&server);
+    let response = connection.request("HEAD", "/nacos/v1/console/health/liveness");
+    assert_eq!((response.status, response.header("content-length")), (200, Some("2")));
+    let response = connection.request("POST", "/nacos/metrics");
+    assert_eq!((response.status, response.header("allow")), (405, Some("GET, HEAD, OPTIONS")));
+    send_ok(&server, "OPTIONS", "/nacos/v1/ns/instance");
 }
 
 #[test]
@@ -88,10 +69,12 @@ fn every_line_of_the_metrics_parses_in_both_formats() {
     let server = shared_server();
     client(&server).health_check().unwrap();
     let path = "/nacos/actuator/prometheus";
-    let classic = exchange(&server, "GET", path, "");
-    let open = exchange(&server, "GET", path, "accept: application/openmetrics-text\r\n");
+    let classic = send(&server, "GET", path);
+    let open =
+        http::request(&server, "GET", path).header("accept", "application/openmetrics-text").send();
+    let (classic, open) = (classic.text(), open.text());
     assert!(open.ends_with("# EOF\n") && !classic.contains("# EOF"));
-    for page in [body(&classic), body(&open)] {
+    for page in [classic, open] {
         for line in page.lines().filter(|line| !line.starts_with('#')) {
             let (series, value) = line.rsplit_once(' ').expect(line);
             value.parse::<f64>().expect(line);
@@ -157,7 +140,7 @@ fn the_grpc_port_answers_a_plain_health_check() {
 #[test]
 fn the_root_redirects_to_a_context_path_of_several_segments() {
     let server = Server::start_with(&["-D", "server.servlet.contextPath=/infra/nacos"]);
-    let redirect = ask(&server, "GET", "/");
+    let redirect = send(&server, "GET", "/");
     assert_eq!((redirect.status, redirect.header("location")), (302, Some("infra/nacos/")));
-    assert_eq!(ask(&server, "GET", "/infra/nacos/").status, 200);
+    assert_eq!(send(&server, "GET", "/infra/nacos/").status, 200);
 }

@@ -1,9 +1,10 @@
 //! Bad requests to the HTTP port: each is refused with a reason, changes nothing, and the server
 //! continues.
 
-use crate::http_client::{Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::server::Server;
 use serde_json::json;
 
 /// Paths that take parameters, and methods for them.
@@ -48,20 +49,20 @@ fn bad_queries() -> Vec<String> {
 #[test]
 fn bad_parameters_are_refused_with_a_reason() {
     let server = Server::start();
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     for (method, path) in ENDPOINTS {
         for query in bad_queries() {
-            let answer = http.ask(method, &format!("{path}?{query}"));
+            let answer = http.request(method, &format!("{path}?{query}"));
             assert!((400..500).contains(&answer.status), "{method} {path}?{query}: {answer:?}");
             assert!(!answer.body.is_empty(), "{method} {path}?{query}");
         }
         if !path.ends_with("service/list") {
-            let answer = http.ask(method, path);
+            let answer = http.request(method, path);
             assert_eq!(answer.status, 400, "{method} {path}: {answer:?}");
             assert!(answer.text().contains("serviceName"), "{answer:?}");
         }
     }
-    let metrics = must(&server, "GET", "/nacos/v1/ns/operator/metrics?onlyStatus=false").json();
+    let metrics = send_ok(&server, "GET", "/nacos/v1/ns/operator/metrics?onlyStatus=false").json();
     assert_eq!((&metrics["serviceCount"], &metrics["instanceCount"]), (&json!(0), &json!(0)));
 }
 
@@ -93,12 +94,12 @@ fn wrong_values_are_refused_in_nacos_words() {
         ),
     ];
     for (query, text) in table {
-        let answer = ask(&server, "POST", &format!("{base}&{query}"));
+        let answer = send(&server, "POST", &format!("{base}&{query}"));
         assert_eq!((answer.status, answer.text()), (400, text), "{query}");
     }
-    let beat = ask(&server, "PUT", "/nacos/v1/ns/instance/beat?serviceName=s&beat=%7B");
+    let beat = send(&server, "PUT", "/nacos/v1/ns/instance/beat?serviceName=s&beat=%7B");
     assert_eq!(beat.status, 400);
-    let grouped = ask(&server, "POST", "/nacos/v1/ns/instance?serviceName=@@s&ip=1&port=1");
+    let grouped = send(&server, "POST", "/nacos/v1/ns/instance?serviceName=@@s&ip=1&port=1");
     assert!(grouped.status == 400 && grouped.text().contains("groupName can't be empty"));
 }
 
@@ -108,7 +109,7 @@ fn bodies_are_bounded_and_forms_must_parse() {
     let path = "/nacos/v1/ns/instance?serviceName=s&ip=1&port=1";
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let large = vec![b'a'; 10 * 1024 * 1024 + 1];
-    let answer = Http::connect(&server).ask_with("POST", path, form, &large);
+    let answer = RawConnection::connect(&server).request_with("POST", path, form, &large);
     assert_eq!(answer.status, 413, "{answer:?}");
     for (kind, body) in [
         ("application/x-www-form-urlencoded", &b"weight=%"[..]),
@@ -117,7 +118,7 @@ fn bodies_are_bounded_and_forms_must_parse() {
         ("multipart/form-data; boundary=x", b"--x\r\n\r\n\r\n--x--"),
     ] {
         let lines = format!("content-type: {kind}\r\n");
-        let answer = Http::connect(&server).ask_with("POST", path, &lines, body);
+        let answer = RawConnection::connect(&server).request_with("POST", path, &lines, body);
         assert_eq!(answer.status, 400, "{kind}: {answer:?}");
     }
 }
@@ -126,7 +127,7 @@ fn bodies_are_bounded_and_forms_must_parse() {
 fn chunked_bodies_and_continue() {
     let server = shared_server();
     let name = "http_chunked";
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     let head = "POST /nacos/v1/ns/instance HTTP/1.1\r\nhost: x\r\n\
                 content-type: application/x-www-form-urlencoded\r\n";
     http.send(format!("{head}transfer-encoding: chunked\r\n\r\n").as_bytes());
@@ -137,24 +138,24 @@ fn chunked_bodies_and_continue() {
         http.send(b"\r\n");
     }
     http.send(b"0\r\n\r\n");
-    assert_eq!(http.answer().expect("an answer").text(), "ok");
+    assert_eq!(http.response().expect("an answer").text(), "ok");
     let length = body.len();
     http.send(format!("{head}expect: 100-continue\r\ncontent-length: {length}\r\n\r\n").as_bytes());
-    assert_eq!(http.answer().expect("go on").status, 100);
+    assert_eq!(http.response().expect("go on").status, 100);
     http.send(body.as_bytes());
-    assert_eq!(http.answer().expect("an answer").text(), "ok");
+    assert_eq!(http.response().expect("an answer").text(), "ok");
 }
 
 #[test]
 fn pipelined_requests_are_answered_in_order() {
     let server = shared_server();
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     let path = "/nacos/v1/ns/instance/list?serviceName=http_pipelined_";
     let requests: String =
         (0..20).map(|at| format!("GET {path}{at} HTTP/1.1\r\nhost: x\r\n\r\n")).collect();
     http.send(requests.as_bytes());
     for at in 0..20 {
-        let answer = http.answer().expect("an answer");
+        let answer = http.response().expect("an answer");
         let name = format!("DEFAULT_GROUP@@http_pipelined_{at}");
         assert_eq!(answer.json()["name"], name);
     }
@@ -164,14 +165,14 @@ fn pipelined_requests_are_answered_in_order() {
 fn a_long_list_is_compressed_for_who_takes_it() {
     let server = shared_server();
     let name = "http_long";
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     for last in 0..60 {
         let query = format!("serviceName={name}&ip=10.0.0.{last}&port=80");
-        assert_eq!(http.ask("POST", &format!("/nacos/v1/ns/instance?{query}")).status, 200);
+        assert_eq!(http.request("POST", &format!("/nacos/v1/ns/instance?{query}")).status, 200);
     }
     let path = format!("/nacos/v1/ns/instance/list?serviceName={name}");
-    let plain = http.ask("GET", &path);
-    let small = http.ask_with("GET", &path, "accept-encoding: gzip,deflate\r\n", b"");
+    let plain = http.request("GET", &path);
+    let small = http.request_with("GET", &path, "accept-encoding: gzip,deflate\r\n", b"");
     assert_eq!(small.header("content-encoding"), Some("gzip"));
     assert!(small.body.len() * 4 < plain.body.len());
     let mut text = Vec::new();
@@ -194,7 +195,7 @@ fn switches_turn_old_generations_off() {
         ("/nacos/v1/console/health/liveness", 410),
         ("/nacos/v1/console/namespaces", 410),
     ] {
-        let answer = ask(&server, "GET", path);
+        let answer = send(&server, "GET", path);
         assert_eq!(answer.status, status, "{path}: {answer:?}");
         if status == 410 {
             let message = answer.json()["message"].as_str().expect("text").to_owned();
@@ -203,18 +204,18 @@ fn switches_turn_old_generations_off() {
         }
     }
     let server = Server::start_with(&["-D", &off("client")]);
-    assert_eq!(ask(&server, "GET", "/nacos/v1/ns/instance/list?serviceName=s").status, 410);
-    assert_eq!(ask(&server, "GET", "/nacos/v1/console/namespaces").status, 200);
+    assert_eq!(send(&server, "GET", "/nacos/v1/ns/instance/list?serviceName=s").status, 410);
+    assert_eq!(send(&server, "GET", "/nacos/v1/console/namespaces").status, 200);
 }
 
 #[test]
 fn the_context_path_is_the_operators() {
     let server = Server::start_with(&["-D", "server.servlet.contextPath=/registry/x"]);
     let path = "/registry/x/v1/ns/instance/list?serviceName=s";
-    assert_eq!(ask(&server, "GET", path).status, 200);
-    assert_eq!(ask(&server, "GET", "/registry/x/v1/ns/instance/list/?serviceName=s").status, 200);
+    assert_eq!(send(&server, "GET", path).status, 200);
+    assert_eq!(send(&server, "GET", "/registry/x/v1/ns/instance/list/?serviceName=s").status, 200);
     for path in ["/nacos/v1/ns/instance/list?serviceName=s", "/v1/ns/instance/list?serviceName=s"] {
-        assert_eq!(ask(&server, "GET", path).status, 404, "{path}");
+        assert_eq!(send(&server, "GET", path).status, 404, "{path}");
     }
 }
 
@@ -231,15 +232,15 @@ fn what_is_off_or_not_there_says_so() {
         ("POST", "/v3/client/ai/agents/endpoints", "the AI registry"),
         ("GET", "/v3/console/ai/skills/list", "the AI registry"),
     ] {
-        let answer = ask(&server, method, &format!("/nacos{path}"));
+        let answer = send(&server, method, &format!("/nacos{path}"));
         assert_eq!(answer.status, 501, "{path}: {answer:?}");
         assert!(answer.text().contains(&format!("{what} is disabled")), "{path}: {answer:?}");
     }
     for path in ["/v3/admin/ai", "/v3/admin/ai/", "/v3/client/ai", "/v3/admin/core/plugin"] {
-        assert_eq!(ask(&server, "GET", &format!("/nacos{path}")).status, 404, "{path}");
+        assert_eq!(send(&server, "GET", &format!("/nacos{path}")).status, 404, "{path}");
     }
-    let answer = ask(&server, "GET", "/nacos/v1/ns/raft/state");
+    let answer = send(&server, "GET", "/nacos/v1/ns/raft/state");
     assert_eq!((answer.status, answer.text()), (501, "no such api:GET:/nacos/v1/ns/raft/state"));
-    let answer = ask(&server, "PUT", "/nacos/v1/ns/instance/list");
+    let answer = send(&server, "PUT", "/nacos/v1/ns/instance/list");
     assert_eq!((answer.status, answer.text()), (501, "no such api:PUT:/nacos/v1/ns/instance/list"));
 }

@@ -1,10 +1,11 @@
 //! Naming over HTTP: clients of v1, v2 and v3, heartbeats, and one registry shared with gRPC
 //! (`http-api.md` 3, 5, 6; `naming.md` 9).
 
-use crate::http_client::{Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::instance;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{send, send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 /// The service's name with its group, as Nacos 1.x writes it.
@@ -13,7 +14,7 @@ fn grouped(name: &str) -> String {
 }
 
 fn list(server: &Server, service: &str) -> Value {
-    must(server, "GET", &format!("/nacos/v1/ns/instance/list?serviceName={service}")).json()
+    send_ok(server, "GET", &format!("/nacos/v1/ns/instance/list?serviceName={service}")).json()
 }
 
 /// The listed addresses; unhealthy ones are marked with `!`.
@@ -37,13 +38,13 @@ fn a_v1_client_lives_its_life() {
     let server = shared_server();
     let name = "http_v1_life";
     let query = format!("serviceName={}&ip=10.0.0.1&port=80", grouped(name));
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     // The query as 1.4.8 and the Python SDKs send it.
     let register = format!(
         "{INSTANCE}?app=unknown&groupName=DEFAULT_GROUP&metadata=%7B%22a%22%3A+%22b%22%7D&\
          namespaceId=public&enable=True&healthy=true&weight=1.0&ephemeral=True&{query}"
     );
-    let answer = http.ask("POST", &register);
+    let answer = http.request("POST", &register);
     assert_eq!((answer.status, answer.text()), (200, "ok"));
     let list = list(&server, name);
     assert_eq!(list["name"], grouped(name));
@@ -53,13 +54,13 @@ fn a_v1_client_lives_its_life() {
     assert_eq!((&host["instanceId"], &host["metadata"]["a"]), (&json!(id), &json!("b")));
     assert_eq!((&host["clusterName"], &host["ephemeral"]), (&json!("DEFAULT"), &json!(true)));
 
-    let detail = http.ask("GET", &format!("{INSTANCE}?{query}")).json();
+    let detail = http.request("GET", &format!("{INSTANCE}?{query}")).json();
     assert_eq!((&detail["service"], &detail["port"]), (&json!(grouped(name)), &json!(80)));
-    let beat = http.ask("PUT", &format!("{INSTANCE}/beat?{query}"));
+    let beat = http.request("PUT", &format!("{INSTANCE}/beat?{query}"));
     let expected = r#"{"clientBeatInterval":5000,"code":10200,"lightBeatEnabled":true}"#;
     assert_eq!((beat.status, beat.text()), (200, expected));
 
-    let answer = http.ask("PUT", &format!("{INSTANCE}?{query}&weight=0.5&metadata=c=d"));
+    let answer = http.request("PUT", &format!("{INSTANCE}?{query}&weight=0.5&metadata=c=d"));
     assert_eq!((answer.status, answer.text()), (200, "ok"));
     let host = self::list(&server, name)["hosts"][0].clone();
     let laid_over = json!({"a": "b", "c": "d"});
@@ -67,13 +68,13 @@ fn a_v1_client_lives_its_life() {
 
     let page = "/nacos/v1/ns/service/list?pageNo=1&pageSize=1000&groupName=DEFAULT_GROUP";
     until("the name is listed", || {
-        let page = must(&server, "GET", page).json();
+        let page = send_ok(&server, "GET", page).json();
         page["doms"].as_array().expect("names").contains(&json!(name))
     });
-    let answer = http.ask("DELETE", &format!("{INSTANCE}?{query}&ephemeral=true"));
+    let answer = http.request("DELETE", &format!("{INSTANCE}?{query}&ephemeral=true"));
     assert_eq!((answer.status, answer.text()), (200, "ok"));
     assert_eq!(hosts(&server, name), [""; 0]);
-    let answer = http.ask("DELETE", &format!("{INSTANCE}?{query}"));
+    let answer = http.request("DELETE", &format!("{INSTANCE}?{query}"));
     assert_eq!((answer.status, answer.text()), (200, "ok"), "also when nothing is there");
 }
 
@@ -84,23 +85,23 @@ fn v2_and_v3_answer_in_envelopes() {
     let query = format!("serviceName={name}&ip=10.0.0.1&port=80");
     let ok = json!({"code": 0, "message": "success", "data": "ok"});
     let client = "/nacos/v3/client/ns/instance";
-    let unknown = must(&server, "POST", &format!("{client}?{query}&heartBeat=true")).json();
+    let unknown = send_ok(&server, "POST", &format!("{client}?{query}&heartBeat=true")).json();
     assert_eq!((&unknown["code"], &unknown["data"]), (&json!(21_003), &Value::Null));
-    assert_eq!(must(&server, "POST", &format!("{client}?{query}")).json(), ok);
-    assert_eq!(must(&server, "POST", &format!("{client}?{query}&heartBeat=true")).json(), ok);
-    let hosts = must(&server, "GET", &format!("{client}/list?serviceName={name}")).json();
+    assert_eq!(send_ok(&server, "POST", &format!("{client}?{query}")).json(), ok);
+    assert_eq!(send_ok(&server, "POST", &format!("{client}?{query}&heartBeat=true")).json(), ok);
+    let hosts = send_ok(&server, "GET", &format!("{client}/list?serviceName={name}")).json();
     assert_eq!(hosts["data"][0]["ip"], "10.0.0.1");
     let path = format!("/nacos/v2/ns/instance/list?serviceName={name}");
-    let info = must(&server, "GET", &path).json();
+    let info = send_ok(&server, "GET", &path).json();
     assert_eq!((&info["code"], &info["data"]["name"]), (&json!(0), &json!(grouped(name))));
-    let detail = must(&server, "GET", &format!("/nacos/v2/ns/instance?{query}")).json();
+    let detail = send_ok(&server, "GET", &format!("/nacos/v2/ns/instance?{query}")).json();
     assert_eq!(detail["data"]["serviceName"], grouped(name));
-    assert_eq!(must(&server, "DELETE", &format!("{client}?{query}")).json(), ok);
-    let hosts = must(&server, "GET", &format!("{client}/list?serviceName={name}")).json();
+    assert_eq!(send_ok(&server, "DELETE", &format!("{client}?{query}")).json(), ok);
+    let hosts = send_ok(&server, "GET", &format!("{client}/list?serviceName={name}")).json();
     assert_eq!(hosts["data"], json!([]));
-    let refused = ask(&server, "POST", &format!("/nacos/v2/ns/instance?{query}&weight=-1"));
+    let refused = send(&server, "POST", &format!("/nacos/v2/ns/instance?{query}&weight=-1"));
     assert_eq!((refused.status, &refused.json()["code"]), (400, &json!(21_001)));
-    let refused = ask(&server, "POST", "/nacos/v2/ns/instance?serviceName=a");
+    let refused = send(&server, "POST", "/nacos/v2/ns/instance?serviceName=a");
     assert_eq!((refused.status, &refused.json()["code"]), (400, &json!(10_000)));
 }
 
@@ -112,12 +113,12 @@ fn both_wires_see_one_registry() {
     let publisher = client(&server);
     let service = service(name);
     subscriber.subscribe(&service, "").unwrap();
-    must(&server, "POST", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.1&port=80"));
+    send_ok(&server, "POST", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.1&port=80"));
     let seen = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     assert_eq!(seen.1.hosts[0].ip, "10.0.0.1");
     publisher.register(&service, &instance("10.0.0.2", 80, &[])).unwrap();
     assert_eq!(hosts(&server, name), ["10.0.0.1", "10.0.0.2"]);
-    must(&server, "DELETE", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.2&port=80"));
+    send_ok(&server, "DELETE", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.2&port=80"));
     assert_eq!(hosts(&server, name), ["10.0.0.1", "10.0.0.2"], "another client's");
     drop(publisher);
     until("the connection's instance is gone", || hosts(&server, name) == ["10.0.0.1"]);
@@ -135,8 +136,8 @@ fn an_instance_without_beats_is_unhealthy_and_then_gone() {
     let subscriber = client(&server);
     subscriber.subscribe(&service(name), "").unwrap();
     let query = format!("serviceName={name}&ip=10.0.0.1&port=80");
-    must(&server, "POST", &format!("{INSTANCE}?{query}&{HASTY}"));
-    let beat = must(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
+    send_ok(&server, "POST", &format!("{INSTANCE}?{query}&{HASTY}"));
+    let beat = send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
     assert_eq!(beat["clientBeatInterval"], 500);
     let sick = |info: &nacre_proto::client::ServiceInfo| {
         info.hosts.first().is_some_and(|host| !host.healthy)
@@ -144,17 +145,17 @@ fn an_instance_without_beats_is_unhealthy_and_then_gone() {
     subscriber.wait_service(WAIT, sick).unwrap();
     assert_eq!(hosts(&server, name), ["!10.0.0.1"]);
     let path = format!("/nacos/v1/ns/instance/list?serviceName={name}&healthyOnly=true");
-    assert_eq!(must(&server, "GET", &path).json()["hosts"], json!([]));
-    must(&server, "PUT", &format!("{INSTANCE}/beat?{query}"));
+    assert_eq!(send_ok(&server, "GET", &path).json()["hosts"], json!([]));
+    send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}"));
     subscriber.wait_service(WAIT, |info| !info.hosts.is_empty() && !sick(info)).unwrap();
     subscriber.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
-    let beat = must(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
+    let beat = send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
     assert_eq!(beat["code"], 20_404, "it has to register again");
     let described = r#"{"ip":"10.0.0.1","port":80,"cluster":"c1","weight":2.0,"metadata":{}}"#;
     let body = format!("beat={}&", described.replace('"', "%22"));
     let form = "content-type: application/x-www-form-urlencoded;charset=UTF-8\r\n";
     let path = format!("{INSTANCE}/beat?serviceName={}", grouped(name));
-    let beat = Http::connect(&server).ask_with("PUT", &path, form, body.as_bytes()).json();
+    let beat = send_with(&server, "PUT", &path, form, body.as_bytes()).json();
     assert_eq!(beat["code"], 10_200, "or to say what it is");
     assert_eq!(list(&server, name)["hosts"][0]["clusterName"], "c1");
 }
@@ -164,11 +165,11 @@ fn beats_keep_an_instance() {
     let server = shared_server();
     let name = "http_beating";
     let query = format!("serviceName={name}&ip=10.0.0.1&port=80");
-    must(&server, "POST", &format!("{INSTANCE}?{query}&{HASTY}"));
+    send_ok(&server, "POST", &format!("{INSTANCE}?{query}&{HASTY}"));
     let start = std::time::Instant::now();
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     while start.elapsed().as_millis() < 5_000 {
-        assert_eq!(http.ask("PUT", &format!("{INSTANCE}/beat?{query}")).json()["code"], 10_200);
+        assert_eq!(http.request("PUT", &format!("{INSTANCE}/beat?{query}")).json()["code"], 10_200);
         std::thread::sleep(std::time::Duration::from_millis(100));
     }
     assert_eq!(list(&server, name)["hosts"].as_array().map(Vec::len), Some(1));
@@ -178,32 +179,32 @@ fn beats_keep_an_instance() {
 fn services_are_made_changed_shown_and_deleted() {
     let server = shared_server();
     let path = "/nacos/v1/ns/service?serviceName=http_made";
-    assert_eq!(ask(&server, "GET", path).status, 400);
+    assert_eq!(send(&server, "GET", path).status, 400);
     let made =
         format!("{path}&protectThreshold=0.8&metadata=a=b&selector=%7B%22type%22:%22none%22%7D");
-    assert_eq!(must(&server, "POST", &made).text(), "ok");
-    assert_eq!(ask(&server, "POST", &made).status, 400, "it exists");
-    let shown = must(&server, "GET", path).json();
+    assert_eq!(send_ok(&server, "POST", &made).text(), "ok");
+    assert_eq!(send(&server, "POST", &made).status, 400, "it exists");
+    let shown = send_ok(&server, "GET", path).json();
     assert_eq!((&shown["name"], &shown["protectThreshold"]), (&json!("http_made"), &json!(0.8)));
-    must(&server, "PUT", &format!("{path}&protectThreshold=0.1"));
-    let shown = must(&server, "GET", "/nacos/v2/ns/service?serviceName=http_made").json();
+    send_ok(&server, "PUT", &format!("{path}&protectThreshold=0.1"));
+    let shown = send_ok(&server, "GET", "/nacos/v2/ns/service?serviceName=http_made").json();
     assert_eq!(
         (&shown["data"]["protectThreshold"], &shown["data"]["metadata"]),
         (&json!(0.1), &json!({}))
     );
-    let refused = ask(
+    let refused = send(
         &server,
         "POST",
         "/nacos/v1/ns/service?serviceName=x&selector=%7B%22type%22:%22y%22%7D",
     );
     assert_eq!(refused.status, 400);
     // The service was created for persistent instances, as in Nacos.
-    let refused = ask(&server, "POST", &format!("{INSTANCE}?serviceName=http_made&ip=1&port=1"));
+    let refused = send(&server, "POST", &format!("{INSTANCE}?serviceName=http_made&ip=1&port=1"));
     assert!(refused.status == 400 && refused.text().contains("is persistent service"));
     let (client, name) = (client(&server), service("http_made"));
     assert!(client.register(&name, &instance("10.0.0.1", 1, &[])).is_err());
-    assert_eq!(must(&server, "DELETE", path).text(), "ok");
-    assert_eq!(ask(&server, "DELETE", path).status, 400);
+    assert_eq!(send_ok(&server, "DELETE", path).text(), "ok");
+    assert_eq!(send(&server, "DELETE", path).status, 400);
 }
 
 #[test]
@@ -211,7 +212,7 @@ fn any_core_serves_any_service() {
     let server = shared_server();
     for number in 0..32 {
         let name = format!("http_core_{number}");
-        must(&server, "POST", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.1&port=80"));
+        send_ok(&server, "POST", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.1&port=80"));
         for _ in 0..3 {
             assert_eq!(hosts(&server, &name), ["10.0.0.1"]);
         }
@@ -223,16 +224,16 @@ fn persistent_instances_need_no_beats_and_no_client() {
     let server = shared_server();
     let name = "http_persistent";
     let query = format!("serviceName={name}&ip=10.0.0.1&port=80&ephemeral=False&metadata=p=1");
-    assert_eq!(must(&server, "POST", &format!("{INSTANCE}?{query}")).text(), "ok");
+    assert_eq!(send_ok(&server, "POST", &format!("{INSTANCE}?{query}")).text(), "ok");
     let host = list(&server, name)["hosts"][0].clone();
     assert_eq!((&host["ephemeral"], &host["metadata"]["p"]), (&json!(false), &json!("1")));
     assert_eq!(host["instanceId"], format!("10.0.0.1#80#DEFAULT#DEFAULT_GROUP@@{name}"));
     let other = format!("{INSTANCE}?serviceName={name}&ip=10.0.0.2&port=80");
-    let refused = ask(&server, "POST", &other);
+    let refused = send(&server, "POST", &other);
     assert!(refused.status == 400 && refused.text().contains("is persistent service"));
     let query = query.replace("False", "false");
     for _ in 0..2 {
-        assert_eq!(must(&server, "DELETE", &format!("{INSTANCE}?{query}")).text(), "ok");
+        assert_eq!(send_ok(&server, "DELETE", &format!("{INSTANCE}?{query}")).text(), "ok");
         assert_eq!(hosts(&server, name), [""; 0]);
     }
 }
@@ -240,17 +241,20 @@ fn persistent_instances_need_no_beats_and_no_client() {
 #[test]
 fn the_server_speaks_of_itself() {
     let server = shared_server();
-    assert_eq!(must(&server, "GET", "/nacos/v1/ns/operator/metrics").text(), r#"{"status":"UP"}"#);
+    assert_eq!(
+        send_ok(&server, "GET", "/nacos/v1/ns/operator/metrics").text(),
+        r#"{"status":"UP"}"#
+    );
     let path = "/nacos/v1/ns/operator/metrics?onlyStatus=false";
-    assert!(must(&server, "GET", path).json()["serviceCount"].is_u64());
-    let servers = must(&server, "GET", "/nacos/serverlist");
+    assert!(send_ok(&server, "GET", path).json()["serviceCount"].is_u64());
+    let servers = send_ok(&server, "GET", "/nacos/serverlist");
     assert_eq!(servers.text(), format!("127.0.0.1:{}\n", server.http_port()));
-    let spaces = must(&server, "GET", "/nacos/v1/console/namespaces?username=&password=").json();
+    let spaces = send_ok(&server, "GET", "/nacos/v1/console/namespaces?username=&password=").json();
     assert_eq!((&spaces["code"], &spaces["data"][0]["namespace"]), (&json!(200), &json!("public")));
     for path in ["/nacos/v2/console/namespace/list", "/v3/console/core/namespace/list"] {
         // In 3.x the second path is on the console's own port, without a context path.
         let below =
             if path.starts_with("/nacos") { path.to_owned() } else { format!("/nacos{path}") };
-        assert_eq!(must(&server, "GET", &below).json()["data"][0]["namespace"], "public");
+        assert_eq!(send_ok(&server, "GET", &below).json()["data"][0]["namespace"], "public");
     }
 }

@@ -1,9 +1,9 @@
 //! The `instances` file: what a change costs, and what is loaded after a kill.
 
-use crate::http_client::must;
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, addresses, instance};
+use nacre_testkit::http::send_ok;
+use nacre_testkit::server::Server;
 use std::fs;
 use std::path::PathBuf;
 
@@ -56,10 +56,10 @@ fn removals_are_saved_and_a_damaged_tail_loses_only_its_own_changes() {
     let mut server = Server::start();
     let (stays, leaves) = (client(&server), client(&server));
     let http = "/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.4&port=80";
-    must(&server, "POST", http);
+    send_ok(&server, "POST", http);
     leaves.register(&service("s"), &instance("127.0.0.3", 80, &[])).expect("register");
     register_and_save(&server, &stays, "s", "127.0.1.1");
-    must(&server, "DELETE", http);
+    send_ok(&server, "DELETE", http);
     leaves.kill();
     until("the disconnect", || listed(&server, "s").len() == 1);
     register_and_save(&server, &stays, "s", "127.0.1.2");

@@ -1,11 +1,11 @@
 //! Searches, exports, imports, format checks and reviews: bounded work, and panics that fail only
 //! the request.
 
-use crate::auth::send;
-use crate::config_files::{ADMIN, import, published, report};
-use crate::http_client::{Answer, ask, must};
-use crate::server::{Directory, Server};
-use crate::support::*;
+use crate::wire::auth::send;
+use crate::wire::config_files::{ADMIN, import, published, report};
+use crate::wire::support::*;
+use nacre_testkit::http::{self, Response, send_ok};
+use nacre_testkit::server::{Directory, Server};
 use std::io::{Cursor, Write};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
@@ -19,7 +19,7 @@ pub fn with_failpoint(component: &str, arguments: &[&str]) -> Server {
     Server::start_in(Directory::new("failpoint"), arguments, &failpoint)
 }
 
-fn submit(server: &Server, path: &str, of_type: &str, content: &str) -> Answer {
+fn submit(server: &Server, path: &str, of_type: &str, content: &str) -> Response {
     let form = format!("dataId=d&groupName=G&type={of_type}&content={content}");
     send(server, "POST", path, &form, "")
 }
@@ -41,8 +41,8 @@ fn a_panic_fails_only_its_request() {
         let request = || match component {
             "review" => submit(&server, REVIEW, "json", "{}"),
             "format" => submit(&server, ADMIN, "json", "{}"),
-            "search" => ask(&server, "GET", &format!("{ADMIN}/list?configDetail=x")),
-            "export" => ask(&server, "GET", &format!("{ADMIN}/export")),
+            "search" => http::send(&server, "GET", &format!("{ADMIN}/list?configDetail=x")),
+            "export" => http::send(&server, "GET", &format!("{ADMIN}/export")),
             _ => import(&server, "/nacos/v1/cs/configs?import=true", &archive),
         };
         assert_eq!([request().status, request().status], [500, 200], "{component}");
@@ -89,7 +89,7 @@ fn zip_bombs_are_rejected_without_being_unpacked() {
     const SIZE_OFFSET: usize = 24;
     let server = Server::start();
     published(&server, "", "a", "x", "");
-    must(&server, "GET", &format!("{ADMIN}/export"));
+    send_ok(&server, "GET", &format!("{ADMIN}/export"));
     let peak_before = server.peak_bytes();
     let honest = zip(&[("G/a", &vec![b'a'; 65 << 20])]);
     let mut understated = honest.clone();

@@ -4,9 +4,9 @@ mod deltas;
 mod streams;
 mod watchers;
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, Profile, Push, ServiceName, instance};
+use nacre_testkit::server::Server;
 use serde_json::json;
 
 const SENT: &str = r#"nacre_pushes_total{outcome="sent"}"#;

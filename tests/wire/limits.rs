@@ -1,11 +1,12 @@
 //! Every limit that a client can reach: its answer, and its counter on the metrics page.
 
-use crate::server::{Server, http_get};
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::envelope;
 use nacre_client::http2::frame::{self, flag, kind, setting};
 use nacre_client::raw::{RawPeer, header_block, header_block_with, unary_frames};
 use nacre_client::{Client, ClientError, Profile, instance};
+use nacre_testkit::http::{get_text, send};
+use nacre_testkit::server::Server;
 use serde_json::json;
 use std::io::{Error, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -263,8 +264,7 @@ fn long_texts_are_refused_or_left_out() {
 fn an_http_head_over_the_limit_is_refused() {
     let server = shared_server();
     let long = format!("/{}", "a".repeat(60_000));
-    let answer = http_get(server.http_port(), &long).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 404"), "long, yet within the bound: {answer}");
+    assert_eq!(send(&server, "GET", &long).status, 404, "long, yet within the bound");
     let mut stream = TcpStream::connect(("127.0.0.1", server.http_port())).unwrap();
     stream.set_read_timeout(Some(WAIT)).unwrap();
     let head = format!("GET / HTTP/1.1\r\nhost: x\r\nx: {}\r\n\r\n", "v".repeat(600 * 1_024));
@@ -308,7 +308,7 @@ fn http_connections_over_the_limit_are_closed_and_counted() {
     drop(many);
     let series = r#"nacre_http_connections_closed_total{reason="limit"}"#;
     until("the page is served again, and counts", || {
-        let page = http_get(server.http_port(), "/nacos/metrics").unwrap_or_default();
+        let page = get_text(server.http_port(), "/nacos/metrics").unwrap_or_default();
         let line = page.lines().find_map(|line| line.strip_prefix(series));
         line.is_some_and(|value| value.trim().parse::<f64>().unwrap() >= 1.0)
     });

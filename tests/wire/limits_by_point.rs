@@ -1,10 +1,11 @@
 //! Nacos' control plugin (`wire/plugins.md` 7 and 15): rules for requests by point and for
 //! connections, from files that may change while the node runs.
 
-use crate::http_client::{Http, ask};
-use crate::server::{Directory, Server};
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, Profile};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::send;
+use nacre_testkit::server::{Directory, Server};
 use serde_json::json;
 use std::fs;
 use std::time::{Duration, Instant};
@@ -51,9 +52,9 @@ fn a_point_is_limited_on_both_wires_until_its_rule_goes() {
     let begun = Instant::now();
     assert_eq!(query(&client), wanted("ConfigQueryResponse", 500, 503, OVER));
     assert_lasted(begun.elapsed(), Duration::from_secs(1));
-    let refused = ask(&server, "GET", "/nacos/v1/cs/configs?dataId=absent&group=G");
+    let refused = send(&server, "GET", "/nacos/v1/cs/configs?dataId=absent&group=G");
     assert_eq!((refused.status, refused.text()), (503, "tps over limit :0\n"));
-    assert_eq!(ask(&server, "POST", CONFIGS).status, 200, "another point");
+    assert_eq!(send(&server, "POST", CONFIGS).status, 200, "another point");
     let denied = "nacre_rule_requests_total{point=\"ConfigQuery\",outcome=\"denied\"}";
     assert!(metric(&server, denied) >= 3.0, "{}", metrics(&server));
 
@@ -80,7 +81,7 @@ fn a_hundred_publishes_a_second_stay_a_hundred() {
     point(&rules, "ConfigPublish", MAX as i64, "intercept");
     let passed = "nacre_rule_requests_total{point=\"ConfigPublish\",outcome=\"passed\"}";
     until("the rule is read", || {
-        ask(&server, "POST", CONFIGS);
+        send(&server, "POST", CONFIGS);
         metric(&server, passed) > 0.0
     });
     let share = || {
@@ -93,9 +94,9 @@ fn a_hundred_publishes_a_second_stay_a_hundred() {
             // A refused writer waits for a second.
             for _ in 0..250 {
                 scope.spawn(|| {
-                    let mut http = Http::connect(&server);
+                    let mut http = RawConnection::connect(&server);
                     while begun.elapsed() < end {
-                        let status = http.ask("POST", CONFIGS).status;
+                        let status = http.request("POST", CONFIGS).status;
                         assert!(matches!(status, 200 | 503), "{status}");
                     }
                 });
@@ -143,10 +144,10 @@ const LIMITS: &str = "/nacos/v3/console/nacre/limits";
 fn rules_are_seen_and_changed_over_http() {
     let (mut server, rules) = node();
     let change = |server: &Server, method: &str, rest: &str| {
-        let answer = ask(server, method, &format!("{LIMITS}{rest}"));
+        let answer = send(server, method, &format!("{LIMITS}{rest}"));
         (answer.status, answer.json()["data"].clone())
     };
-    let seen = |server: &Server| ask(server, "GET", LIMITS).json()["data"]["nodes"][0].clone();
+    let seen = |server: &Server| send(server, "GET", LIMITS).json()["data"]["nodes"][0].clone();
     assert_eq!(seen(&server)["rules"], json!([]));
     for (rest, why) in [
         ("?pointName=ConfigQuery", "maxCount"),
@@ -157,7 +158,7 @@ fn rules_are_seen_and_changed_over_http() {
         ("/connections?monitorIpList=me", "'me' is not an IP address"),
         ("/connections?countLimit=many", "countLimit"),
     ] {
-        let refused = ask(&server, "PUT", &format!("{LIMITS}{rest}"));
+        let refused = send(&server, "PUT", &format!("{LIMITS}{rest}"));
         assert_eq!(refused.status, 400, "{rest}: {}", refused.text());
         assert!(refused.text().contains(why), "{rest}: {}", refused.text());
     }
@@ -167,7 +168,7 @@ fn rules_are_seen_and_changed_over_http() {
     let all = json!({"node": "", "refused": [], "silent": []});
     assert_eq!(change(&server, "PUT", set), (200, all.clone()));
     let get = "/nacos/v1/cs/configs?dataId=absent&group=G";
-    assert_eq!(ask(&server, "GET", get).status, 503, "in force at once");
+    assert_eq!(send(&server, "GET", get).status, 503, "in force at once");
     assert_eq!(change(&server, "PUT", "/connections?countLimit=50").0, 200);
     let shown = seen(&server);
     let rule = &shown["rules"][0];
@@ -178,14 +179,14 @@ fn rules_are_seen_and_changed_over_http() {
     assert_eq!(shown["connections"]["countLimit"], 50);
     server.kill();
     server.start_again();
-    assert_eq!(ask(&server, "GET", get).status, 503, "kept over a restart");
+    assert_eq!(send(&server, "GET", get).status, 503, "kept over a restart");
     assert_eq!(change(&server, "DELETE", "?pointName=ConfigQuery"), (200, all.clone()));
     assert_eq!(change(&server, "DELETE", "/connections"), (200, all));
-    assert_eq!(ask(&server, "GET", get).status, 404);
+    assert_eq!(send(&server, "GET", get).status, 404);
     assert_eq!(seen(&server)["connections"]["countLimit"], -1);
 
     let off = Server::start();
-    let refused = ask(&off, "PUT", &format!("{LIMITS}{set}"));
+    let refused = send(&off, "PUT", &format!("{LIMITS}{set}"));
     assert_eq!(refused.status, 400, "{}", refused.text());
     assert!(refused.text().contains("nacos.plugin.control.manager.type=nacos"));
 }
@@ -196,7 +197,7 @@ fn the_log_has_what_watched_clients_do() {
     let on = "nacos.plugin.control.manager.type=nacos";
     let server = Server::start_with(&["-D", on, "-D", "nacre.log=warn"]);
     let watch = |list: &str| {
-        let answer = ask(&server, "PUT", &format!("{LIMITS}/connections?monitorIpList={list}"));
+        let answer = send(&server, "PUT", &format!("{LIMITS}/connections?monitorIpList={list}"));
         assert_eq!(answer.status, 200, "{}", answer.text());
     };
     let lines = || {
@@ -210,7 +211,7 @@ fn the_log_has_what_watched_clients_do() {
     assert_eq!(lines(), 0, "somebody else is watched");
     watch("192.0.2.1,127.0.0.1");
     assert_eq!(call(&client, "ConfigPublishRequest", &publish).kind, "ConfigPublishResponse");
-    ask(&server, "GET", "/nacos/v1/cs/configs?dataId=over-http&group=G");
+    send(&server, "GET", "/nacos/v1/cs/configs?dataId=over-http&group=G");
     let said = server.log_tail();
     for part in [
         "received ConfigPublishRequest",

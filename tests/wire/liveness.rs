@@ -1,10 +1,10 @@
 //! Silent clients (`grpc-protocol.md` 8): the server sends them a detection request, keeps those
 //! that answer, and removes the others with all that they have published.
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::raw::RawPeer;
 use nacre_client::{Client, instance};
+use nacre_testkit::server::Server;
 use std::time::{Duration, Instant};
 
 /// The idle time in most tests here; the default is twenty times as long.

@@ -1,10 +1,11 @@
 //! The memory budget, under a limit that the kernel enforces.
 
-use crate::http_client::{Answer, Http, must};
-use crate::server::{DATA_LIMIT, Directory, Server};
-use crate::support::*;
-use crate::tool::{data, tool};
+use crate::wire::support::*;
+use crate::wire::tool::{data, tool};
 use nacre_client::{Client, ClientError, ServiceName, instance};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{Response, send_ok, send_with};
+use nacre_testkit::server::{DATA_LIMIT, Directory, Server};
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -31,9 +32,9 @@ fn config_path(namespace: &str, data_id: &str) -> String {
     format!("/nacos/v1/cs/configs?tenant={namespace}&group=g&dataId={data_id}")
 }
 
-pub fn publish(server: &Server, namespace: &str, data_id: &str, content: &str) -> Answer {
+pub fn publish(server: &Server, namespace: &str, data_id: &str, content: &str) -> Response {
     let (target, body) = (config_path(namespace, data_id), format!("content={content}"));
-    Http::connect(server).ask_with("POST", &target, FORM, body.as_bytes())
+    send_with(server, "POST", &target, FORM, body.as_bytes())
 }
 
 pub fn service_in(namespace: &str, name: impl Into<String>) -> ServiceName {
@@ -102,7 +103,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
                 let is_new = |host: &nacre_proto::client::Instance| host.port == i64::from(port);
                 subscriber.wait_service(WAIT, |list| list.hosts.iter().any(is_new)).unwrap();
                 assert_eq!(publish(server, "small", "c", &port.to_string()).status, 200);
-                let read = must(server, "GET", &config_path("small", "c"));
+                let read = send_ok(server, "GET", &config_path("small", "c"));
                 assert_eq!(read.text(), port.to_string());
                 std::thread::sleep(Duration::from_millis(50));
             }
@@ -117,9 +118,9 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
     server.kill();
     server.start_again();
     let last = config_path("large", &format!("c{}", stored - 1));
-    assert_eq!(must(&server, "GET", &last).body.len(), MB);
+    assert_eq!(send_ok(&server, "GET", &last).body.len(), MB);
     for number in 0..40 {
-        must(&server, "DELETE", &config_path("large", &format!("c{number}")));
+        send_ok(&server, "DELETE", &config_path("large", &format!("c{number}")));
     }
     until("deleting makes room", || publish(&server, "large", "new", &content).status == 200);
 }
@@ -168,10 +169,10 @@ fn large_configs_are_deleted_concurrently_and_the_node_restarts() {
 fn a_clone_copies_one_config_at_a_time() {
     let server = limited_server();
     assert_eq!(publish(&server, "public", "d", &"x".repeat(2 * MB)).status, 200);
-    let detail = must(&server, "GET", "/nacos/v3/admin/cs/config?groupName=g&dataId=d").json();
+    let detail = send_ok(&server, "GET", "/nacos/v3/admin/cs/config?groupName=g&dataId=d").json();
     let body = json!(vec![json!({"cfgId": detail["data"]["id"]}); 1_000]).to_string();
     let target = "/nacos/v3/console/cs/config/clone?namespaceId=public&policy=SKIP";
-    let report = Http::connect(&server).ask_with("POST", target, "", body.as_bytes()).json();
+    let report = send_with(&server, "POST", target, "", body.as_bytes()).json();
     assert_eq!(report["data"]["skipCount"], 1_000, "{report}");
 }
 
@@ -183,7 +184,7 @@ fn responses_that_nobody_reads_and_unfinished_requests_stay_within_the_limit() {
     assert_eq!(publish(&server, "public", "d", &format!("%22{}", "x".repeat(8 * MB))).status, 200);
     let unread: Vec<_> = (0..60)
         .map(|_| {
-            let mut http = Http::connect(&server);
+            let mut http = RawConnection::connect(&server);
             http.begin("GET", path, "", b"");
             http
         })
@@ -199,7 +200,7 @@ fn responses_that_nobody_reads_and_unfinished_requests_stay_within_the_limit() {
     let part = vec![b'x'; 9 * MB];
     let unfinished: Vec<_> = (0..40)
         .map(|_| {
-            let mut http = Http::connect(&server);
+            let mut http = RawConnection::connect(&server);
             let target = config_path("public", "e");
             let head =
                 format!("POST {target} HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n", 10 * MB);
@@ -218,7 +219,7 @@ fn responses_that_nobody_reads_and_unfinished_requests_stay_within_the_limit() {
 fn a_panic_in_replicated_state_stops_the_node() {
     let environment = [("NACRE_FAILPOINT_PANIC", "state")];
     let mut server = Server::start_in(Directory::new("panic"), &[], &environment);
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     http.begin("POST", &format!("{}&content=x", config_path("public", "d")), "", b"");
     let status = server.wait_ended(WAIT).expect("the node stops");
     assert_eq!(std::os::unix::process::ExitStatusExt::signal(&status), Some(libc::SIGABRT));

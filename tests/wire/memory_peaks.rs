@@ -1,17 +1,17 @@
 //! Requests that need many times the memory of what is stored, under a limit that the kernel
 //! enforces.
 
-use crate::config_files::import;
-use crate::http_client::Http;
-use crate::jobs::zip;
-use crate::memory::{
+use crate::wire::config_files::import;
+use crate::wire::jobs::zip;
+use crate::wire::memory::{
     MB, TWO_SHARDS, fill_with_instances, limited_server, limited_server_with, publish, service_in,
 };
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::instance;
 use nacre_client::messages::Messages;
 use nacre_proto::typed::config::{GetConfigRequest, GetConfigResponse, Key};
+use nacre_testkit::http::send_with;
+use nacre_testkit::server::Server;
 use serde_json::json;
 use std::net::TcpListener;
 
@@ -82,7 +82,7 @@ fn concurrent_catalogs_of_a_full_node() {
     let provider = client(&server);
     fill_with_instances(&provider);
     let path = "/nacos/v1/ns/catalog/services?namespaceId=large&withInstances=true&pageSize=500";
-    concurrently(8, |_| Http::connect(&server).ask_with("GET", path, "", b"").status);
+    concurrently(8, |_| send_with(&server, "GET", path, "", b"").status);
     provider.health_check().unwrap();
 }
 

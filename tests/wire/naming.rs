@@ -1,10 +1,10 @@
 //! The naming checklist (`naming.md` 17), with registration, selection and lists, on which it
 //! builds (3 to 5, 12, 15, 18).
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
 use nacre_proto::client::ServiceInfo;
+use nacre_testkit::server::Server;
 use serde_json::json;
 use std::time::{Duration, Instant};
 

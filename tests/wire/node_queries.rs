@@ -1,22 +1,22 @@
 //! Queries and commands of operators for a node: members, connections, log levels, Raft commands,
 //! and what only Nacos' own store has (`http-api.md` 2.4, 4.2, 4.3, 5, 7, 8).
 
-use crate::http_client::{Answer, Http, ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, Profile, instance};
+use nacre_testkit::http::{self, Response, send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 fn data(server: &Server, path: &str) -> Value {
-    let mut answer = must(server, "GET", path).json();
+    let mut answer = send_ok(server, "GET", path).json();
     assert_eq!(answer["code"], 0, "{path}: {answer}");
     answer["data"].take()
 }
 
 /// A request with a JSON body.
-fn send(server: &Server, method: &str, path: &str, body: &Value) -> Answer {
+fn send(server: &Server, method: &str, path: &str, body: &Value) -> Response {
     let lines = "content-type: application/json\r\n";
-    Http::connect(server).ask_with(method, path, lines, body.to_string().as_bytes())
+    send_with(server, method, path, lines, body.to_string().as_bytes())
 }
 
 /// Both are in the documentation of 1.x, though no longer in 3.x.
@@ -24,13 +24,13 @@ fn send(server: &Server, method: &str, path: &str, body: &Value) -> Answer {
 fn servers_and_their_leader_are_told_as_in_1_x() {
     let server = shared_server();
     for path in ["operator/servers", "operator/servers?healthy=true", "ops/servers"] {
-        let told = must(&server, "GET", &format!("/nacos/v1/ns/{path}")).json();
+        let told = send_ok(&server, "GET", &format!("/nacos/v1/ns/{path}")).json();
         let own = &told["servers"][0];
         assert_eq!((&own["ip"], &own["alive"]), (&json!("127.0.0.1"), &json!(true)), "{path}");
         assert_eq!(own["servePort"], server.http_port(), "{path}");
         assert_eq!((&own["key"], &own["state"]), (&json!(server.address()), &json!("UP")));
     }
-    let told = must(&server, "GET", "/nacos/v1/ns/raft/leader").json();
+    let told = send_ok(&server, "GET", "/nacos/v1/ns/raft/leader").json();
     let leader: Value = serde_json::from_str(told["leader"].as_str().expect("a text")).unwrap();
     assert_eq!((&leader["ip"], &leader["state"]), (&json!(server.address()), &json!("LEADER")));
 }
@@ -55,23 +55,23 @@ fn a_node_alone_is_its_cluster() {
         let path = format!("/nacos/v3/admin/core/cluster/node/list{path}");
         assert_eq!(data(&server, &path), json!([]));
     }
-    let wrong = ask(&server, "GET", "/nacos/v3/admin/core/cluster/node/list?state=fine");
+    let wrong = http::send(&server, "GET", "/nacos/v3/admin/core/cluster/node/list?state=fine");
     assert_eq!((wrong.status, &wrong.json()["code"]), (400, &json!(23_000)));
-    let v1 = |path: &str| must(&server, "GET", &format!("/nacos/v1/core/cluster/{path}")).json();
+    let v1 = |path: &str| send_ok(&server, "GET", &format!("/nacos/v1/core/cluster/{path}")).json();
     let told = |data: Value| json!({"code": 200, "message": null, "data": data});
     assert_eq!(v1("self"), told(own.clone()));
     assert_eq!(v1("nodes?keyword=127"), told(json!([own])));
     assert_eq!(v1("simple/nodes"), told(json!([server.address()])));
     assert_eq!(v1("health"), told(json!("UP")));
     assert_eq!(data(&server, "/nacos/v2/core/cluster/node/self/health"), json!("UP"));
-    let leave = must(&server, "POST", "/nacos/v1/core/cluster/server/leave").json();
+    let leave = send_ok(&server, "POST", "/nacos/v1/core/cluster/server/leave").json();
     assert_eq!(
         (&leave["code"], &leave["message"]),
         (&json!(405), &json!("not allow to use temporarily"))
     );
-    let leave = must(&server, "DELETE", "/nacos/v2/core/cluster/nodes?addresses=a").json();
+    let leave = send_ok(&server, "DELETE", "/nacos/v2/core/cluster/nodes?addresses=a").json();
     assert_eq!(leave["code"], 405);
-    assert_eq!(ask(&server, "POST", "/nacos/v1/core/cluster/report").status, 410);
+    assert_eq!(http::send(&server, "POST", "/nacos/v1/core/cluster/report").status, 410);
     for api in ["/nacos/v2/core", "/nacos/v3/admin/core"] {
         let told = send(&server, "PUT", &format!("{api}/cluster/node/list"), &json!([own]));
         assert_eq!((told.status, &told.json()["data"]), (200, &json!(true)));
@@ -81,10 +81,10 @@ fn a_node_alone_is_its_cluster() {
         }
         for (kind, status) in [("?type=file", 501), ("?type=x", 400), ("", 400)] {
             let path = format!("{api}/cluster/lookup{kind}");
-            assert_eq!(ask(&server, "PUT", &path).status, status, "{path}");
+            assert_eq!(http::send(&server, "PUT", &path).status, status, "{path}");
         }
     }
-    let lookup = must(&server, "POST", "/nacos/v1/core/cluster/switch/lookup?type=x").json();
+    let lookup = send_ok(&server, "POST", "/nacos/v1/core/cluster/switch/lookup?type=x").json();
     assert_eq!(lookup["code"], 500);
 }
 
@@ -102,14 +102,14 @@ fn connections_are_shown_and_sent_elsewhere() {
     assert_eq!((&meta["clientIp"], &meta["sdkSource"]), (&json!("127.0.0.1"), &json!(true)));
     assert_eq!((&row["connected"], &row["appLabels"]["tier"]), (&json!(true), &json!("gold")));
     assert_eq!(meta["localPort"], server.grpc_address().port());
-    let bare = must(&server, "GET", "/nacos/v2/core/loader/current").json();
+    let bare = send_ok(&server, "GET", "/nacos/v2/core/loader/current").json();
     assert_eq!(bare.as_object().expect("a map").len(), 2);
     until_metric(&server, "nacre_connections{module=\"naming\"}", 2.0);
     let load = data(&server, "/nacos/v3/admin/core/loader/cluster");
     assert_eq!((&load["total"], &load["threshold"]), (&json!(2), &json!("2.2")));
     assert_eq!((&load["memberCount"], &load["completed"]), (&json!(1), &json!(true)));
     assert_eq!(load["detail"][0]["sdkConCount"], 2);
-    assert_eq!(must(&server, "GET", "/nacos/v2/core/loader/smartReloadCluster").text(), "Ok");
+    assert_eq!(send_ok(&server, "GET", "/nacos/v2/core/loader/smartReloadCluster").text(), "Ok");
 
     // Redirects one client to a given server.
     let name = service("sent_away");
@@ -118,7 +118,7 @@ fn connections_are_shown_and_sent_elsewhere() {
         "/nacos/v3/admin/core/loader/reloadClient?connectionId={}&redirectAddress=127.0.0.9:8848",
         id(&first)
     );
-    assert_eq!(must(&server, "POST", &path).json()["code"], 0);
+    assert_eq!(send_ok(&server, "POST", &path).json()["code"], 0);
     let is_reset = |push: &nacre_client::Push| push.kind == "ConnectResetRequest";
     let push = first.wait_push(WAIT, "a reset", is_reset).expect("a reset");
     let told: Value = serde_json::from_slice(&push.body).expect("JSON");
@@ -129,19 +129,19 @@ fn connections_are_shown_and_sent_elsewhere() {
     // Closes all connections above the given number.
     let third = client(&server);
     assert_eq!(
-        must(&server, "GET", "/nacos/v2/core/loader/reloadCurrent?count=2").text(),
+        send_ok(&server, "GET", "/nacos/v2/core/loader/reloadCurrent?count=2").text(),
         "success"
     );
     third.health_check().expect("there are no more than that");
     assert_eq!(
-        must(&server, "POST", "/nacos/v3/admin/core/loader/reloadCurrent?count=0").json()["code"],
+        send_ok(&server, "POST", "/nacos/v3/admin/core/loader/reloadCurrent?count=0").json()["code"],
         0
     );
     for client in [second, third] {
         client.wait_closed(WAIT).expect("sent away");
     }
     // An unknown connection id is ignored, as in Nacos.
-    must(&server, "POST", "/nacos/v3/admin/core/loader/reloadClient?connectionId=1_1_1");
+    send_ok(&server, "POST", "/nacos/v3/admin/core/loader/reloadClient?connectionId=1_1_1");
     for (method, path) in [
         ("POST", "/nacos/v3/admin/core/loader/reloadCurrent"),
         ("POST", "/nacos/v3/admin/core/loader/reloadCurrent?count=-1"),
@@ -150,7 +150,7 @@ fn connections_are_shown_and_sent_elsewhere() {
         ("POST", "/nacos/v3/admin/core/loader/reloadClient"),
         ("POST", "/nacos/v3/admin/core/loader/smartReloadCluster?loaderFactor=x"),
     ] {
-        assert_eq!(ask(&server, method, path).status, 400, "{path}");
+        assert_eq!(http::send(&server, method, path).status, 400, "{path}");
     }
 }
 
@@ -159,11 +159,11 @@ fn parts_of_the_log_get_louder() {
     let server = Server::start();
     let switch = "/nacos/v1/ns/operator/switches?entry=distroThreshold&value=0.8";
     // This log target writes at INFO, which is not shown by default.
-    must(&server, "PUT", switch);
+    send_ok(&server, "PUT", switch);
     let log = || std::fs::read_to_string(server.home().join("log")).expect("the log");
     assert!(!log().contains("distroThreshold"), "{}", log());
-    must(&server, "PUT", "/nacos/v1/cs/ops/log?logName=nacre::switches&logLevel=INFO");
-    must(&server, "PUT", switch);
+    send_ok(&server, "PUT", "/nacos/v1/cs/ops/log?logName=nacre::switches&logLevel=INFO");
+    send_ok(&server, "PUT", switch);
     until("the switch is in the log", || log().contains("distroThreshold"));
     for (method, path, answer) in [
         ("PUT", "/nacos/v1/ns/operator/log?logName=naming-push&logLevel=DEBUG", "ok"),
@@ -171,7 +171,7 @@ fn parts_of_the_log_get_louder() {
         ("PUT", "/nacos/v3/admin/ns/ops/log?logName=naming-raft&logLevel=WARN", ""),
         ("PUT", "/nacos/v3/admin/cs/ops/log?logName=config-dump&logLevel=WARN", ""),
     ] {
-        let got = must(&server, method, path);
+        let got = send_ok(&server, method, path);
         assert!(answer.is_empty() || got.text() == answer, "{path}: {}", got.text());
     }
     for api in ["/nacos/v2/core/ops/log", "/nacos/v3/admin/core/ops/log"] {
@@ -186,7 +186,7 @@ fn parts_of_the_log_get_louder() {
         ["", "?logName=naming-push", "?logName=x&logLevel=INFO", "?logName=core&logLevel=x"]
     {
         let path = format!("/nacos/v1/cs/ops/log{wrong}");
-        assert_eq!(ask(&server, "PUT", &path).status, 400, "{path}");
+        assert_eq!(http::send(&server, "PUT", &path).status, 400, "{path}");
     }
 }
 
@@ -199,7 +199,7 @@ fn pushes_are_counted_anew_when_asked() {
     publisher.register(&name, &instance("10.0.0.1", 80, &[])).unwrap();
     follower.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     let state = "/nacos/v1/ns/operator/push/state";
-    let get = |query: &str| must(&server, "GET", &format!("{state}{query}")).json();
+    let get = |query: &str| send_ok(&server, "GET", &format!("{state}{query}")).json();
     until("pushes are counted", || get("")["total"].as_u64().is_some_and(|total| total > 0));
     let shown = get("?detail=true");
     assert_eq!((&shown["ratio"], &shown["reset"]), (&json!(1.0), &json!(false)));
@@ -210,32 +210,32 @@ fn pushes_are_counted_anew_when_asked() {
         before["total"] == after["total"] && get("")["total"] == 0
     });
     assert_eq!(get("")["succeed"], 0);
-    assert_eq!(ask(&server, "GET", &format!("{state}?detail=maybe")).status, 400);
+    assert_eq!(http::send(&server, "GET", &format!("{state}?detail=maybe")).status, 400);
 }
 
 #[test]
 fn what_only_nacos_store_has() {
     let server = shared_server();
-    let v1 = must(&server, "GET", "/nacos/v1/cs/ops/derby?sql=select%201").json();
+    let v1 = send_ok(&server, "GET", "/nacos/v1/cs/ops/derby?sql=select%201").json();
     let text = "The current storage mode is not Derby";
     assert_eq!((&v1["code"], &v1["message"]), (&json!(500), &json!(text)));
-    let v3 = must(&server, "GET", "/nacos/v3/admin/cs/ops/derby?sql=select%201").json();
+    let v3 = send_ok(&server, "GET", "/nacos/v3/admin/cs/ops/derby?sql=select%201").json();
     assert_eq!((&v3["code"], &v3["message"]), (&json!(30_000), &json!(text)));
     for path in ["/nacos/v1/cs/ops/data/removal", "/nacos/v3/admin/cs/ops/derby/import"] {
-        let told = must(&server, "POST", path).json();
+        let told = send_ok(&server, "POST", path).json();
         assert_eq!(told["message"], "Limited to embedded storage mode", "{path}");
     }
-    assert_eq!(ask(&server, "GET", "/nacos/v1/cs/ops/derby").status, 400);
-    assert_eq!(must(&server, "GET", "/nacos/v1/core/ops/idInfo").json()["data"], json!({}));
+    assert_eq!(http::send(&server, "GET", "/nacos/v1/cs/ops/derby").status, 400);
+    assert_eq!(send_ok(&server, "GET", "/nacos/v1/core/ops/idInfo").json()["data"], json!({}));
     assert_eq!(data(&server, "/nacos/v3/admin/core/ops/ids"), json!([]));
     for path in ["/v3/console/server/announcement?language=en-US", "/v3/console/server/guide"] {
         assert_eq!(data(&server, path), Value::Null);
     }
-    let told = must(&server, "GET", "/nacos/v1/console/server/announcement").json();
+    let told = send_ok(&server, "GET", "/nacos/v1/console/server/announcement").json();
     assert_eq!((&told["code"], &told["data"]), (&json!(200), &Value::Null));
     let sneaky = "/v3/console/server/announcement?language=../../etc/passwd";
-    assert_eq!(ask(&server, "GET", sneaky).status, 400);
-    let label = must(&server, "GET", "/nacos/v1/cmdb/ops/label?entry=a&label=b");
+    assert_eq!(http::send(&server, "GET", sneaky).status, 400);
+    let label = send_ok(&server, "GET", "/nacos/v1/cmdb/ops/label?entry=a&label=b");
     assert_eq!(label.text(), "");
 }
 
@@ -271,7 +271,7 @@ fn a_group_of_one_takes_few_commands() {
 fn all_numbers_of_naming() {
     let server = shared_server();
     let kept = "serviceName=numbers&ip=10.0.5.1&port=80&ephemeral=false";
-    must(&server, "POST", &format!("/nacos/v1/ns/instance?{kept}"));
+    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{kept}"));
     let all = data(&server, "/nacos/v3/admin/ns/ops/metrics?onlyStatus=false");
     assert!(all["persistentIpPortClientCount"].as_u64().is_some_and(|count| count > 0), "{all}");
     for share in ["cpu", "mem"] {
@@ -284,8 +284,8 @@ fn all_numbers_of_naming() {
 fn the_console_has_services_and_instances() {
     let server = shared_server();
     let of = "serviceName=of_the_console";
-    must(&server, "POST", &format!("/v3/console/ns/service?{of}&protectThreshold=0.5"));
-    must(
+    send_ok(&server, "POST", &format!("/v3/console/ns/service?{of}&protectThreshold=0.5"));
+    send_ok(
         &server,
         "POST",
         &format!("/nacos/v1/ns/instance?{of}&ip=10.0.6.1&port=80&ephemeral=false"),
@@ -293,10 +293,10 @@ fn the_console_has_services_and_instances() {
     let shown = data(&server, &format!("/v3/console/ns/service?{of}"));
     assert_eq!(shown["protectThreshold"], 0.5);
     let path = format!("/v3/console/ns/instance?{of}&ip=10.0.6.1&port=80&weight=3&enabled=false");
-    must(&server, "PUT", &path);
+    send_ok(&server, "PUT", &path);
     for method in ["GET", "POST"] {
         let path = format!("/v3/console/ns/instance/list?{of}&pageNo=1&pageSize=10");
-        let page = must(&server, method, &path).json()["data"].take();
+        let page = send_ok(&server, method, &path).json()["data"].take();
         assert_eq!((&page["totalCount"], &page["pageNumber"]), (&json!(1), &json!(1)));
         let host = &page["pageItems"][0];
         assert_eq!((&host["weight"], &host["enabled"]), (&json!(3.0), &json!(false)));
@@ -306,8 +306,8 @@ fn the_console_has_services_and_instances() {
     assert_eq!(data(&server, "/v3/console/ns/service/selector/types"), json!(["label", "none"]));
     let cluster = "clusterName=DEFAULT&checkPort=81&useInstancePort4Check=true";
     let none = "healthChecker=%7B%22type%22:%22NONE%22%7D";
-    must(&server, "PUT", &format!("/v3/console/ns/service/cluster?{of}&{cluster}&{none}"));
-    let missing = ask(&server, "GET", "/v3/console/ns/instance/list");
+    send_ok(&server, "PUT", &format!("/v3/console/ns/service/cluster?{of}&{cluster}&{none}"));
+    let missing = http::send(&server, "GET", "/v3/console/ns/instance/list");
     assert_eq!(missing.status, 400);
 }
 
@@ -316,9 +316,9 @@ fn a_change_is_shown_with_both_its_sides() {
     let server = shared_server();
     let of = "dataId=sides&group=G&groupName=G&namespaceId=sides&tenant=sides";
     for content in ["one", "two", "three"] {
-        must(&server, "POST", &format!("/nacos/v1/cs/configs?{of}&content={content}"));
+        send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{of}&content={content}"));
     }
-    must(&server, "DELETE", &format!("/nacos/v1/cs/configs?{of}"));
+    send_ok(&server, "DELETE", &format!("/nacos/v1/cs/configs?{of}"));
     let page = data(&server, &format!("/nacos/v2/cs/history/list?{of}"));
     let ids: Vec<&str> = page["pageItems"]
         .as_array()
@@ -336,12 +336,16 @@ fn a_change_is_shown_with_both_its_sides() {
     assert_eq!(sides(ids[1]), (op("U"), json!("two"), json!("three")));
     assert_eq!(sides(ids[2]), (op("U"), json!("one"), json!("two")));
     assert_eq!(sides(ids[3]), (op("I"), Value::Null, json!("one")));
-    must(&server, "POST", &format!("/nacos/v1/cs/configs?{of}&content=four"));
-    must(&server, "POST", &format!("/nacos/v1/cs/configs?{of}&content=five"));
+    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{of}&content=four"));
+    send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{of}&content=five"));
     let page = data(&server, &format!("/nacos/v2/cs/history/list?{of}"));
     let newest = page["pageItems"][0]["id"].as_str().expect("an id").to_owned();
     assert_eq!(sides(&newest), (op("U"), json!("four"), json!("five")), "what is there now");
-    let gone = ask(&server, "GET", &format!("/nacos/v2/cs/history/detail?{of}&nid=999999999"));
+    let gone =
+        http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{of}&nid=999999999"));
     assert_eq!((gone.status, &gone.json()["code"]), (404, &json!(20_004)));
-    assert_eq!(ask(&server, "GET", &format!("/nacos/v2/cs/history/detail?{of}")).status, 400);
+    assert_eq!(
+        http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{of}")).status,
+        400
+    );
 }

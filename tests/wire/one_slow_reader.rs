@@ -1,8 +1,8 @@
 //! One of a thousand subscribers does not read: the others are not affected.
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, Profile, connect_many, instance};
+use nacre_testkit::server::Server;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

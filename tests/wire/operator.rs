@@ -1,10 +1,11 @@
 //! Operators' commands on a running node, a stopped one, and directories that belong to neither.
 
-use crate::http_client::{Http, must};
-use crate::server::Server;
-use crate::support::*;
-use crate::tool::*;
+use crate::wire::support::*;
+use crate::wire::tool::*;
 use nacre_client::{AckMode, Profile, instance};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -83,7 +84,7 @@ fn persistent_instances_count_like_others() {
     for (port, ephemeral) in [(80, "false"), (81, "false"), (82, "true")] {
         let service = if ephemeral == "true" { "beating" } else { "kept" };
         let what = format!("serviceName={service}&ip=10.0.0.1&port={port}&ephemeral={ephemeral}");
-        must(&server, "POST", &format!("/nacos/v1/ns/instance?{what}"));
+        send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{what}"));
     }
     let seen = status(&data);
     assert_eq!((&seen["instances"], &seen["persistent"]), (&json!(3), &json!(2)), "{seen}");
@@ -173,7 +174,7 @@ fn login(server: &Server, user: &str, password: &str) -> u16 {
 
 fn post(server: &Server, target: &str, form: &str, more: &str) -> u16 {
     let lines = format!("content-type: application/x-www-form-urlencoded\r\n{more}");
-    Http::connect(server).ask_with("POST", target, &lines, form.as_bytes()).status
+    send_with(server, "POST", target, &lines, form.as_bytes()).status
 }
 
 #[test]
@@ -310,7 +311,7 @@ fn listeners_of_a_config_and_what_they_had() {
          content-type: application/x-www-form-urlencoded\r\ncontent-length: {}\r\n\r\n{probe}",
         probe.len()
     );
-    let mut waiting = Http::connect(&server);
+    let mut waiting = RawConnection::connect(&server);
     waiting.send(head.as_bytes());
     until("the long poll is held", || tool(&data, &trace).json()["long_polls"] == 1);
     assert_eq!(rows(&data, "configs", &["--name", "traced.yaml"])[0]["listeners"], 2);

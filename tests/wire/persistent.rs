@@ -1,9 +1,9 @@
 //! Persistent instances are kept in the log and outlive connections and processes (`naming.md`
 //! 3.3).
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{Client, ServiceName, addresses, instance};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 fn request(name: &ServiceName, operation: &str, ip: &str) -> Value {

@@ -1,22 +1,22 @@
 //! Prometheus' discovery of instances (`http-api.md` 10.1), and the console's own port (1.1).
 
-use crate::auth::Town;
-use crate::http_client::{Answer, ask, must};
-use crate::server::{Server, free_port, http_get};
-use crate::support::*;
+use crate::wire::auth::Town;
+use crate::wire::support::*;
 use nacre_client::{ServiceName, instance};
+use nacre_testkit::http::{Response, send, send_ok};
+use nacre_testkit::server::{Server, free_port};
 use serde_json::{Value, json};
 
 const INSTANCE: &str = "/nacos/v1/ns/instance";
 
 fn register(server: &Server, namespace: &str, service: &str, ip: &str, more: &str) {
     let name = format!("namespaceId={namespace}&serviceName={service}");
-    must(server, "POST", &format!("{INSTANCE}?{name}&ip={ip}&port=80{more}"));
+    send_ok(server, "POST", &format!("{INSTANCE}?{name}&ip={ip}&port=80{more}"));
 }
 
 /// The targets in a list, sorted.
-fn targets(answer: &Answer) -> Vec<String> {
-    assert_eq!(answer.status, 200, "{}", answer.shown());
+fn targets(answer: &Response) -> Vec<String> {
+    assert_eq!(answer.status, 200, "{}", answer.text_lossy());
     let list = answer.json();
     let groups = list.as_array().expect("a list").iter();
     let mut names: Vec<String> = groups
@@ -33,7 +33,7 @@ fn targets(answer: &Answer) -> Vec<String> {
 #[test]
 fn instances_of_all_of_a_namespace_and_of_a_service() {
     let server = Server::start();
-    assert_eq!(targets(&ask(&server, "GET", "/nacos/prometheus")), [""; 0]);
+    assert_eq!(targets(&send(&server, "GET", "/nacos/prometheus")), [""; 0]);
     register(&server, "dev", "shop", "10.0.0.1", "&metadata=%7B%22a.b/c%22:%22x%22%7D");
     register(&server, "dev", "G2@@shop", "10.0.0.2", "&healthy=false&enabled=false");
     register(&server, "dev", "other", "10.0.0.3", "&clusterName=c1&ephemeral=false");
@@ -57,20 +57,20 @@ fn instances_of_all_of_a_namespace_and_of_a_service() {
         ("/namespaceId/dev/service/absent", &[]),
         ("/namespaceId/dev/service/sho", &[]),
     ] {
-        let answer = ask(&server, "GET", &format!("/nacos/prometheus{path}"));
+        let answer = send(&server, "GET", &format!("/nacos/prometheus{path}"));
         assert_eq!(targets(&answer), expected, "{path}");
         let kind = answer.header("content-type").expect("a type");
         assert_eq!(kind, "application/json; charset=UTF-8");
     }
     let label = |path: &str| -> Value {
-        must(&server, "GET", &format!("/nacos/prometheus/namespaceId/{path}")).json()[0]["labels"]
+        send_ok(&server, "GET", &format!("/nacos/prometheus/namespaceId/{path}")).json()[0]["labels"]
             .clone()
     };
     let shop = json!({"__meta_clusterName": "DEFAULT", "a_b_c": "x"});
     assert_eq!(label("prod/service/shop"), json!({"__meta_clusterName": "DEFAULT"}));
     assert_eq!(label("dev/service/other"), json!({"__meta_clusterName": "c1"}));
     assert_eq!(label("public"), json!({"__meta_clusterName": "DEFAULT", "_1st": "y"}));
-    let both = must(&server, "GET", "/nacos/prometheus/namespaceId/dev/service/shop").json();
+    let both = send_ok(&server, "GET", "/nacos/prometheus/namespaceId/dev/service/shop").json();
     assert!(both.as_array().expect("two").iter().any(|group| group["labels"] == shop), "{both}");
     for (method, path, status) in [
         ("POST", "/nacos/prometheus", 405),
@@ -79,7 +79,7 @@ fn instances_of_all_of_a_namespace_and_of_a_service() {
         ("GET", "/prometheus", 404),
         ("GET", "/nacos/prometheus/namespaceId/%zz", 400),
     ] {
-        assert_eq!(ask(&server, method, path).status, status, "{method} {path}");
+        assert_eq!(send(&server, method, path).status, status, "{method} {path}");
     }
 }
 
@@ -87,9 +87,9 @@ fn instances_of_all_of_a_namespace_and_of_a_service() {
 fn a_switch_takes_discovery_away() {
     let server = Server::start_with(&["-D", "nacos.prometheus.metrics.enabled=false"]);
     for path in ["", "/namespaceId/public", "/namespaceId/public/service/s"] {
-        assert_eq!(ask(&server, "GET", &format!("/nacos/prometheus{path}")).status, 404);
+        assert_eq!(send(&server, "GET", &format!("/nacos/prometheus{path}")).status, 404);
     }
-    must(&server, "GET", "/nacos/metrics");
+    send_ok(&server, "GET", "/nacos/metrics");
 }
 
 #[test]
@@ -121,8 +121,7 @@ fn with_console(more: &[&str]) -> (Server, u16) {
 }
 
 fn status_of(port: u16, path: &str) -> u16 {
-    let answer = http_get(port, path).expect("an answer");
-    answer.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status")
+    send(port, "GET", path).status
 }
 
 #[test]
@@ -143,8 +142,9 @@ fn the_console_has_a_port_of_its_own() {
     ] {
         assert_eq!(status_of(port, path), status, "{path}");
     }
-    let answer = http_get(port, "/v3/console/server/state").expect("an answer");
-    assert!(answer.contains("content-security-policy: script-src 'self'"), "{answer}");
+    let response = send(port, "GET", "/v3/console/server/state");
+    let policy = response.header("content-security-policy").unwrap_or_default();
+    assert!(policy.starts_with("script-src 'self'"), "{response:?}");
     // The HTTP port serves the same paths, below its own context path and without one.
     let main = server.http_port();
     assert_eq!(status_of(main, "/nacos/v3/console/server/state"), 200);

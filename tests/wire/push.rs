@@ -1,10 +1,10 @@
 //! Subscriptions and pushes (`naming.md` 6, 15, 17; `grpc-protocol.md` 5; `architecture.md`, "The
 //! contract between home and owner").
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{AckMode, Client, ClientError, addresses, instance};
 use nacre_proto::client::push::NotifySubscriberRequest;
+use nacre_testkit::server::Server;
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 

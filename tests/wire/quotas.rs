@@ -1,13 +1,13 @@
 //! Namespace quotas, and limits that one namespace must not use up for another.
 
-use crate::http_client::{Answer, Http, ask, must};
-use crate::memory::{publish, service_in};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::memory::{publish, service_in};
+use crate::wire::support::*;
 use nacre_client::{ClientError, Profile, instance};
+use nacre_testkit::http::{Response, send, send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::json;
 
-fn assert_rejected(response: &Answer, key: &str) {
+fn assert_rejected(response: &Response, key: &str) {
     assert!(response.status == 503 && response.text().contains(key), "{response:?}");
 }
 
@@ -23,7 +23,7 @@ fn the_instance_quota_covers_every_kind_of_instance() {
     let server = Server::start_with(&["-D", "nacre.quota.instances=*=3,free=unlimited"]);
     let register = |namespace: &str, name: &str, is_ephemeral: bool| {
         let query = format!("namespaceId={namespace}&serviceName={name}&ephemeral={is_ephemeral}");
-        ask(&server, "POST", &format!("/nacos/v1/ns/instance?{query}&ip=127.0.0.1&port=1"))
+        send(&server, "POST", &format!("/nacos/v1/ns/instance?{query}&ip=127.0.0.1&port=1"))
     };
     let (first, one) = (client(&server), instance("127.0.0.1", 1, &[]));
     first.register(&service_in("a", "grpc"), &one).unwrap();
@@ -64,7 +64,11 @@ fn the_storage_quota_covers_every_kind_of_content_and_survives_a_restart() {
     let mut server = Server::start_with(&["-D", "nacre.quota.stored-bytes=a=10KiB"]);
     let content = "x".repeat(9_700);
     assert_eq!(publish(&server, "a", "full", &content).status, 200);
-    must(&server, "POST", "/nacos/v1/ns/instance?namespaceId=a&serviceName=s&ip=127.0.0.1&port=1");
+    send_ok(
+        &server,
+        "POST",
+        "/nacos/v1/ns/instance?namespaceId=a&serviceName=s&ip=127.0.0.1&port=1",
+    );
     let text = "y".repeat(900);
     let service = "namespaceId=a&serviceName=s&ip=127.0.0.1&port=1";
     let config = "/nacos/v1/cs/configs?tenant=a&group=g";
@@ -87,7 +91,7 @@ fn the_storage_quota_covers_every_kind_of_content_and_survives_a_restart() {
             format!("/nacos/v1/ns/cluster?{service}&clusterName=c&{checker}&metadata=k={text}"),
         ),
     ] {
-        let response = ask(&server, method, &target);
+        let response = send(&server, method, &target);
         assert_eq!(response.status, 503, "{method} {}: {}", &target[..70], response.text());
         assert_rejected(&response, "nacre.quota.stored-bytes");
     }
@@ -96,7 +100,7 @@ fn the_storage_quota_covers_every_kind_of_content_and_survives_a_restart() {
     server.start_again();
     assert_rejected(&publish(&server, "a", "new", &text), "nacre.quota.stored-bytes");
     assert_eq!(publish(&server, "a", "full", &content.replace('x', "z")).status, 200);
-    must(&server, "DELETE", &format!("{config}&dataId=full"));
+    send_ok(&server, "DELETE", &format!("{config}&dataId=full"));
     assert_eq!(publish(&server, "a", "new", &content).status, 200);
 }
 
@@ -121,7 +125,7 @@ fn gray_variants_count_against_the_capacity_limits_of_nacos() {
     let publish = |data_id: &str, content: &str, lines: &str| {
         let query = format!("namespaceId=a&groupName=g&dataId={data_id}&content={content}");
         let target = format!("/nacos/v3/admin/cs/config?{query}");
-        Http::connect(&server).ask_with("POST", &target, lines, b"").json()["code"].clone()
+        send_with(&server, "POST", &target, lines, b"").json()["code"].clone()
     };
     let beta = "betaIps: 127.0.0.1\r\n";
     assert_eq!(publish("one", "more-than-ten-bytes", beta), 5034);

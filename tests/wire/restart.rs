@@ -1,9 +1,9 @@
 //! No client gets an empty list because the server stopped or started.
 
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{addresses, instance};
 use nacre_proto::client::push::NotifySubscriberRequest;
+use nacre_testkit::server::Server;
 use std::fs;
 use std::path::PathBuf;
 

@@ -1,9 +1,9 @@
 //! Scheduled backups of a running node, and the runbooks of `docs/backup.md`.
 
-use crate::http_client::{ask, must};
-use crate::server::{Server, binary};
-use crate::support::*;
-use crate::tool::*;
+use crate::wire::support::*;
+use crate::wire::tool::*;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::server::{Server, binary};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -44,7 +44,7 @@ pub fn list(directory: &Path) -> Vec<PathBuf> {
 }
 
 fn publish(server: &Server, content: &str) {
-    must(server, "POST", &format!("{CONFIG}&content={content}"));
+    send_ok(server, "POST", &format!("{CONFIG}&content={content}"));
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn the_runbooks_restore_a_scheduled_and_a_manual_backup() {
         execute(restore, &[&variables[..], &backup].concat());
         server.start_again();
         execute(check, &variables);
-        assert_eq!(ask(&server, "GET", CONFIG).text(), content);
+        assert_eq!(send(&server, "GET", CONFIG).text(), content);
         assert!(data.join("conf/application.properties").exists());
         server.terminate();
         fs::remove_dir_all(data.with_extension("old")).expect("the damaged directory was kept");

@@ -1,10 +1,11 @@
 //! Wire-level models of SDK defects that Nacos tolerates (`docs/clients.md`). The C++, C# and PHP
 //! SDKs are in no package registry that the tests use.
 
-use crate::http_client::{Http, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile, Push, addresses, instance};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::{send_ok, send_with};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const CSHARP: &str = "Nacos-CSharp-Client:v1.3.10";
@@ -29,25 +30,25 @@ fn sdks_get_uncompressed_http_responses() {
     publisher.batch(&service("cpp"), &instances).unwrap();
     let config = json!({"dataId": "cpp", "group": "G", "content": "x".repeat(100_000)});
     assert_eq!(outcome(&call(&publisher, "ConfigPublishRequest", &config)).1, 200);
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     for path in [
         "/nacos/v1/ns/instance/list?serviceName=cpp",
         "/nacos/v2/ns/instance/list?serviceName=cpp",
         "/nacos/v1/cs/configs?dataId=cpp&group=G",
     ] {
-        let plain = http.ask("GET", path);
+        let plain = http.request("GET", path);
         for headers in [
             "client-version: Nacos-C-Client:v1.0.21\r\naccept-encoding: gzip,deflate,sdch\r\n",
             "client-version: Nacos-C-Client:v1.0.21\r\naccept-encoding: gzip\r\n",
             "user-agent: Nacos-CSharp-Client:v1.3.10\r\naccept-encoding: gzip\r\n",
             "accept-encoding: gzip,deflate,sdch\r\n",
         ] {
-            let response = http.ask_with("GET", path, headers, b"");
+            let response = http.request_with("GET", path, headers, b"");
             assert_eq!(response.header("content-encoding"), None, "{path} {headers}");
             assert!(response.body == plain.body, "{path} {headers}");
         }
         let curl = "user-agent: curl/8.0.0\r\naccept-encoding: deflate, gzip\r\n";
-        let response = http.ask_with("GET", path, curl, b"");
+        let response = http.request_with("GET", path, curl, b"");
         assert_eq!(response.header("content-encoding"), Some("gzip"), "{path}");
     }
 }
@@ -88,7 +89,7 @@ fn a_dropped_config_notification_is_repeated() {
     let server = Server::start();
     let publish = |content: &str| {
         let target = format!("/nacos/v1/cs/configs?dataId=csharp&group=G&content={content}");
-        must(&server, "POST", &target);
+        send_ok(&server, "POST", &target);
     };
     let mut listener = CSharpListener { client: sdk(&server, CSHARP, "config"), md5: "".into() };
     listener.client.set_ack_mode(AckMode::Manual);
@@ -170,7 +171,7 @@ fn all_ips_is_spelled_as_each_client_requires() {
         let list = |generation: &str| {
             let path = format!("/nacos/{generation}/ns/instance/list?serviceName=spelling");
             let agent = format!("user-agent: {version}\r\n");
-            parse(&Http::connect(&server).ask_with("GET", &path, &agent, b"").body)
+            parse(&send_with(&server, "GET", &path, &agent, b"").body)
         };
         check(&list("v1"));
         check(&list("v2")["data"]);

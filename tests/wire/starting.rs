@@ -1,8 +1,7 @@
 //! While the node starts (`grpc-protocol.md` 4 row 1, 6.2 step 3, 14), its port is closed. The
 //! checks behind the port are tested in this process.
 
-use crate::server::{Server, http_get};
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::envelope;
 use nacre_client::{Client, ClientError, Profile};
 use nacre_node::grpc_api::unary::{self, Gate, Unary};
@@ -15,6 +14,8 @@ use nacre_shards::message::effect::{CloseReason, Effect, Effects};
 use nacre_shards::settings::Settings;
 use nacre_shards::shard::Shard;
 use nacre_shards::time::Now;
+use nacre_testkit::http::get_text;
+use nacre_testkit::server::Server;
 use std::net::TcpStream;
 use std::time::Instant;
 
@@ -116,10 +117,7 @@ fn a_node_that_is_ready_has_its_port_open() {
     for _ in 0..STARTS {
         server.kill();
         server.begin_again();
-        until("ready", || {
-            let answer = http_get(server.http_port(), "/v3/console/health/readiness");
-            answer.is_some_and(|answer| answer.starts_with("HTTP/1.1 200"))
-        });
+        until("ready", || get_text(&server, "/v3/console/health/readiness").is_some());
         TcpStream::connect(server.grpc_address()).expect("who waited until it is ready comes in");
     }
 }

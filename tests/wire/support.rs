@@ -1,13 +1,14 @@
 //! Shared helpers: servers, clients, metrics, and waits with a bound.
 
-use crate::server::{Server, http_get};
 use nacre_api::http_api::route::{Route, Verb};
 use nacre_client::{Answer, Client, ClientError, Profile, ServiceName};
+use nacre_testkit::http::get_text;
+use nacre_testkit::server::Server;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-pub use crate::wait::{WAIT, until};
+pub use nacre_testkit::wait::{WAIT, until};
 
 /// How long a test waits to see that nothing arrives: six times what a push needs on a busy
 /// machine.
@@ -81,7 +82,7 @@ pub fn call(client: &Client, kind: &str, body: &Value) -> Answer {
 
 /// The metrics page.
 pub fn metrics(server: &Server) -> String {
-    http_get(server.http_port(), "/nacos/actuator/prometheus").expect("the metrics page")
+    get_text(server.http_port(), "/nacos/actuator/prometheus").expect("the metrics page")
 }
 
 /// One series by its full name, labels included; 0 when it is not there.

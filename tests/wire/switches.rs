@@ -1,20 +1,20 @@
 //! Switches over HTTP: shown, set, kept over a restart, and their effects (`ops.md` 8, `naming.md`
 //! 13).
 
-use crate::http_client::{ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::instance;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const SWITCHES: &str = "/nacos/v1/ns/operator/switches";
 
 fn all(server: &Server) -> Value {
-    must(server, "GET", SWITCHES).json()
+    send_ok(server, "GET", SWITCHES).json()
 }
 
 fn set(server: &Server, entry: &str, value: &str) {
-    let answer = must(server, "PUT", &format!("{SWITCHES}?entry={entry}&value={value}"));
+    let answer = send_ok(server, "PUT", &format!("{SWITCHES}?entry={entry}&value={value}"));
     assert_eq!(answer.text(), "ok", "{entry}={value}");
 }
 
@@ -45,17 +45,17 @@ fn every_version_shows_and_sets_them_in_its_form() {
         "/nacos/v2/ns/ops/switches",
         "/nacos/v3/admin/ns/ops/switches",
     ] {
-        let answer = must(&server, "PUT", &format!("{path}?entry=masters&value=a,b"));
+        let answer = send_ok(&server, "PUT", &format!("{path}?entry=masters&value=a,b"));
         if !path.contains("/v1/") {
             assert_eq!(answer.json(), ok, "{path}");
         }
-        let shown = must(&server, "GET", path).json();
+        let shown = send_ok(&server, "GET", path).json();
         let shown = if path.contains("/v1/") { &shown } else { &shown["data"] };
         assert_eq!(shown["masters"], json!(["a", "b"]), "{path}");
         for wrong in ["entry=check", "value=true", "entry=unheard&value=1"] {
-            assert_eq!(ask(&server, "PUT", &format!("{path}?{wrong}")).status, 400, "{wrong}");
+            assert_eq!(send(&server, "PUT", &format!("{path}?{wrong}")).status, 400, "{wrong}");
         }
-        let small = ask(&server, "PUT", &format!("{path}?entry=pushCacheMillis&value=1"));
+        let small = send(&server, "PUT", &format!("{path}?entry=pushCacheMillis&value=1"));
         assert!(small.status == 400 && small.text().contains("too small(<10000)"));
     }
 }
@@ -68,13 +68,13 @@ fn beats_are_answered_with_what_is_switched() {
     let query = "serviceName=beats&ip=10.0.0.1&port=80";
     let beat = format!("/nacos/v1/ns/instance/beat?{query}");
     let expected = r#"{"clientBeatInterval":7000,"code":20404,"lightBeatEnabled":false}"#;
-    assert_eq!(must(&server, "PUT", &beat).text(), expected);
-    must(&server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
+    assert_eq!(send_ok(&server, "PUT", &beat).text(), expected);
+    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
     let expected = r#"{"clientBeatInterval":7000,"code":10200,"lightBeatEnabled":false}"#;
-    assert_eq!(must(&server, "PUT", &beat).text(), expected);
+    assert_eq!(send_ok(&server, "PUT", &beat).text(), expected);
     let said = "%7B%22preserved.heart.beat.interval%22:%22900%22%7D";
-    must(&server, "POST", &format!("/nacos/v1/ns/instance?{query}&metadata={said}"));
-    assert_eq!(must(&server, "PUT", &beat).json()["clientBeatInterval"], 900);
+    send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{query}&metadata={said}"));
+    assert_eq!(send_ok(&server, "PUT", &beat).json()["clientBeatInterval"], 900);
 }
 
 #[test]
@@ -101,31 +101,31 @@ fn a_pretended_status_holds_v1_calls_and_can_be_taken_back() {
     let list = "/nacos/v1/ns/instance/list?serviceName=a";
     let register = "/nacos/v1/ns/instance?serviceName=a&ip=10.0.0.1&port=80";
     set(&server, "overriddenServerStatus", "READ_ONLY");
-    assert_eq!(ask(&server, "GET", list).status, 200);
-    let refused = ask(&server, "POST", register);
+    assert_eq!(send(&server, "GET", list).status, 200);
+    let refused = send(&server, "POST", register);
     assert_eq!(
         (refused.status, refused.text()),
         (503, "server is READ_ONLYnow, please try again later!")
     );
-    let metrics = must(&server, "GET", "/nacos/v1/ns/operator/metrics").json();
+    let metrics = send_ok(&server, "GET", "/nacos/v1/ns/operator/metrics").json();
     assert_eq!(metrics["status"], "READ_ONLY");
     assert_eq!(
-        ask(&server, "POST", "/nacos/v2/ns/instance?serviceName=a&ip=10.0.0.1&port=80").status,
+        send(&server, "POST", "/nacos/v2/ns/instance?serviceName=a&ip=10.0.0.1&port=80").status,
         200
     );
     set(&server, "overriddenServerStatus", "");
-    assert_eq!(ask(&server, "POST", register).status, 200);
+    assert_eq!(send(&server, "POST", register).status, 200);
     set(&server, "limitedUrlMap", "/nacos/v1/ns/instance/list:429");
-    assert_eq!(ask(&server, "GET", list).status, 429);
+    assert_eq!(send(&server, "GET", list).status, 429);
     set(&server, "limitedUrlMap", "");
-    assert_eq!(ask(&server, "GET", list).status, 200);
+    assert_eq!(send(&server, "GET", list).status, 200);
 }
 
 #[test]
 fn the_kinds_of_checks_are_listed() {
     let server = shared_server();
-    let bare = must(&server, "GET", "/nacos/v1/ns/health/checkers").json();
+    let bare = send_ok(&server, "GET", "/nacos/v1/ns/health/checkers").json();
     assert_eq!(bare["HTTP"]["expectedResponseCode"], 200);
-    let shown = must(&server, "GET", "/nacos/v3/admin/ns/health/checkers").json();
+    let shown = send_ok(&server, "GET", "/nacos/v3/admin/ns/health/checkers").json();
     assert_eq!(shown["data"], bare);
 }

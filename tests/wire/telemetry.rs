@@ -1,11 +1,11 @@
 //! The latency histograms and their export, and the history for the console's charts.
 
-use crate::http_client::must;
-use crate::server::{Directory, Server};
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile, instance};
 use nacre_loadgen::report::compare::compare;
 use nacre_loadgen::report::file::Run;
+use nacre_testkit::http::send_ok;
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::fs;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ const DELAY: Duration = Duration::from_millis(40);
 fn export(server: &Server) -> Run {
     let folder = Directory::new("histograms");
     let path = folder.path().join("export.hlog");
-    fs::write(&path, must(server, "GET", HISTOGRAMS).body).expect("write the export");
+    fs::write(&path, send_ok(server, "GET", HISTOGRAMS).body).expect("write the export");
     Run::read(&path).expect("a result file")
 }
 
@@ -40,7 +40,7 @@ fn query(server: &Server, count: usize) {
         for _ in 0..10 {
             client.query(&service("queried"), "", false).expect("query");
         }
-        must(server, "GET", "/nacos/v1/ns/instance/list?serviceName=queried");
+        send_ok(server, "GET", "/nacos/v1/ns/instance/list?serviceName=queried");
     }
 }
 
@@ -62,7 +62,7 @@ fn exports_count_every_request_of_their_interval_and_can_be_compared() {
     let first = export(&server);
     assert_eq!(counts(&first), [100, 10]);
     assert_eq!(counts(&export(&server)), [100, 10], "an export resets nothing");
-    must(&server, "DELETE", HISTOGRAMS);
+    send_ok(&server, "DELETE", HISTOGRAMS);
     assert!(export(&server).series.is_empty());
     query(&server, 60);
     let second = export(&server);
@@ -88,7 +88,7 @@ fn only_the_pushes_of_changes_are_measured_until_their_acknowledgement() {
     let context = json!({"dataId": "d", "group": "G", "tenant": "", "md5": ""});
     let listen = json!({"listen": true, "configListenContexts": [context]});
     call(&listener, "ConfigBatchListenRequest", &listen);
-    must(&server, "POST", "/nacos/v1/cs/configs?dataId=d&group=G&content=x");
+    send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=d&group=G&content=x");
     acknowledge_late(&listener, "ConfigChangeNotifyRequest");
     // The listener has not queried, so the notification is repeated.
     acknowledge_late(&listener, "ConfigChangeNotifyRequest");
@@ -112,7 +112,7 @@ fn the_history_shows_connections_requests_and_pushes() {
     until("a sample with pushes", || {
         port += 1;
         client.register(&name, &instance("127.0.0.1", port, &[])).expect("register");
-        history = must(&server, "GET", "/nacos/v3/console/nacre/history").json()["data"].take();
+        history = send_ok(&server, "GET", "/nacos/v3/console/nacre/history").json()["data"].take();
         last(&history, "pushP50Ms").is_some()
     });
     let figure = |name| last(&history, name).unwrap_or_else(|| panic!("{name}: {history}"));

@@ -1,12 +1,13 @@
 //! HTTPS, certificates that change while the node runs, and `nacre tls` itself.
 
-use crate::certificates::{Certificates, borrowed};
-use crate::curl::has_curl;
-use crate::server::{Directory, Server, binary, free_port, http_get};
-use crate::support::until;
+use crate::wire::curl::has_curl;
+use crate::wire::support::until;
 use nacre_loadgen::scenario::Target;
 use nacre_loadgen::scenario::idle::{self, Plan};
 use nacre_loadgen::tls::Tls;
+use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::http::{get_text, send};
+use nacre_testkit::server::{Directory, Server, binary, free_port};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -38,8 +39,8 @@ fn https_serves_long_texts_and_tells_plain_http() {
     let published = curl(&certificates, &server, configs, &["--data", &form]);
     assert_eq!(published.as_deref(), Some("true"));
     assert!(curl(&certificates, &server, configs, &[]) == Some(text), "all of it");
-    let plain = http_get(server.http_port(), ready).expect("an answer");
-    assert!(plain.contains("400 Bad Request") && plain.contains("requires TLS"), "{plain}");
+    let plain = send(&server, "GET", ready);
+    assert!(plain.status == 400 && plain.text().contains("requires TLS"), "{plain:?}");
     let metrics = curl(&certificates, &server, "/nacos/actuator/prometheus", &[]);
     let metrics = metrics.expect("the metrics");
     assert!(metrics.contains("nacre_tls_handshakes_total{port=\"http\",outcome=\"refused\"} 1"));
@@ -111,7 +112,7 @@ fn many_clients_over_tls_are_served() {
     let report = idle::run(&plan, &target).expect("a run");
     assert!(report.is_clean(), "{}", report.text());
     assert_eq!(report.get("clients_held"), Some(300.0));
-    let metrics = http_get(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
+    let metrics = get_text(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
     assert!(metrics.contains("nacre_tls_handshakes_total{port=\"grpc\",outcome=\"done\"} 300"));
     let strangers = Certificates::make();
     let authority = strangers.path("authority");

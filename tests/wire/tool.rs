@@ -1,6 +1,6 @@
 //! Runs the operators' commands on a server's data directory.
 
-use crate::server::{Directory, Server, binary};
+use nacre_testkit::server::{Directory, Server, binary};
 use serde_json::Value;
 use std::io::Write;
 use std::path::{Path, PathBuf};

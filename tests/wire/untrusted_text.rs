@@ -1,19 +1,19 @@
 //! Names and contents stay text in pages, logs and archives.
 
-use crate::config_files::{ADMIN, CONFIGS, import, published, report, space};
-use crate::http_client::{ask, must};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::config_files::{ADMIN, CONFIGS, import, published, report, space};
+use crate::wire::support::*;
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::server::Server;
 use std::io::Cursor;
 
 #[test]
 fn no_api_response_runs_scripts_in_a_browser() {
     let server = shared_server();
     published(&server, "", "page.html", "%3Cscript%3E1%3C/script%3E", "type=html");
-    let page = must(&server, "GET", &format!("{CONFIGS}?dataId=page.html&group=G"));
+    let page = send_ok(&server, "GET", &format!("{CONFIGS}?dataId=page.html&group=G"));
     assert_eq!(page.text(), "<script>1</script>");
     assert_eq!(page.header("content-type"), Some("text/html;charset=UTF-8"));
-    for response in [page, ask(&server, "GET", "/nacos/v1/ns/unknown")] {
+    for response in [page, send(&server, "GET", "/nacos/v1/ns/unknown")] {
         let policy = "default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
         assert_eq!(response.header("content-security-policy"), Some(policy));
         assert_eq!(response.header("x-content-type-options"), Some("nosniff"));
@@ -26,7 +26,7 @@ fn a_log_event_is_one_line_without_control_characters() {
         let server = Server::start_with(&["-D", "nacre.log=info", "-D", format]);
         let hostile = "config-%0AFORGED%0D%1B%5B2J%C2%9B%7F%E2%80%AEx";
         let path = format!("/nacos/v3/admin/core/ops/log?logName={hostile}&logLevel=INFO");
-        must(&server, "PUT", &path);
+        send_ok(&server, "PUT", &path);
         let log = server.log();
         assert!(log.contains("FORGED") && !log.contains("\nFORGED"), "{log}");
         assert!(!log.contains(['\r', '\u{1b}', '\u{9b}', '\u{7f}', '\u{202e}']), "{log}");
@@ -36,15 +36,15 @@ fn a_log_event_is_one_line_without_control_characters() {
 #[test]
 fn an_export_unpacks_below_its_directory_and_imports_again() {
     let server = Server::start();
-    must(&server, "POST", &format!("{CONFIGS}?dataId=.profile&group=..&content=x"));
+    send_ok(&server, "POST", &format!("{CONFIGS}?dataId=.profile&group=..&content=x"));
     for (form, namespace) in [("export", "old"), ("exportV2", "new")] {
         space(&server, namespace);
-        let file = must(&server, "GET", &format!("{CONFIGS}?{form}=true")).body;
+        let file = send_ok(&server, "GET", &format!("{CONFIGS}?{form}=true")).body;
         let mut archive = zip::ZipArchive::new(Cursor::new(&file)).expect("a zip file");
         assert!(archive.by_name("%2E%2E/.profile").is_ok());
         let path = format!("{CONFIGS}?import=true&namespace={namespace}");
         assert_eq!(report(&import(&server, &path, &file)).1["succCount"], 1);
-        must(
+        send_ok(
             &server,
             "GET",
             &format!("{ADMIN}?dataId=.profile&groupName=..&namespaceId={namespace}"),

@@ -5,9 +5,10 @@
 //! The list is data beside this file, written from the specification and not from the server's
 //! routes.
 
-use crate::auth::Town;
-use crate::http_client::{Answer, Http};
-use crate::server::Server;
+use crate::wire::auth::Town;
+use nacre_testkit::http::Response;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::server::Server;
 use std::collections::BTreeMap;
 
 /// One combination of the list.
@@ -55,8 +56,8 @@ impl Row {
 }
 
 /// Whether this is the answer for a path or method without a handler.
-fn is_bare(answer: &Answer) -> bool {
-    let text = answer.shown();
+fn is_bare(answer: &Response) -> bool {
+    let text = answer.text_lossy();
     answer.status == 405
         || text.contains("unknown path: ")
         || text.contains("no such api")
@@ -68,12 +69,13 @@ fn all_combinations_are_answered() {
     let rows = rows();
     assert_eq!(rows.len(), 329, "as many as the list says it has");
     let server = Server::start();
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     let mut statuses: BTreeMap<u16, usize> = BTreeMap::new();
     for row in &rows {
         for method in row.methods() {
-            let answer = http.ask(method, &row.target());
-            let got = format!("{method} {}: {} {}", row.target(), answer.status, answer.shown());
+            let answer = http.request(method, &row.target());
+            let got =
+                format!("{method} {}: {} {}", row.target(), answer.status, answer.text_lossy());
             assert!(!is_bare(&answer), "{got}");
             assert_eq!(answer.status == 410, row.label == "INNER", "{got}");
             assert!(answer.status != 500 && answer.status != 503, "{got}");
@@ -90,12 +92,12 @@ fn labels_decide_what_switches_turn_off() {
         .map(|which| format!("nacos.core.api.compatibility.{which}.enabled=false"));
     let arguments: Vec<&str> = off.iter().flat_map(|setting| ["-D", setting.as_str()]).collect();
     let server = Server::start_with(&arguments);
-    let mut http = Http::connect(&server);
+    let mut http = RawConnection::connect(&server);
     let rows = rows();
     for row in &rows {
         let labelled = row.label != "-";
         for method in row.methods() {
-            let answer = http.ask(method, &row.target());
+            let answer = http.request(method, &row.target());
             assert_eq!(answer.status == 410, labelled, "{method} {}: {answer:?}", row.target());
         }
     }
@@ -104,18 +106,18 @@ fn labels_decide_what_switches_turn_off() {
 #[test]
 fn who_is_nobody_is_let_in_where_the_list_has_no_right() {
     let town = Town::guarded_with(&["-D", "nacos.core.auth.console.enabled=true"]);
-    let mut http = Http::connect(&town.server);
+    let mut http = RawConnection::connect(&town.server);
     let rows = rows();
     let guarded = |row: &&Row| row.right != "-";
     let mut walked = 0;
     for row in rows.iter().filter(guarded).filter(|row| row.label != "INNER") {
         for method in row.methods() {
-            let answer = http.ask(method, &row.target());
-            let refused = answer.status == 403 && answer.shown().contains("Code: 40");
+            let answer = http.request(method, &row.target());
+            let refused = answer.status == 403 && answer.text_lossy().contains("Code: 40");
             // Open on purpose, although everything else requires a login: it says that a node is
             // up.
             let is_free = row.path.ends_with("/ns/ops/metrics");
-            assert_eq!(refused, !is_free, "{method} {}: {}", row.target(), answer.shown());
+            assert_eq!(refused, !is_free, "{method} {}: {}", row.target(), answer.text_lossy());
             walked += 1;
         }
     }

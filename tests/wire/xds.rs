@@ -1,10 +1,8 @@
 //! Streams of xDS and of Istio's Mesh Configuration Protocol (`ecosystem.md` 1 and 2), scripted.
 //! Real clients are in `tests/tools`.
 
-use crate::auth::Town;
-use crate::http_client::must;
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::auth::Town;
+use crate::wire::support::*;
 use nacre_client::messages::Messages;
 use nacre_client::raw::RawError;
 use nacre_proto::standard::Message;
@@ -13,6 +11,8 @@ use nacre_proto::xds::discovery::{
 };
 use nacre_proto::xds::envoy::{Cluster, ClusterLoadAssignment, RouteConfiguration};
 use nacre_proto::xds::istio::{self, RequestResources, Resources, ServiceEntry};
+use nacre_testkit::http::send_ok;
+use nacre_testkit::server::Server;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -112,18 +112,18 @@ const UNCHECKED: &str = "/nacos/v1/ns/operator/switches?entry=check&value=false"
 
 fn server() -> Server {
     let server = Server::start();
-    must(&server, "PUT", UNCHECKED);
+    send_ok(&server, "PUT", UNCHECKED);
     server
 }
 
 fn register(server: &Server, service: &str, port: u16, more: &str) {
     let instance = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false{more}");
-    must(server, "POST", &format!("/nacos/v1/ns/instance?{instance}"));
+    send_ok(server, "POST", &format!("/nacos/v1/ns/instance?{instance}"));
 }
 
 fn deregister(server: &Server, service: &str, port: u16) {
     let instance = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false");
-    must(server, "DELETE", &format!("/nacos/v1/ns/instance?{instance}"));
+    send_ok(server, "DELETE", &format!("/nacos/v1/ns/instance?{instance}"));
 }
 
 fn cluster_of(service: &str, port: u16) -> String {
@@ -473,7 +473,7 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     let publish = |text: &str| {
         let config = "dataId=orders-rules&group=g&configTags=virtual-service&type=yaml&content=";
         let text: String = text.bytes().map(|byte| format!("%{byte:02X}")).collect();
-        must(&server, "POST", &format!("/nacos/v1/cs/configs?{config}{text}"));
+        send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{config}{text}"));
     };
     let head = "apiVersion: networking.istio.io/v1alpha3\nkind: VirtualService\nmetadata: {}\n";
     let rules = |http: &str| format!("{head}spec: {{hosts: [orders], http: [{http}]}}");
@@ -492,7 +492,7 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
         later.ask(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
         assert_eq!(targets(&later.next()), [cluster_of("next", 81), cluster_of("orders", 80)]);
     }
-    must(&server, "DELETE", "/nacos/v1/cs/configs?dataId=orders-rules&group=g");
+    send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=orders-rules&group=g");
     assert_eq!(targets(&stream.next()), [cluster_of("orders", 80)]);
 }
 

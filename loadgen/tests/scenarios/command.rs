@@ -132,9 +132,8 @@ fn measure(target: SocketAddr, out: &Path) {
     assert!(done.status.success(), "{}", texts(&done));
 }
 
-/// Compares a server with itself, and with itself behind the slow proxy. An error describes a wrong
-/// result.
-fn compared(root: &Path, registry: &Registry) -> Result<(), String> {
+/// Compares a server with itself, and with itself behind the slow proxy.
+fn compare(root: &Path, registry: &Registry) {
     let [old, same, slow] = ["old", "same", "slow"].map(|name| root.join(name));
     measure(registry.addr, &old);
     measure(registry.addr, &same);
@@ -143,25 +142,17 @@ fn compared(root: &Path, registry: &Registry) -> Result<(), String> {
     for (new, code, says) in [(&same, 0, "no difference seen"), (&slow, 1, "WORSE")] {
         let paths = [old.to_str().unwrap(), new.to_str().unwrap()];
         let done = loadgen(&[&["compare"][..], &paths, &["--fail-over", "2"]].concat());
-        if done.status.code() != Some(code) || !texts(&done).contains(says) {
-            return Err(texts(&done));
-        }
+        assert_eq!(done.status.code(), Some(code), "{}", texts(&done));
+        assert!(texts(&done).contains(says), "{}", texts(&done));
     }
-    Ok(())
 }
 
 #[test]
 fn a_slowed_server_is_caught_and_the_same_is_not() {
     let registry = Registry::start(true);
     let root = folder("compare");
-    // If the machine is blocked during one of the three measurements, the comparison is
-    // meaningless. So all of them are repeated.
-    let tries = (0..3).map(|attempt| compared(&root.join(attempt.to_string()), &registry));
-    let mut wrong = Vec::new();
-    let is_caught =
-        tries.map(|outcome| outcome.map_err(|why| wrong.push(why))).any(|it| it.is_ok());
-    assert!(is_caught, "{wrong:#?}");
-    let old = root.join("0").join("old");
+    compare(&root, &registry);
+    let old = root.join("old");
     let done = loadgen(&["compare", "/nonexistent", old.to_str().unwrap()]);
     assert_eq!(done.status.code(), Some(2), "{}", texts(&done));
     std::fs::remove_dir_all(root).unwrap();

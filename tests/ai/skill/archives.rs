@@ -1,7 +1,7 @@
 //! Archives as people make them, damaged ones, and the limits of uploads.
 
 use super::{ADMIN, CLIENT, markdown, pack, path, unpack, upload};
-use crate::support::*;
+use crate::ai::support::*;
 use std::collections::BTreeMap;
 use std::io::Cursor;
 use zip::ZipWriter;
@@ -25,7 +25,7 @@ fn replace(mut archive: Vec<u8>, old: &[u8], new: &[u8]) -> Vec<u8> {
     archive
 }
 
-fn assert_rejected(reply: &Reply, status: u16, cause: &str) {
+fn assert_rejected(reply: &Response, status: u16, cause: &str) {
     let text = reply.text();
     assert!(reply.status == status && text.contains(cause), "{cause}: {} {text}", reply.status);
 }

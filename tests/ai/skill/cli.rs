@@ -1,9 +1,9 @@
 //! nacos-cli on three nodes with authentication: it writes on one node and reads on the others.
 
 use super::markdown;
-use crate::prepared::{TOOL_SECONDS_MAX, has_sdk};
-use crate::server::Directory;
-use crate::support::*;
+use crate::ai::support::*;
+use nacre_testkit::prepared::{TOOL_SECONDS_MAX, has_sdk};
+use nacre_testkit::server::Directory;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,5 @@
 //! Lock clients for both APIs.
 
-use crate::wait::{WAIT, until};
 use nacre_client::messages::Messages;
 use nacre_client::{Client, Profile};
 use nacre_proto::standard::Message;
@@ -8,6 +7,7 @@ use nacre_proto::typed::lock::{
     AcquireLockRequest, AcquireLockResponse, GetLockRequest, GetLockResponse, Key, LockType,
     ReleaseLockRequest, ReleaseLockResponse, RenewLockRequest, RenewLockResponse,
 };
+use nacre_testkit::wait::{WAIT, until};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 

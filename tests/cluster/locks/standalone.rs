@@ -1,8 +1,9 @@
 //! Locks on one node: invalid input, limits, stalls, restarts and restores.
 
 use super::client::{LONG_MS, Nacos, Typed};
-use crate::server::{Directory, Server, binary, http_get};
-use crate::testbed::{throughout, wait_for, wait_until};
+use nacre_testkit::http::metric;
+use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::testbed::{throughout, wait_for, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -11,11 +12,6 @@ use std::time::{Duration, Instant};
 
 fn typed(server: &Server) -> Typed {
     Typed::new(server.grpc_address(), "")
-}
-
-fn metric(server: &Server, series: &str) -> Option<f64> {
-    let page = http_get(server.http_port(), "/metrics")?;
-    page.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
 }
 
 /// Sends acquisitions from several connections until each is rejected. Returns the connections with
@@ -78,7 +74,7 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
     assert_eq!(waiters.iter().map(|(_, accepted, _)| accepted).sum::<usize>(), 1_024);
     assert!(waiters[0].2["message"].to_string().contains("1024 waiters"), "{}", waiters[0].2);
     assert_eq!(metric(&server, r#"nacre_limit_reached_total{limit="lock_waiters"}"#), Some(32.0));
-    assert_eq!(metric(&server, "nacre_lock_waiters "), Some(1_024.0));
+    assert_eq!(metric(&server, "nacre_lock_waiters"), Some(1_024.0));
     drop(waiters);
 
     use_most_memory(&server, &client);
@@ -88,7 +84,7 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
     assert_eq!(client.count("RENEW", "k"), Some(1));
     assert_eq!(client.count("RELEASE", "k"), Some(0));
     drop((holders, client));
-    wait_until("all locks are released", || metric(&server, "nacre_locks_held ") == Some(0.0));
+    wait_until("all locks are released", || metric(&server, "nacre_locks_held") == Some(0.0));
     wait_for("memory for a lock", || node.try_acquire("k", "a", 1));
 }
 

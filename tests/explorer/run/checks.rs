@@ -1,12 +1,12 @@
 //! Waits for what must happen, and watches for what must not.
 
 use super::{Outcome, Run};
-use crate::action::Fault;
-use crate::history::{DATA_ID, FIRST};
-use crate::registry::{PROVIDERS, service};
-use crate::testbed::disk::DiskFault;
-use crate::testbed::{DEADLINE, POLL_INTERVAL};
-use crate::violation::Invariant;
+use crate::explorer::action::Fault;
+use crate::explorer::history::{DATA_ID, FIRST};
+use crate::explorer::registry::{PROVIDERS, service};
+use crate::explorer::violation::Invariant;
+use nacre_testkit::testbed::disk::DiskFault;
+use nacre_testkit::testbed::{DEADLINE, POLL_INTERVAL};
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;

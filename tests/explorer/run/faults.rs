@@ -1,9 +1,9 @@
 //! Injects and ends faults.
 
 use super::{Outcome, Run};
-use crate::action::{Fault, Stop, Victim};
-use crate::testbed::disk::DiskFault;
-use crate::testbed::network::Link;
+use crate::explorer::action::{Fault, Stop, Victim};
+use nacre_testkit::testbed::disk::DiskFault;
+use nacre_testkit::testbed::network::Link;
 use rustix::process::Signal;
 
 impl Run {

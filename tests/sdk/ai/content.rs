@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{CONSUMERS, Cluster, Fields};
-use crate::judge::Judge;
+use crate::sdk::judge::Judge;
 
 /// Creates a draft and submits it. `resource` is the field with its name.
 fn publish(cluster: &Cluster, kind: &str, resource: (&str, &str), version: &str, more: Fields<'_>) {

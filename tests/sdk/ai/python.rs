@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::servers::{card, endpoints, mcp_server, tools};
 use super::{ADMINISTRATOR, CONSUMERS, Cluster, PROVIDERS, PYTHON};
-use crate::judge::Judge;
-use crate::server::free_port;
-use crate::wait::until;
+use crate::sdk::judge::Judge;
+use nacre_testkit::server::free_port;
+use nacre_testkit::wait::until;
 
 pub fn maintainer_and_wrapper(cluster: &Cluster) {
     let mut client = cluster.client(PYTHON, CONSUMERS, "reader");

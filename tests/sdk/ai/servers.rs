@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{CONSUMERS, Cluster, PROVIDERS};
-use crate::judge::Judge;
+use crate::sdk::judge::Judge;
 
 const ADDRESS: &str = "192.0.2.1";
 const CARD_URL: &str = "http://192.0.2.9:9000/published";

@@ -1,6 +1,10 @@
 package main
 
 import (
+	"errors"
+	"runtime"
+	"strings"
+
 	"github.com/nacos-group/nacos-sdk-go/v2/clients"
 	"github.com/nacos-group/nacos-sdk-go/v2/util"
 	"github.com/nacos-group/nacos-sdk-go/v2/vo"
@@ -57,8 +61,32 @@ func (j *judge) carryOutConfig(r *request) (any, error) {
 			j.say(configEvent{"config", dataID, contentOrNothing(content)})
 		}
 		return nil, j.config.ListenConfig(about)
+	case "listen_idle":
+		return isListenIdle()
 	}
 	return nil, errUnsupported
+}
+
+// isListenIdle reports whether the SDK's listen loop is parked and no wake-up is pending. The SDK
+// has no API for this, so the state is read from a dump of all goroutines.
+func isListenIdle() (bool, error) {
+	dump := make([]byte, 4<<20)
+	dump = dump[:runtime.Stack(dump, true)]
+	found := false
+	for _, stack := range strings.Split(string(dump), "\n\n") {
+		if !strings.Contains(stack, "/config_client/config_client.go:") {
+			continue
+		}
+		state, _, _ := strings.Cut(stack, "\n")
+		if !strings.Contains(state, "[select") || strings.Contains(stack, "executeConfigListen") {
+			return false, nil
+		}
+		found = true
+	}
+	if !found {
+		return false, errors.New("no goroutine runs the SDK's listen loop")
+	}
+	return true, nil
 }
 
 // contentOrNothing returns nil for an empty text: the SDK gives that for a missing config, and no

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{ASK_AGAIN, Judge};
-use crate::wait::until;
+use nacre_testkit::wait::until;
 
 impl Judge {
     /// Starts the SDK with its AI operations, without connecting it.

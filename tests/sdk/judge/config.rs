@@ -6,7 +6,7 @@ use std::time::Instant;
 use serde_json::{Value, json};
 
 use super::{ASK_AGAIN, Judge, PATIENCE};
-use crate::server::Server;
+use nacre_testkit::server::Server;
 
 /// The group of every config here.
 pub const GROUP: &str = "JUDGED";
@@ -92,6 +92,15 @@ impl Judge {
 
     pub fn listen(&mut self, data_id: &str) {
         self.must("listen", reading(data_id));
+    }
+
+    /// Waits until the Go SDK has no listen request in progress or queued. On a listen response it
+    /// marks all unchanged configs as synchronized, and so loses a notification or a new listener
+    /// that arrived during the request. Other SDKs do not wait.
+    pub fn wait_listen_idle(&mut self) {
+        if self.sdk.starts_with("go") {
+            self.until("listen_idle", json!({}), &json!(true));
+        }
     }
 
     pub fn fuzzy_watch(&mut self, pattern: &str) {

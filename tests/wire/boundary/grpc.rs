@@ -1,14 +1,14 @@
 //! Every field of the typed API, of Nacos' gRPC requests and of xDS requests.
 
 use super::{IP, NAME, Values, abbreviated, against_both};
-use crate::server::Server;
-use crate::support::{WAIT, client, client_as};
+use crate::wire::support::{WAIT, client, client_as};
 use nacre_client::http2::frame::{self, flag, kind};
 use nacre_client::raw::{RawPeer, header_block_with};
 use nacre_client::{ClientError, Profile};
 use nacre_proto::request::{Kind, Module};
 use nacre_proto::standard::reflection::DESCRIPTORS;
 use nacre_proto::xds::discovery::DiscoveryRequest;
+use nacre_testkit::server::Server;
 use prost::Message;
 use protox::prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind as FieldKind, MapKey, MessageDescriptor,

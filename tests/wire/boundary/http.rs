@@ -1,8 +1,9 @@
 //! Every parameter of every route of the HTTP API.
 
 use super::{IP, NAME, Values, abbreviated, against_both};
-use crate::http_client::{Http, must};
-use crate::server::Server;
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::http::send_ok;
+use nacre_testkit::server::Server;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
@@ -93,16 +94,19 @@ fn request(path: &str, parameters: &[&Parameter]) -> (String, String, String) {
 }
 
 /// Creates what the requests name, so that handlers get past their lookups.
-fn create_objects(http: &mut Http) {
+fn create_objects(http: &mut RawConnection) {
     for group in [NAME, "DEFAULT_GROUP"] {
-        http.ask("POST", &format!("/nacos/v1/cs/configs?dataId={NAME}&group={group}&content=x"));
+        http.request(
+            "POST",
+            &format!("/nacos/v1/cs/configs?dataId={NAME}&group={group}&content=x"),
+        );
     }
-    http.ask("POST", &format!("/nacos/v1/ns/instance?serviceName={NAME}&ip={IP}&port=1"));
+    http.request("POST", &format!("/nacos/v1/ns/instance?serviceName={NAME}&ip={IP}&port=1"));
 }
 
 fn send_all(server: &Server, values: &mut Values) -> usize {
-    let document = must(server, "GET", "/nacos/openapi.json").json();
-    let (mut http, mut requests) = (Http::connect(server), 0);
+    let document = send_ok(server, "GET", "/nacos/openapi.json").json();
+    let (mut http, mut requests) = (RawConnection::connect(server), 0);
     for (path, operations) in document["paths"].as_object().expect("paths") {
         // The console's AI routes have the same handlers as the admin API's.
         let twin = path.replace("/v3/console/ai/", "/v3/admin/ai/");
@@ -120,13 +124,13 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
                     let sent: Vec<_> = others.chain([&tested]).collect();
                     let (target, lines, body) = request(path, &sent);
                     http.begin(&method, &target, &lines, body.as_bytes());
-                    let Some(response) = http.answer() else {
+                    let Some(response) = http.response() else {
                         let value = abbreviated(&tested.value);
                         panic!("no response to {method} {path} with {}={value}", tested.name);
                     };
                     // The server closes a connection whose request it has not read.
                     if !body.is_empty() || response.header("connection") == Some("close") {
-                        http = Http::connect(server);
+                        http = RawConnection::connect(server);
                     }
                     requests += 1;
                 }

@@ -1,10 +1,7 @@
 //! Delta pushes of the typed API's `Subscribe`.
 
 use super::streams::Streams;
-use crate::http_client::{ask, must};
-use crate::random::Random;
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::support::*;
 use nacre_client::instance;
 use nacre_proto::client::Instance as Published;
 use nacre_proto::standard::Message;
@@ -12,6 +9,9 @@ use nacre_proto::typed::naming::{
     Address, Instance, QueryInstancesRequest, QueryInstancesResponse, Service, SubscribeRequest,
     SubscribeResponse,
 };
+use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::random::Random;
+use nacre_testkit::server::Server;
 use std::time::Duration;
 
 const SUBSCRIBE: &str = "/nacre.naming.v1.NamingService/Subscribe";
@@ -173,7 +173,7 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
                 1 => subscribers[random.below(5) as usize].reconnect(&server),
                 2 | 3 => {
                     let threshold = ["0", "0.5", "1"][random.below(3) as usize];
-                    must(&server, "PUT", &format!("{path}&protectThreshold={threshold}"));
+                    send_ok(&server, "PUT", &format!("{path}&protectThreshold={threshold}"));
                 }
                 _ => {
                     let batch: Vec<_> =
@@ -197,7 +197,7 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
                 subscriber.assert_converges(&server);
             }
             providers.fill_with(|| client(&server));
-            until("the service is deleted", || ask(&server, "DELETE", path).status == 200);
+            until("the service is deleted", || send(&server, "DELETE", path).status == 200);
             subscribers.iter_mut().for_each(|subscriber| subscriber.assert_converges(&server));
             assert!(subscribers.iter().all(|subscriber| subscriber.instances.is_empty()));
         }

@@ -1,11 +1,11 @@
 //! Typed streams on one connection. The server gets flow-control credit only for what was read, so
 //! socket buffers do not hide a slow reader.
 
-use crate::server::Server;
-use crate::support::WAIT;
+use crate::wire::support::WAIT;
 use nacre_client::http2::frame::{self, flag, kind};
 use nacre_client::raw::{RawError, RawPeer, header_block};
 use nacre_proto::standard::Message;
+use nacre_testkit::server::Server;
 use std::collections::HashMap;
 use std::time::Duration;
 

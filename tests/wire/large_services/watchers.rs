@@ -1,13 +1,13 @@
 //! Typed watchers and HTTP readers of large bodies, under a memory limit.
 
 use super::streams::Streams;
-use crate::http_client::Http;
-use crate::memory::{MB, TWO_SHARDS, limited_server, publish};
-use crate::server::Server;
-use crate::support::*;
+use crate::wire::memory::{MB, TWO_SHARDS, limited_server, publish};
+use crate::wire::support::*;
 use nacre_client::instance;
 use nacre_proto::typed::config::{Key, WatchConfigRequest, WatchConfigResponse};
 use nacre_proto::typed::naming::{Service, SubscribeRequest, SubscribeResponse};
+use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::server::Server;
 
 const REJECTED: &str = r#"nacre_memory_rejected_total{kind="buffer"}"#;
 
@@ -100,7 +100,7 @@ fn subscribers_with_different_filters_wait_for_memory() {
 fn http_readers_share_a_large_config() {
     let (server, content) = (limited_server(), content(1, 8 * MB));
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
-    let mut readers: Vec<_> = (0..30).map(|_| Http::connect(&server)).collect();
+    let mut readers: Vec<_> = (0..30).map(|_| RawConnection::connect(&server)).collect();
     for reader in &mut readers {
         reader.begin("GET", "/nacos/v1/cs/configs?tenant=a&group=g&dataId=c", "", b"");
     }
@@ -110,6 +110,6 @@ fn http_readers_share_a_large_config() {
     );
     until_metric(&server, served, 30.0);
     concurrently(readers, |mut reader| {
-        assert!(reader.answer().unwrap().body == content.as_bytes());
+        assert!(reader.response().unwrap().body == content.as_bytes());
     });
 }

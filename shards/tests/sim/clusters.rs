@@ -1,0 +1,124 @@
+//! The simulation of whole clusters, over many seeds. See `src/sim/cluster.rs`.
+
+use crate::number;
+use nacre_shards::settings::PlantedBug;
+use nacre_shards::sim::cluster::{Summary, run};
+
+/// Seeds of one test run; `NACRE_CLUSTER_SEEDS` asks for another number.
+const SEEDS: u64 = 300;
+
+/// Seeds within which a planted mistake has to be found.
+const BUG_SEEDS: u64 = 300;
+
+/// Runs half of the seeds; two tests share the machine's cores.
+fn half(which: u64) {
+    let seeds = number("NACRE_CLUSTER_SEEDS").unwrap_or(SEEDS);
+    let mut total = Summary::default();
+    for seed in (which..seeds).step_by(2) {
+        match run(seed, None, false) {
+            Ok(summary) => total += summary,
+            Err(failure) => panic!("{failure}"),
+        }
+    }
+    println!("{total:?}");
+    if seeds >= SEEDS {
+        let idle = [
+            total.crashes < 50,
+            total.stops == 0,
+            total.redirects == 0,
+            total.cuts == 0,
+            total.stalls == 0,
+            total.jumps == 0,
+            total.lost == 0,
+            total.late == 0,
+            total.link_messages < 1_000,
+            total.broken_links == 0,
+            total.switches == 0,
+            total.lists < 1_000,
+            total.registrations < 500,
+            total.beats < 500,
+            // One seed in a hundred or so comes to it.
+            seeds >= 1_000 && total.spared == 0,
+        ];
+        assert!(!idle.contains(&true), "these runs prove little: {total:?}");
+    }
+}
+
+#[test]
+fn even_seeds() {
+    half(0);
+}
+
+#[test]
+fn odd_seeds() {
+    half(1);
+}
+
+#[test]
+fn the_same_seed_is_the_same_run() {
+    for seed in 0..5 {
+        let first = run(seed, None, false).expect("seeds of the other tests");
+        assert_eq!(first, run(seed, None, false).expect("the same"), "seed {seed}");
+    }
+}
+
+/// One seed, told in full: `NACRE_SIM_SEED=7 cargo test -p nacre-shards --test sim
+/// clusters::replay -- --nocapture`.
+#[test]
+fn replay() {
+    let Some(seed) = number("NACRE_SIM_SEED") else { return };
+    let bug = std::env::var("NACRE_SIM_BUG").ok();
+    let bug = bug.map(|name| {
+        let mut all = PlantedBug::ALL.into_iter();
+        all.find(|bug| format!("{bug:?}") == name).expect("a planted bug's name")
+    });
+    match run(seed, bug, true) {
+        Ok(summary) => println!("seed {seed} holds: {summary:?}"),
+        Err(failure) => panic!("{failure}"),
+    }
+}
+
+fn is_found(bug: PlantedBug) {
+    for seed in 0..BUG_SEEDS {
+        if let Err(failure) = run(seed, Some(bug), false) {
+            println!("{bug:?} is found by seed {seed}: {}", failure.text);
+            return;
+        }
+    }
+    panic!("{bug:?} is not found by {BUG_SEEDS} seeds");
+}
+
+#[test]
+fn a_dropped_delta_is_found() {
+    is_found(PlantedBug::DeltaIsDropped);
+}
+
+#[test]
+fn a_skipped_repair_is_found() {
+    is_found(PlantedBug::RepairIsSkipped);
+}
+
+#[test]
+fn a_late_message_of_an_old_connection_is_found() {
+    is_found(PlantedBug::OldLinkCounts);
+}
+
+#[test]
+fn a_redirect_that_withdraws_instances_is_found() {
+    is_found(PlantedBug::RedirectWithdraws);
+}
+
+#[test]
+fn a_close_before_the_client_has_reconnected_is_found() {
+    is_found(PlantedBug::RedirectClosesEarly);
+}
+
+#[test]
+fn instances_that_expire_while_a_core_link_is_broken_are_found() {
+    is_found(PlantedBug::BrokenLinkIsIgnored);
+}
+
+#[test]
+fn instances_that_expire_during_a_partition_are_found() {
+    is_found(PlantedBug::UnreachableIsDown);
+}

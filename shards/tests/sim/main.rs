@@ -1,0 +1,8 @@
+//! Deterministic simulations of single nodes and of clusters.
+
+mod clusters;
+mod nodes;
+
+fn number(variable: &str) -> Option<u64> {
+    std::env::var(variable).ok()?.parse().ok()
+}

@@ -1,0 +1,12 @@
+//! `nacre agent` against real servers. See `agent/README.md`.
+
+mod child;
+mod connection;
+mod files;
+mod local;
+mod lock;
+mod nginx;
+mod redis;
+mod registration;
+mod settings;
+mod support;

@@ -1,0 +1,17 @@
+//! The AI registry on real servers. See `ai/README.md`.
+
+mod a2a;
+mod access;
+mod addresses;
+mod agentspec;
+mod cluster;
+mod import;
+mod lifecycle;
+mod mcp;
+mod module;
+mod prompt;
+mod publishers;
+mod registry;
+mod skill;
+mod storage;
+mod support;

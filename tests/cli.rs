@@ -1,0 +1,8 @@
+//! The remote commands against real servers. See `cli/README.md`.
+
+mod cluster;
+mod configs;
+mod connection;
+mod directory;
+mod services;
+mod support;

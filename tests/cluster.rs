@@ -1,0 +1,30 @@
+//! A cluster of real processes. See `cluster/README.md`.
+
+mod availability;
+mod balance;
+mod bootstrap;
+mod clients;
+mod configs;
+mod consistency;
+mod console;
+mod core_links;
+mod faults;
+mod function_mode;
+mod health;
+mod hooks;
+mod hosts;
+mod identity;
+mod instances;
+mod leadership;
+mod linearizable;
+mod locks;
+mod members;
+mod memory;
+mod outages;
+mod partitions;
+mod revocation;
+mod runbooks;
+mod slow_links;
+mod strangers;
+mod swaps;
+mod upgrade;

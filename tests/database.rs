@@ -1,0 +1,95 @@
+//! Nodes that keep configs, namespaces and users in a database, beside others that work on the same
+//! tables: a second node, and rows written as a Nacos server writes them.
+
+mod nacos;
+mod support;
+
+use nacre_testkit::database::{Engine, Kind};
+
+/// Runs a test on an empty database with Nacos' tables, if this kind is installed.
+fn with_tables(kind: Kind, test: impl FnOnce(&mut Engine)) {
+    if let Some(mut engine) = Engine::start(kind) {
+        engine.make_tables();
+        test(&mut engine);
+    }
+}
+
+/// Each test once for each kind of database.
+macro_rules! on_both {
+    ($($name:ident)*) => {
+        mod mariadb {
+            $(#[test] fn $name() { super::with_tables(super::Kind::MariaDb, super::$name) })*
+        }
+        mod postgresql {
+            $(#[test] fn $name() { super::with_tables(super::Kind::PostgreSql, super::$name) })*
+        }
+    };
+}
+
+mod access;
+mod accounts;
+mod ai;
+mod backup;
+mod configs;
+mod encryption;
+mod failures;
+mod health;
+mod names;
+mod older;
+mod postgres;
+mod relay;
+mod rows;
+mod stalls;
+mod starts;
+mod times;
+
+use access::*;
+use accounts::*;
+use ai::*;
+use backup::*;
+use configs::*;
+use encryption::*;
+use failures::*;
+use names::*;
+use older::*;
+use rows::*;
+use stalls::*;
+use starts::*;
+
+on_both! {
+    a_publish_is_written_as_nacos_writes_it
+    changes_of_others_arrive_within_a_second
+    nodes_see_each_other_through_the_database
+    ai_resources_are_written_on_nodes_that_lag
+    gray_releases_go_both_ways
+    the_default_namespace_has_two_names
+    history_is_that_of_the_table
+    namespaces_and_quotas_go_both_ways
+    users_and_rights_go_both_ways
+    a_restore_revokes_no_user
+    tokens_and_streams_are_revoked
+    sql_changes_revoke_tokens
+    a_reader_of_one_group_sees_no_other
+    nothing_acknowledged_is_lost_when_the_database_dies
+    a_start_says_what_is_wrong
+    a_start_holds_large_contents_once
+    a_backup_says_what_the_database_holds
+    connections_are_encrypted_as_asked
+    tables_of_an_older_nacos_are_used_and_extended
+    rows_are_read_as_java_writes_them
+    servers_whose_clocks_differ_see_each_others_changes
+    what_does_not_fit_is_refused_with_the_reason
+    starting_and_reading_leave_the_tables_unchanged
+    a_deletion_by_nacos_2_is_served_without_a_write
+    a_panic_in_the_client_only_drops_the_connection
+    a_restored_row_survives_a_restart
+    sql_edits_are_served_and_do_not_block_publishes
+    invalid_rows_are_named_and_affect_no_others
+    a_restore_does_not_delete_configs_from_clients
+    a_locked_row_blocks_only_its_own_config
+    changes_arrive_during_and_after_a_table_lock
+    a_stalled_database_times_out_and_recovers
+    logins_work_after_a_late_database
+    names_are_compared_exactly
+    no_author_hides_a_change_from_history
+}

@@ -1,0 +1,10 @@
+//! Moving from a running server to another one. See `moving/README.md`.
+
+mod ai;
+mod baseline;
+mod bridge;
+mod import;
+mod instances;
+mod process;
+mod recorded;
+mod support;

@@ -1,0 +1,277 @@
+//! What users install: the Debian package on a machine of its own, the container image, the
+//! Compose files, the Helm chart, a whole release, manual pages and completions.
+//! See `packages/README.md`.
+
+// Tests may wait and read the time; code on a core may not.
+
+use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::skip::{has_programs, skipped};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+/// Exit code of `prepare` when something is not installed.
+const LACKS: i32 = 3;
+
+fn repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// Runs a command to its end and returns what it printed.
+fn run(command: &mut Command) -> String {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let Output { status, stdout, stderr } = output;
+    let said = text(&stdout);
+    assert!(status.success(), "{command:?}: {status}\n{said}{}", text(&stderr));
+    said
+}
+
+/// Whether this machine has the programs, and gives the right to make namespaces.
+fn has(programs: &[&str]) -> bool {
+    if !has_programs(programs) {
+        return false;
+    }
+    let mut namespaces = Command::new("unshare");
+    namespaces.args(["--mount", "--pid", "--net", "--cgroup", "--fork", "true"]);
+    if !namespaces.output().is_ok_and(|output| output.status.success()) {
+        skipped("no permission to create namespaces (requires root)");
+        return false;
+    }
+    true
+}
+
+/// Runs a script of `tuning/packages` with the binary under test; returns the path it prints.
+fn package(script: &str, folder: &Directory) -> PathBuf {
+    // A debug build is mostly symbols.
+    let binary = folder.path().join("nacre");
+    run(Command::new("strip").arg("-o").arg(&binary).arg(nacre_testkit::server::binary()));
+    let mut command = Command::new(repository("tuning/packages").join(script));
+    // No static archives, which would be compiled, and no slow compression.
+    command.env("STATIC", "").env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
+    let said = run(command.arg(folder.path().join("out")).env("NACRE_BIN", &binary));
+    PathBuf::from(said.lines().last().expect("its path"))
+}
+
+/// The same package as an older version.
+fn older(package: &Path, folder: &Path) {
+    let files = folder.join("files");
+    run(Command::new("dpkg-deb").arg("-R").args([package, &files]));
+    let control = files.join("DEBIAN/control");
+    let fields = fs::read_to_string(&control).expect("its fields");
+    let line = fields.lines().find(|line| line.starts_with("Version: ")).expect("a version");
+    fs::write(&control, fields.replace(line, "Version: 0.0.1")).expect("written");
+    run(Command::new("dpkg-deb").args(["-Znone", "-b"]).args([&files, &folder.join("old.deb")]));
+}
+
+#[test]
+fn the_debian_package_comes_and_goes() {
+    if !has(&["dh", "dpkg-buildpackage", "systemctl", "curl", "man", "ip"]) {
+        return;
+    }
+    let folder = Directory::new("debian");
+    let package = package("deb", &folder);
+    older(&package, folder.path());
+    let given = folder.path().join("given");
+    fs::create_dir(&given).expect("a folder");
+    fs::rename(package, given.join("new.deb")).expect("moved");
+    fs::rename(folder.path().join("old.deb"), given.join("old.deb")).expect("moved");
+    fs::copy(repository("tests/packages/debian_steps"), given.join("steps")).expect("copied");
+    let done = Command::new("timeout")
+        .arg("300")
+        .arg(repository("tests/packages/machine"))
+        .arg(&given)
+        .output()
+        .expect("it runs");
+    let log = fs::read_to_string(given.join("log")).unwrap_or_default();
+    assert!(done.status.success(), "{}\n{log}{}", done.status, text(&done.stderr));
+}
+
+/// Runs a Python script of this directory in its own network namespace.
+fn containers(python: &Path, script: &str, arguments: &[&Path]) {
+    let mut command = Command::new("unshare");
+    command.args(["--net", "--mount", "timeout", "300"]).arg(python);
+    run(command.arg(repository("tests/packages").join(script)).args(arguments));
+}
+
+#[test]
+fn the_image_runs_with_the_variables_of_nacos() {
+    if !has(&["skopeo", "unshare", "ip", "python3"]) {
+        return;
+    }
+    let folder = Directory::new("image");
+    let image = package("image", &folder);
+    for kind in ["oci-archive", "docker-archive"] {
+        let seen = run(Command::new("skopeo")
+            .args(["inspect", "--config"])
+            .arg(format!("{kind}:{}", image.display())));
+        assert!(seen.contains("\"65532:65532\""), "{seen}");
+    }
+    containers(Path::new("python3"), "containers.py", &[Path::new("image"), &image]);
+}
+
+/// The folder with helm and the validator.
+fn tools() -> Option<PathBuf> {
+    let output = Command::new(repository("tests/packages/prepare")).output().expect("it runs");
+    let said = text(&output.stdout);
+    let last = said.lines().last().unwrap_or_default();
+    match output.status.code() {
+        Some(0) => Some(PathBuf::from(last)),
+        Some(LACKS) => {
+            skipped(last.trim_start_matches("skipped: "));
+            None
+        }
+        _ => panic!("prepare: {said}{}", text(&output.stderr)),
+    }
+}
+
+fn rendered(tools: &Path, arguments: &[&str]) -> String {
+    let mut helm = Command::new(tools.join("helm/bin/helm"));
+    run(helm.args(["template", "nacre"]).arg(repository("tuning/packages/chart")).args(arguments))
+}
+
+#[test]
+fn the_agents_pod_is_valid() {
+    let Some(tools) = tools() else { return };
+    let mut validate = Command::new(tools.join("python/bin/kubernetes-validate"));
+    run(validate.args(["--strict", "-k", "1.25"]).arg(repository("tuning/agent/pod.yaml")));
+}
+
+#[test]
+fn the_manifests_are_valid_and_form_a_cluster() {
+    if !has(&["unshare", "ip"]) {
+        return;
+    }
+    let Some(tools) = tools() else { return };
+    let plain = fs::read_to_string(repository("tuning/packages/kubernetes.yaml")).expect("it");
+    let (comment, plain) = plain.split_once("---\n").expect("manifests");
+    assert!(comment.starts_with('#'));
+    let as_shipped = rendered(&tools, &[]);
+    assert_eq!(as_shipped.split_once("---\n").expect("manifests").1, plain, "render it again");
+
+    let folder = Directory::new("chart");
+    let path = folder.path().join("nacre.yaml");
+    let ring = ["--set", "engine=io_uring,replicas=5,storage.className=fast,backup.claimName=b"];
+    for (arguments, seccomp) in [(&[][..], "RuntimeDefault"), (&ring[..], "Localhost")] {
+        let manifests = rendered(&tools, arguments);
+        assert!(manifests.contains(&format!("type: {seccomp}")), "{manifests}");
+        fs::write(&path, manifests).expect("written");
+        for version in ["1.25", "1.37"] {
+            let mut validate = Command::new(tools.join("python/bin/kubernetes-validate"));
+            run(validate.args(["--strict", "-k", version]).arg(&path));
+        }
+    }
+    fs::write(&path, rendered(&tools, &["--set", "backup.claimName=backups"])).expect("written");
+    let image = package("image", &folder);
+    let python = tools.join("python/bin/python");
+    containers(&python, "containers.py", &[Path::new("cluster"), &image, &path]);
+}
+
+#[test]
+fn the_dockerfile_matches_the_image_and_the_compose_services_run() {
+    if !has(&["unshare", "ip"]) {
+        return;
+    }
+    let Some(tools) = tools() else { return };
+    let folder = Directory::new("compose");
+    let image = package("image", &folder);
+    containers(&tools.join("python/bin/python"), "compose.py", &[&image, &repository("")]);
+}
+
+#[test]
+fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
+    if !has_programs(&["dh", "dpkg-buildpackage", "python3", "curl"]) {
+        return;
+    }
+    let folder = Directory::new("release");
+    let checksums = package("release", &folder);
+    let release = checksums.parent().expect("a directory");
+    let shell = |script: &str| {
+        run(Command::new("bash").args(["-eo", "pipefail", "-c", script]).current_dir(release))
+    };
+    let verified = shell("sha256sum --check --strict SHA256SUMS");
+    for ending in [".deb", ".oci.tar", "-linux.tar.gz", "LICENSE", "THIRD-PARTY-NOTICES"] {
+        assert!(verified.contains(&format!("{ending}: OK\n")), "{ending}: {verified}");
+    }
+
+    let notices = shell("cat THIRD-PARTY-NOTICES");
+    for expected in ["\nrustls 0.", "\nlibmimalloc-sys 0.", "Microsoft Corporation, Daan Leijen"] {
+        assert!(notices.contains(expected), "the notices lack {expected:?}");
+    }
+    assert!(!notices.contains("\nproptest "), "a test dependency is listed");
+    shell(
+        "tar -xzf *.tar.gz -C .. && cmp THIRD-PARTY-NOTICES ../nacre-*/THIRD-PARTY-NOTICES
+         dpkg-deb -x *.deb ../deb
+         zcat ../deb/usr/share/doc/nacre/THIRD-PARTY-NOTICES.gz | cmp - THIRD-PARTY-NOTICES
+         zcat ../deb/usr/share/doc/nacre/CHANGELOG.*.gz | cmp - ../nacre-*/CHANGELOG.*
+         layer=$(tar -xOf *.oci.tar ./manifest.json | grep Layers | cut -d '\"' -f 4)
+         tar -xOf *.oci.tar ./$layer | tar -xzO ./usr/share/doc/nacre/THIRD-PARTY-NOTICES |
+             cmp - THIRD-PARTY-NOTICES",
+    );
+
+    let binary = PathBuf::from(shell("realpath ../nacre-*/nacre").trim_end());
+    let mut node = Server::begin_as(binary.clone(), nacre_testkit::server::free_port(), &[]);
+    node.wait();
+    let url = format!("{}/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP", node.address());
+    assert_eq!(shell(&format!("curl -sS -X POST '{url}&content=color:blue'")), "true");
+    assert_eq!(shell(&format!("curl -sS '{url}'")), "color:blue");
+    let listed = run(Command::new(binary).args(["inspect", "configs"]).current_dir(node.home()));
+    assert!(listed.contains("app.yaml"), "{listed}");
+}
+
+#[test]
+fn packaging_rejects_a_dynamic_binary_as_static_and_a_used_release_directory() {
+    let folder = Directory::new("rejected");
+    fs::write(folder.path().join("earlier.deb"), "").expect("written");
+    for (script, options, expected) in
+        [("tarball", &["--static"][..], "is not a static binary"), ("release", &[], "is not empty")]
+    {
+        let mut command = Command::new(repository("tuning/packages").join(script));
+        command.args(options).arg(folder.path()).env("NACRE_BIN", "/bin/sh");
+        let output = command.output().expect("it runs");
+        let message = text(&output.stderr);
+        assert!(!output.status.success() && message.contains(expected), "{script}: {message}");
+    }
+}
+
+#[test]
+fn the_notices_evaluate_licence_expressions() {
+    let script = repository("tuning/packages/notices.py");
+    run(Command::new("python3").args(["-B", "-m", "doctest"]).arg(script));
+}
+
+#[test]
+fn the_chart_supports_all_namespaces_and_dns() {
+    let Some(tools) = tools() else { return };
+    let values = "kubernetes.import=true,kubernetes.namespaces={shop=prod,*=public},\
+                  dns.enabled=true,dns.networks={10.0.0.0/8},dns.namespaces={public}";
+    let manifests = rendered(&tools, &["--set", values]);
+    for expected in [
+        "nacre.kubernetes.namespaces=shop=prod,*=public",
+        "kind: ClusterRole\n",
+        "nacre.dns.networks=10.0.0.0/8",
+        "port: 53, targetPort: dns, protocol: UDP",
+    ] {
+        assert!(manifests.contains(expected), "{expected}: {manifests}");
+    }
+}
+
+#[test]
+fn shells_complete_and_manual_pages_are_read() {
+    let folder = Directory::new("documents");
+    let script = run(Command::new(nacre_testkit::server::binary()).args(["completions", "bash"]));
+    let ask = "COMP_WORDS=(nacre sta); COMP_CWORD=1; _nacre nacre sta nacre; echo \"$COMPREPLY\"";
+    // The script is longer than an argument may be.
+    let file = folder.path().join("complete.bash");
+    fs::write(&file, format!("{script}\n{ask}")).expect("the script");
+    let completed = run(Command::new("bash").arg(&file));
+    assert_eq!(completed, "status\n");
+    run(Command::new(nacre_testkit::server::binary()).arg("man").arg(folder.path()));
+    let page = fs::read_to_string(folder.path().join("nacre.1")).expect("the page");
+    assert!(page.contains(".SH \"EXIT CODES\"") && page.contains("nacos.server.main.port"));
+    assert!(folder.path().join("nacre-agent.1").exists());
+    assert!(folder.path().join("nacre-inspect-services.1").exists());
+}

@@ -1,0 +1,144 @@
+//! Checks of authentication that run on every store: in `tests/wire` on the built-in one, and in
+//! `tests/database` on MariaDB and PostgreSQL.
+
+pub mod matrix;
+pub mod revocation;
+
+use crate::http::{Response, send_with};
+use crate::server::Server;
+use crate::wait::WAIT;
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use hmac::{Hmac, Mac};
+use nacre_client::messages::Messages;
+use nacre_client::{Client, Profile};
+use nacre_proto::standard::Message;
+use nacre_proto::typed::{config, events, lock, naming};
+use serde_json::{Value, json};
+
+const KEY: &[u8] = b"the token key of the store tests";
+pub const PASSWORD: &str = "first-secret";
+
+/// A node with authentication and a known token key.
+pub struct Node {
+    pub server: Server,
+    /// The administrator's token.
+    pub admin: String,
+}
+
+impl Node {
+    /// The arguments that every such node needs.
+    pub fn arguments() -> Vec<String> {
+        let key = format!("nacos.core.auth.plugin.nacos.token.secret.key={}", STANDARD.encode(KEY));
+        ["-D", "nacos.core.auth.enabled=true", "-D", &key].map(str::to_owned).into()
+    }
+
+    /// `more` are further arguments, such as those of a database.
+    pub fn start(more: &[String]) -> Self {
+        let arguments = [&Self::arguments(), more].concat();
+        let server = Server::start_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
+        let mut node = Self { server, admin: String::new() };
+        node.must("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
+        node.admin = node.login("nacos", PASSWORD);
+        node
+    }
+
+    pub fn send(&self, method: &str, target: &str, token: &str) -> Response {
+        let lines = format!("accessToken: {token}\r\n");
+        send_with(&self.server, method, &format!("/nacos{target}"), &lines, b"")
+    }
+
+    /// Sends a request as the administrator; it must succeed.
+    pub fn must(&self, method: &str, target: &str) -> Response {
+        let response = self.send(method, target, &self.admin);
+        assert_eq!(response.status, 200, "{method} {target}: {}", response.text());
+        response
+    }
+
+    pub fn login(&self, name: &str, password: &str) -> String {
+        let target = format!("/v1/auth/login?username={name}&password={password}");
+        let response = self.send("POST", &target, "");
+        response.json()["accessToken"].as_str().expect("a token").to_owned()
+    }
+
+    /// Creates a user with a role of the same name and one permission, and returns a token.
+    pub fn user(&self, name: &str, resource: &str, action: &str) -> String {
+        self.must("POST", &format!("/v3/auth/user?username={name}&password={PASSWORD}"));
+        self.must("POST", &format!("/v3/auth/role?role={name}&username={name}"));
+        let permission = format!("role={name}&resource={resource}&action={action}");
+        self.must("POST", &format!("/v3/auth/permission?{permission}"));
+        self.login(name, PASSWORD)
+    }
+
+    pub fn client(&self, module: &str) -> Client {
+        let address = self.server.grpc_address();
+        let mut client = Client::connect(address, Profile::module(module)).expect("connect");
+        client.set_call_timeout(WAIT);
+        client
+    }
+
+    /// Calls a method of the typed API on a service or config of namespace `dev`. Every new method
+    /// needs its request here.
+    pub fn typed(&self, path: &str, (group, name): (&str, &str), token: &str) -> Messages<()> {
+        let [namespace, group, name] = ["dev", group, name].map(str::to_owned);
+        let key = config::Key { namespace, group, data_id: name };
+        let config::Key { namespace, group, data_id: name } = key.clone();
+        let service = naming::Service { namespace: namespace.clone(), group: group.clone(), name };
+        let (key, service) = (Some(key), Some(service));
+        let (address, fields) = (self.server.grpc_address(), [("accesstoken", token)]);
+        let mut call = Messages::open(address, path, &fields, WAIT).expect("a stream");
+        match path.rsplit('/').next().expect("a method") {
+            "RegisterInstance" | "DeregisterInstance" | "RenewLease" | "HoldInstance" => {
+                let ip = "127.0.0.9".to_owned();
+                let instance = Some(naming::Instance { ip, port: 7, ..Default::default() });
+                send(
+                    &mut call,
+                    &naming::RegisterInstanceRequest { service, instance, lease_ms: 0 },
+                );
+            }
+            "QueryInstances" | "Subscribe" => {
+                send(&mut call, &naming::QueryInstancesRequest { service, ..Default::default() });
+            }
+            "ListServices" => {
+                send(
+                    &mut call,
+                    &naming::ListServicesRequest { namespace, group, ..Default::default() },
+                );
+            }
+            "PublishConfig" => {
+                let content = "overwritten".to_owned();
+                send(
+                    &mut call,
+                    &config::PublishConfigRequest { key, content, ..Default::default() },
+                );
+            }
+            "GetConfig" | "RemoveConfig" | "WatchConfig" => {
+                send(&mut call, &config::GetConfigRequest { key });
+            }
+            "WatchEvents" => send(&mut call, &events::WatchEventsRequest::default()),
+            "AcquireLock" | "RenewLock" | "ReleaseLock" | "GetLock" => {
+                let key = Some(lock::Key { name: "k".to_owned(), ..Default::default() });
+                send(&mut call, &lock::GetLockRequest { key });
+            }
+            other => panic!("no request for the method {other}"),
+        }
+        call
+    }
+}
+
+fn send(call: &mut Messages<()>, request: &impl Message) {
+    call.send(request).and_then(|()| call.end()).expect("send");
+}
+
+pub fn call(client: &Client, kind: &str, body: &Value, token: &str) -> Value {
+    let response = client.call_raw(kind, body.to_string().as_bytes(), &[("accessToken", token)]);
+    response.expect("a response").json().expect("JSON")
+}
+
+/// A token as Nacos and earlier releases issue it: without a credential claim.
+pub fn unbound_token(name: &str) -> String {
+    let payload = json!({ "sub": name, "exp": 9_999_999_999_u64 }).to_string();
+    let signed = format!("eyJhbGciOiJIUzI1NiJ9.{}", URL_SAFE_NO_PAD.encode(payload));
+    let mac = Hmac::<sha2::Sha256>::new_from_slice(KEY).expect("a key").chain_update(&signed);
+    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(mac.finalize().into_bytes()))
+}

@@ -1,0 +1,183 @@
+//! The permission matrix of a user who may read one group, and of a revoked one, generated from the
+//! HTTP route table, the gRPC request types and the typed API's methods.
+//!
+//! No response may contain a secret that its request did not, and nothing may be changed.
+
+use super::{Node, call};
+use crate::http::raw::RawConnection;
+use crate::wait::WAIT;
+use nacre_api::http_api::route::Verb;
+use nacre_api::http_api::rows;
+use nacre_client::Client;
+use nacre_client::messages::Messages;
+use nacre_proto::request::Kind;
+use nacre_proto::typed::events::{WatchEventsRequest, WatchEventsResponse};
+use serde_json::json;
+
+/// What only the other group has: its name, and names and contents in it.
+const SECRETS: [&str; 5] = ["zgroup", "zname", "zdeleted", "zcontent", "127.0.0.77"];
+
+/// Groups and names that a request may claim to be about.
+const TARGETS: [(&str, &str); 8] = [
+    ("g", "own"),
+    ("g", ""),
+    ("", ""),
+    ("*", "*"),
+    ("zgroup", "zname"),
+    ("zgroup", "g@@own"),
+    ("g", "zgroup@@zname"),
+    ("g", "zname"),
+];
+
+/// Parameters that select other operations on the same route.
+const VARIANTS: [&str; 4] = ["", "search=blur&all=true", "exportV2=true&opType=D", "contents=true"];
+
+pub fn a_reader_of_one_group_sees_no_other(node: &Node) {
+    node.must("POST", "/v1/console/namespaces?customNamespaceId=dev&namespaceName=dev");
+    let reader = node.user("reader", "dev:g:*", "r");
+    let revoked = node.user("revoked", "*:*:*", "rw");
+    node.must("DELETE", "/v3/auth/user?username=revoked");
+    let mut events = watch_events(node, &reader);
+    let _client = populate(node);
+    loop {
+        let response = events.next(WAIT).expect("events");
+        assert_no_leak("the event stream", "", &format!("{response:?}"));
+        if format!("{response:?}").contains("last") {
+            break;
+        }
+    }
+    let before = snapshot(node);
+    http_routes(node, &reader, &revoked);
+    grpc_requests(node, &reader, &revoked);
+    typed_methods(node, &reader, &revoked);
+    assert_eq!(snapshot(node), before);
+
+    let data = |target: &str| node.send("GET", target, &reader).json()["data"].clone();
+    let own = data("/v3/console/cs/history/configs?namespaceId=dev&groupName=g");
+    assert_eq!(own.as_array().map(Vec::len), Some(2), "its own configs are listed: {own}");
+    assert_eq!(data("/v3/console/nacre/find?text=z")["total"], 2);
+    assert_eq!(data("/v3/console/core/namespace/list")[0]["configCount"], 0);
+}
+
+fn watch_events(node: &Node, token: &str) -> Messages<WatchEventsResponse> {
+    let path = "/nacre.events.v1.EventService/WatchEvents";
+    let (address, fields) = (node.server.grpc_address(), [("accesstoken", token)]);
+    let mut events = Messages::open(address, path, &fields, WAIT).expect("a stream");
+    events.send(&WatchEventsRequest::default()).expect("send");
+    events.next(WAIT).expect("the first response");
+    events
+}
+
+/// Fills both groups. Returns a client that publishes, subscribes and listens in the other one.
+fn populate(node: &Node) -> Client {
+    let client = node.client("naming");
+    for (group, name, content, ip) in [
+        ("g", "own", "own", "127.0.0.9"),
+        ("zgroup", "zname", "zcontent", "127.0.0.77"),
+        ("zgroup", "zdeleted", "zcontent", "127.0.0.77"),
+        ("g", "last", "own", "127.0.0.9"),
+    ] {
+        let body = json!({
+            "namespace": "dev", "groupName": group, "serviceName": name, "subscribe": true,
+            "type": "registerInstance", "instance": {"ip": ip, "port": 1, "healthy": false},
+            "tenant": "dev", "group": group, "dataId": name, "content": content, "listen": true,
+            "configListenContexts": [{"tenant": "dev", "group": group, "dataId": name, "md5": ""}],
+        });
+        for kind in ["Instance", "SubscribeService", "ConfigPublish", "ConfigBatchListen"] {
+            let response = call(&client, &format!("{kind}Request"), &body, &node.admin);
+            assert_eq!(response["resultCode"], 200, "{kind}: {response}");
+        }
+    }
+    node.must("DELETE", "/v1/cs/configs?tenant=dev&group=zgroup&dataId=zdeleted");
+    client
+}
+
+fn snapshot(node: &Node) -> [String; 3] {
+    [
+        "/v1/cs/configs?search=blur&tenant=dev&group=&dataId=&pageNo=1&pageSize=9",
+        "/v1/ns/catalog/services?namespaceId=dev&pageNo=1&pageSize=9",
+        "/v3/auth/role/list?pageNo=1&pageSize=9",
+    ]
+    .map(|target| node.must("GET", target).text().to_owned())
+}
+
+#[track_caller]
+fn assert_no_leak(what: &str, request: &str, response: &str) {
+    let leaked =
+        SECRETS.iter().find(|secret| response.contains(*secret) && !request.contains(*secret));
+    assert_eq!(leaked, None, "{what} {request}: {response}");
+}
+
+fn http_routes(node: &Node, reader: &str, revoked: &str) {
+    let mut http = RawConnection::connect(&node.server);
+    let mut send = |method: &str, target: &str, token: &str| {
+        http.request_with(method, target, &format!("accessToken: {token}\r\n"), b"")
+    };
+    let mut allowed = 0;
+    for row in rows() {
+        let methods =
+            if row.verb == Verb::Any { "GET, POST, PUT, DELETE" } else { row.verb.allowed() };
+        let path = row.path_with("/nacos").replace("{namespaceId}", "dev");
+        for method in methods.split(", ").filter(|method| *method != "HEAD") {
+            let variants = if method == "GET" { &VARIANTS[..] } else { &VARIANTS[..1] };
+            for ((group, name), variant) in
+                TARGETS.iter().flat_map(|it| variants.iter().map(move |of| (it, of)))
+            {
+                let target = format!(
+                    "{}?namespaceId=dev&tenant=dev&group={group}&groupName={group}&dataId={name}\
+                     &serviceName={name}&dom={name}&key=dev%23%23{name}&pageNo=1&pageSize=1&text=n\
+                     &with=dev&ip=127.0.0.1&port=1&clusterName=DEFAULT&content=x&nid=2&id=2\
+                     &{variant}",
+                    path.replace("{serviceName}", if name.is_empty() { "own" } else { name })
+                );
+                let response = send(method, &target, reader);
+                assert_no_leak(method, &target, &response.text_lossy());
+                allowed += usize::from(response.status == 200);
+            }
+            let [anonymous, revoked] = ["", revoked].map(|token| send(method, &path, token).status);
+            assert_eq!(revoked, anonymous, "{method} {path} with a revoked token");
+        }
+    }
+    assert!(allowed > 500, "{allowed}");
+}
+
+fn grpc_requests(node: &Node, reader: &str, revoked: &str) {
+    let client = node.client("naming");
+    let kinds =
+        Kind::ALL.into_iter().filter(|kind| kind.has_request() && *kind != Kind::HealthCheck);
+    for kind in kinds {
+        for (group, name) in TARGETS {
+            let context =
+                |group, name| json!({"tenant": "dev", "group": group, "dataId": name, "md5": ""});
+            let body = json!({
+                "namespace": "dev", "groupName": group, "serviceName": name, "subscribe": true,
+                "type": "registerInstance", "instance": {"ip": "127.0.0.9", "port": 2},
+                "pageNo": 1, "pageSize": 9, "watchType": "WATCH", "initializing": true,
+                "groupKeyPattern": format!("dev>>{group}>>*"),
+                "tenant": "dev", "group": group, "dataId": name, "content": "overwritten",
+                "listen": true, "configListenContexts": [context("g", "own"), context(group, name)],
+            });
+            let response = call(&client, kind.name(), &body, reader);
+            assert_no_leak(kind.name(), &body.to_string(), &response.to_string());
+            assert_eq!(call(&client, kind.name(), &body, revoked)["errorCode"], 403, "{kind:?}");
+        }
+    }
+    for push in client.drain_pushes() {
+        assert_no_leak(&push.kind, "zgroup zname", &String::from_utf8_lossy(&push.body));
+    }
+}
+
+fn typed_methods(node: &Node, reader: &str, revoked: &str) {
+    for path in nacre_api::typed_api::paths() {
+        let status =
+            |target, token| node.typed(path, target, token).status(WAIT).expect("a status");
+        for token in ["", revoked] {
+            assert!(status(("g", "own"), token).starts_with("16 "), "{path} is UNAUTHENTICATED");
+        }
+        // The event stream names no group; it is filtered.
+        if !path.ends_with("/WatchEvents") {
+            let denied = status(("zgroup", "zname"), reader);
+            assert!(denied.starts_with("7 "), "{path}: {denied}");
+        }
+    }
+}

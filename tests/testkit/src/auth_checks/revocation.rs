@@ -1,0 +1,179 @@
+//! A password reset or a deletion ends everything that the user had authenticated.
+
+use super::{Node, PASSWORD, call, unbound_token};
+use crate::http::raw::RawConnection;
+use crate::wait::{WAIT, until};
+use nacre_client::Client;
+use nacre_client::messages::Messages;
+use nacre_proto::xds::discovery::DiscoveryRequest;
+use serde_json::json;
+
+const READ: &str = "/v1/ns/instance/list?namespaceId=dev&groupName=g&serviceName=held";
+const STREAMS: [&str; 4] = ["HoldInstance", "Subscribe", "WatchConfig", "WatchEvents"];
+const XDS: &str =
+    "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
+
+pub fn is_accepted(node: &Node, token: &str) -> bool {
+    node.send("GET", READ, token).status == 200
+}
+
+/// Whether the token can neither read, renew itself nor set a password.
+pub fn is_revoked(node: &Node, name: &str, token: &str) -> bool {
+    let set_password = format!("/v3/auth/user?username={name}&newPassword=stolen-secret");
+    let requests = [("GET", READ), ("POST", "/v1/auth/login"), ("PUT", &set_password)];
+    requests.iter().all(|(method, target)| node.send(method, target, token).status == 403)
+}
+
+pub fn metric(node: &Node, name: &str) -> f64 {
+    let page = node.send("GET", "/metrics", "");
+    let value = page.text().lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.map_or(0.0, |value| value.parse().expect("a number"))
+}
+
+/// Everything that a token can keep open.
+pub struct Sessions {
+    connections: Vec<Client>,
+    streams: Vec<Messages<()>>,
+    poll: RawConnection,
+}
+
+impl Sessions {
+    pub fn open(node: &Node, token: &str) -> Self {
+        let body = json!({
+            "namespace": "dev", "groupName": "g", "serviceName": "held", "subscribe": true,
+            "type": "registerInstance", "instance": {"ip": "127.0.0.9", "port": 8},
+            "groupKeyPattern": "dev>>g>>*", "watchType": "WATCH", "listen": true,
+            "configListenContexts": [{"tenant": "dev", "group": "g", "dataId": "d", "md5": ""}],
+        });
+        let connect = |(module, kind)| {
+            let client = node.client(module);
+            assert_eq!(call(&client, kind, &body, token)["resultCode"], 200, "{kind}");
+            client
+        };
+        let connections = [
+            ("naming", "InstanceRequest"),
+            ("naming", "SubscribeServiceRequest"),
+            ("naming", "NamingFuzzyWatchRequest"),
+            ("config", "ConfigBatchListenRequest"),
+            ("config", "ConfigFuzzyWatchRequest"),
+        ];
+        let mut streams = typed_streams(node, &STREAMS, token);
+        let (address, fields) = (node.server.grpc_address(), [("accesstoken", token)]);
+        let mut xds = Messages::open(address, XDS, &fields, WAIT).expect("a stream");
+        let type_url = "type.googleapis.com/envoy.config.cluster.v3.Cluster".to_owned();
+        xds.send(&DiscoveryRequest { type_url, ..Default::default() }).expect("send");
+        xds.next(WAIT).expect("the clusters");
+        streams.push(xds);
+        let mut poll = RawConnection::connect(&node.server);
+        let target = "/nacos/v1/cs/configs/listener?Listening-Configs=d%02g%02%02dev%01";
+        let lines = format!("long-pulling-timeout: 300000\r\naccessToken: {token}\r\n");
+        until("no long poll is held", || metric(node, "nacre_config_long_polls") <= 1.0);
+        poll.begin("POST", target, &lines, b"");
+        // WatchConfig holds one, too.
+        until("the poll is held", || metric(node, "nacre_config_long_polls") >= 2.0);
+        Self { connections: connections.map(connect).into(), streams, poll }
+    }
+
+    /// Waits until the server has ended them all, and removed their instances.
+    pub fn assert_ended(mut self, node: &Node) {
+        for client in &self.connections {
+            client.wait_closed(WAIT).expect("the server closes the connection");
+        }
+        for stream in &mut self.streams {
+            let status = stream.status(WAIT).expect("the stream ends");
+            assert!(status.starts_with("16 "), "UNAUTHENTICATED: {status}");
+        }
+        assert_eq!(self.poll.response().expect("the poll ends").status, 403);
+        until("the instances are removed", || !node.must("GET", READ).text().contains("127.0.0.9"));
+        until("no long poll is held", || metric(node, "nacre_config_long_polls") == 0.0);
+    }
+}
+
+/// Opens these streams, and reads the first message of each.
+fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<Messages<()>> {
+    let open = |method: &&str| {
+        let path =
+            nacre_api::typed_api::paths().find(|path| path.ends_with(method)).expect("a method");
+        let mut stream = node.typed(path, ("g", "held"), token);
+        stream.next(WAIT).unwrap_or_else(|error| panic!("{method}: {error}"));
+        stream
+    };
+    methods.iter().map(open).collect()
+}
+
+pub fn resets_and_deletions_revoke(node: &mut Node) {
+    let bystander = [node.user("other", "dev:*:*", "r"), unbound_token("other")];
+    let reset = [node.user("reset", "dev:*:*", "rw"), unbound_token("reset")];
+    let deleted = [node.user("deleted", "dev:*:*", "rw"), unbound_token("deleted")];
+    assert!(reset.iter().chain(&deleted).all(|token| is_accepted(node, token)));
+    let mut unaffected = typed_streams(node, &["Subscribe"], &bystander[0]).remove(0);
+
+    let sessions = Sessions::open(node, &reset[0]);
+    node.must("PUT", "/v3/auth/user?username=reset&newPassword=second-secret");
+    assert!(is_revoked(node, "reset", &reset[0]));
+    sessions.assert_ended(node);
+    let sessions = Sessions::open(node, &deleted[1]);
+    node.must("DELETE", "/v3/auth/user?username=deleted");
+    assert!(is_revoked(node, "deleted", &deleted[0]));
+    sessions.assert_ended(node);
+    unaffected.next(WAIT).expect("another user's stream continues");
+
+    node.must("POST", &format!("/v3/auth/user?username=deleted&password={PASSWORD}"));
+    assert!(!is_accepted(node, &node.login("deleted", PASSWORD)), "no role is inherited");
+    node.must("POST", "/v3/auth/role?role=other&username=deleted");
+    // A client may send its revoked token with the new password.
+    let login =
+        node.send("POST", "/v1/auth/login?username=reset&password=second-secret", &reset[0]);
+    let renewed = login.json()["accessToken"].as_str().expect("a token").to_owned();
+    // The switch entry that holds the baselines cannot be overwritten.
+    node.must("PUT", "/v3/admin/ns/ops/switches?entry=batch&value=true");
+    for is_restarted in [false, true] {
+        if is_restarted {
+            node.server.kill();
+            node.server.start_again();
+        }
+        assert!(reset.iter().all(|token| is_revoked(node, "reset", token)));
+        assert!(deleted.iter().all(|token| is_revoked(node, "deleted", token)));
+        assert!(bystander.iter().chain([&renewed]).all(|token| is_accepted(node, token)));
+    }
+}
+
+pub fn a_lost_permission_ends_typed_streams(node: &Node) {
+    for (name, revocation) in [
+        ("one", "/v3/auth/role?role=one"),
+        ("two", "/v3/auth/permission?role=two&resource=dev:*:*&action=rw"),
+    ] {
+        let streams = typed_streams(node, &STREAMS[..3], &node.user(name, "dev:*:*", "rw"));
+        node.must("DELETE", revocation);
+        for mut stream in streams {
+            let status = stream.status(WAIT).expect("the stream ends");
+            assert!(status.starts_with("7 "), "PERMISSION_DENIED: {status}");
+        }
+    }
+}
+
+pub fn well_known_passwords_are_reported(node: &mut Node) {
+    const METRIC: &str = "nacre_known_passwords";
+    let status = |node: &Node| {
+        let mut command = std::process::Command::new(crate::server::binary());
+        let output =
+            command.args(["status", "--data"]).arg(node.server.home().join("data")).output();
+        let output = output.expect("run nacre status");
+        assert!(output.status.success(), "a warning leaves the exit code alone");
+        String::from_utf8_lossy(&output.stdout).contains("user nacos has a well-known password")
+    };
+    let console = |node: &Node, token: &str| {
+        node.send("GET", "/v3/console/nacre/me", token).json()["data"]["knownPasswords"].clone()
+    };
+    let user = node.user("plain", "dev:*:*", "r");
+    node.must("PUT", "/v3/auth/user?username=nacos&newPassword=nacos");
+    node.admin = node.login("nacos", "nacos");
+    until("the metric is set", || metric(node, METRIC) == 1.0);
+    assert!(status(node) && node.server.log_tail().contains("well-known password"));
+    assert_eq!((console(node, &node.admin), console(node, &user)), (json!(["nacos"]), json!([])));
+
+    node.must("PUT", &format!("/v3/auth/user?username=nacos&newPassword={PASSWORD}"));
+    node.admin = node.login("nacos", PASSWORD);
+    assert!(!status(node) && console(node, &node.admin) == json!([]));
+    until("the metric is cleared", || metric(node, METRIC) == 0.0);
+}

@@ -1,0 +1,61 @@
+//! Certificates made by `nacre tls`, and the settings that use them.
+
+use crate::server::{Directory, binary};
+use std::process::Command;
+
+/// The keys of the gRPC port begin with this.
+const GRPC: &str = "nacos.remote.server.rpc.tls";
+
+pub struct Certificates(Directory);
+
+impl Certificates {
+    /// Makes an authority, and certificates by it for `localhost` and a client.
+    pub fn make() -> Self {
+        let home = Directory::new("tls");
+        let made = Command::new(binary()).arg("tls").arg(home.path().join("made")).output();
+        let made = made.expect("run nacre tls");
+        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        Self(home)
+    }
+
+    /// The path of a file: `authority`, `server`, `server-key`, `client`, `client-key`.
+    pub fn path(&self, name: &str) -> String {
+        self.0.path().join("made").join(format!("{name}.pem")).display().to_string()
+    }
+
+    /// The server's arguments for TLS on the gRPC port.
+    pub fn grpc(&self) -> Vec<String> {
+        defined(&[
+            (format!("{GRPC}.enableTls"), "true".to_owned()),
+            (format!("{GRPC}.certChainFile"), self.path("server")),
+            (format!("{GRPC}.certPrivateKey"), self.path("server-key")),
+        ])
+    }
+
+    /// The same where clients must show a certificate.
+    pub fn mutual_grpc(&self) -> Vec<String> {
+        let more = defined(&[
+            (format!("{GRPC}.mutualAuthEnable"), "true".to_owned()),
+            (format!("{GRPC}.trustCollectionCertFile"), self.path("authority")),
+        ]);
+        [self.grpc(), more].concat()
+    }
+
+    /// The server's arguments for HTTPS.
+    pub fn http(&self) -> Vec<String> {
+        defined(&[
+            ("server.ssl.certificate".to_owned(), self.path("server")),
+            ("server.ssl.certificate-private-key".to_owned(), self.path("server-key")),
+        ])
+    }
+}
+
+fn defined(settings: &[(String, String)]) -> Vec<String> {
+    let arguments = settings.iter().map(|(key, value)| ["-D".to_owned(), format!("{key}={value}")]);
+    arguments.flatten().collect()
+}
+
+/// As [`crate::server::Server::start_with`] takes them.
+pub fn borrowed(arguments: &[String]) -> Vec<&str> {
+    arguments.iter().map(String::as_str).collect()
+}

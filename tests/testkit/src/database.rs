@@ -1,0 +1,426 @@
+//! A private database server in a directory of its own: started, killed and restarted by a test.
+//! Rows are read and written with the database's own command line, as another server would.
+
+use crate::server::{binary, free_port};
+use crate::wait::{LOOK_AGAIN, WAIT, until};
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::{MetadataExt, chown};
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// Who the server runs as if the tests run as root, which database servers refuse.
+const NOBODY: u32 = 65_534;
+
+/// A second address of each server, which its certificate does not name.
+pub const OTHER_ADDRESS: &str = "127.0.0.2";
+
+/// Where Debian keeps the commands of PostgreSQL, whatever its version.
+const POSTGRESQL: &str = "/usr/lib/postgresql";
+
+/// Names a folder with the programs of a MySQL server, which then takes the place of MariaDB.
+const MYSQL: &str = "NACRE_MYSQL";
+
+/// Its second protocol has one port for all servers, and its first start writes much: nothing here
+/// must outlive the machine. A test gives it a certificate when it is to have one.
+const OF_MYSQL: [&str; 5] = [
+    "--auto-generate-certs=OFF",
+    "--loose-mysqlx=OFF",
+    "--skip-log-bin",
+    "--innodb-flush-method=nosync",
+    "--innodb-doublewrite=OFF",
+];
+
+fn is_mysql() -> bool {
+    std::env::var_os(MYSQL).is_some()
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    MariaDb,
+    PostgreSql,
+}
+
+/// A running server; killed when dropped.
+pub struct Engine {
+    kind: Kind,
+    home: PathBuf,
+    port: u16,
+    child: Option<Child>,
+    /// Further arguments of the server.
+    more: Vec<String>,
+}
+
+impl Engine {
+    /// Starts a server with an empty database `nacos`. `None`: it is not installed, which is said,
+    /// and is a failure in CI.
+    pub fn start(kind: Kind) -> Option<Self> {
+        let needed: &[&str] = match kind {
+            Kind::MariaDb if is_mysql() => &["mysqld", "mysql"],
+            Kind::MariaDb => &["mariadbd", "mariadb-install-db", "mariadb"],
+            Kind::PostgreSql => &["postgres", "initdb", "psql"],
+        };
+        if let Some(missing) = needed.iter().find(|name| find(name).is_none()) {
+            crate::skip::skipped(&format!("no {missing}"));
+            return None;
+        }
+        static NEXT: AtomicU32 = AtomicU32::new(0);
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        // Below the system's temporary folder: others than root may not reach the build's.
+        let name = format!("nacre-database-{}-{number}", std::process::id());
+        let home = std::env::temp_dir().join(name);
+        fs::create_dir(&home).expect("make the server's directory");
+        if is_root() {
+            chown(&home, Some(NOBODY), Some(NOBODY)).expect("give it to the server");
+        }
+        let mut engine = Self { kind, home, port: free_port(), child: None, more: Vec::new() };
+        engine.make_files();
+        engine.start_again();
+        engine.make_database();
+        Some(engine)
+    }
+
+    fn make_files(&self) {
+        let data = self.home.join("data").display().to_string();
+        let output = match self.kind {
+            Kind::MariaDb if is_mysql() => {
+                let data = format!("--datadir={data}");
+                let first = ["--no-defaults", "--initialize-insecure", &data];
+                self.run("mysqld", &[&first[..], &OF_MYSQL].concat())
+            }
+            Kind::MariaDb => self.run(
+                "mariadb-install-db",
+                &[
+                    "--no-defaults",
+                    &format!("--datadir={data}"),
+                    // A server that starts removes what others keep in a shared one.
+                    &format!("--tmpdir={}", self.home.display()),
+                    "--auth-root-authentication-method=normal",
+                    "--skip-test-db",
+                ],
+            ),
+            Kind::PostgreSql => self.run(
+                "initdb",
+                &[
+                    "-D",
+                    &data,
+                    "-U",
+                    "postgres",
+                    "-E",
+                    "UTF8",
+                    "--locale=C",
+                    "--auth-host=md5",
+                    "-N",
+                ],
+            ),
+        };
+        assert!(output.status.success(), "{output:?}");
+        if self.kind == Kind::PostgreSql {
+            let rules = fs::File::options().append(true).open(self.home.join("data/pg_hba.conf"));
+            let mut rules = rules.expect("open its rules for logins");
+            writeln!(rules, "host all all {OTHER_ADDRESS}/32 md5").expect("add a rule");
+        }
+    }
+
+    /// Starts the server on its files and port, and waits until it answers.
+    pub fn start_again(&mut self) {
+        let (data, port) = (self.home.join("data").display().to_string(), self.port.to_string());
+        let home = self.home.display().to_string();
+        let (program, arguments) = match self.kind {
+            Kind::MariaDb => (
+                if is_mysql() { "mysqld" } else { "mariadbd" },
+                vec![
+                    "--no-defaults".to_owned(),
+                    format!("--datadir={data}"),
+                    format!("--socket={home}/socket"),
+                    format!("--tmpdir={home}"),
+                    format!("--port={port}"),
+                    format!("--bind-address=127.0.0.1,{OTHER_ADDRESS}"),
+                    "--innodb-buffer-pool-size=16M".to_owned(),
+                    // What was committed survives the end of the process, not of the machine.
+                    "--innodb-flush-log-at-trx-commit=2".to_owned(),
+                ],
+            ),
+            Kind::PostgreSql => {
+                let addresses = format!("listen_addresses=127.0.0.1,{OTHER_ADDRESS}");
+                let set = [&*addresses, "fsync=off"];
+                let socket = format!("unix_socket_directories={home}");
+                let mut arguments = vec!["-D".to_owned(), data, "-p".to_owned(), port];
+                for setting in set.into_iter().chain([&*socket]) {
+                    arguments.extend(["-c".to_owned(), setting.to_owned()]);
+                }
+                ("postgres", arguments)
+            }
+        };
+        let of_kind: &[&str] =
+            if self.kind == Kind::MariaDb && is_mysql() { &OF_MYSQL } else { &[] };
+        until("the database answers", || {
+            let ended = |child: &mut Child| child.try_wait().expect("look at it").is_some();
+            // PostgreSQL refuses while processes of the one that was killed are still there.
+            if self.child.as_mut().is_none_or(ended) {
+                let path = self.home.join("log");
+                let log = fs::File::options().create(true).append(true).open(path);
+                let log = log.expect("open its log");
+                let mut command = self.command(program);
+                command.args(&arguments).args(of_kind).args(&self.more).stdin(Stdio::null());
+                command.stdout(log.try_clone().expect("share the log")).stderr(log);
+                self.child = Some(command.spawn().expect("start the database"));
+            }
+            self.try_sql("SELECT 1").is_ok()
+        });
+    }
+
+    /// Starts the server again with a certificate for 127.0.0.1. Returns the file of its authority.
+    pub fn encrypt(&mut self) -> String {
+        let made = self.home.join("certificates");
+        let output = Command::new(binary()).arg("tls").arg(&made).output();
+        assert!(output.expect("run nacre tls").status.success());
+        if is_root() {
+            // Whoever reads the key must own it.
+            for file in [&made, &made.join("server.pem"), &made.join("server-key.pem")] {
+                chown(file, Some(NOBODY), Some(NOBODY)).expect("give it to the server");
+            }
+        }
+        let path = |name: &str| made.join(name).display().to_string();
+        let (certificate, key) = (path("server.pem"), path("server-key.pem"));
+        self.more = match self.kind {
+            Kind::MariaDb => vec![format!("--ssl-cert={certificate}"), format!("--ssl-key={key}")],
+            Kind::PostgreSql => {
+                let files = [format!("ssl_cert_file={certificate}"), format!("ssl_key_file={key}")];
+                let set = ["ssl=on".to_owned()].into_iter().chain(files);
+                set.flat_map(|setting| ["-c".to_owned(), setting]).collect()
+            }
+        };
+        self.kill();
+        self.start_again();
+        path("authority.pem")
+    }
+
+    fn make_database(&self) {
+        let statements: &[&str] = match self.kind {
+            Kind::MariaDb => &[
+                "CREATE DATABASE nacos",
+                "CREATE USER 'nacos'@'%' IDENTIFIED BY 'secret'",
+                "GRANT ALL ON nacos.* TO 'nacos'@'%'",
+            ],
+            Kind::PostgreSql => {
+                &["CREATE USER nacos PASSWORD 'secret'", "CREATE DATABASE nacos OWNER nacos"]
+            }
+        };
+        for statement in statements {
+            self.try_sql(statement).expect("make the database");
+        }
+    }
+
+    /// Creates Nacos' tables with the file that users run.
+    pub fn make_tables(&self) {
+        self.run_file("");
+    }
+
+    /// Runs a file for this kind of database that users run; `""` is the one with all tables.
+    pub fn run_file(&self, version: &str) {
+        let folder = crate::paths::repository().join("src/sql/schema");
+        let file = folder.join(format!("{}{version}.sql", self.platform()));
+        self.sql(&fs::read_to_string(file).expect("read the schema"));
+    }
+
+    /// SIGKILL: no orderly stop.
+    pub fn kill(&mut self) {
+        let Some(mut child) = self.child.take() else { return };
+        child.kill().expect("kill the database");
+        child.wait().expect("reap the database");
+    }
+
+    /// Runs statements on the tables, as another server's user. Returns the rows; columns are
+    /// separated by tabs.
+    pub fn sql(&self, statements: &str) -> Vec<String> {
+        self.statements("nacos", statements).unwrap_or_else(|why| panic!("{statements}: {why}"))
+    }
+
+    /// The same as the database's administrator, outside the tables.
+    pub fn try_sql(&self, statements: &str) -> Result<Vec<String>, String> {
+        self.statements("", statements)
+    }
+
+    /// Runs statements in a session that stays open, with its locks, until the result is dropped.
+    pub fn hold(&self, statements: &str) -> OpenSession {
+        let mut session = OpenSession(self.client("nacos").spawn().expect("run the command line"));
+        let input = session.0.stdin.as_mut().expect("its input");
+        writeln!(input, "{statements}; SELECT 'held';").expect("send the statements");
+        let output = BufReader::new(session.0.stdout.as_mut().expect("its output"));
+        assert!(output.lines().map_while(Result::ok).any(|line| line == "held"), "{statements}");
+        session
+    }
+
+    /// All tables with their rows, as statements that [`Engine::sql`] restores them with.
+    pub fn dump(&self) -> String {
+        let (home, port) = (self.home.display().to_string(), self.port.to_string());
+        let output = match self.kind {
+            Kind::MariaDb => {
+                let socket = format!("--socket={home}/socket");
+                let arguments = ["--no-defaults", &socket, "-uroot", "--skip-comments", "nacos"];
+                self.run(if is_mysql() { "mysqldump" } else { "mariadb-dump" }, &arguments)
+            }
+            Kind::PostgreSql => {
+                self.run("pg_dump", &["-h", &home, "-p", &port, "-U", "nacos", "-c", "--if-exists"])
+            }
+        };
+        assert!(output.status.success(), "{output:?}");
+        // These lines of pg_dump have a random key.
+        let is_stable =
+            |line: &&str| !line.starts_with("\\restrict") && !line.starts_with("\\unrestrict");
+        String::from_utf8_lossy(&output.stdout).split_inclusive('\n').filter(is_stable).collect()
+    }
+
+    fn client(&self, database: &str) -> Command {
+        let home = self.home.display().to_string();
+        let socket = format!("--socket={home}/socket");
+        let port = self.port.to_string();
+        let (program, arguments) = match self.kind {
+            Kind::MariaDb => {
+                let fixed = [
+                    "--no-defaults",
+                    &socket,
+                    "-uroot",
+                    "-N",
+                    "-B",
+                    "--unbuffered",
+                    "--default-character-set=utf8mb4",
+                ];
+                (
+                    if is_mysql() { "mysql" } else { "mariadb" },
+                    [&fixed[..], if database.is_empty() { &[] } else { &["nacos"] }].concat(),
+                )
+            }
+            Kind::PostgreSql => {
+                let user = if database.is_empty() { "postgres" } else { "nacos" };
+                let fixed = ["-X", "-q", "-A", "-t", "-F", "\t", "-v", "ON_ERROR_STOP=1"];
+                let place = ["-h", &home, "-p", &port, "-U", user, user];
+                ("psql", [&fixed[..], &place].concat())
+            }
+        };
+        let mut command = self.command(program);
+        command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+
+    fn statements(&self, database: &str, statements: &str) -> Result<Vec<String>, String> {
+        let mut child = self.client(database).spawn().expect("run the command line");
+        let mut input = child.stdin.take().expect("its input");
+        // It may end before it has read everything.
+        let _ = input.write_all(statements.as_bytes());
+        drop(input);
+        let output = child.wait_with_output().expect("its output");
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).into_owned());
+        }
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        Ok(text.lines().map(str::to_owned).collect())
+    }
+
+    fn platform(&self) -> &'static str {
+        match self.kind {
+            Kind::MariaDb => "mysql",
+            Kind::PostgreSql => "postgresql",
+        }
+    }
+
+    /// The setting for its URL, with these parameters.
+    pub fn url(&self, parameters: &str) -> String {
+        let place = format!("{}://127.0.0.1:{}/nacos", self.platform(), self.port);
+        format!("db.url.0=jdbc:{place}?{parameters}")
+    }
+
+    /// The parameter of the URL for a `socketTimeout`.
+    pub fn socket_timeout(&self, seconds: u32) -> String {
+        format!(
+            "socketTimeout={}",
+            if self.kind == Kind::MariaDb { seconds * 1_000 } else { seconds }
+        )
+    }
+
+    /// The settings that make a node use this database.
+    pub fn settings(&self) -> Vec<String> {
+        let settings = [
+            format!("spring.sql.init.platform={}", self.platform()),
+            self.url("connectTimeout=1000"),
+            "db.user.0=nacos".to_owned(),
+            "db.password.0=secret".to_owned(),
+        ];
+        settings.into_iter().flat_map(|setting| ["-D".to_owned(), setting]).collect()
+    }
+
+    pub fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(find(program).expect("looked for before"));
+        command.current_dir(&self.home).env("HOME", &self.home);
+        if is_root() {
+            command.uid(NOBODY).gid(NOBODY);
+        }
+        command
+    }
+
+    fn run(&self, program: &str, arguments: &[&str]) -> Output {
+        self.command(program).args(arguments).output().expect("run a command of the database")
+    }
+}
+
+/// A client's session; its transaction is rolled back when this is dropped.
+pub struct OpenSession(Child);
+
+impl Drop for OpenSession {
+    fn drop(&mut self) {
+        // Closes its input first.
+        let _ = self.0.wait();
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let log = fs::read_to_string(self.home.join("log")).unwrap_or_default();
+            let skip = log.lines().count().saturating_sub(20);
+            let tail: Vec<&str> = log.lines().skip(skip).collect();
+            eprintln!("--- database log ---\n{}", tail.join("\n"));
+        }
+        if let Some(child) = &mut self.child {
+            // PostgreSQL ends its other processes on SIGQUIT.
+            let pid = child.id().to_string();
+            let _ = Command::new("kill").args(["-QUIT", &pid]).status();
+            let deadline = std::time::Instant::now() + WAIT;
+            while matches!(child.try_wait(), Ok(None)) && std::time::Instant::now() < deadline {
+                if self.kind == Kind::MariaDb {
+                    let _ = child.kill();
+                }
+                std::thread::sleep(LOOK_AGAIN);
+            }
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+        let _ = fs::remove_dir_all(&self.home);
+    }
+}
+
+fn is_root() -> bool {
+    fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0)
+}
+
+/// The path of a command.
+fn find(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut folders: Vec<PathBuf> = std::env::var_os(MYSQL).into_iter().map(Into::into).collect();
+    folders.extend(std::env::split_paths(&path));
+    folders.extend(["/usr/sbin", "/usr/bin"].map(PathBuf::from));
+    let versions = fs::read_dir(POSTGRESQL).into_iter().flatten().flatten();
+    folders.extend(versions.map(|version| version.path().join("bin")));
+    folders.into_iter().map(|folder| folder.join(program)).find(|path| path.is_file())
+}

@@ -1,0 +1,145 @@
+//! A mock HTTP/1.1 server on loopback.
+
+use super::{HEADERS_MAX, header, header_map, read_body, read_head};
+use crate::wait::{WAIT, until};
+use http::{HeaderMap, StatusCode};
+use std::cell::Cell;
+use std::io::{BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+/// A request that awaits its response.
+pub struct MockRequest {
+    pub method: String,
+    /// The path and the query.
+    pub target: String,
+    pub body: Vec<u8>,
+    /// The connection, for streamed or malformed responses.
+    pub stream: TcpStream,
+    headers: HeaderMap,
+    keep_alive: Cell<bool>,
+}
+
+impl MockRequest {
+    /// Waits for a connection and reads its first request. For tests that respond step by step.
+    pub fn accept(listener: &TcpListener) -> Self {
+        listener.set_nonblocking(true).expect("set nonblocking");
+        let mut accepted = None;
+        until("a client connects to the mock server", || {
+            accepted = listener.accept().ok();
+            accepted.is_some()
+        });
+        let (stream, _) = accepted.expect("a connection");
+        stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
+        Self::read(&mut BufReader::new(stream)).expect("an HTTP/1.1 request")
+    }
+
+    fn read(reader: &mut BufReader<TcpStream>) -> Option<Self> {
+        let head = read_head(reader)?;
+        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut parsed = httparse::Request::new(&mut headers);
+        parsed.parse(&head).ok().filter(|_| parsed.version == Some(1))?;
+        let headers = header_map(parsed.headers);
+        Some(Self {
+            method: parsed.method?.to_owned(),
+            target: parsed.path?.to_owned(),
+            body: read_body(reader, &headers)?,
+            stream: reader.get_ref().try_clone().expect("clone the socket"),
+            headers,
+            keep_alive: Cell::new(false),
+        })
+    }
+
+    /// The first value of a header.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        header(&self.headers, name)
+    }
+
+    pub fn respond(&self, status: u16, body: &str) {
+        self.respond_with(status, &[], body);
+    }
+
+    /// Ignores write errors, because a client may close early when it rejects a response.
+    pub fn respond_with(&self, status: u16, headers: &[(&str, &str)], body: &str) {
+        let status = StatusCode::from_u16(status).expect("a status code");
+        let mut head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n", body.len());
+        head.extend(headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")));
+        let _ = (&self.stream).write_all(format!("{head}\r\n{body}").as_bytes());
+        let closes = self.header("connection") == Some("close") || headers.contains(&CLOSE);
+        self.keep_alive.set(!closes);
+    }
+}
+
+/// The response header that closes the connection.
+pub const CLOSE: (&str, &str) = ("connection", "close");
+
+/// A server that runs until the test process exits.
+pub struct MockServer {
+    port: u16,
+    connections: Arc<AtomicUsize>,
+}
+
+impl MockServer {
+    /// `handler` gets one request at a time. If it does not respond, the connection closes unless
+    /// the handler keeps a clone of the stream.
+    pub fn start(handler: impl FnMut(&MockRequest) + Send + 'static) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let port = listener.local_addr().expect("its address").port();
+        let (handler, connections) = (Arc::new(Mutex::new(handler)), Arc::new(AtomicUsize::new(0)));
+        let server = Self { port, connections: connections.clone() };
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                connections.fetch_add(1, SeqCst);
+                let handler = handler.clone();
+                thread::spawn(move || serve(stream, &handler));
+            }
+        });
+        server
+    }
+
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// The number of connections accepted so far.
+    pub fn connections(&self) -> usize {
+        self.connections.load(SeqCst)
+    }
+}
+
+fn serve(stream: TcpStream, handler: &Mutex<impl FnMut(&MockRequest)>) {
+    let mut reader = BufReader::new(stream);
+    while let Some(request) = MockRequest::read(&mut reader) {
+        handler.lock().expect("the handler has not panicked")(&request);
+        if !request.keep_alive.get() {
+            return;
+        }
+    }
+}
+
+/// A [`MockServer`] that responds to every request with the same status.
+pub struct StatusServer {
+    server: MockServer,
+    status: Arc<AtomicU16>,
+}
+
+impl StatusServer {
+    pub fn start(status: u16) -> Self {
+        let status = Arc::new(AtomicU16::new(status));
+        let current = status.clone();
+        let server = MockServer::start(move |request| {
+            request.respond_with(current.load(SeqCst), &[CLOSE], "")
+        });
+        Self { server, status }
+    }
+
+    pub fn port(&self) -> u16 {
+        self.server.port()
+    }
+
+    pub fn set_status(&self, status: u16) {
+        self.status.store(status, SeqCst);
+    }
+}

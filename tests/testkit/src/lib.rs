@@ -1,0 +1,22 @@
+//! Processes, clients and mock servers for tests of the server binary.
+//! See `tests/testkit/README.md`.
+
+// Tests may read the clock, start threads and take locks; code on a core may not.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
+
+pub mod agent;
+pub mod auth_checks;
+pub mod certificates;
+pub mod database;
+pub mod grpc_server;
+pub mod http;
+pub mod http2_peer;
+pub mod nodes;
+pub mod paths;
+pub mod port;
+pub mod prepared;
+pub mod random;
+pub mod server;
+pub mod skip;
+pub mod testbed;
+pub mod wait;

@@ -1,0 +1,134 @@
+//! The nodes of one test's cluster.
+
+use crate::http::{get_text, request};
+use crate::server::{Directory, Server, binary, free_port};
+use nacre_client::{Client, Profile};
+use std::fs;
+use std::path::PathBuf;
+
+pub use crate::wait::WAIT;
+
+pub struct Nodes {
+    pub nodes: Vec<Server>,
+    /// Holds the secret.
+    home: Directory,
+    /// Further settings of all nodes.
+    settings: Vec<String>,
+    /// What new nodes run.
+    binary: PathBuf,
+}
+
+impl Nodes {
+    /// Starts a new cluster, and waits until each node serves.
+    pub fn start(count: usize) -> Self {
+        let mut nodes = Self::begin(count);
+        nodes.nodes.iter_mut().for_each(Server::wait);
+        nodes
+    }
+
+    /// The same with further settings, as `key=value`.
+    pub fn start_with(count: usize, settings: &[&str]) -> Self {
+        let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
+        let mut nodes = Self::begin_with(count, settings);
+        nodes.nodes.iter_mut().for_each(Server::wait);
+        nodes
+    }
+
+    /// The same with another version of the server.
+    pub fn start_as(binary: PathBuf, count: usize) -> Self {
+        let mut nodes = Self::begin_all(binary, count, Vec::new());
+        nodes.nodes.iter_mut().for_each(Server::wait);
+        nodes
+    }
+
+    /// The same without waiting.
+    pub fn begin(count: usize) -> Self {
+        Self::begin_with(count, Vec::new())
+    }
+
+    pub fn begin_with(count: usize, settings: Vec<String>) -> Self {
+        Self::begin_all(binary(), count, settings)
+    }
+
+    fn begin_all(binary: PathBuf, count: usize, settings: Vec<String>) -> Self {
+        let home = Directory::new("cluster");
+        write_secret(&home, "a secret that all of them know");
+        let ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
+        let mut all = Self { nodes: Vec::new(), home, settings, binary };
+        all.nodes = ports.iter().map(|port| all.begin_on(*port, &ports)).collect();
+        all
+    }
+
+    /// Starts a new cluster whose members are listed by an address server at this port, which gets
+    /// their list first.
+    pub fn listed(count: usize, at: u16, list: impl FnOnce(String)) -> Self {
+        let home = Directory::new("cluster");
+        write_secret(&home, "a secret that all of them know");
+        let ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
+        list(ports.iter().map(|port| format!("127.0.0.1:{port}\n")).collect());
+        let secret = format!("nacre.cluster.secret.file={}", home.path().join("secret").display());
+        let at = format!("address.server.port={at}");
+        let settings = [
+            "nacos.core.member.lookup.type=address-server",
+            "address.server.domain=127.0.0.1",
+            "nacos.core.address-server.retry=1",
+            &at,
+            &secret,
+        ];
+        let arguments: Vec<&str> = settings.iter().flat_map(|setting| ["-D", *setting]).collect();
+        let mut nodes: Vec<Server> =
+            ports.iter().map(|port| Server::begin_on(*port, &arguments)).collect();
+        nodes.iter_mut().for_each(Server::wait);
+        Self { nodes, home, settings: Vec::new(), binary: binary() }
+    }
+
+    /// Starts one more node without waiting. Returns its number.
+    pub fn begin_another(&mut self) -> usize {
+        let port = free_port();
+        let mut ports: Vec<u16> = self.nodes.iter().map(Server::http_port).collect();
+        ports.push(port);
+        self.nodes.push(self.begin_on(port, &ports));
+        self.nodes.len() - 1
+    }
+
+    fn begin_on(&self, port: u16, members: &[u16]) -> Server {
+        let members: Vec<String> = members.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        let members = format!("nacos.member.list={}", members.join(","));
+        let secret = self.home.path().join("secret");
+        let secret = format!("nacre.cluster.secret.file={}", secret.display());
+        let settings = [&members, &secret].into_iter().chain(&self.settings);
+        let arguments: Vec<&str> = settings.flat_map(|setting| ["-D", setting]).collect();
+        Server::begin_as(self.binary.clone(), port, &arguments)
+    }
+
+    /// Changes the file with the secret.
+    pub fn set_secret(&self, text: &str) {
+        write_secret(&self.home, text);
+    }
+
+    /// A naming client after its setup.
+    pub fn client(&self, node: usize) -> Client {
+        let address = self.nodes[node].grpc_address();
+        let mut client = Client::connect(address, Profile::default()).expect("connect");
+        client.set_call_timeout(WAIT);
+        client
+    }
+
+    /// Publishes a config; returns whether that was acknowledged.
+    pub fn publish(&self, node: usize, data_id: &str, content: &str) -> bool {
+        let target = format!("/nacos/v1/cs/configs?dataId={data_id}&group=g&content={content}");
+        let response = request(&self.nodes[node], "POST", &target).try_send();
+        response.is_ok_and(|response| response.status == 200 && response.body == b"true")
+    }
+
+    pub fn content(&self, node: usize, data_id: &str) -> Option<String> {
+        let path = format!("/nacos/v1/cs/configs?dataId={data_id}&group=g");
+        get_text(&self.nodes[node], &path)
+    }
+}
+
+fn write_secret(home: &Directory, text: &str) {
+    let (draft, file) = (home.path().join("draft"), home.path().join("secret"));
+    fs::write(&draft, format!("{text}\n")).expect("write the secret");
+    fs::rename(draft, file).expect("show the secret");
+}

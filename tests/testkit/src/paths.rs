@@ -1,0 +1,24 @@
+//! Locations in the repository and in Cargo's target directory.
+//!
+//! Cargo sets `CARGO_BIN_EXE_nacre` and `CARGO_TARGET_TMPDIR` only for test targets, so this
+//! library derives both from the path of the test executable.
+
+use std::path::{Path, PathBuf};
+
+/// The root of the repository.
+pub fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the repository root")
+}
+
+/// The output directory of the build profile, such as `target/debug`.
+pub fn profile() -> PathBuf {
+    let executable = std::env::current_exe().expect("the path of the test executable");
+    executable.ancestors().nth(2).expect("an executable in <profile>/deps").to_owned()
+}
+
+/// The directory for temporary files, such as `target/tmp`.
+pub fn temporary() -> PathBuf {
+    let directory = profile().with_file_name("tmp");
+    std::fs::create_dir_all(&directory).expect("create the temporary directory");
+    directory
+}

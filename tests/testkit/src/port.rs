@@ -1,0 +1,60 @@
+//! A loopback port that a test opens and closes; no other process can take it meanwhile.
+
+use rustix::fd::OwnedFd;
+use rustix::net::{AddressFamily, SocketFlags, SocketType};
+use rustix::net::{bind, getsockname, listen, socket_with, sockopt};
+
+use std::net::{SocketAddr, TcpListener};
+
+/// While the port is closed, a bound socket that does not listen holds it: connections are refused.
+pub struct Port {
+    _held: OwnedFd,
+    address: SocketAddr,
+    listener: Option<TcpListener>,
+}
+
+impl Port {
+    /// A closed port.
+    pub fn closed() -> Self {
+        let held = shared_socket();
+        bind(&held, &SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
+        let address = getsockname(&held).expect("its address");
+        let address = SocketAddr::try_from(address).expect("an address of IPv4");
+        Self { _held: held, address, listener: None }
+    }
+
+    /// An open port.
+    pub fn open() -> Self {
+        let mut port = Self::closed();
+        port.set_open(true);
+        port
+    }
+
+    pub fn number(&self) -> u16 {
+        self.address.port()
+    }
+
+    /// The listener, while the port is open. It stays open until this copy is dropped, too.
+    pub fn listener(&self) -> Option<TcpListener> {
+        self.listener.as_ref().map(|listener| listener.try_clone().expect("a descriptor"))
+    }
+
+    pub fn set_open(&mut self, open: bool) {
+        self.listener = open.then(|| {
+            let listener = shared_socket();
+            bind(&listener, &self.address).expect("the port is ours");
+            listen(&listener, 1_024).expect("listen");
+            TcpListener::from(listener)
+        });
+    }
+}
+
+fn shared_socket() -> OwnedFd {
+    // CLOEXEC: a server that another test starts meanwhile would inherit the socket, and the port
+    // would stay open.
+    let (family, kind) = (AddressFamily::INET, SocketType::STREAM);
+    let socket = socket_with(family, kind, SocketFlags::CLOEXEC, None).expect("a socket");
+    sockopt::set_socket_reuseaddr(&socket, true).expect("share the address");
+    sockopt::set_socket_reuseport(&socket, true).expect("share the port");
+    socket
+}

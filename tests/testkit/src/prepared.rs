@@ -1,0 +1,51 @@
+//! What `prepare` has fetched: public tools, and judges of SDKs.
+
+use crate::paths::repository;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+/// Limit of a tool in seconds, for `timeout`: each needs a few, a journey of the browser a minute,
+/// and minutes on a busy machine. Only one that hangs gets there.
+pub const TOOL_SECONDS_MAX: &str = "600";
+
+/// Whether `tool` can run here; builds it if necessary. If something is not installed, prints that
+/// the test is skipped; in CI that is a failure.
+pub fn is_here(tool: &str) -> bool {
+    prepare("tools", tool)
+}
+
+/// The same for the judge of an SDK.
+pub fn has_sdk(sdk: &str) -> bool {
+    prepare("sdk", sdk)
+}
+
+fn prepare(folder: &str, name: &str) -> bool {
+    let script = repository().join(format!("tests/{folder}/prepare"));
+    let output = Command::new(script).arg(name).stderr(Stdio::piped()).output();
+    let output = output.expect("run prepare");
+    let said = String::from_utf8_lossy(&output.stdout);
+    match output.status.code() {
+        Some(0) => true,
+        Some(3) => {
+            crate::skip::skipped(said.trim_start_matches("skipped: "));
+            false
+        }
+        _ => panic!("prepare {name}: {said}{}", String::from_utf8_lossy(&output.stderr)),
+    }
+}
+
+/// Runs a tool to its end; returns whether it succeeded, and its output.
+pub fn run(tool: &str, arguments: &[&str]) -> (bool, String) {
+    let ours = repository().join("target/tools").join(tool);
+    let program = if ours.exists() { ours } else { PathBuf::from(tool) };
+    let output = Command::new("timeout")
+        .arg(TOOL_SECONDS_MAX)
+        .arg(program)
+        .args(arguments)
+        .stdin(Stdio::null())
+        .output()
+        .expect("run the tool");
+    let mut said = String::from_utf8_lossy(&output.stdout).into_owned();
+    said.push_str(&String::from_utf8_lossy(&output.stderr));
+    (output.status.success(), said)
+}

@@ -1,0 +1,361 @@
+//! The real server as a separate process on free loopback ports, with its own data directory. Tests
+//! start, kill and restart it.
+//!
+//! Its output goes to the file `log` in its directory; the end of it is printed when a test fails.
+
+use crate::http::get_text;
+use crate::paths;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
+use std::fs::{self, File};
+
+use std::net::{SocketAddr, TcpStream};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{self as unix, UnixListener};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+/// Offset of the gRPC port from the HTTP port, as on every Nacos server.
+const GRPC_PORT_OFFSET: u16 = 1000;
+/// Ports for servers lie below the kernel's usual range for outgoing connections: a client that
+/// reconnects to a port in that range while no server listens may connect to itself.
+const PORT_FIRST: u16 = 12_000;
+const PORT_LAST: u16 = 31_000;
+/// HTTP ports of one process. Every second one, since a node's port for other nodes follows its
+/// gRPC port.
+const PORTS: u16 = GRPC_PORT_OFFSET / 2;
+/// Bound on a start or a stop. It only ends a test that would hang.
+const START_TIMEOUT: Duration = Duration::from_secs(90);
+/// Polling interval while the server starts or stops.
+const LOOK_AGAIN: Duration = Duration::from_millis(5);
+
+/// Among the environment variables of a server: its `RLIMIT_DATA` in bytes.
+pub const DATA_LIMIT: &str = "TEST_RLIMIT_DATA";
+
+static NEXT_PORT: AtomicU16 = AtomicU16::new(0);
+static NEXT_DIRECTORY: AtomicU32 = AtomicU32::new(0);
+
+/// A server process; killed when dropped.
+pub struct Server {
+    child: Child,
+    http_port: u16,
+    home: Directory,
+    arguments: Vec<String>,
+    environment: Vec<(String, String)>,
+    /// What is started.
+    binary: PathBuf,
+}
+
+impl Server {
+    /// Starts the server and returns once it serves.
+    pub fn start() -> Self {
+        Self::start_with(&[])
+    }
+
+    /// The same with further arguments, as `&["-D", "key=value"]`; restarts use them too.
+    pub fn start_with(arguments: &[&str]) -> Self {
+        Self::start_in(Directory::new("server"), arguments, &[])
+    }
+
+    /// The same in an existing directory, with further environment variables.
+    pub fn start_in(home: Directory, arguments: &[&str], environment: &[(&str, &str)]) -> Self {
+        let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
+        let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        let environment: Vec<_> = environment.iter().map(owned).collect();
+        let (http_port, binary) = (free_port(), binary());
+        let child = spawn(&binary, http_port, &home, &arguments, &environment);
+        let mut server = Self { child, http_port, home, arguments, environment, binary };
+        server.wait();
+        server
+    }
+
+    /// Starts the server on a given port, in a new directory, without waiting until it serves.
+    pub fn begin_on(http_port: u16, arguments: &[&str]) -> Self {
+        Self::begin_as(binary(), http_port, arguments)
+    }
+
+    /// The same with another version of the server.
+    pub fn begin_as(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
+        let (home, environment) = (Directory::new("server"), Vec::new());
+        let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
+        let child = spawn(&binary, http_port, &home, &arguments, &environment);
+        Self { child, http_port, home, arguments, environment, binary }
+    }
+
+    /// The next start is without this setting.
+    pub fn leave_out(&mut self, key: &str) {
+        let at = self.arguments.iter().position(|of| of.starts_with(key)).expect("a setting");
+        self.arguments.drain(at - 1..=at);
+    }
+
+    /// The next start is of this version.
+    pub fn replace_by(&mut self, binary: PathBuf) {
+        self.binary = binary;
+    }
+
+    /// Waits until it serves.
+    pub fn wait(&mut self) {
+        if let Err(reason) = self.wait_until_serving() {
+            panic!("{reason}\n{}", self.log_tail());
+        }
+    }
+
+    /// SIGKILL: no orderly stop, no flush.
+    pub fn kill(&mut self) {
+        self.child.kill().expect("kill the server");
+        self.child.wait().expect("reap the server");
+    }
+
+    /// Starts it again on the same ports and data after [`Server::kill`].
+    pub fn start_again(&mut self) {
+        self.begin_again();
+        self.wait();
+    }
+
+    /// Adds arguments for the next starts.
+    pub fn add_arguments(&mut self, more: &[&str]) {
+        self.arguments.extend(more.iter().map(|text| (*text).to_owned()));
+    }
+
+    /// Starts it again without waiting until it serves.
+    pub fn begin_again(&mut self) {
+        let (home, arguments) = (&self.home, &self.arguments);
+        self.child = spawn(&self.binary, self.http_port, home, arguments, &self.environment);
+    }
+
+    /// Sends SIGTERM, which begins the orderly stop, and does not wait for the end.
+    pub fn ask_to_stop(&self) {
+        let pid = self.child.id().to_string();
+        let sent = Command::new("kill").args(["-TERM", &pid]).status().expect("run kill");
+        assert!(sent.success(), "the server is there to be stopped");
+    }
+
+    /// Its exit status after at most `timeout`; `None` if it still runs.
+    pub fn wait_ended(&mut self, timeout: Duration) -> Option<ExitStatus> {
+        let deadline = Instant::now() + timeout;
+        loop {
+            let ended = self.child.try_wait().expect("look at the server");
+            if ended.is_some() || Instant::now() >= deadline {
+                return ended;
+            }
+            std::thread::sleep(LOOK_AGAIN);
+        }
+    }
+
+    /// Sends SIGTERM and returns the exit status.
+    pub fn terminate(&mut self) -> ExitStatus {
+        self.ask_to_stop();
+        self.wait_ended(START_TIMEOUT).expect("the server ends after SIGTERM")
+    }
+
+    /// The process id, for signals and `/proc`.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Resident memory in bytes.
+    pub fn rss_bytes(&self) -> u64 {
+        self.memory("VmRSS:")
+    }
+
+    /// Resident memory without the pages of the binary, which a background task may load at any
+    /// time.
+    pub fn anonymous_bytes(&self) -> u64 {
+        self.memory("RssAnon:")
+    }
+
+    /// The most that was resident since the start, in bytes.
+    pub fn peak_bytes(&self) -> u64 {
+        self.memory("VmHWM:")
+    }
+
+    fn memory(&self, what: &str) -> u64 {
+        let path = format!("/proc/{}/status", self.pid());
+        let status = fs::read_to_string(path).expect("the server's status");
+        let line = status.lines().find(|line| line.starts_with(what)).expect(what);
+        let kib = line.split_whitespace().nth(1).and_then(|text| text.parse::<u64>().ok());
+        kib.expect("a number of KiB") * 1_024
+    }
+
+    /// Its directory, which contains `data` and `log`.
+    pub fn home(&self) -> &PathBuf {
+        self.home.path()
+    }
+
+    /// The HTTP port on 127.0.0.1.
+    pub fn http_port(&self) -> u16 {
+        self.http_port
+    }
+
+    /// The address for SDKs: `127.0.0.1:` and the HTTP port.
+    pub fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.http_port)
+    }
+
+    /// The gRPC address.
+    pub fn grpc_address(&self) -> SocketAddr {
+        SocketAddr::from(([127, 0, 0, 1], self.http_port + GRPC_PORT_OFFSET))
+    }
+
+    fn wait_until_serving(&mut self) -> Result<(), String> {
+        let deadline = Instant::now() + START_TIMEOUT;
+        while Instant::now() < deadline {
+            if let Some(status) = self.child.try_wait().expect("look at the server") {
+                return Err(format!("the server ended while starting: {status}"));
+            }
+            if is_ready(self.http_port) && TcpStream::connect(self.grpc_address()).is_ok() {
+                return Ok(());
+            }
+            std::thread::sleep(LOOK_AGAIN);
+        }
+        Err(format!("the server did not serve within {START_TIMEOUT:?}"))
+    }
+
+    /// Everything that the server has written.
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
+    }
+
+    /// The last 40 lines of the server's output, for the report of a failed test.
+    pub fn log_tail(&self) -> String {
+        let log = self.log();
+        let skip = log.lines().count().saturating_sub(40);
+        let tail: Vec<&str> = log.lines().skip(skip).collect();
+        format!("--- server log ---\n{}", tail.join("\n"))
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        if std::thread::panicking() {
+            eprintln!("{}", self.log_tail());
+        }
+    }
+}
+
+/// A directory under the build's temporary folder, removed with its last clone.
+#[derive(Clone)]
+pub struct Directory(std::sync::Arc<Removed>);
+
+struct Removed(PathBuf);
+
+impl Directory {
+    pub fn new(what: &str) -> Self {
+        let number = NEXT_DIRECTORY.fetch_add(1, Ordering::Relaxed);
+        let name = format!("{what}-{}-{number}", std::process::id());
+        let path = paths::temporary().join(name);
+        // A killed test process with the same id may have left it behind.
+        let _ = fs::remove_dir_all(&path);
+        fs::create_dir_all(&path).expect("make a temporary directory");
+        Self(std::sync::Arc::new(Removed(path)))
+    }
+
+    pub fn path(&self) -> &PathBuf {
+        &self.0.0
+    }
+}
+
+impl Drop for Removed {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// The binary under test: `NACRE_BIN` (`tests/run` sets the release build), else the one Cargo
+/// built for this test.
+pub fn binary() -> PathBuf {
+    match std::env::var_os("NACRE_BIN") {
+        Some(path) => PathBuf::from(path),
+        None => paths::profile().join("nacre"),
+    }
+}
+
+fn spawn(
+    binary: &Path,
+    http_port: u16,
+    home: &Directory,
+    arguments: &[String],
+    environment: &[(String, String)],
+) -> Child {
+    let log = File::options()
+        .create(true)
+        .append(true)
+        .open(home.path().join("log"))
+        .expect("open the server's log");
+    let mut command = Command::new(binary);
+    if let Some((_, bytes)) = environment.iter().find(|(name, _)| name == DATA_LIMIT) {
+        command = Command::new("prlimit");
+        command.arg(format!("--data={bytes}")).arg(binary);
+    }
+    if arguments.iter().any(|argument| argument == "--cores") {
+        // The test depends on its number of shards.
+        command.env_remove("NACRE_SHARDS");
+    }
+    command
+        .args(["--host", "127.0.0.1", "--port", &http_port.to_string(), "--data"])
+        .arg(home.path().join("data"))
+        // Many servers run side by side, and the console has one default port on a host.
+        .args(["-D", "nacos.deployment.type=server"])
+        .args(arguments)
+        .envs(environment.iter().map(|(name, value)| (name, value)))
+        .stdin(Stdio::null())
+        .stdout(log.try_clone().expect("share the log"))
+        .stderr(log)
+        .spawn()
+        .expect("start the server binary")
+}
+
+/// An HTTP port whose ports for gRPC and for other nodes are free as well. Each call moves on. No
+/// other test process gets it, so a server that was killed can start again on its ports.
+pub fn free_port() -> u16 {
+    let first = own_ports();
+    for _ in 0..PORTS {
+        let port = first + 2 * (NEXT_PORT.fetch_add(1, Ordering::Relaxed) % PORTS);
+        if [0, GRPC_PORT_OFFSET, GRPC_PORT_OFFSET + 1].iter().all(|offset| is_free(port + offset)) {
+            return port;
+        }
+    }
+    panic!("no free ports from {first}");
+}
+
+/// The probe binds but does not listen. A process that another thread is spawning holds a copy of
+/// the socket until it calls exec, and a listening copy would keep the server from binding.
+fn is_free(port: u16) -> bool {
+    let flags = SocketFlags::CLOEXEC;
+    let probe =
+        socket_with(AddressFamily::INET, SocketType::STREAM, flags, None).expect("a socket");
+    sockopt::set_socket_reuseaddr(&probe, true).expect("set SO_REUSEADDR");
+    bind(&probe, &SocketAddr::from(([127, 0, 0, 1], port))).is_ok()
+}
+
+/// Takes a lock that excludes all processes in this network namespace, whichever checkout they were
+/// built in. It is released when the value is dropped or the process exits.
+pub fn try_lock(name: &str) -> Option<UnixListener> {
+    let address = unix::SocketAddr::from_abstract_name(format!("nacre-tests-{name}"));
+    UnixListener::bind_addr(&address.expect("a short name")).ok()
+}
+
+/// The first of this process's HTTP ports. Waits while other test processes hold all ranges.
+fn own_ports() -> u16 {
+    static OWN: OnceLock<(u16, UnixListener)> = OnceLock::new();
+    let take = || loop {
+        // The gRPC ports lie between the ranges.
+        let mut ranges = (PORT_FIRST..PORT_LAST).step_by(2 * usize::from(GRPC_PORT_OFFSET));
+        match ranges.find_map(|first| Some((first, try_lock(&format!("ports-{first}"))?))) {
+            Some(range) => return range,
+            None => std::thread::sleep(Duration::from_millis(200)),
+        }
+    };
+    OWN.get_or_init(take).0
+}
+
+/// Whether the readiness path answers 200.
+fn is_ready(http_port: u16) -> bool {
+    // This path works with any context path, and when old paths are switched off.
+    let path = "/v3/console/health/readiness";
+    get_text(http_port, path).is_some()
+}

@@ -1,0 +1,26 @@
+//! The only way to skip a test: the reason is printed, and with `CI=true` the test fails.
+
+use std::io::Write;
+use std::process::Command;
+
+/// Reports that the calling test is skipped. The caller then returns.
+///
+/// # Panics
+/// With `CI=true`: every test must run there.
+pub fn skipped(reason: &str) {
+    let thread = std::thread::current();
+    let line = format!("skipped: {} ({})\n", reason.trim(), thread.name().unwrap_or("a test"));
+    // libtest captures `eprintln!` and discards it when the test passes.
+    let _ = std::io::stderr().write_all(line.as_bytes());
+    let is_ci = std::env::var_os("CI").is_some_and(|ci| ci == "true");
+    assert!(!is_ci, "a test must not be skipped with CI=true: {reason}");
+}
+
+/// Whether all `programs` are on the `PATH`. Reports a skip otherwise.
+pub fn has_programs(programs: &[&str]) -> bool {
+    let missing = programs.iter().find(|program| {
+        let found = Command::new("sh").args(["-c", "command -v \"$0\"", program]).output();
+        !found.expect("run sh").status.success()
+    });
+    missing.inspect(|program| skipped(&format!("no {program}"))).is_none()
+}

@@ -1,0 +1,210 @@
+//! A cluster whose links, disks and clocks a test can degrade.
+
+pub mod clock;
+pub mod disk;
+pub mod endpoint;
+pub mod network;
+pub mod node;
+mod preload;
+mod socket_owner;
+
+use crate::server::Directory;
+use network::Network;
+use node::Node;
+use std::fs;
+use std::ops::{Index, IndexMut};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Deadline of a wait. It only ends a test that would hang.
+pub const DEADLINE: Duration = Duration::from_secs(120);
+/// For tests that an election would disturb: a busy machine can stall a node for a second or two.
+pub const STABLE_LEADER: &str = "nacre.raft.election-timeout-ms=3000";
+pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The nodes of one test, indexed in the order of their creation.
+pub struct Testbed {
+    pub nodes: Vec<Node>,
+    pub network: Arc<Network>,
+    settings: Vec<String>,
+    home: Directory,
+}
+
+impl Testbed {
+    /// Creates `count` stopped nodes that list each other. `settings` are `key=value`.
+    pub fn new(count: usize, settings: &[&str]) -> Self {
+        let home = Directory::new("testbed");
+        let secret = home.path().join("secret");
+        fs::write(&secret, "the shared secret of the testbed\n").expect("write the secret");
+        let mut settings: Vec<String> = settings.iter().map(|&setting| setting.into()).collect();
+        settings.push(format!("nacre.cluster.secret.file={}", secret.display()));
+        let mut bed = Self { nodes: Vec::new(), network: Network::new(), settings, home };
+        let all: Vec<usize> = (0..count).map(|_| bed.add_node()).collect();
+        all.iter().for_each(|&node| bed.set_list(node, &all));
+        bed
+    }
+
+    /// Starts three nodes and waits until all are voters. Returns the testbed and the nodes, the
+    /// leader first.
+    pub fn running(settings: &[&str]) -> (Self, [usize; 3]) {
+        let mut bed = Self::new(3, settings);
+        let nodes = bed.start_three();
+        (bed, nodes)
+    }
+
+    /// Starts nodes 0 to 2 and waits until all are voters. Returns them, the leader first.
+    pub fn start_three(&mut self) -> [usize; 3] {
+        self.nodes.iter_mut().for_each(Node::start);
+        self.wait_healthy(&[0, 1, 2]);
+        let leader = self.leader(&[0, 1, 2]);
+        [leader, (leader + 1) % 3, (leader + 2) % 3]
+    }
+
+    /// Creates a stopped node with a new address and no member list.
+    pub fn add_node(&mut self) -> usize {
+        let index = self.nodes.len();
+        let home = self.path(&format!("node-{index}"));
+        self.nodes.push(Node::new(index, home, self.network.clone(), self.settings.clone()));
+        index
+    }
+
+    /// Sets the member list for the next starts of `node` to the current addresses of `members`.
+    pub fn set_list(&mut self, node: usize, members: &[usize]) {
+        self.nodes[node].list = self.addresses(members);
+    }
+
+    /// The advertised addresses of `nodes`, sorted.
+    pub fn addresses(&self, nodes: &[usize]) -> Vec<String> {
+        let mut addresses: Vec<String> = nodes.iter().map(|&node| self[node].address()).collect();
+        addresses.sort();
+        addresses
+    }
+
+    /// A path in the temporary directory of this testbed.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    /// Waits until one of `nodes` is the leader.
+    pub fn leader(&self, nodes: &[usize]) -> usize {
+        wait_for("a leader", || {
+            nodes.iter().copied().find(|&node| self[node].endpoint().is_leader()).ok_or("none")
+        })
+    }
+
+    /// Whether exactly `members` are the voters of one cluster, each of them is ready, and
+    /// `nacre status` succeeds on each. Returns the cluster id, or the first problem.
+    pub fn health(&self, members: &[usize]) -> Result<String, String> {
+        if let Some(node) = members.iter().find(|&&node| !self[node].endpoint().is_ready()) {
+            return Err(format!("node {node} is not ready"));
+        }
+        let mut ids = Vec::new();
+        for &node in members {
+            let status = self[node].status();
+            let (voters, learners) = (status.members(true), status.members(false));
+            if voters != self.addresses(members) || !learners.is_empty() {
+                return Err(format!("node {node} has voters {voters:?}, learners {learners:?}"));
+            }
+            if status.code != Some(0) {
+                return Err(format!("`nacre status` fails on node {node}: {}", status.json));
+            }
+            ids.push(status.cluster_id());
+        }
+        ids.dedup();
+        match &ids[..] {
+            [id] => Ok(id.clone()),
+            _ => Err(format!("the members have different cluster ids: {ids:?}")),
+        }
+    }
+
+    /// Waits for [`Testbed::health`] and returns the cluster id.
+    pub fn wait_healthy(&self, members: &[usize]) -> String {
+        wait_for("a healthy cluster", || self.health(members))
+    }
+
+    /// Publishes a config through `node`. Retries, because writes fail during an election.
+    pub fn publish(&self, node: usize, data_id: &str, content: &str) {
+        let what = format!("node {node} to acknowledge {data_id}");
+        wait_for(&what, || self[node].endpoint().publish(data_id, content));
+    }
+
+    /// Waits until each of `nodes` serves `content`.
+    pub fn wait_content(&self, nodes: &[usize], data_id: &str, content: &str) {
+        for &node in nodes {
+            wait_for(&format!("node {node} to serve {data_id}"), || {
+                match self[node].endpoint().read(data_id)? {
+                    Some(served) if served == content => Ok(()),
+                    served => Err(format!("it serves {:.60}", format!("{served:?}"))),
+                }
+            });
+        }
+    }
+
+    /// The last `lines` lines of each node's log.
+    pub fn log_tails(&self, lines: usize) -> String {
+        let tail = |(index, node): (usize, &Node)| {
+            let log = node.log();
+            let skipped = log.lines().count().saturating_sub(lines);
+            let tail: Vec<&str> = log.lines().skip(skipped).collect();
+            format!("--- node {index} ({}) ---\n{}\n", node.address(), tail.join("\n"))
+        };
+        self.nodes.iter().enumerate().map(tail).collect()
+    }
+}
+
+impl Index<usize> for Testbed {
+    type Output = Node;
+
+    fn index(&self, node: usize) -> &Node {
+        &self.nodes[node]
+    }
+}
+
+impl IndexMut<usize> for Testbed {
+    fn index_mut(&mut self, node: usize) -> &mut Node {
+        &mut self.nodes[node]
+    }
+}
+
+impl Drop for Testbed {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}", self.log_tails(40));
+        }
+    }
+}
+
+/// Polls until `attempt` succeeds. Panics with its last error after [`DEADLINE`].
+#[track_caller]
+pub fn wait_for<T, E: std::fmt::Display>(
+    what: &str,
+    mut attempt: impl FnMut() -> Result<T, E>,
+) -> T {
+    let began = Instant::now();
+    loop {
+        match attempt() {
+            Ok(value) => return value,
+            Err(error) if began.elapsed() > DEADLINE => {
+                panic!("timed out waiting for {what}: {error}")
+            }
+            Err(_) => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+}
+
+/// Polls until `condition` holds. Panics after [`DEADLINE`].
+#[track_caller]
+pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
+    wait_for(what, || condition().then_some(()).ok_or("the condition is false"));
+}
+
+/// Runs `assertion` repeatedly for `period`, to check that something does not happen. A slow
+/// machine makes this check weaker, but cannot make it fail.
+pub fn throughout(period: Duration, mut assertion: impl FnMut()) {
+    let began = Instant::now();
+    while began.elapsed() < period {
+        std::thread::sleep(POLL_INTERVAL);
+        assertion();
+    }
+}

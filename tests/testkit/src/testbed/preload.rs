@@ -1,0 +1,28 @@
+//! Libraries that are preloaded into a node.
+
+use crate::paths;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Compiles a file below `tests` with the C compiler that Rust links with.
+pub fn build_library(source: &str) -> PathBuf {
+    let source = paths::repository().join("tests").join(source);
+    let name = source.file_name().expect("a file");
+    let library = paths::temporary().join(name).with_extension("so");
+    // Renamed into place, because another test process may be using the library.
+    let draft = library.with_extension(std::process::id().to_string());
+    let mut compiler = Command::new("cc");
+    compiler.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&draft).arg(&source);
+    let output = compiler.output().expect("run cc");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    fs::rename(draft, &library).expect("install the library");
+    library
+}
+
+/// Adds a library to the command's `LD_PRELOAD`.
+pub fn preload(command: &mut Command, library: &Path) {
+    let earlier = command.get_envs().find(|(name, _)| *name == "LD_PRELOAD").and_then(|it| it.1);
+    let libraries = std::env::join_paths(earlier.into_iter().chain([library.as_os_str()]));
+    command.env("LD_PRELOAD", libraries.expect("a path without a colon"));
+}
