@@ -7,6 +7,7 @@
 pub mod address_server;
 mod ai;
 pub mod backups;
+mod banner;
 mod budget;
 pub mod clock_file;
 pub mod cluster;
@@ -24,6 +25,7 @@ pub mod kubernetes;
 pub mod listen;
 mod monitor;
 pub mod passwords;
+pub mod ports;
 pub mod prepare;
 pub mod remembered;
 pub mod run;

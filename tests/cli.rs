@@ -4,5 +4,8 @@ mod cluster;
 mod configs;
 mod connection;
 mod directory;
+mod messages;
+mod namespaces;
 mod services;
+mod startup;
 mod support;

@@ -235,7 +235,7 @@ fn tuning_tells_what_this_host_is_set_to_and_serves_nobody() {
     let text = String::from_utf8(output.stdout).expect("text");
     let backlog = std::fs::read_to_string("/proc/sys/net/core/somaxconn").expect("Linux");
     let line = text.lines().find(|line| line.contains("net.core.somaxconn")).expect("its line");
-    assert!(line.contains(&format!("now {} ", backlog.trim())), "{line}");
+    assert!(line.contains(&format!("  {}  ", backlog.trim())), "{line}");
     let wants = text.contains("CHANGE") || text.contains("TOO LITTLE");
     assert_eq!(output.status.code(), Some(i32::from(wants)), "{text}");
     assert!(text.contains("Memory for 1000 clients"), "{text}");

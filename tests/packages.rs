@@ -2,7 +2,7 @@
 //! Compose files, the Helm chart, a whole release, manual pages and completions.
 //! See `packages/README.md`.
 
-// Tests may wait and read the time; code on a core may not.
+mod quick_start;
 
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::skip::{has_programs, skipped};
@@ -216,8 +216,8 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
     let mut node = Server::begin_as(binary.clone(), nacre_testkit::server::free_port(), &[]);
     node.wait();
     let url = format!("{}/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP", node.address());
-    assert_eq!(shell(&format!("curl -sS -X POST '{url}&content=color:blue'")), "true");
-    assert_eq!(shell(&format!("curl -sS '{url}'")), "color:blue");
+    assert_eq!(shell(&format!("curl -sS -X POST '{url}&content=color:+blue'")), "true");
+    assert_eq!(shell(&format!("curl -sS '{url}'")), "color: blue");
     let listed = run(Command::new(binary).args(["inspect", "configs"]).current_dir(node.home()));
     assert!(listed.contains("app.yaml"), "{listed}");
 }

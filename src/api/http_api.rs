@@ -31,6 +31,7 @@ mod operator;
 pub mod ops;
 mod plugin;
 mod points;
+mod request;
 mod response;
 mod rights;
 pub mod route;
@@ -75,13 +76,13 @@ use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::naming::view::{Filter, View};
 use nacre_transport::http1::body::{self, BodyRefusal, Room};
-use nacre_transport::http1::form::{self, Form};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::server::Server;
 use nacre_transport::http1::{Ends, Incoming, Method, Request, StatusCode, header, limits, pause};
+use request::{FORWARDED, decodable_encodings, parameters, source, text_of};
 use route::{Found, Label, Route, Routes};
 use std::io;
-use std::net::{IpAddr, TcpListener};
+use std::net::TcpListener;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -103,16 +104,11 @@ const POLL_SECONDS_BEYOND: u16 = 10;
 /// Delay of refusals after which some clients would retry at once.
 const REFUSED_DELAY: Duration = Duration::from_millis(REFUSED_DELAY_MS as u64);
 
-const X_FORWARDED_FOR: header::HeaderName = header::HeaderName::from_static("x-forwarded-for");
-const X_REAL_IP: header::HeaderName = header::HeaderName::from_static("x-real-ip");
-
-/// Headers which show that a proxy has forwarded the request.
-static FORWARDED: [header::HeaderName; 3] = [X_FORWARDED_FOR, X_REAL_IP, header::FORWARDED];
-
 /// The operation that a route leads to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Endpoint {
     Health(Probe, Shape),
+    Actuator,
     State,
     /// Like `State`, without an envelope.
     BareState,
@@ -496,7 +492,7 @@ impl Api {
         match endpoint {
             Endpoint::Health(probe, shape) => Ok(node::health(&self.facts, probe, shape)),
             Endpoint::State | Endpoint::BareState => Ok(node::state(self, endpoint)),
-            Endpoint::Metrics => Ok(node::metrics(&self.facts, input)),
+            Endpoint::Metrics | Endpoint::Actuator => Ok(node::monitoring(self, endpoint, input)),
             Endpoint::ServerList => address::own(self, input).await,
             Endpoint::ProductList => address::list(self, input).await,
             Endpoint::ProductServers => address::shown(self, input).await,
@@ -727,74 +723,6 @@ fn of_body(refusal: BodyRefusal, bytes_max: usize) -> Refused {
              budget is exhausted",
         ),
     }
-}
-
-fn text_of(head: &Parts, name: header::HeaderName) -> Option<&str> {
-    head.headers.get(name)?.to_str().ok()
-}
-
-/// The request's `Accept-Encoding`, unless it comes from a client that may not honour it.
-fn decodable_encodings(head: &Parts) -> Option<&str> {
-    let agent = text_of(head, header::USER_AGENT).unwrap_or_default();
-    let has_client_version = head.headers.contains_key("client-version");
-    text_of(head, header::ACCEPT_ENCODING)
-        .filter(|accepted| !nacre_proto::quirks::may_lack_gzip(agent, has_client_version, accepted))
-}
-
-/// Collects parameters from the path, then the query, then a urlencoded or multipart body. A
-/// declared charset is ignored: real clients send UTF-8 whatever they declare (`http-api.md` 1.6).
-fn parameters<'a>(
-    head: &'a Parts,
-    route: &Route,
-    content_type: &str,
-    body: &'a bytes::Bytes,
-    files: &mut Vec<form::Part>,
-) -> Result<Form<'a>, form::Malformed> {
-    let mut form = Form::default();
-    for (name, text) in route.named(head.uri.path()) {
-        let text = form::decode_path(text.as_bytes());
-        form.push(name.into(), text.map_err(|fault| form::Malformed::of(name, fault))?)?;
-    }
-    form.add(head.uri.query().unwrap_or_default().as_bytes())?;
-    let kind = content_type.split(';').next().unwrap_or_default().trim();
-    if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
-        // A form saved in a file ends with a line break, which is removed. In a config's content it
-        // may belong to the text, so it stays.
-        let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
-        let end = match route.endpoint {
-            Endpoint::Config(op) if op.has_content() => body.len(),
-            _ => body.iter().rposition(|byte| !line_end(byte)).map_or(0, |last| last + 1),
-        };
-        form.add(&body[..end])?;
-    } else if let Some(boundary) = form::boundary(content_type) {
-        for part in form::parts(body, boundary)? {
-            if part.file_name.is_some() {
-                files.push(part);
-                continue;
-            }
-            let text = form::plain(&part.content);
-            let text = text.map_err(|fault| form::Malformed::of(&part.name, fault))?.to_owned();
-            form.push(part.name.into(), text.into())?;
-        }
-    }
-    Ok(form)
-}
-
-/// The client's address. Forwarded addresses are only accepted from trusted proxies, each of which
-/// confirms the one before it: the client is the last address that is not a trusted proxy.
-fn source(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAddr {
-    if !trusted.contains(&peer) {
-        return peer;
-    }
-    let forwarded = head.headers.get_all(X_FORWARDED_FOR).iter();
-    let forwarded: Vec<IpAddr> = forwarded
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|value| value.split(','))
-        .map_while(|address| address.trim().parse().ok())
-        .collect();
-    let stranger = forwarded.iter().rev().find(|address| !trusted.contains(address));
-    let real = || head.headers.get(X_REAL_IP)?.to_str().ok()?.trim().parse().ok();
-    stranger.copied().or_else(real).unwrap_or(peer)
 }
 
 #[cfg(test)]

@@ -217,8 +217,8 @@ pub enum Inspect {
 /// Filters and paging of a list.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct Rows {
-    /// Only this namespace
-    #[arg(long)]
+    /// Only the namespace with this ID
+    #[arg(long, value_name = "ID")]
     pub namespace: Option<String>,
     /// Only names that contain this text (for clients: id, address, application)
     #[arg(long, default_value = "")]
@@ -420,7 +420,8 @@ Examples:
   nacre status --data /var/lib/nacre
       Show that node's status. inspect, trace, user and backup find the node in the same way.
   nacre config get app.yaml --server nacre-1,nacre-2 --user alice
-      Read a config from a remote cluster. service, instance and status take the same options.
+      Read a config from a remote cluster. service, instance, namespace and status take the same
+      options.
   NACOS_SERVER_MAIN_PORT=8849 nacre -D nacre.log=info
       Set any key in the environment or on the command line.
 ";

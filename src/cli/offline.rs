@@ -150,7 +150,11 @@ fn there(path: &Path) -> Result<(), Refusal> {
     if path.is_dir() {
         return Ok(());
     }
-    Err(Refusal::unseen(format!("data directory {}: not found", path.display())))
+    Err(Refusal::unseen(format!(
+        "data directory {}: not found; run the command where the node was started, or specify its \
+         directory with --data",
+        path.display()
+    )))
 }
 
 fn of_a_node(tool: &AboutNode, path: &Path) -> Said {
@@ -258,14 +262,19 @@ fn stored(path: &Path, as_json: bool) -> Said {
 }
 
 fn listed(path: &Path, what: &Inspect, as_json: bool) -> Said {
+    let (Inspect::Services(rows) | Inspect::Clients(rows) | Inspect::Configs(rows)) = what;
     let (name, request) = match what {
-        Inspect::Services(rows) => ("services", Request::Services(listing(rows))),
-        Inspect::Clients(rows) => ("clients", Request::Clients(listing(rows))),
-        Inspect::Configs(rows) => ("configs", Request::Configs(listing(rows))),
+        Inspect::Services(_) => ("services", Request::Services(listing(rows))),
+        Inspect::Clients(_) => ("clients", Request::Clients(listing(rows))),
+        Inspect::Configs(_) => ("configs", Request::Configs(listing(rows))),
     };
     let (parts, done) = asked(path, &request)?;
     let text = match as_json {
         true => format!("{:#}\n", lists::json(name, parts, &done)),
+        false if parts.is_empty() && rows.namespace.is_some() => {
+            lists::text(name, &parts, &done)
+                + "--namespace takes an ID; see `nacre namespace list`\n"
+        }
         false => lists::text(name, &parts, &done),
     };
     Ok((text, FINE))
@@ -332,7 +341,8 @@ fn chosen_password(chosen: Chosen) -> Result<(Hash, Option<Password>), Refusal> 
         false => Password(prompt::password().map_err(unseen)?),
     };
     password::check(&password.0).map_err(|error| Refusal::no(error.to_string()))?;
-    let hash = password::hash(&password.0).ok_or_else(|| Refusal::no("password is illegal"))?;
+    let hash =
+        password::hash(&password.0).ok_or_else(|| Refusal::no("failed to hash the password"))?;
     Ok((Hash(hash), chosen.generate.then_some(password)))
 }
 

@@ -73,13 +73,13 @@ fn log(ended: io::Result<()>) {
     }
 }
 
-/// Fails if another process has the port. Cores share it, and so could strangers.
+/// Fails if another program has the UDP port, which the cores' sockets might otherwise join. Other
+/// nodes are excluded by the reservation of the TCP port.
 ///
 /// # Errors
 /// As `bind(2)`.
-pub fn check_free(address: SocketAddr) -> io::Result<()> {
-    socket(address, SocketType::DGRAM, false)?;
-    socket(address, SocketType::STREAM, false).map(drop)
+pub fn check_udp_free(address: SocketAddr) -> io::Result<()> {
+    socket(address, SocketType::DGRAM, false).map(drop)
 }
 
 fn socket(address: SocketAddr, kind: SocketType, is_shared: bool) -> io::Result<OwnedFd> {
@@ -104,17 +104,14 @@ mod tests {
     #[test]
     fn cores_share_a_port_and_strangers_are_kept_off() {
         for ip in ["127.0.0.1:0", "[::1]:0"] {
-            let held = TcpListener::bind(ip).unwrap();
-            let address = held.local_addr().unwrap();
-            assert!(check_free(address).is_err(), "TCP");
-            drop(held);
+            let address = TcpListener::bind(ip).unwrap().local_addr().unwrap();
             let cores = [(); 2].map(|()| Sockets::open(&[address]).unwrap());
             assert_eq!(cores[0].udp[0].local_addr().unwrap(), address);
-            assert!(check_free(address).is_err());
+            assert!(check_udp_free(address).is_err());
             drop(cores);
-            check_free(address).unwrap();
+            check_udp_free(address).unwrap();
             let held = UdpSocket::bind(address).unwrap();
-            assert!(check_free(address).is_err() && Sockets::open(&[address]).is_err(), "UDP");
+            assert!(check_udp_free(address).is_err() && Sockets::open(&[address]).is_err(), "UDP");
             drop(held);
         }
     }

@@ -14,7 +14,6 @@ use super::source::Source;
 use super::state::{Imported, StateDirectory};
 use super::users::{Node, People};
 use nacre_runtime::clock::Epoch;
-use nacre_shards::auth::Denial;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -337,9 +336,7 @@ impl Import<'_> {
         // Any route that checks the token will do; a missing user or permission is another error.
         let pairs = [("dataId", "nacre-token-check"), ("group", "DEFAULT_GROUP")];
         let response = self.target.http.get_with_token_of(&source.http, "/v1/cs/configs", &pairs);
-        let denials = [Denial::Invalid, Denial::Algorithm].map(Denial::text);
-        let is_invalid = |fault: Fault| denials.iter().any(|text| fault.text.contains(text));
-        if response.and_then(Result::err).is_some_and(is_invalid) {
+        if response.and_then(Result::err).is_some_and(|fault| fault.is_invalid_token()) {
             let text = "the new server rejects the old server's tokens, so migrated clients get \
                         403 until they log in again; set \
                         nacos.core.auth.plugin.nacos.token.secret.key to the old server's key";

@@ -35,6 +35,16 @@ pub enum Remote {
         #[command(subcommand)]
         command: InstanceCommand,
     },
+    /// List, create and delete the namespaces of a server
+    Namespace {
+        /// Print JSON
+        #[arg(long, global = true)]
+        json: bool,
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: NamespaceCommand,
+    },
     /// Log in to a server and print an access token for NACRE_TOKEN
     Login {
         /// Print JSON
@@ -51,7 +61,7 @@ impl Remote {
             Self::Config { options, .. }
             | Self::Service { options, .. }
             | Self::Instance { options, .. } => &options.connection,
-            Self::Login { connection, .. } => connection,
+            Self::Namespace { connection, .. } | Self::Login { connection, .. } => connection,
         }
     }
 }
@@ -88,7 +98,7 @@ pub struct Connection {
 /// The options of all commands on a namespace.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct Options {
-    /// Namespace ID (NACRE_NAMESPACE; default public)
+    /// Namespace ID, not its name (NACRE_NAMESPACE; default public)
     #[arg(long, short, value_name = "ID", global = true)]
     pub namespace: Option<String>,
     /// Print JSON
@@ -334,6 +344,37 @@ pub struct Instances {
     /// Cluster of the instances; required if an address is in several
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum NamespaceCommand {
+    /// List the namespaces with their IDs and names
+    List,
+    /// Create a namespace; exit code 5 if it exists
+    Create {
+        /// The ID by which clients and --namespace select it
+        id: String,
+        /// Display name [default: the ID]
+        #[arg(long)]
+        name: Option<String>,
+        /// Description
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        description: String,
+        /// Validate and report, but change nothing
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Delete a namespace that has no configs and no services
+    Delete {
+        /// ID of the namespace
+        id: String,
+        /// Proceed even if it is not empty; its configs and services are kept and still served
+        #[arg(long)]
+        force: bool,
+        /// Validate and report, but change nothing
+        #[arg(long)]
+        dry_run: bool,
+    },
 }
 
 fn md5(text: &str) -> Result<String, &'static str> {

@@ -2,6 +2,7 @@
 
 use crate::args::Connection;
 use crate::error::{Error, listing};
+use crate::explain::{AUTHENTICATION_REQUIRED, TOKEN_REJECTED};
 use crate::http::{Fault, Http, Limits, Login, Method, Pair};
 use crate::output::{Output, note};
 use crate::variable::{self, Environment};
@@ -28,8 +29,8 @@ const DEFAULT_PORT: u16 = 8848;
 const DEFAULT_TIMEOUT_SECONDS: u64 = 30;
 const CA_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// The code of a failed compare-and-set in a response.
-const RESOURCE_CONFLICT: i64 = 20_005;
+/// The codes of a failed compare-and-set, and of a namespace that already exists.
+const CONFLICT_CODES: [i64; 2] = [20_005, 22_002];
 
 pub const STATE: &str = "/v3/console/server/state";
 
@@ -54,9 +55,8 @@ pub struct Client {
     nodes: Vec<Node>,
     current: AtomicUsize,
     cluster_id: OnceLock<String>,
-    has_credentials: bool,
-    /// `None` without a password login.
-    user: Option<String>,
+    /// Authentication is on, but the first administrator has not been created.
+    lacks_administrator: AtomicBool,
 }
 
 struct Node {
@@ -95,11 +95,13 @@ impl Client {
             Node { http, is_connected: false.into() }
         };
         let nodes = endpoints.iter().map(node).collect();
-        let user = match login {
-            Login::Password { user, .. } => Some(user.clone()),
-            Login::None | Login::Token(_) => None,
-        };
-        Ok(Self { nodes, current: 0.into(), cluster_id: OnceLock::new(), has_credentials, user })
+        let (cluster_id, lacks_administrator) = (OnceLock::new(), false.into());
+        Ok(Self { nodes, current: 0.into(), cluster_id, lacks_administrator })
+    }
+
+    /// Whether a node has been reached and has accepted the password, if there is one.
+    pub fn is_connected(&self) -> bool {
+        self.nodes.iter().any(|node| node.is_connected.load(Ordering::Relaxed))
     }
 
     /// The configured servers.
@@ -139,14 +141,18 @@ impl Client {
         let (http, base) = (&node.http, node.http.base());
         let state =
             http.json(Method::Get, STATE, &[], &[]).map_err(|fault| match fault.status {
-                404 => {
-                    Error::Input(format!("{base}: HTTP 404; check the port and the context path"))
-                }
+                404 => Error::Input(format!(
+                    "{base}: no nacre API at this address (HTTP 404); check the context path, and \
+                     that this is the HTTP port"
+                )),
                 _ => self.error(http, &fault),
             })?;
         let Some(id) = state["cluster_id"].as_str() else {
-            return Err(Error::Unavailable(format!("{base}: not a nacre server, or starting")));
+            let is_nacre = state.get("cluster_id").is_some();
+            let reason = if is_nacre { "the server is starting" } else { "not a nacre server" };
+            return Err(Error::Unavailable(format!("{base}: {reason}")));
         };
+        self.lacks_administrator.store(state["auth_admin_request"] == "true", Ordering::Relaxed);
         // Standalone servers can share a database.
         let expected = self.cluster_id.get_or_init(|| id.to_owned());
         if expected != id && state["external_database"] != "true" {
@@ -163,42 +169,26 @@ impl Client {
         Ok(())
     }
 
-    /// Replaces Nacos' denials and the error pages of proxies with a reason and a remedy.
-    fn describe(&self, fault: &Fault) -> String {
-        let Fault { status, text, .. } = fault;
-        if let Some(detail) = text.strip_prefix("Code: 403, Message: authorization failed!") {
-            let user =
-                self.user.as_ref().map_or("the token's user".into(), |it| format!("user {it}"));
-            let detail = detail.trim_end_matches('.');
-            return format!("{user} does not have the required permission.{detail}");
-        }
-        if let Some(detail) = text.strip_prefix("Code: 401, Message: ")
-            && self.user.is_none()
-        {
-            let detail = detail.trim_end_matches(['.', '!']);
-            return format!("the token was rejected ({detail}); get a new one with nacre login");
-        }
-        match status {
-            413 if text.starts_with('<') => {
-                "HTTP 413: the request exceeds the body size limit of a proxy".to_owned()
+    /// What the user can do about a denial.
+    fn remedy(&self, reason: &str) -> &'static str {
+        match reason {
+            _ if self.lacks_administrator.load(Ordering::Relaxed) => {
+                "; the server has no administrator yet: run `nacre user admin` on its host"
             }
-            _ if text.starts_with('<') => format!("HTTP {status} from a proxy or another server"),
-            0 if text.contains("InvalidContentType") => {
-                format!("{text}; the port may not use TLS")
-            }
-            _ => fault.to_string(),
+            AUTHENTICATION_REQUIRED => "; use --user, or set NACRE_TOKEN",
+            _ if reason.starts_with(TOKEN_REJECTED) => "; get a new one with nacre login",
+            _ => "",
         }
     }
 
     fn error(&self, http: &Http, fault: &Fault) -> Error {
-        let text = escape::line(&self.describe(fault)).into_owned();
+        let text = escape::line(&fault.to_string()).into_owned();
         match fault.status {
             0 if fault.is_too_large() => Error::Request(text),
             0 => Error::Unavailable(text),
-            401 | 403 if self.has_credentials => Error::Denied(text),
-            401 | 403 => Error::Denied("authentication is required; use --user".to_owned()),
+            401 | 403 => Error::Denied(format!("{text}{}", self.remedy(&text))),
             _ if fault.may_pass() => Error::Unavailable(format!("{}: {text}", http.base())),
-            _ if fault.code == RESOURCE_CONFLICT => Error::Conflict(text),
+            _ if CONFLICT_CODES.contains(&fault.code) => Error::Conflict(text),
             // A 404 without a code is about the route, not the resource.
             _ if fault.is_absent() && fault.code != 0 => Error::NotFound(text),
             _ => Error::Request(text),
@@ -250,7 +240,11 @@ impl Client {
     /// Logs in and returns the access token.
     pub fn token(&self) -> Result<String, Error> {
         let token = self.call(|http| Ok(http.token()))?.map(|token| token.to_string());
-        token.ok_or_else(|| Error::Request("authentication is disabled on the server".to_owned()))
+        token.ok_or_else(|| {
+            Error::Request(
+                "authentication is disabled on the server, so no login is needed".to_owned(),
+            )
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! The HTTP client of one nacre or Nacos server: connection pool, login and limits.
 
+use super::explain;
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
 use nacre_runtime::clock::Epoch;
@@ -7,6 +8,7 @@ use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Re
 use nacre_transport::outbound::{Endpoint, Trust};
 use serde_json::Value;
 use std::fmt;
+use std::io::ErrorKind;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -77,6 +79,11 @@ impl Fault {
         matches!(self.status, 404 | 405 | 410 | 500 | 501)
     }
 
+    /// The server cannot verify the signature of the token.
+    pub fn is_invalid_token(&self) -> bool {
+        self.text.ends_with(explain::TOKEN_INVALID)
+    }
+
     /// The page would be larger than [`ANSWER_BYTES_MAX`], or than the server sends.
     pub fn is_too_large(&self) -> bool {
         self.text.contains("too large")
@@ -88,7 +95,7 @@ impl std::error::Error for Fault {}
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.status {
-            0 | LOCAL_ERROR => f.write_str(&self.text),
+            0 | LOCAL_ERROR | 401 | 403 => f.write_str(&self.text),
             status => write!(f, "HTTP {status}: {}", self.text),
         }
     }
@@ -286,7 +293,19 @@ impl Http {
     fn failed(&self, error: http::Error) -> Fault {
         let total_timeout = self.agent.config().timeouts().global.unwrap_or_default();
         let error = RequestError::new(error, CONNECT_WITHIN, total_timeout);
-        Fault::lost(format!("{}: {error}", self.base))
+        let hint = match &error {
+            RequestError::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {
+                "; check that the server is running, and that the address is correct"
+            }
+            RequestError::Malformed(_) => {
+                "; check that this is the HTTP port, not the gRPC port, and whether it uses TLS"
+            }
+            error if error.to_string().contains("InvalidContentType") => {
+                "; the port may not use TLS"
+            }
+            _ => "",
+        };
+        Fault::lost(format!("{}: {error}{hint}", self.base))
     }
 
     fn body(&self, response: Response<Body>) -> Result<Vec<u8>, Fault> {
@@ -299,7 +318,7 @@ impl Http {
         if status == 200 {
             return Ok(body);
         }
-        Err(refused(status, &body))
+        Err(refused(status, &body, &self.login))
     }
 
     /// Logs in with the password, if there is one, from now on at `path`.
@@ -318,7 +337,7 @@ impl Http {
         let answered = self.once(Method::Post, path, &pairs, &[], None);
         let text = answered.map_err(|fault| match fault.status {
             0 => fault,
-            _ => Fault { text: format!("login as {user}: {}", fault.text), ..fault },
+            _ => Fault { text: format!("login as {user} failed: {}", fault.text), ..fault },
         })?;
         let answer: Value = serde_json::from_slice(&text).unwrap_or_default();
         // 3.x has an envelope in some versions.
@@ -345,12 +364,13 @@ impl Http {
 }
 
 /// What an answer with an error says: `Result`, the JSON of Nacos' web framework, or plain text.
-fn refused(status: u16, body: &[u8]) -> Fault {
+fn refused(status: u16, body: &[u8], login: &Login) -> Fault {
     const SHOWN_CHARACTERS: usize = 300;
     let body = String::from_utf8_lossy(body);
     let json: Value = serde_json::from_str(&body).unwrap_or_default();
     let said = ["data", "message"].iter().find_map(|key| json[key].as_str());
     let text: String = said.unwrap_or(body.trim()).chars().take(SHOWN_CHARACTERS).collect();
+    let text = explain::response(status, &text, login);
     Fault { status, code: json["code"].as_i64().unwrap_or(0), text }
 }
 
@@ -416,9 +436,10 @@ mod tests {
     #[test]
     fn errors_of_three_generations_are_read() {
         let spring = br#"{"timestamp":1,"status":403,"error":"Forbidden","message":"no right"}"#;
-        assert_eq!(refused(403, spring).text, "no right");
-        assert_eq!(refused(400, b"caused: bad;\n").text, "caused: bad;");
-        let result = refused(500, br#"{"code":20005,"message":"conflict","data":"md5"}"#);
+        assert_eq!(refused(403, spring, &Login::None).text, "access denied: no right");
+        assert_eq!(refused(400, b"caused: bad;\n", &Login::None).text, "bad");
+        let result =
+            refused(500, br#"{"code":20005,"message":"conflict","data":"md5"}"#, &Login::None);
         assert_eq!((result.code, result.text.as_str()), (20_005, "md5"));
     }
 }

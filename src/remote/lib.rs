@@ -1,4 +1,5 @@
-//! Clients of the HTTP API: `nacre config`, `service`, `instance`, `login` and `status --server`.
+//! Clients of the HTTP API: `nacre config`, `service`, `instance`, `namespace`, `login` and
+//! `status --server`.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
@@ -6,7 +7,9 @@ pub mod args;
 mod client;
 mod config;
 mod error;
+mod explain;
 pub mod http;
+mod namespace;
 mod output;
 pub mod parallel;
 pub mod resolver;
@@ -23,7 +26,6 @@ pub use error::Error;
 use error::SUCCESS;
 use http::Login;
 use nacre_shards::key::PUBLIC;
-use nacre_shards::naming::check::{self, Params};
 use output::Output;
 use serde_json::json;
 use std::time::Duration;
@@ -41,24 +43,29 @@ pub struct Context<'a> {
 /// # Errors
 /// See [`Error`].
 pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
-    let open = |options, is_watch| {
-        session(options, if is_watch { watch::HOLD } else { Duration::ZERO }, context)
-    };
     match command {
         Remote::Config { options, command } => {
-            let session = open(options, matches!(command, ConfigCommand::Watch { .. }))?;
-            return run_config(&session, command, context.check_format);
+            let is_watch = matches!(command, ConfigCommand::Watch { .. });
+            return in_namespace(options, is_watch, context, |session| {
+                run_config(session, command, context.check_format)
+            });
         }
         Remote::Service { options, command } => {
-            let session = open(options, matches!(command, ServiceCommand::Watch { .. }))?;
-            match command {
-                ServiceCommand::List(filter) => service::list(&session, filter)?,
-                ServiceCommand::Get(name) => service::get(&session, name)?,
-                ServiceCommand::Watch { name, count } => watch::service(&session, name, *count)?,
-            }
+            let is_watch = matches!(command, ServiceCommand::Watch { .. });
+            in_namespace(options, is_watch, context, |session| match command {
+                ServiceCommand::List(filter) => service::list(session, filter),
+                ServiceCommand::Get(name) => service::get(session, name),
+                ServiceCommand::Watch { name, count } => watch::service(session, name, *count),
+            })?;
         }
         Remote::Instance { options, command } => {
-            service::set_enabled(&open(options, false)?, command)?;
+            in_namespace(options, false, context, |session| {
+                service::set_enabled(session, command)
+            })?;
+        }
+        Remote::Namespace { json, connection, command } => {
+            let client = client(connection, Duration::ZERO, context)?;
+            namespace::run(client, Output { json: *json }, command)?;
         }
         Remote::Login { connection, json } => {
             if !matches!(context.login, Login::Password { .. }) {
@@ -103,18 +110,25 @@ fn client(connection: &Connection, hold: Duration, context: &Context<'_>) -> Res
     Client::new(connection, context.environment, &context.login, hold)
 }
 
-fn session(options: &Options, hold: Duration, context: &Context<'_>) -> Result<Session, Error> {
+/// Runs a command in the selected namespace.
+fn in_namespace<T>(
+    options: &Options,
+    is_watch: bool,
+    context: &Context<'_>,
+    command: impl FnOnce(&Session) -> Result<T, Error>,
+) -> Result<T, Error> {
     let inherited = variable::get(context.environment, variable::NAMESPACE);
-    let namespace = options.namespace.as_deref().or(inherited).unwrap_or(PUBLIC);
-    // The server would treat a blank namespace, such as an unset shell variable, as `public`.
-    if namespace.trim().is_empty() {
-        return Err(Error::Input("the namespace is empty; the default one is public".to_owned()));
-    }
-    check::params(&Params { namespace: Some(namespace), ..Params::default() }, usize::MAX)
-        .map_err(|error| Error::Input(format!("invalid namespace ID {namespace:?}: {error}")))?;
-    Ok(Session {
+    let hold = if is_watch { watch::HOLD } else { Duration::ZERO };
+    let session = Session {
         client: client(&options.connection, hold, context)?,
-        namespace: namespace.to_owned(),
+        namespace: options.namespace.as_deref().or(inherited).unwrap_or(PUBLIC).to_owned(),
         output: Output { json: options.json },
-    })
+    };
+    namespace::check_session(&session)?;
+    if is_watch {
+        // Connects first, so that a wrong password is tried only once.
+        session.client.cluster_id()?;
+        namespace::warn_if_unknown(&session);
+    }
+    command(&session).map_err(|error| namespace::diagnose(&session, error))
 }

@@ -55,6 +55,11 @@ pub fn cell(value: &Value) -> String {
     }
 }
 
+/// A number and a noun whose plural ends in `s`.
+pub fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
 /// Unix milliseconds as a date and time in UTC.
 pub fn time(unix_ms: u64) -> String {
     plain_date(unix_ms).split('.').next().unwrap_or_default().to_owned()

@@ -4,6 +4,7 @@ use crate::args::{Filter, InstanceCommand, Instances, ServiceName};
 use crate::client::Session;
 use crate::error::Error;
 use crate::http::{Method, Pair};
+use crate::namespace;
 use crate::output::{cell, table};
 use nacre_runtime::escape;
 use nacre_transport::outbound::authority;
@@ -62,6 +63,9 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
     let mut all: Vec<Service> = all.map_err(|error| {
         error.during(format_args!("failed to list the services of namespace {}", session.namespace))
     })?;
+    if all.is_empty() {
+        namespace::warn_if_unknown(session);
+    }
     // The server also matches a part of the group.
     all.retain(|service| group.is_none_or(|group| group == service.group));
     session.output.print(&json!(all), || {

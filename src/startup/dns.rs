@@ -10,14 +10,10 @@ pub(super) struct DnsSockets(#[cfg(feature = "dns")] nacre_dns::sockets::Sockets
 
 #[cfg(feature = "dns")]
 impl DnsSockets {
-    pub fn check_free(settings: &Settings) -> Result<(), Failure> {
-        settings.dns_addresses().iter().try_for_each(|address| {
-            nacre_dns::sockets::check_free(*address).map_err(|error| {
-                let text = format!("cannot listen on the DNS port {address}: {error}");
-                let exit = nacre_runtime::process::failure::exit::ADDRESS;
-                let hint = "choose another nacre.dns.port or nacos.naming.dns.port";
-                Failure::new(exit, format!("{text}; {hint}"))
-            })
+    pub fn check_udp_free(settings: &Settings) -> Result<(), Failure> {
+        settings.dns_addresses().iter().try_for_each(|&address| {
+            let checked = nacre_dns::sockets::check_udp_free(address);
+            checked.map_err(|error| crate::startup::ports::DNS.failure(address, &error))
         })
     }
 
@@ -38,7 +34,7 @@ impl DnsSockets {
 /// The settings reject a DNS port in such a build.
 #[cfg(not(feature = "dns"))]
 impl DnsSockets {
-    pub fn check_free(_: &Settings) -> Result<(), Failure> {
+    pub fn check_udp_free(_: &Settings) -> Result<(), Failure> {
         Ok(())
     }
 

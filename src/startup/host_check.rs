@@ -181,8 +181,8 @@ fn memlock(host: &Host, cores: usize) -> Option<Missing> {
         let kib = needed / 1024;
         lack(
             format!(
-                "the locked-memory limit is {} KiB, but {cores} cores need {kib} KiB for their \
-                 rings",
+                "the locked-memory limit is {} KiB, but io_uring needs {kib} KiB for this number \
+                 of cores ({cores})",
                 host.memlock_bytes / 1024
             ),
             format!(

@@ -1,99 +1,82 @@
-//! Listening sockets for HTTP, one for each address and core, with a shared port.
+//! Reserves a node's TCP addresses, and opens its listeners other than those of the socket engine.
 //!
-//! The standard library cannot create sockets that share a port. All have SO_REUSEADDR: without it,
-//! connections of the last run in TIME_WAIT would block the port for a minute after a restart.
+//! The cores share each port through SO_REUSEPORT, which would also let a second process of the
+//! same user join and receive half of the clients. A [`Reservation`] prevents that. All listeners
+//! have SO_REUSEADDR, so that connections in TIME_WAIT do not block a restart.
 
 use nacre_runtime::engine::listen::{bind, set, socket};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::os::fd::AsRawFd;
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 /// Connections that may wait to be accepted on one core. The kernel limits this to
 /// `net.core.somaxconn`.
 const BACKLOG: i32 = 1_024;
 
-/// Opens this core's listener. Call it on the core that accepts.
+/// Interval of the retries while an address is in use.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Opens a listener on a reserved address. Call it once for each core that accepts.
 ///
 /// # Errors
 /// As `bind(2)`.
 pub fn open(address: SocketAddr) -> io::Result<TcpListener> {
-    let fd = socket(address)?;
-    set(&fd, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
-    bind(&fd, address)?;
-    // SAFETY: `fd` is an open socket; no pointer is passed.
-    if unsafe { libc::listen(fd.as_raw_fd(), BACKLOG) } != 0 {
-        return Err(io::Error::last_os_error());
-    }
-    Ok(fd.into())
+    let listener = bind_shared(address)?;
+    rustix::net::listen(&listener, BACKLOG)?;
+    Ok(listener.into())
 }
 
-/// Opens a listener that shares its port with no other socket, before the cores start. While the
-/// address is in use, retries for at most `patience`.
+fn bind_shared(address: SocketAddr) -> io::Result<OwnedFd> {
+    let shared = socket(address)?;
+    set(&shared, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
+    bind(&shared, address)?;
+    Ok(shared)
+}
+
+/// Excludes other reservations of overlapping addresses in this network namespace, also while
+/// nothing listens on the address.
 ///
-/// # Errors
-/// As `bind(2)`.
-pub fn take(address: SocketAddr, patience: Duration) -> io::Result<TcpListener> {
-    let fd = retry(patience, || {
-        let fd = socket(address)?;
-        bind(&fd, address)?;
-        // SAFETY: `fd` is an open socket; no pointer is passed.
-        match unsafe { libc::listen(fd.as_raw_fd(), BACKLOG) } {
-            0 => Ok(fd),
-            // If two sockets were bound at the same time, only one may listen.
-            _ => Err(io::Error::last_os_error()),
-        }
-    })?;
-    Ok(fd.into())
+/// It is a bound socket with SO_REUSEPORT and without SO_REUSEADDR: the node's own listeners can
+/// join it, but a socket without SO_REUSEPORT cannot. It receives no connections.
+#[derive(Debug)]
+pub struct Reservation {
+    _socket: OwnedFd,
 }
 
-/// How long to wait for an address that is in use. The kernel destroys the io_uring instances of a
-/// process only after it has ended, and a pending accept keeps its listener open until then.
-/// Measured: a few milliseconds.
-pub const RELEASE: Duration = Duration::from_millis(2_000);
-
-/// The same after a killed node: with a million connections the kernel needs many seconds to close
-/// them, and closes the listeners last.
-const RELEASE_OF_KILLED: Duration = Duration::from_secs(60);
-
-/// Interval of the retries.
-const RELEASE_TRY: Duration = Duration::from_millis(20);
-
-/// Fails if another process listens on the address. All cores share a port through SO_REUSEPORT. A
-/// second process of the same user could share it as well, and would silently get half of the
-/// clients. So this first binds the address without SO_REUSEPORT. Blocks for at most [`RELEASE`];
-/// if the last node on this data directory was killed, logs a warning and waits for up to
-/// `RELEASE_OF_KILLED`.
-///
-/// # Errors
-/// As `bind(2)`.
-pub fn check_free(address: SocketAddr, after_kill: bool) -> io::Result<()> {
-    let try_once = || bind(&socket(address)?, address);
-    match retry(RELEASE, try_once) {
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse && after_kill => {
-            tracing::warn!(
-                target: "nacre::start",
-                %address,
-                timeout_s = RELEASE_OF_KILLED.as_secs(),
-                "address is in use; the previous process was killed, so waiting for the kernel to \
-                 close its connections"
-            );
-            retry(RELEASE_OF_KILLED, try_once)
-        }
-        done => done,
-    }
-}
-
-fn retry<T>(patience: Duration, mut take: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    let mut waited = Duration::ZERO;
-    loop {
-        match take() {
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse && waited < patience => {
-                std::thread::sleep(RELEASE_TRY);
-                waited += RELEASE_TRY;
+impl Reservation {
+    /// Reserves an address. While it is in use, retries for at most `timeout`.
+    ///
+    /// # Errors
+    /// As `bind(2)`.
+    pub fn acquire(address: SocketAddr, timeout: Duration) -> io::Result<Self> {
+        let mut waited = Duration::ZERO;
+        loop {
+            match Self::try_acquire(address) {
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse && waited < timeout => {
+                    std::thread::sleep(RETRY_INTERVAL);
+                    waited += RETRY_INTERVAL;
+                }
+                result => return result,
             }
-            done => return done,
         }
+    }
+
+    /// The kernel lets `exclusive` listen only if there is no other listener and no reservation.
+    /// It stays open until the reservation is in force, so a competitor always meets one of them.
+    fn try_acquire(address: SocketAddr) -> io::Result<Self> {
+        let reserved = bind_shared(address)?;
+        let exclusive = socket(address)?;
+        // Drops connection attempts, so that no client takes this listener for a ready node.
+        // Sandboxes with their own network stack may lack the option.
+        let _ = match address {
+            SocketAddr::V4(_) => set(&exclusive, libc::IPPROTO_IP, libc::IP_MINTTL, 255),
+            SocketAddr::V6(_) => set(&exclusive, libc::IPPROTO_IPV6, libc::IPV6_MINHOPCOUNT, 255),
+        };
+        bind(&exclusive, address)?;
+        rustix::net::listen(&exclusive, 0)?;
+        set(&reserved, libc::SOL_SOCKET, libc::SO_REUSEADDR, 0)?;
+        Ok(Self { _socket: reserved })
     }
 }
 
@@ -102,46 +85,58 @@ mod tests {
     use super::*;
     use std::io::Read;
     use std::net::TcpStream;
+    use std::sync::Barrier;
+
+    fn reserve(address: SocketAddr) -> io::Result<Reservation> {
+        Reservation::acquire(address, RETRY_INTERVAL * 5)
+    }
+
+    /// A free address, and a socket that keeps the kernel from assigning its port to another test.
+    fn free_address(ip: &str) -> (SocketAddr, TcpListener) {
+        let holder = TcpListener::from(bind_shared(format!("{ip}:0").parse().unwrap()).unwrap());
+        (holder.local_addr().unwrap(), holder)
+    }
 
     #[test]
-    fn cores_share_a_port_and_strangers_are_kept_off() {
-        for any in ["127.0.0.1:0", "[::1]:0"] {
-            let first = open(any.parse().unwrap()).unwrap();
-            let address = first.local_addr().unwrap();
-            let second = open(address).unwrap();
-            assert_eq!(second.local_addr().unwrap(), address);
-            let error = check_free(address, false).unwrap_err();
-            assert_eq!(error.raw_os_error(), Some(libc::EADDRINUSE));
-            drop((first, second));
-            check_free(address, false).unwrap();
+    fn a_reservation_admits_the_cores_and_excludes_other_nodes() {
+        for ip in ["127.0.0.1", "[::1]"] {
+            let (address, _holder) = free_address(ip);
+            let reservation = reserve(address).unwrap();
+            assert_eq!(reserve(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+            assert!(TcpStream::connect(address).is_err());
+            let cores = [open(address).unwrap(), open(address).unwrap()];
+            drop(reservation);
+            assert_eq!(reserve(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+            drop(cores);
+            reserve(address).unwrap();
         }
     }
 
     #[test]
-    fn what_is_taken_is_nobody_elses() {
-        let listener = take("127.0.0.1:0".parse().unwrap(), Duration::ZERO).unwrap();
-        let address = listener.local_addr().unwrap();
-        for error in [
-            take(address, RELEASE_TRY).unwrap_err(),
-            open(address).map(drop).unwrap_err(),
-            check_free(address, false).unwrap_err(),
-        ] {
-            assert_eq!(error.raw_os_error(), Some(libc::EADDRINUSE));
+    fn exactly_one_concurrent_reservation_succeeds() {
+        for _ in 0..10 {
+            let ((address, _holder), barrier) = (free_address("127.0.0.1"), Barrier::new(4));
+            let compete = || {
+                barrier.wait();
+                reserve(address).ok()
+            };
+            let results = std::thread::scope(|scope| {
+                [(); 4].map(|()| scope.spawn(compete)).map(|thread| thread.join().unwrap())
+            });
+            assert_eq!(results.iter().flatten().count(), 1);
         }
-        drop(listener);
-        drop(take(address, RELEASE).unwrap());
     }
 
-    /// The side that closes first keeps the connection in TIME_WAIT. That must not prevent a
-    /// restart.
     #[test]
-    fn a_restart_finds_its_port() {
-        let listener = open("127.0.0.1:0".parse().unwrap()).unwrap();
-        let address = listener.local_addr().unwrap();
+    fn connections_in_time_wait_do_not_block_a_restart() {
+        let (address, _holder) = free_address("127.0.0.1");
+        let node = (reserve(address).unwrap(), open(address).unwrap());
         let mut peer = TcpStream::connect(address).unwrap();
-        drop(listener.accept().unwrap());
+        node.1.set_nonblocking(false).unwrap();
+        // The side that closes first keeps the connection in TIME_WAIT.
+        drop(node.1.accept().unwrap());
         assert_eq!(peer.read(&mut [0]).unwrap(), 0);
-        drop((listener, peer));
-        check_free(address, false).unwrap();
+        drop((node, peer));
+        let _restarted = (reserve(address).unwrap(), open(address).unwrap());
     }
 }

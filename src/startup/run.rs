@@ -14,7 +14,7 @@ use crate::startup::remembered::REDO;
 use crate::startup::serve::{CoreResources, serve};
 use crate::startup::shared::{Gate, Shared};
 use crate::startup::token_key::{self, KeyFiles};
-use crate::startup::{ai, backups, clock_file, listen, passwords, version};
+use crate::startup::{ai, backups, banner, clock_file, passwords, ports};
 use nacre_api::http_api::{self, Facts, Ports, Switches, consul, ops};
 use nacre_api::local_admin::socket;
 use nacre_auth::first::FirstToken;
@@ -62,9 +62,9 @@ pub fn run(ready: Ready) -> Result<(), Failure> {
 }
 
 fn run_cores(ready: Ready) -> Result<(), Failure> {
-    let Ready { settings, data, signals, mut console } = ready;
+    let Ready { settings, data, signals, ports: mut reserved } = ready;
     durable::check_restore(&settings)?;
-    let (settings, has_console) = (Arc::new(settings), !console.is_empty());
+    let (settings, has_console) = (Arc::new(settings), !reserved.console.is_empty());
     let count = settings.cores.len();
     let (stop, ports) = signalling(count)?;
     let tls = tls_ports(&settings)?;
@@ -107,7 +107,7 @@ fn run_cores(ready: Ready) -> Result<(), Failure> {
             let is_last = core + 1 == count;
             let (disk, socket) = if is_last { (disk.take(), socket.take()) } else { (None, None) };
             // The console has few users, so one core is enough.
-            let console = if core == 0 { take(&mut console) } else { Vec::new() };
+            let console = if core == 0 { take(&mut reserved.console) } else { Vec::new() };
             let peers = if is_last { take(&mut peers) } else { Vec::new() };
             let kubernetes = if is_last { take(&mut kubernetes) } else { Kubernetes::default() };
             let resources = CoreResources { core, port, disk, socket, console, peers, kubernetes };
@@ -119,7 +119,7 @@ fn run_cores(ready: Ready) -> Result<(), Failure> {
     let (up, why) = first_words(&starts, &signals, &stop);
     if up == count && stop.phase() == Phase::Running {
         shared.up();
-        log_start(&settings, has_console);
+        banner::announce(&shared, data.path(), has_console);
         memory::give_back_program();
     } else {
         stop.ask(Phase::Now);
@@ -128,7 +128,7 @@ fn run_cores(ready: Ready) -> Result<(), Failure> {
     let ended = join(threads);
     webhook.stop();
     socket::close(&settings.data);
-    drop((time, key, data));
+    drop((time, key, reserved, data));
     shared.halt.failure().or(why).map_or_else(|| outcome(ended, ending), Err)
 }
 
@@ -200,14 +200,7 @@ fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], Failure
 
 /// Listens on the port for other nodes, if there are any.
 fn peer_port(settings: &Settings) -> Result<Vec<TcpListener>, Failure> {
-    let addresses = settings.cluster.iter().flat_map(|cluster| &cluster.listen);
-    let listen = |address: &SocketAddr| {
-        listen::take(*address, listen::RELEASE).map_err(|error| {
-            let text = format!("cannot listen on the peer port {address}: {error}");
-            Failure::new(exit::ADDRESS, text)
-        })
-    };
-    addresses.map(listen).collect()
+    ports::PEER.open(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
 }
 
 fn node(settings: &Settings) -> Node {
@@ -241,35 +234,6 @@ fn counted(
         },
     };
     key.counted(ai::counted(settings, shape.with(limits.clone())))
-}
-
-/// Logs the line at the start: version, build, formats of the store, addresses, cores, engine, data
-/// directory, settings file and authentication.
-fn log_start(settings: &Settings, has_console: bool) {
-    let console = settings.console.as_ref().filter(|_| has_console);
-    let dns = settings.dns_addresses();
-    tracing::info!(
-        target: "nacre::start",
-        version = env!("CARGO_PKG_VERSION"),
-        build = version::BUILD,
-        store = version::Formats.to_string(),
-        http = %joined(&settings.http),
-        grpc = %joined(&settings.grpc),
-        console = %console.map_or("none".into(), |console| joined(&console.addresses)),
-        dns = %if dns.is_empty() { "none".into() } else { joined(dns) },
-        cores = ?settings.cores.cpus,
-        shards = settings.cores.len(),
-        pinned = settings.cores.is_pinned,
-        engine = settings.engine.kind.name(),
-        data = %settings.data.display(),
-        config = %settings.file.as_ref().map_or("none".into(), |path| path.display().to_string()),
-        auth = if settings.auth.clients { "on" } else { "off" },
-        "nacre serves"
-    );
-}
-
-fn joined(addresses: &[SocketAddr]) -> String {
-    addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",")
 }
 
 /// Starts the thread for work that would block a core.

@@ -159,10 +159,21 @@ fn look_after(
     let (counted, held) = (server.clone(), api.clone());
     executor::spawn(async move { keep_gauges(&counted, &held, &metrics).await }).detach();
     let (stop, readiness) = (shared.stop.clone(), shared.readiness.clone());
+    let (node, timeout_ms) = (Arc::clone(&shared.node), shared.settings.drain_ms);
     executor::spawn(async move {
         if stop.asked(core).await.is_ok() {
             readiness.set(State::Stopping);
+            let clients = node.connections();
             core_waker.wake();
+            if core == 0 && clients > 0 && stop.phase() == Phase::Drain {
+                tracing::info!(
+                    target: "nacre::start",
+                    clients,
+                    timeout_ms,
+                    "shutting down; waiting for clients to disconnect. A second Ctrl-C or SIGTERM \
+                     stops the node immediately"
+                );
+            }
         }
     })
     .detach();
@@ -391,7 +402,8 @@ async fn offer_first_token(first: &FirstToken, policy: &Policy, tables: &Tables)
             Ok(()) => tracing::warn!(
                 target: "nacre::start",
                 token_file = %path,
-                "no administrator exists; run `nacre user admin` here, or use the one-time token"
+                "no administrator exists; run `nacre user admin` on this host, or enter the \
+                 setup token from this file in the console"
             ),
             Err(error) => {
                 tracing::warn!(target: "nacre::boot::run", %path, %error, "failed to write the one-time token")

@@ -124,8 +124,12 @@ fn every_request_of_the_grpc_wire() {
 /// Routes that are open although logins are required: "login, first administrator, health, state,
 /// server list, and metrics without names in them".
 fn is_open(path: &str) -> bool {
-    const OPEN: [&str; 13] = [
+    const OPEN: [&str; 17] = [
         "/metrics",
+        "/actuator",
+        "/actuator/health",
+        "/actuator/health/liveness",
+        "/actuator/health/readiness",
         "/actuator/prometheus",
         "/serverlist",
         "/{product}/{cluster}",

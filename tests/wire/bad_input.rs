@@ -228,6 +228,7 @@ fn is_about_the_node(path: &str, method: &str) -> bool {
         || ends(&["/serverlist", "/openapi.json", "/login", "/names", "/announcement", "/guide"])
         || ends(&["/readiness", "/liveness", "/nacre/me", "/nacre/troubles", "/nacre/clients"])
         || ends(&["/nacre/history", "/ops/histograms", "/nacre/locks"])
+        || path.starts_with("/actuator")
         || method == "GET"
             && (ends(&["/switches", "/v1/console/namespaces", "/client/list", "/v1/cs/health"])
                 || ends(&["/self", "/cluster/health", "/self/health", "/nodes", "/node/list"])

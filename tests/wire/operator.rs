@@ -51,7 +51,7 @@ fn a_running_node_says_what_it_serves() {
     assert_eq!((&seen["store"]["role"], &seen["store"]["lag"]), (&json!("leader"), &json!(0)));
     assert_eq!(seen["pid"], server.pid());
     let text = tool(&data, &["status"]).fine();
-    for part in ["nacre ", "up", "1 subscriptions", "leader of term", "all limits are below"] {
+    for part in ["nacre ", "up", "1 subscription,", "leader of term", "all limits are below"] {
         assert!(text.contains(part), "{part}: {text}");
     }
 

@@ -2,8 +2,9 @@
 
 use super::config::Op;
 use super::input::Input;
+use super::request::{X_FORWARDED_FOR, X_REAL_IP};
 use super::route::{Action, Found, Route};
-use super::{Api, Endpoint, X_FORWARDED_FOR, X_REAL_IP, loader, rights};
+use super::{Api, Endpoint, loader, rights};
 use http::request::Parts;
 use nacre_node::audit::{self, Request, Source};
 use nacre_shards::auth::Denial;

@@ -17,7 +17,31 @@ pub(super) fn health(facts: &Facts, probe: Probe, shape: Shape) -> Reply {
     health::answer(probe, shape, facts.readiness.get())
 }
 
-pub(super) fn metrics(facts: &Facts, input: &Input<'_>) -> Reply {
+pub(super) fn monitoring(api: &Api, endpoint: Endpoint, input: &Input<'_>) -> Reply {
+    match endpoint {
+        Endpoint::Actuator => actuator_links(input),
+        _ => metrics(&api.facts, input),
+    }
+}
+
+/// The discovery page of Spring Boot Actuator. The links have no scheme and host, which a proxy may
+/// change.
+fn actuator_links(input: &Input<'_>) -> Reply {
+    let base = input.path.trim_end_matches('/');
+    let link = |path: &str| {
+        let href = format!("{base}{path}");
+        serde_json::json!({ "href": href, "templated": path.contains('{') })
+    };
+    let links = serde_json::json!({ "_links": {
+        "self": link(""),
+        "health": link("/health"),
+        "health-path": link("/health/{*path}"),
+        "prometheus": link("/prometheus"),
+    } });
+    reply::json(StatusCode::OK, links.to_string())
+}
+
+fn metrics(facts: &Facts, input: &Input<'_>) -> Reply {
     let format = Format::of(input.accept);
     let is_whole = input.path.contains("/actuator/");
     let page = if is_whole { Page::Whole } else { Page::Clean };

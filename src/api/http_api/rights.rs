@@ -146,6 +146,7 @@ fn need(route: &Route, method: &Method) -> Need {
         // Health checks and clients without a token need these. They show no registered data,
         // except server lists that were made to be public.
         Endpoint::Health(..)
+        | Endpoint::Actuator
         | Endpoint::State
         | Endpoint::BareState
         | Endpoint::Metrics

@@ -144,7 +144,7 @@ impl Route {
             "/v3/console/",
             "/v3/auth/",
             "/v1/auth/oidc/",
-            "/actuator/",
+            "/actuator",
             "/metrics",
         ];
         OF_CONSOLE.iter().any(|prefix| self.path.starts_with(prefix))
@@ -159,7 +159,7 @@ impl Route {
             "/v3/console/",
             "/v3/auth/",
             "/v3/admin/core/state",
-            "/actuator/",
+            "/actuator",
             "/metrics",
         ];
         BARE.iter().any(|prefix| self.path.starts_with(prefix))

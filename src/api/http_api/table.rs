@@ -44,6 +44,7 @@ const READY: Probe = Probe::Readiness;
 const TEXT: Shape = Shape::Text;
 const ENVELOPE: Shape = Shape::Envelope;
 const STRICT: Shape = Shape::StrictEnvelope;
+const ACTUATOR: Shape = Shape::Actuator;
 
 /// Used between nodes of older versions. The label is always off, so the response is 410 and this
 /// is never reached.
@@ -63,6 +64,10 @@ const V3_METADATA: &str = "/v3/admin/ns/instance/metadata/batch";
 pub static ROWS: &[Route] = &[
     // The node itself.
     row(Get, "/metrics", Unlabelled, FREE, Endpoint::Metrics),
+    row(Get, "/actuator", Unlabelled, FREE, Endpoint::Actuator),
+    row(Get, "/actuator/health", Unlabelled, FREE, Endpoint::Health(READY, ACTUATOR)),
+    row(Get, "/actuator/health/liveness", Unlabelled, FREE, Endpoint::Health(LIVE, ACTUATOR)),
+    row(Get, "/actuator/health/readiness", Unlabelled, FREE, Endpoint::Health(READY, ACTUATOR)),
     row(Get, "/actuator/prometheus", Unlabelled, FREE, Endpoint::Metrics),
     row(Get, "/serverlist", Unlabelled, FREE, Endpoint::ServerList),
     row(Get, "/prometheus", Unlabelled, FREE, EVERYBODYS),

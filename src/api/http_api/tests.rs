@@ -1,5 +1,6 @@
 use super::*;
 use route::Verb;
+use std::net::IpAddr;
 use targets::Whose;
 
 fn head(query: &str, headers: &[(&'static str, &str)]) -> Parts {

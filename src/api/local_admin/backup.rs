@@ -322,7 +322,7 @@ fn new_file(path: &Path) -> io::Result<File> {
 
 /// The result, as text.
 pub fn text(manifest: &Manifest, target: &Path) -> String {
-    let count = |table: &Family| format!("{} {}", table.records, labels::table(&table.name));
+    let count = |table: &Family| display::count(table.records, labels::table(&table.name));
     let counts: Vec<String> = manifest.families.values().map(count).collect();
     let care = match &manifest.key {
         None => "protect this backup: it contains password hashes and the token signing key",

@@ -2,6 +2,7 @@
 //! clients choose the names.
 
 use serde_json::Value;
+use std::fmt::Display;
 
 /// Formats a time, given in Unix ms, as UTC.
 pub use nacre_transport::http1::date::plain_date as time;
@@ -19,6 +20,15 @@ pub fn plain(value: &Value) -> String {
         Value::String(text) => safe(text),
         Value::Bool(is) => if *is { "yes" } else { "no" }.to_owned(),
         other => other.to_string(),
+    }
+}
+
+/// A number and a regular noun, in the singular or the plural.
+pub fn count(number: impl Display, noun: &str) -> String {
+    match (number.to_string(), noun.strip_suffix('y')) {
+        (one, _) if one == "1" => format!("1 {noun}"),
+        (number, Some(stem)) => format!("{number} {stem}ies"),
+        (number, None) => format!("{number} {noun}s"),
     }
 }
 
@@ -103,6 +113,7 @@ mod tests {
 
     #[test]
     fn units() {
+        assert_eq!([0, 1, 2].map(|it| count(it, "entry")), ["0 entries", "1 entry", "2 entries"]);
         assert_eq!(bytes(&json!(1_023)), "1023 B");
         assert_eq!(bytes(&json!(1_536)), "1.5 KiB");
         assert_eq!(bytes(&json!(5_u64 << 30)), "5.0 GiB");

@@ -149,7 +149,10 @@ fn confirm_deletions(parts: &Parts) -> Answered {
         parts.confirm_deletions.as_ref().ok_or(Refusal::no("the Kubernetes sync is disabled"))?;
     match confirm() {
         0 => Err(Refusal::no("no service deletion is paused on this node; run this on the leader")),
-        count => Ok(json!({ "done": format!("confirmed the deletion of {count} services") })),
+        count => {
+            let services = super::display::count(count, "service");
+            Ok(json!({ "done": format!("confirmed the deletion of {services}") }))
+        }
     }
 }
 

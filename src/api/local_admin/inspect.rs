@@ -1,7 +1,7 @@
 //! `nacre inspect`: describes the files of a stopped node.
 
 use super::labels;
-use crate::local_admin::verify::{FINE, UNSEEN, WRONG};
+use crate::local_admin::verify::{FINE, WRONG, unreadable};
 use nacre_storage::raft::Folder;
 use nacre_storage::raft::check::{LogLook, Look, StateLook, Thoroughness, look};
 use nacre_storage::raft::encoding::table;
@@ -15,7 +15,7 @@ pub fn inspect(folder: &Path, as_json: bool) -> (String, u8) {
     let looked = existing(Folder::existing(folder));
     let seen = match looked.and_then(|files| look(&*files, Thoroughness::Quick)) {
         Ok(seen) => seen,
-        Err(error) => return (format!("{}: {error}\n", folder.display()), UNSEEN),
+        Err(error) => return unreadable(folder, &error),
     };
     let code = if seen.findings.is_empty() { FINE } else { WRONG };
     let told = describe(&seen);

@@ -17,21 +17,19 @@ pub fn limit(name: &str) -> &str {
     }
 }
 
-/// What the records of a table are, in the plural.
+/// What a record of a table is.
 pub fn table(name: &str) -> &str {
     match name {
-        "config" => "configs",
-        "gray" => "gray releases",
-        "history" => "history entries",
-        "historyrow" => "history contents",
-        "namespace" => "namespaces",
-        "capacity" => "quotas",
-        "instance" => "persistent instances",
-        "metadata" => "service metadata records",
-        "identity" => "user and permission records",
-        "global" => "switches and counters",
-        "lock" => "lock records",
-        "cluster" => "cluster version records",
+        "gray" => "gray release",
+        "history" => "history entry",
+        "historyrow" => "history content",
+        "capacity" => "quota",
+        "instance" => "persistent instance",
+        "metadata" => "service metadata record",
+        "identity" => "user or permission record",
+        "global" => "internal state record",
+        "lock" => "lock record",
+        "cluster" => "cluster version record",
         other => other,
     }
 }
@@ -41,6 +39,13 @@ pub fn field(name: &str) -> &str {
     match name {
         "why" => "reason",
         "votes" => "voter",
+        "applied" => "applied_index",
+        "lag" => "apply_lag",
+        "checkpointed" => "checkpoint_index",
+        "log_last" => "last_log_index",
+        "log_purged" => "purged_log_index",
+        "free_bytes" => "free_disk_bytes",
+        "invitations" => "invited_nodes",
         "wrong" => "errors",
         "families" => "tables",
         "historyrow" => "history_content",
@@ -56,7 +61,8 @@ mod tests {
     fn every_table_has_a_display_name() {
         for table in Table::ALL {
             let name = format!("{table:?}").to_lowercase();
-            assert_ne!(super::table(&name), name);
+            let is_clear = ["config", "namespace"].contains(&name.as_str());
+            assert!(is_clear || super::table(&name) != name, "{name}");
         }
     }
 }

@@ -246,8 +246,8 @@ pub fn text(what: &str, parts: &[Value], done: &Value) -> String {
             ("PUBLISHES", "publishes"),
             ("SUBSCRIBES", "subscribes"),
             ("LISTENS", "listens"),
-            ("SILENT MS", "silent_ms"),
-            ("TOO SLOW", "congested"),
+            ("IDLE (MS)", "silent_ms"),
+            ("CONGESTED", "congested"),
         ],
         _ => &[
             ("NAMESPACE", "namespace"),
@@ -255,8 +255,8 @@ pub fn text(what: &str, parts: &[Value], done: &Value) -> String {
             ("DATA ID", "data_id"),
             ("BYTES", "bytes"),
             ("MD5", "md5"),
-            ("MODIFIED", "modified"),
-            ("GRAYS", "grays"),
+            ("MODIFIED (UTC)", "modified"),
+            ("GRAY RELEASES", "grays"),
             ("LISTENERS", "listeners"),
         ],
     };

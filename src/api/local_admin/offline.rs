@@ -89,7 +89,11 @@ fn on_the_store(
     work: impl AsyncFnOnce(&Group<Replica>) -> Answered,
 ) -> Answered {
     if !LogFile::exists(&*place).map_err(lacking)? {
-        let text = format!("{}: the data directory has not been initialized", data.display());
+        let text = format!(
+            "{}: the data directory has not been initialized; start a node on it first, or select \
+             another with --data",
+            data.display()
+        );
         return Err(Refusal::unseen(text));
     }
     let files = existing(Folder::existing(&data.join(FOLDER))).map_err(lacking)?;

@@ -1,7 +1,8 @@
 //! `nacre status`: an overview of a running node.
 
+use super::display::{self, count};
 use super::handler::AdminHandler;
-use super::{display, labels};
+use super::labels;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health;
 use nacre_node::telemetry::members::{Member, Standing};
@@ -20,6 +21,10 @@ use std::fmt::Write;
 
 /// A limit is reported as near when this percentage of it is used.
 const NEAR_PERCENT: u64 = 80;
+
+/// States of a member in the JSON output.
+const THIS_NODE: &str = "this node";
+const UNREACHABLE: &str = "DOES NOT ANSWER";
 
 /// The status of a running node. `fine` is false if something needs attention.
 pub async fn of(handler: &AdminHandler) -> Value {
@@ -96,9 +101,9 @@ fn of_member(member: &Member) -> Value {
         "address": member.address,
         "node": format!("{:016x}", member.node),
         "state": match member.standing {
-            Standing::Own => "this node",
+            Standing::Own => THIS_NODE,
             Standing::Up => "up",
-            Standing::Down => "DOES NOT ANSWER",
+            Standing::Down => UNREACHABLE,
         },
         "leads": member.leads,
         "voter": member.is_voter,
@@ -303,29 +308,25 @@ fn version_line(status: &Value) -> String {
 }
 
 fn clients_line(status: &Value) -> String {
-    let field = |name: &str| display::plain(&status[name]);
-    let (clients, http) = (field("clients"), field("http_connections"));
-    format!("{clients} over gRPC, {http} HTTP connections")
+    let http = count(&status["http_connections"], "HTTP connection");
+    format!("{}, {http}", count(&status["clients"], "gRPC client"))
 }
 
 fn services_line(status: &Value) -> String {
-    let field = |name: &str| display::plain(&status[name]);
     format!(
-        "{}, {} instances ({} persistent, {} with heartbeats), {} subscriptions, \
-         {} UDP subscribers",
-        field("services"),
-        field("instances"),
-        field("persistent"),
-        field("beating"),
-        field("subscriptions"),
-        field("pollers")
+        "{}, {} ({} persistent, {} with heartbeats), {}, {}",
+        count(&status["services"], "service"),
+        count(&status["instances"], "instance"),
+        status["persistent"],
+        status["beating"],
+        count(&status["subscriptions"], "subscription"),
+        count(&status["pollers"], "UDP subscriber")
     )
 }
 
 fn configs_line(status: &Value) -> String {
-    let field = |name: &str| display::plain(&status[name]);
-    let (listeners, long_polls) = (field("listeners"), field("long_polls"));
-    format!("{}, {listeners} listeners, {long_polls} long polls", field("configs"))
+    let parts = [("configs", "config"), ("listeners", "listener"), ("long_polls", "long poll")];
+    parts.map(|(field, noun)| count(&status[field], noun)).join(", ")
 }
 
 fn store_line(store: &Value) -> String {
@@ -368,29 +369,31 @@ fn member_lines(status: &Value) -> Vec<Vec<String>> {
 }
 
 fn member_line(member: &Value) -> String {
-    let leads = if member["leads"] == true { ", leads" } else { "" };
+    let (state, this_node) = match member["state"].as_str() {
+        Some(THIS_NODE) => ("up", " (this node)"),
+        Some(UNREACHABLE) => ("UNREACHABLE", ""),
+        _ => ("up", ""),
+    };
+    let role = match (member["leads"] == true, member["voter"] == false) {
+        (true, _) => "leader",
+        (_, true) => "learner",
+        _ => "voter",
+    };
     let differ = match member["slots_differ"].as_u64() {
         None | Some(0) => String::new(),
-        Some(slots) => format!(", instances differ in {slots} slots"),
+        Some(slots) => format!(", instances not synchronized in {}", count(slots, "slot")),
     };
-    let learner = if member["voter"] == false { ", learner" } else { "" };
     let lag = match member["lag"].as_u64() {
         None | Some(0) => String::new(),
-        Some(entries) => format!(", replication lag {entries}"),
+        Some(entries) => format!(", replication lag {}", count(entries, "entry")),
     };
-    format!("{}{leads}{learner}{lag}{differ}", display::plain(&member["state"]))
+    format!("{state}, {role}{this_node}{lag}{differ}")
 }
 
 fn core_line(core: &Value) -> String {
     if core["answers"] != true {
         return "NOT RESPONDING".to_owned();
     }
-    format!(
-        "{} clients, {} services, {} instances, {} subscriptions, {} listeners",
-        core["clients"],
-        core["services"],
-        core["instances"],
-        core["subscriptions"],
-        core["listeners"]
-    )
+    let nouns = ["client", "service", "instance", "subscription", "listener"];
+    nouns.map(|noun| count(&core[format!("{noun}s")], noun)).join(", ")
 }

@@ -172,16 +172,18 @@ pub fn text(parts: &[Value], head: &Value) -> String {
     let now = if head["exists"] != true {
         "not found".to_owned()
     } else if head["kind"] == "service" {
-        let (instances, healthy) = (field("instances"), field("healthy"));
-        format!("revision {}, {instances} instances, {healthy} healthy", field("revision"))
+        let (instances, healthy) =
+            (display::count(field("instances"), "instance"), field("healthy"));
+        format!("revision {}, {instances}, {healthy} healthy", field("revision"))
     } else {
         let modified = head["modified_ms"].as_u64().map(display::time).unwrap_or_default();
         format!("md5 {}, modified {modified}", field("md5"))
     };
-    let clients = if head["kind"] == "service" { "subscribers" } else { "listeners" };
-    let _ = writeln!(text, "{now}; {} {clients}", field("subscribers"));
+    let clients = if head["kind"] == "service" { "subscriber" } else { "listener" };
+    let _ = writeln!(text, "{now}; {}", display::count(field("subscribers"), clients));
     if head["long_polls"].as_u64() > Some(0) {
-        let _ = writeln!(text, "{} long polls are also waiting for changes", head["long_polls"]);
+        let _ =
+            writeln!(text, "also waiting: {}", display::count(&head["long_polls"], "long poll"));
     }
     for one in all(parts, "subscribers") {
         write_one(&mut text, one, head);
@@ -197,8 +199,8 @@ pub fn text(parts: &[Value], head: &Value) -> String {
     if head["events_overwritten"].as_u64() > Some(0) {
         let _ = writeln!(
             text,
-            "{} older events were overwritten in the trace buffer, which other names share",
-            head["events_overwritten"]
+            "the trace buffer, which other names share, has overwritten {}",
+            display::count(&head["events_overwritten"], "older event")
         );
     }
     for core in head["silent_cores"].as_array().into_iter().flatten() {

@@ -52,7 +52,7 @@ pub async fn change<E: Display>(
     let (command, done) = match change {
         UserChange::Admin { hash } => {
             let hash = Secret(&hash.0);
-            (Change::FirstAdministrator { hash }, (FIRST_ADMINISTRATOR, "made administrator"))
+            (Change::FirstAdministrator { hash }, (FIRST_ADMINISTRATOR, "created as administrator"))
         }
         UserChange::Add { name, hash } => {
             (Change::CreateUser { name, hash: Secret(&hash.0) }, (name.as_str(), "added"))

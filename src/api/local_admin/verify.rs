@@ -1,9 +1,11 @@
 //! `nacre verify`: checks the files of a stopped node.
 
+use super::display::count;
 use nacre_storage::raft::Folder;
 use nacre_storage::raft::check::{Look, Thoroughness, look};
 use nacre_storage::raft::files::sealed::existing;
 use std::fmt::Write;
+use std::io;
 use std::path::Path;
 
 /// Exit code: no damage was found.
@@ -26,8 +28,17 @@ pub fn verify(folder: &Path) -> (String, u8) {
     let looked = existing(Folder::existing(folder));
     match looked.and_then(|files| look(&*files, Thoroughness::Thorough)) {
         Ok(seen) => report(&seen),
-        Err(error) => (format!("{}: {error}\n", folder.display()), UNSEEN),
+        Err(error) => unreadable(folder, &error),
     }
+}
+
+/// The output and the exit code if the files cannot be read.
+pub(super) fn unreadable(folder: &Path, error: &io::Error) -> (String, u8) {
+    let hint = match error.kind() {
+        io::ErrorKind::NotFound => "; check that --data names the data directory of a node",
+        _ => "",
+    };
+    (format!("{}: {error}{hint}\n", folder.display()), UNSEEN)
 }
 
 fn report(seen: &Look) -> (String, u8) {
@@ -36,15 +47,12 @@ fn report(seen: &Look) -> (String, u8) {
         let _ = writeln!(text, "WRONG {finding}");
     }
     if let Some(log) = &seen.log {
-        let _ = writeln!(
-            text,
-            "log.wal: {} bytes, {} entries with {} commands",
-            log.bytes, log.entries, log.commands
-        );
+        let (entries, commands) = (count(log.entries, "entry"), count(log.commands, "command"));
+        let _ = writeln!(text, "log.wal: {} bytes, {entries} with {commands}", log.bytes);
     }
     if let Some(state) = &seen.state {
         let records: u64 = state.found.0.values().map(|total| total.count).sum();
-        let _ = writeln!(text, "state.redb: {} bytes, {records} records", state.bytes);
+        let _ = writeln!(text, "state.redb: {} bytes, {}", state.bytes, count(records, "record"));
     }
     if seen.findings.is_empty() {
         let _ = writeln!(text, "fine: all checksums match, digest {:016x}", seen.digest);

@@ -1,4 +1,4 @@
-//! Liveness and readiness of this node, in the three formats that Nacos has had.
+//! Liveness and readiness of this node, in the formats of Nacos' APIs.
 
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
@@ -92,6 +92,8 @@ pub enum Shape {
     Envelope,
     /// v3 console: an envelope; a failure is HTTP 500.
     StrictEnvelope,
+    /// Spring Boot Actuator: `UP`, or `DOWN` with HTTP 503.
+    Actuator,
 }
 
 /// The failure text of Nacos.
@@ -103,6 +105,10 @@ pub fn answer(probe: Probe, shape: Shape, state: State) -> Reply {
     match (shape, fine) {
         (Shape::Text, true) => reply::text(StatusCode::OK, "OK"),
         (Shape::Text, false) => reply::text(StatusCode::INTERNAL_SERVER_ERROR, NOT_READY),
+        (Shape::Actuator, true) => reply::json(StatusCode::OK, r#"{"status":"UP"}"#),
+        (Shape::Actuator, false) => {
+            reply::json(StatusCode::SERVICE_UNAVAILABLE, r#"{"status":"DOWN"}"#)
+        }
         (_, true) => reply::json(StatusCode::OK, r#"{"code":0,"message":"success","data":"ok"}"#),
         (shape, false) => {
             let status = match shape {
@@ -141,6 +147,16 @@ mod tests {
                 alive.body().bytes().to_ascii_lowercase().ends_with(b"ok\"}")
                     || alive.body().bytes() == b"OK"
             );
+        }
+    }
+
+    #[test]
+    fn the_actuator_is_down_unless_the_node_is_ready() {
+        for state in [State::Starting, State::Stopping, State::Impaired] {
+            let reply = answer(Probe::Readiness, Shape::Actuator, state);
+            assert_eq!(reply.status(), 503);
+            assert_eq!(reply.body().bytes(), br#"{"status":"DOWN"}"#);
+            assert_eq!(answer(Probe::Liveness, Shape::Actuator, state).status(), 200);
         }
     }
 

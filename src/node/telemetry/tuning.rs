@@ -64,18 +64,23 @@ pub fn judge(facts: &Facts, aim: &Aim) -> Vec<Row> {
 pub fn page(facts: &Facts, aim: &Aim) -> (String, bool) {
     let rows = judge(facts, aim);
     let cores = aim.cores.unwrap_or(facts.cores).max(1);
-    let mut text = format!("For {} clients on {cores} cores:\n", aim.clients);
+    let mut text = format!("Host settings (clients: {}, cores: {cores})\n", aim.clients);
+    let width = rows.iter().map(|row| row.now.len()).fold("CURRENT".len(), usize::max);
+    let line = |status: &str, setting: &str, current: &str, recommended: &str| {
+        format!("  {status:6}  {setting:32}  {current:width$}  {recommended}\n")
+    };
+    text += &line("STATUS", "SETTING", "CURRENT", "RECOMMENDED");
     for row in &rows {
-        let verdict = match row.verdict {
+        let status = match row.verdict {
             Verdict::Good => "ok",
             Verdict::Change => "CHANGE",
-            Verdict::Leave => "leave",
+            Verdict::Leave => "info",
         };
-        // Writing to text cannot fail.
-        let (setting, now, wanted) = (row.setting, &row.now, &row.wanted);
-        let _ = writeln!(text, "  {verdict:6}  {setting:34} now {now:28} wanted {wanted}");
+        text += &line(status, row.setting, &row.now, &row.wanted);
         if row.verdict == Verdict::Change {
-            let _ = writeln!(text, "          why: {}\n          do:  {}", row.why, row.command);
+            // Writing to text cannot fail.
+            let _ =
+                writeln!(text, "          reason: {}\n          remedy: {}", row.why, row.command);
         }
     }
     let enough = memory(facts, aim.clients, &mut text);

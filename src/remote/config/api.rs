@@ -146,8 +146,7 @@ pub fn list(session: &Session, group: Option<&str>) -> Result<Vec<Summary>, Erro
     let mut all: Vec<Summary> =
         all.map_err(|error| error.during(format_args!("failed to list namespace {namespace}")))?;
     if all.is_empty() && !session.has_namespace()? {
-        let text = format!("namespace {namespace} does not exist; specify its ID, not its name");
-        return Err(Error::Input(text));
+        return Err(Error::Input(crate::namespace::unknown(session)));
     }
     all.retain(|config| group.is_none_or(|group| group == config.key.group));
     all.sort_by(|one, other| one.key.cmp(&other.key));

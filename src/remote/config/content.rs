@@ -72,7 +72,7 @@ impl Validator {
         let rules = Rules::default();
         let name = [Some(&*key.data_id), Some(&*key.group), None];
         if is_new && let Err(error) = validate::config::named(name, &rules) {
-            report(&error.text);
+            report(&crate::explain::invalid_parameter(&error.text));
         }
         if is_longer(content, rules.content_units_max) {
             return report(&format!("longer than {} characters", rules.content_units_max));

@@ -118,7 +118,7 @@ fn outdated(report: &Report, md5: &str) -> Vec<String> {
     }
     let unnamed = report.clients.saturating_sub(report.have_newest + listeners.len());
     if unnamed > 0 {
-        found.push(format!("{unnamed} more listeners"));
+        found.push(crate::output::count(unnamed, "more listener"));
     }
     found
 }

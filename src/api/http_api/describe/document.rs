@@ -248,7 +248,9 @@ fn family(row: &Route) -> Family {
         | Endpoint::ProductServers
         | Endpoint::ProductPut
         | Endpoint::ProductTake => Family::Text,
-        Endpoint::BareState
+        Endpoint::Health(_, Shape::Actuator)
+        | Endpoint::Actuator
+        | Endpoint::BareState
         | Endpoint::Login
         | Endpoint::SignOn(_)
         | Endpoint::OpenApi

@@ -15,7 +15,7 @@ fn what_is_open_is_listed() {
         let parts = ["health", "state", "metrics", "login", "admin", "serverlist", "prometheus"];
         let more =
             ["/readiness", "/announcement", "/guide", "/openapi.json", "/{product}", "/callback"];
-        parts.iter().chain(&more).any(|part| path.contains(part))
+        path == "/actuator" || parts.iter().chain(&more).any(|part| path.contains(part))
     };
     assert!(free.iter().all(|path| allowed(path)), "{free:?}");
     assert!(free.len() > 10, "{free:?}");

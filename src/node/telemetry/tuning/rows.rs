@@ -91,19 +91,28 @@ fn limit(value: u64) -> String {
 
 fn text(facts: &Facts, name: &str) -> String {
     match facts.sysctl(name) {
-        None => "not on this host".to_owned(),
+        None => "unavailable".to_owned(),
         Some("") => "none".to_owned(),
         Some(value) => value.split_whitespace().collect::<Vec<_>>().join(" "),
     }
 }
 
-/// A row for a setting that this host does not have, or without a recommendation.
+/// A row that requires no change.
 fn left(setting: &'static str, now: String, wanted: &str) -> Row {
     Row { verdict: Verdict::Leave, ..row(setting, now, wanted, true) }
 }
 
+/// A row for a sysctl that cannot be read, as in a container.
+fn unavailable(setting: &'static str) -> Row {
+    left(
+        setting,
+        "unavailable".to_owned(),
+        "not checked: this kernel or container does not expose it",
+    )
+}
+
 fn at_least(facts: &Facts, name: &'static str, wanted: u64, why: &'static str) -> Row {
-    let Some(now) = facts.number(name) else { return left(name, text(facts, name), "-") };
+    let Some(now) = facts.number(name) else { return unavailable(name) };
     let command = format!("sysctl -w {name}={wanted}");
     Row { why, command, ..row(name, now.to_string(), format!(">= {wanted}"), now >= wanted) }
 }
@@ -130,12 +139,16 @@ fn memlock(facts: &Facts, clients: u64, cores: u64) -> Row {
     let wanted = cores * MEMLOCK_BYTES_PER_CORE + rings * MEMLOCK_BYTES_PER_RING;
     let name = "locked memory (ulimit -l)";
     if facts.ipc_lock {
-        return left(name, "CAP_IPC_LOCK".to_owned(), "not enforced with CAP_IPC_LOCK");
+        return left(
+            name,
+            "CAP_IPC_LOCK".to_owned(),
+            "any: the limit does not apply with CAP_IPC_LOCK",
+        );
     }
     let is_good = facts.memlock_bytes >= wanted;
     Row {
-        why: "io_uring memory counts against this limit; if it is too low, the server does not \
-             start",
+        why: "io_uring memory counts against this limit; if it is too low, the server falls back \
+             to epoll",
         command: format!("LimitMEMLOCK={wanted} in the unit, or grant CAP_IPC_LOCK"),
         ..row(name, limit(facts.memlock_bytes), format!(">= {wanted}"), is_good)
     }
@@ -143,9 +156,9 @@ fn memlock(facts: &Facts, clients: u64, cores: u64) -> Row {
 
 fn io_uring(facts: &Facts) -> Row {
     let name = "kernel.io_uring_disabled";
-    let Some(now) = facts.number(name) else { return left(name, text(facts, name), "-") };
+    let Some(now) = facts.number(name) else { return unavailable(name) };
     Row {
-        why: "every byte goes through io_uring; without it the server does not start",
+        why: "without io_uring the server falls back to epoll, which costs more CPU",
         command: format!("sysctl -w {name}=0"),
         ..row(name, now.to_string(), "0", now == 0)
     }
@@ -155,13 +168,13 @@ fn tcp_mem(facts: &Facts, clients: u64) -> Row {
     let name = "net.ipv4.tcp_mem";
     let wanted = clients * BUFFER_PAGES_PER_THOUSAND / 1_000;
     let now = facts.numbers(name);
-    let [_, pressure, _] = now[..] else { return left(name, text(facts, name), "-") };
+    let [_, pressure, _] = now[..] else { return unavailable(name) };
     let (low, high) = (wanted * 3 / 4, wanted * 3 / 2);
     Row {
         why: "pages for all socket buffers; above the second value the kernel shrinks windows, \
              above the third it drops packets",
         command: format!("sysctl -w {name}=\"{low} {wanted} {high}\""),
-        ..row(name, text(facts, name), format!("second >= {wanted}"), pressure >= wanted)
+        ..row(name, text(facts, name), format!("second value >= {wanted}"), pressure >= wanted)
     }
 }
 
@@ -169,13 +182,13 @@ fn tcp_mem(facts: &Facts, clients: u64) -> Row {
 /// has no buffer.
 fn small_buffers(facts: &Facts, name: &'static str) -> Row {
     let now = facts.numbers(name);
-    let [least, first, most] = now[..] else { return left(name, text(facts, name), "-") };
+    let [least, first, most] = now[..] else { return unavailable(name) };
     let is_good = least <= 4_096 && first <= 131_072;
     Row {
         why: "the second value is a socket's initial buffer size; a larger one increases the \
              memory per active client",
         command: format!("sysctl -w {name}=\"4096 {} {most}\"", first.min(131_072)),
-        ..row(name, text(facts, name), "4096, at most 131072, any", is_good)
+        ..row(name, text(facts, name), "first value <= 4096, second <= 131072", is_good)
     }
 }
 
@@ -193,7 +206,12 @@ fn reserved(facts: &Facts) -> Row {
         why: "the ephemeral port range contains the server's ports; an outgoing connection may \
              occupy one during a restart",
         command: format!("sysctl -w {name}={kept}"),
-        ..row(name, text(facts, name), format!("{all} or outside the range"), is_good)
+        ..row(
+            name,
+            text(facts, name),
+            format!("{all}, if they are in ip_local_port_range"),
+            is_good,
+        )
     }
 }
 
@@ -226,7 +244,7 @@ fn congestion(facts: &Facts) -> Row {
 
 fn rp_filter(facts: &Facts) -> Row {
     let name = "net.ipv4.conf.all.rp_filter";
-    let Some(now) = facts.number(name) else { return left(name, text(facts, name), "-") };
+    let Some(now) = facts.number(name) else { return unavailable(name) };
     if now == 1 {
         let wanted = "2 with asymmetric routing, otherwise any";
         return left(name, now.to_string(), wanted);
@@ -240,12 +258,12 @@ fn conntrack(facts: &Facts, clients: u64) -> Row {
     let (Some(now), Some(used)) =
         (facts.number(name), facts.number("net.netfilter.nf_conntrack_count"))
     else {
-        return left(name, text(facts, name), "not loaded: best");
+        return left(name, text(facts, name), "no change: connection tracking is not loaded");
     };
     let shown = format!("{now} ({used} used)");
     if used == 0 {
         // The module is loaded, but no rule uses it.
-        return left(name, shown, "nothing is tracked: best");
+        return left(name, shown, "no change: no connections are tracked");
     }
     Row {
         why: "a full table drops new connections; not tracking these ports costs less than a \
@@ -266,7 +284,8 @@ fn queues(facts: &Facts, cores: u64) -> Row {
     let shown: Vec<_> =
         facts.cards.iter().map(|(card, queues)| format!("{card}: {queues}")).collect();
     let Some((card, _)) = facts.cards.iter().find(|(_, queues)| *queues < cores) else {
-        let now = if shown.is_empty() { "no card".to_owned() } else { shown.join(", ") };
+        let now =
+            if shown.is_empty() { "no network interface".to_owned() } else { shown.join(", ") };
         return left(name, now, "one per core, pinned as in tuning/cores");
     };
     let mask = (1u128 << cores.min(127)) - 1;

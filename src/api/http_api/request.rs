@@ -1,0 +1,84 @@
+//! Extracts headers, parameters and the client's address from a request.
+
+use super::Endpoint;
+use super::route::Route;
+use http::request::Parts;
+use nacre_transport::http1::form::{self, Form};
+use nacre_transport::http1::header;
+use std::net::IpAddr;
+
+pub(super) const X_FORWARDED_FOR: header::HeaderName =
+    header::HeaderName::from_static("x-forwarded-for");
+pub(super) const X_REAL_IP: header::HeaderName = header::HeaderName::from_static("x-real-ip");
+
+/// Headers which show that a proxy has forwarded the request.
+pub(super) static FORWARDED: [header::HeaderName; 3] =
+    [X_FORWARDED_FOR, X_REAL_IP, header::FORWARDED];
+
+pub(super) fn text_of(head: &Parts, name: header::HeaderName) -> Option<&str> {
+    head.headers.get(name)?.to_str().ok()
+}
+
+/// The request's `Accept-Encoding`, unless it comes from a client that may not honour it.
+pub(super) fn decodable_encodings(head: &Parts) -> Option<&str> {
+    let agent = text_of(head, header::USER_AGENT).unwrap_or_default();
+    let has_client_version = head.headers.contains_key("client-version");
+    text_of(head, header::ACCEPT_ENCODING)
+        .filter(|accepted| !nacre_proto::quirks::may_lack_gzip(agent, has_client_version, accepted))
+}
+
+/// Collects parameters from the path, then the query, then a urlencoded or multipart body. A
+/// declared charset is ignored: real clients send UTF-8 whatever they declare (`http-api.md` 1.6).
+pub(super) fn parameters<'a>(
+    head: &'a Parts,
+    route: &Route,
+    content_type: &str,
+    body: &'a bytes::Bytes,
+    files: &mut Vec<form::Part>,
+) -> Result<Form<'a>, form::Malformed> {
+    let mut form = Form::default();
+    for (name, text) in route.named(head.uri.path()) {
+        let text = form::decode_path(text.as_bytes());
+        form.push(name.into(), text.map_err(|fault| form::Malformed::of(name, fault))?)?;
+    }
+    form.add(head.uri.query().unwrap_or_default().as_bytes())?;
+    let kind = content_type.split(';').next().unwrap_or_default().trim();
+    if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
+        // A form saved in a file ends with a line break, which is removed. In a config's content it
+        // may belong to the text, so it stays.
+        let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
+        let end = match route.endpoint {
+            Endpoint::Config(op) if op.has_content() => body.len(),
+            _ => body.iter().rposition(|byte| !line_end(byte)).map_or(0, |last| last + 1),
+        };
+        form.add(&body[..end])?;
+    } else if let Some(boundary) = form::boundary(content_type) {
+        for part in form::parts(body, boundary)? {
+            if part.file_name.is_some() {
+                files.push(part);
+                continue;
+            }
+            let text = form::plain(&part.content);
+            let text = text.map_err(|fault| form::Malformed::of(&part.name, fault))?.to_owned();
+            form.push(part.name.into(), text.into())?;
+        }
+    }
+    Ok(form)
+}
+
+/// The client's address. Forwarded addresses are only accepted from trusted proxies, each of which
+/// confirms the one before it: the client is the last address that is not a trusted proxy.
+pub(super) fn source(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAddr {
+    if !trusted.contains(&peer) {
+        return peer;
+    }
+    let forwarded = head.headers.get_all(X_FORWARDED_FOR).iter();
+    let forwarded: Vec<IpAddr> = forwarded
+        .filter_map(|value| value.to_str().ok())
+        .flat_map(|value| value.split(','))
+        .map_while(|address| address.trim().parse().ok())
+        .collect();
+    let stranger = forwarded.iter().rev().find(|address| !trusted.contains(address));
+    let real = || head.headers.get(X_REAL_IP)?.to_str().ok()?.trim().parse().ok();
+    stranger.copied().or_else(real).unwrap_or(peer)
+}

@@ -1,0 +1,220 @@
+//! The commands on namespaces, and the diagnosis of a wrong `--namespace`.
+
+use crate::args::NamespaceCommand;
+use crate::client::{Client, Session};
+use crate::error::Error;
+use crate::explain;
+use crate::http::{Method, Pair};
+use crate::output::{Output, count, note, table};
+use nacre_runtime::escape;
+use nacre_shards::key::PUBLIC;
+use nacre_shards::naming::check::{self, Params};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+const NAMESPACE: &str = "/v3/console/core/namespace";
+
+/// The characters that the server rejects in a display name.
+const ILLEGAL_IN_NAME: [char; 7] = ['@', '#', '$', '%', '^', '&', '*'];
+
+/// The server's limit on a display name and a description, in UTF-16 units.
+const TEXT_UNITS_MAX: usize = 256;
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Namespace {
+    #[serde(alias = "namespace")]
+    id: String,
+    #[serde(alias = "namespaceShowName")]
+    name: String,
+    #[serde(alias = "namespaceDesc")]
+    description: Option<String>,
+    /// 0 if the user may not read every config.
+    #[serde(alias = "configCount")]
+    configs: usize,
+}
+
+pub fn run(client: Client, output: Output, command: &NamespaceCommand) -> Result<(), Error> {
+    let session = |id: &String, client| Session { client, namespace: id.clone(), output };
+    let (action, id, dry_run, result) = match command {
+        NamespaceCommand::List => return list(&client, output),
+        NamespaceCommand::Create { id, name, description, dry_run } => {
+            let name = name.as_deref().unwrap_or(id);
+            ("create", id, *dry_run, create(&session(id, client), name, description, *dry_run))
+        }
+        NamespaceCommand::Delete { id, force, dry_run } => {
+            ("delete", id, *dry_run, delete(&session(id, client), *force, *dry_run))
+        }
+    };
+    result.map_err(|error| error.during(format_args!("failed to {action} namespace {id}")))?;
+    let suffix = if dry_run { " (dry run)" } else { "" };
+    let result = json!({ "id": id, "action": action, "dryRun": dry_run });
+    output.print(&result, || format!("{action} namespace {id}{suffix}\n"))
+}
+
+/// The namespaces in which the user may read something.
+fn readable(client: &Client) -> Result<Vec<Namespace>, Error> {
+    client.get("/v3/console/core/namespace/list", &[])
+}
+
+fn find(session: &Session) -> Result<Option<Namespace>, Error> {
+    Ok(readable(&session.client)?.into_iter().find(|it| it.id == session.namespace))
+}
+
+fn list(client: &Client, output: Output) -> Result<(), Error> {
+    let all = readable(client).map_err(|error| error.during("failed to list the namespaces"))?;
+    output.print(&json!(all), || {
+        let row = |it: Namespace| {
+            [it.id, it.name, it.configs.to_string(), it.description.unwrap_or_default()]
+        };
+        table(["ID", "NAME", "CONFIGS", "DESCRIPTION"], all.into_iter().map(row))
+    })
+}
+
+fn create(session: &Session, name: &str, description: &str, dry_run: bool) -> Result<(), Error> {
+    let id = &*session.namespace;
+    check_id(id).map_err(Error::Input)?;
+    if name.trim().is_empty() || name.contains(ILLEGAL_IN_NAME) {
+        let illegal = String::from_iter(ILLEGAL_IN_NAME);
+        return Err(Error::Input(format!("--name must not be blank or contain any of {illegal}")));
+    }
+    if [name, description].iter().any(|text| text.encode_utf16().count() > TEXT_UNITS_MAX) {
+        let text = format!("--name and --description are limited to {TEXT_UNITS_MAX} characters");
+        return Err(Error::Input(text));
+    }
+    let conflict = || Error::Conflict(format!("namespace {id} already exists"));
+    if session.has_namespace()? {
+        return Err(conflict());
+    }
+    if dry_run {
+        return Ok(());
+    }
+    let pairs =
+        [("customNamespaceId", id), ("namespaceName", name), ("namespaceDesc", description)];
+    match write(session, Method::Post, &pairs) {
+        // An attempt whose response was lost may have succeeded.
+        Err(Error::Conflict(_)) => {
+            let is_ours = |it: &Namespace| {
+                it.name == name && it.description.as_deref().unwrap_or_default() == description
+            };
+            find(session)?.filter(is_ours).map(drop).ok_or_else(conflict)
+        }
+        result => result,
+    }
+}
+
+fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
+    let id = &*session.namespace;
+    check_session(session)?;
+    if id == PUBLIC {
+        return Err(Error::Input("the namespace public cannot be deleted".to_owned()));
+    }
+    if !session.has_namespace()? {
+        return Err(Error::NotFound(unknown(session)));
+    }
+    let consequence = "deleting a namespace does not delete its configs and services; clients \
+                       still receive them, and they are listed again if the ID is recreated";
+    match contents(session) {
+        Ok(None) => {}
+        Ok(Some(contents)) if force => {
+            note(&format!("warning: namespace {id} has {contents}; {consequence}"));
+        }
+        Ok(Some(contents)) => {
+            return Err(Error::Input(format!(
+                "namespace {id} is not empty: it has {contents}. Delete them first, or use \
+                 --force: {consequence}"
+            )));
+        }
+        Err(error) if force => {
+            note(&format!("warning: namespace {id} may not be empty ({error}); {consequence}"));
+        }
+        Err(error) => {
+            return Err(error.during("cannot check that it is empty (--force skips this)"));
+        }
+    }
+    if dry_run { Ok(()) } else { write(session, Method::Delete, &[("namespaceId", id)]) }
+}
+
+/// Describes the configs and services of the namespace; `None` if it has none.
+fn contents(session: &Session) -> Result<Option<String>, Error> {
+    let pairs = [("namespaceId", &*session.namespace), ("pageNo", "1"), ("pageSize", "1")];
+    let get = |path| {
+        session.client.call(|http| match http.json(Method::Get, path, &pairs, &[]) {
+            // The function mode disables this module.
+            Err(fault) if fault.status == 501 => Ok(Value::Null),
+            result => result,
+        })
+    };
+    // The list of configs fails without the permission to read them, where the count would be 0.
+    let listed = get("/v3/console/cs/history/configs")?.as_array().map_or(0, Vec::len);
+    let configs = find(session)?.map_or(0, |it| it.configs).max(listed);
+    let services = get("/v3/console/ns/service/list")?["totalCount"].as_u64().unwrap_or(0);
+    let counts = [(configs, "config"), (services as usize, "service")];
+    let counts = counts.iter().filter(|(number, _)| *number > 0);
+    let counts: Vec<_> = counts.map(|(number, noun)| count(*number, noun)).collect();
+    Ok((!counts.is_empty()).then(|| counts.join(" and ")))
+}
+
+fn write(session: &Session, method: Method, pairs: &[Pair<'_>]) -> Result<(), Error> {
+    match session.client.call(|http| http.json(method, NAMESPACE, pairs, &[]))? {
+        Value::Bool(true) => Ok(()),
+        other => Err(Error::Request(format!("unexpected response {other}"))),
+    }
+}
+
+fn check_id(id: &str) -> Result<(), String> {
+    // The server would treat a blank namespace, such as an unset shell variable, as `public`.
+    if id.trim().is_empty() {
+        return Err("the namespace is empty; the default one is public".to_owned());
+    }
+    check::params(&Params { namespace: Some(id), ..Params::default() }, usize::MAX).map_err(
+        |error| {
+            format!("invalid namespace {id:?}: {}", explain::invalid_parameter(&error.to_string()))
+        },
+    )
+}
+
+/// Checks the syntax of the session's namespace ID.
+pub fn check_session(session: &Session) -> Result<(), Error> {
+    check_id(&session.namespace).map_err(|reason| Error::Input(as_name(session).unwrap_or(reason)))
+}
+
+/// Explains the mistake if the session's namespace is a display name and not an ID.
+fn as_name(session: &Session) -> Option<String> {
+    let (given, all) = (&session.namespace, readable(&session.client).ok()?);
+    let ids: Vec<_> = all.iter().filter(|it| it.name == *given).map(|it| &*it.id).collect();
+    (!ids.is_empty() && all.iter().all(|it| it.id != *given)).then(|| {
+        let ids = ids.join(" or ");
+        format!("{given:?} is the name of a namespace; specify its ID: {}", escape::line(&ids))
+    })
+}
+
+/// The message for a namespace ID that does not exist.
+pub fn unknown(session: &Session) -> String {
+    let remedy = as_name(session);
+    let remedy = remedy.as_deref().unwrap_or("`nacre namespace list` shows the IDs");
+    format!("namespace {} does not exist; {remedy}", session.namespace)
+}
+
+/// Only warns, because clients may use an ID that was never created.
+pub fn warn_if_unknown(session: &Session) {
+    if matches!(session.has_namespace(), Ok(false)) {
+        note(&format!("warning: {}", unknown(session)));
+    }
+}
+
+/// Names the cause of an error that an unknown namespace explains.
+pub fn diagnose(session: &Session, error: Error) -> Error {
+    // Without a connection, each further request would be another failed login.
+    let is_unknown =
+        || session.client.is_connected() && matches!(session.has_namespace(), Ok(false));
+    match error {
+        Error::NotFound(text) if is_unknown() => {
+            Error::NotFound(format!("{text}\n{}", unknown(session)))
+        }
+        Error::Denied(text) if is_unknown() => Error::Denied(match as_name(session) {
+            Some(explanation) => explanation,
+            None => format!("{text}\n{}", unknown(session)),
+        }),
+        error => error,
+    }
+}

@@ -1,0 +1,143 @@
+//! Reports that the node is ready: a log line for programs, and a summary for the operator.
+
+use crate::settings::Settings;
+use crate::startup::shared::Shared;
+use crate::startup::version;
+use nacre_runtime::escape;
+use std::io::{self, Write};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
+use tracing::Level;
+
+/// Logs the line, and prints the summary to standard output. `data` is the absolute path of the
+/// data directory; `has_console_port` is whether the console's own port is open.
+pub(super) fn announce(shared: &Shared, data: &Path, has_console_port: bool) {
+    let settings = &shared.settings;
+    let console_urls = console_urls(settings, has_console_port);
+    log(settings, has_console_port, console_urls.first());
+    // Container runtimes merge both streams, and a JSON log must stay parseable.
+    if settings.log.json || !tracing::enabled!(target: "nacre::start", Level::INFO) {
+        return;
+    }
+    let policy = &shared.policy;
+    let mut authentication = vec![authentication(settings)];
+    if policy.guards_any()
+        && policy.has_local_users()
+        && !shared.tables.identities().now().has_administrator()
+    {
+        let data = shell_word(&data.to_string_lossy());
+        authentication.push(format!("create the administrator: nacre user admin --data {data}"));
+    }
+    let console = if console_urls.is_empty() { vec!["disabled".to_owned()] } else { console_urls };
+    let mut text = format!("\nnacre {} is ready.\n\n", env!("CARGO_PKG_VERSION"));
+    for (label, lines) in [
+        ("Console:", console),
+        ("Client address:", client_addresses(settings)),
+        ("Data directory:", vec![data.display().to_string()]),
+        ("Authentication:", authentication),
+    ] {
+        for (index, line) in lines.iter().enumerate() {
+            let label = if index == 0 { label } else { "" };
+            text += &format!("  {label:<17}{}\n", escape::line(line));
+        }
+    }
+    text.push('\n');
+    // A closed standard output must not stop the node.
+    let _ = io::stdout().write_all(text.as_bytes());
+}
+
+fn log(settings: &Settings, has_console_port: bool, console_url: Option<&String>) {
+    let list = |addresses: &[SocketAddr]| match addresses {
+        [] => "none".to_owned(),
+        _ => addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(","),
+    };
+    let console = settings.console.as_ref().filter(|_| has_console_port);
+    tracing::info!(
+        target: "nacre::start",
+        version = env!("CARGO_PKG_VERSION"),
+        build = version::BUILD,
+        store = version::Formats.to_string(),
+        http = %list(&settings.http),
+        grpc = %list(&settings.grpc),
+        console = %list(console.map_or(&[], |console| &console.addresses)),
+        dns = %list(settings.dns_addresses()),
+        cores = ?settings.cores.cpus,
+        shards = settings.cores.len(),
+        pinned = settings.cores.is_pinned,
+        engine = settings.engine.kind.name(),
+        data = %settings.data.display(),
+        config = %settings.file.as_ref().map_or("none".into(), |path| path.display().to_string()),
+        auth = if settings.auth.clients { "on" } else { "off" },
+        console_url = %console_url.map_or("none", String::as_str),
+        "nacre serves"
+    );
+}
+
+/// The console's URL on the HTTP port, and on its own port.
+fn console_urls(settings: &Settings, has_console_port: bool) -> Vec<String> {
+    let scheme = if settings.tls.http.is_some() { "https" } else { "http" };
+    let own = settings.console.iter().filter(|_| has_console_port);
+    let own = own.map(|console| (&console.addresses, &console.context_path));
+    std::iter::once((&settings.http, &settings.context_path))
+        .chain(own)
+        .filter(|_| settings.open.pages)
+        .filter_map(|(all, path)| Some(format!("{scheme}://{}{path}/", connectable(all.first()?))))
+        .collect()
+}
+
+fn client_addresses(settings: &Settings) -> Vec<String> {
+    let describe = |address: &SocketAddr| match address.ip().is_unspecified() {
+        true => {
+            let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
+            format!("{}, or any {family} address of this host", connectable(address))
+        }
+        false => address.to_string(),
+    };
+    let mut lines: Vec<_> = settings.http.iter().map(describe).collect();
+    let port = |addresses: &[SocketAddr], has_tls: bool| {
+        let tls = if has_tls { " (TLS)" } else { "" };
+        format!("port {}{tls}", addresses.first().map_or(0, SocketAddr::port))
+    };
+    lines.push(format!(
+        "HTTP on {}, context path {}; gRPC on {}",
+        port(&settings.http, settings.tls.http.is_some()),
+        if settings.context_path.is_empty() { "/" } else { &settings.context_path },
+        port(&settings.grpc, settings.tls.grpc.is_some()),
+    ));
+    if !settings.is_reachable() {
+        lines.push("local clients only; for remote clients, start with --host 0.0.0.0".to_owned());
+    }
+    lines
+}
+
+fn authentication(settings: &Settings) -> String {
+    let auth = &settings.auth;
+    let scopes =
+        [("clients", auth.clients), ("the admin API", auth.admin), ("the console", auth.console)];
+    let [on, off] = [true, false].map(|state| {
+        let matching = scopes.iter().filter(|(_, is_on)| *is_on == state);
+        matching.map(|(name, _)| *name).collect::<Vec<_>>().join(" and ")
+    });
+    match (on.is_empty(), off.is_empty()) {
+        (true, _) => "off".to_owned(),
+        (_, true) => "on".to_owned(),
+        _ => format!("on for {on}; off for {off}"),
+    }
+}
+
+/// Replaces a wildcard address with the loopback address of its family.
+fn connectable(address: &SocketAddr) -> SocketAddr {
+    match address.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => (Ipv4Addr::LOCALHOST, address.port()).into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => (Ipv6Addr::LOCALHOST, address.port()).into(),
+        _ => *address,
+    }
+}
+
+/// Quotes a text for a POSIX shell, if necessary.
+fn shell_word(text: &str) -> String {
+    match text.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}

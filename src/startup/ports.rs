@@ -1,0 +1,163 @@
+//! Reserves all ports of a node before anything listens on them.
+
+use crate::settings::Settings;
+use crate::startup::listen::{self, Reservation};
+use nacre_runtime::process::failure::{Failure, exit};
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::time::Duration;
+
+/// How long to wait for an address that is in use. The kernel destroys the io_uring instances of a
+/// process only after it has exited, and a pending accept keeps its listener open until then.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The timeout after a node was killed: with a million connections the kernel needs many seconds to
+/// close them, and closes the listeners last.
+const RELEASE_TIMEOUT_AFTER_KILL: Duration = Duration::from_secs(60);
+
+/// The timeout for the console's default port: enough for a restart, but no noticeable delay if
+/// another program uses it.
+const DEFAULT_CONSOLE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// The purpose of a port, and how to choose another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Role {
+    name: &'static str,
+    setting: &'static str,
+}
+
+const HTTP: Role = Role { name: "HTTP", setting: "--port" };
+const GRPC: Role = Role { name: "gRPC", setting: "--port (gRPC uses that port + 1000)" };
+pub(super) const PEER: Role = Role { name: "peer", setting: "--port (peers use that port + 1001)" };
+const XDS: Role = Role { name: "xDS", setting: "nacos.istio.mcp.server.port" };
+const REGISTRY: Role = Role { name: "AI registry", setting: "nacos.ai.registry.port" };
+pub(super) const DNS: Role =
+    Role { name: "DNS", setting: "nacre.dns.port or nacos.naming.dns.port" };
+const CONSOLE: Role = Role {
+    name: "console",
+    setting: "nacos.console.port, or disable it with nacos.deployment.type=server",
+};
+
+impl Role {
+    /// Opens one listener on each of these reserved addresses.
+    pub fn open(self, addresses: &[SocketAddr]) -> Result<Vec<TcpListener>, Failure> {
+        let open = |&address| listen::open(address).map_err(|error| self.failure(address, &error));
+        addresses.iter().map(open).collect()
+    }
+
+    /// Explains why the node cannot listen on an address.
+    pub fn failure(self, address: SocketAddr, error: &io::Error) -> Failure {
+        let Self { name, setting } = self;
+        let remedy = match error.kind() {
+            io::ErrorKind::AddrInUse => format!(
+                "another process listens on this port, or an outgoing connection uses it. Stop \
+                 that process, or choose another port with {setting}"
+            ),
+            io::ErrorKind::PermissionDenied => format!(
+                "ports below 1024 need CAP_NET_BIND_SERVICE. Choose another port with {setting}"
+            ),
+            io::ErrorKind::AddrNotAvailable => {
+                "no network interface has this address; see `ip address`".to_owned()
+            }
+            _ => "choose another address with --host".to_owned(),
+        };
+        let text = format!("cannot listen on {address} ({name} port): {error}; {remedy}");
+        Failure::new(exit::ADDRESS, text)
+    }
+}
+
+/// The ports of a node.
+#[derive(Debug)]
+pub struct ReservedPorts {
+    _reservations: Vec<Reservation>,
+    /// Listeners of the console's own port, one for each host; empty if it has none.
+    pub console: Vec<TcpListener>,
+}
+
+impl ReservedPorts {
+    /// Reserves every TCP address of the node. `after_kill`: the previous process on this data
+    /// directory did not shut down cleanly.
+    ///
+    /// # Errors
+    /// An address is in use or unavailable.
+    pub fn acquire(settings: &Settings, after_kill: bool) -> Result<Self, Failure> {
+        let mut reservations = Vec::new();
+        for (address, role) in required(settings) {
+            let reservation = reserve(address, after_kill);
+            reservations.push(reservation.map_err(|error| role.failure(address, &error))?);
+        }
+        let console = match &settings.console {
+            Some(console) if console.is_asked => CONSOLE.open(&console.addresses)?,
+            Some(console) => match reserve_default_console(&console.addresses) {
+                Some(more) => {
+                    reservations.extend(more);
+                    CONSOLE.open(&console.addresses)?
+                }
+                None => Vec::new(),
+            },
+            None => Vec::new(),
+        };
+        Ok(Self { _reservations: reservations, console })
+    }
+}
+
+/// Logs a warning and returns `None` if an address is unavailable.
+fn reserve_default_console(addresses: &[SocketAddr]) -> Option<Vec<Reservation>> {
+    let reserve = |&address| {
+        let reservation = Reservation::acquire(address, DEFAULT_CONSOLE_TIMEOUT);
+        let warn = |error: &io::Error| {
+            tracing::warn!(
+                target: "nacre::start",
+                %address,
+                %error,
+                "the console port is disabled, because the node cannot listen on it; the console \
+                 remains available on the HTTP port. Set nacos.console.port to another port, or \
+                 nacos.deployment.type=server to silence this warning"
+            );
+        };
+        reservation.inspect_err(warn).ok()
+    };
+    addresses.iter().map(reserve).collect()
+}
+
+/// The addresses without which the node does not start. All nodes reserve them in ascending order,
+/// so that two nodes never wait for each other and one of them succeeds.
+fn required(settings: &Settings) -> Vec<(SocketAddr, Role)> {
+    let console = settings.console.as_ref().filter(|console| console.is_asked);
+    let roles: [(&[SocketAddr], Role); 7] = [
+        (&settings.http, HTTP),
+        (&settings.grpc, GRPC),
+        (settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen), PEER),
+        (&settings.xds.addresses, XDS),
+        (settings.registry_addresses(), REGISTRY),
+        (settings.dns_addresses(), DNS),
+        (console.map_or(&[], |console| &console.addresses), CONSOLE),
+    ];
+    let mut all = Vec::new();
+    for (addresses, role) in roles {
+        all.extend(addresses.iter().map(|address| (*address, role)));
+    }
+    all.sort_by_key(|(address, _)| (address.port(), address.ip()));
+    // A wildcard sorts first, and its reservation covers the other addresses of its family.
+    all.dedup_by(|(next, next_role), (kept, role)| {
+        let is_covered = kept.ip().is_unspecified() && kept.is_ipv4() == next.is_ipv4();
+        role == next_role && (kept == next || is_covered && kept.port() == next.port())
+    });
+    all
+}
+
+fn reserve(address: SocketAddr, after_kill: bool) -> io::Result<Reservation> {
+    match Reservation::acquire(address, RELEASE_TIMEOUT) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse && after_kill => {
+            tracing::warn!(
+                target: "nacre::start",
+                %address,
+                timeout_s = RELEASE_TIMEOUT_AFTER_KILL.as_secs(),
+                "address is in use; the previous process was killed, so waiting for the kernel to \
+                 close its connections"
+            );
+            Reservation::acquire(address, RELEASE_TIMEOUT_AFTER_KILL)
+        }
+        result => result,
+    }
+}

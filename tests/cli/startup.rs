@@ -1,0 +1,165 @@
+//! The startup summary, the actuator routes, and nodes that compete for a port.
+
+use crate::cli::support::{Cli, Running, assert_contains};
+use nacre_client::{Client, Profile};
+use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::http::{request, send};
+use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::wait::until;
+use std::time::Duration;
+
+const NO_CONSOLE_PORT: &str = "-D nacos.deployment.type=server";
+
+/// Starts a node in a new working directory.
+fn node(flags: &str) -> (Cli, Running) {
+    let cli = Cli::new("unused");
+    let running = cli.start(&format!("-D nacre.shards=1 {flags}"), "");
+    (cli, running)
+}
+
+fn summary(flags: &str) -> String {
+    let (_cli, node) = node(flags);
+    node.wait_for("Authentication:");
+    node.output().stdout
+}
+
+#[test]
+fn the_summary_names_the_addresses_the_directory_and_the_authentication() {
+    let (port, console) = (free_port(), free_port());
+    let (cli, node) = node(&format!("--port {port} -D nacos.console.port={console}"));
+    node.wait_for("Authentication:  off");
+    let output = node.output();
+    for part in [
+        format!("Console:         http://127.0.0.1:{port}/nacos/\n"),
+        format!("http://127.0.0.1:{console}/\n"),
+        format!("Client address:  127.0.0.1:{port}\n"),
+        format!("Data directory:  {}\n", cli.path("data").canonicalize().unwrap().display()),
+    ] {
+        assert_contains(&output.stdout, &part);
+    }
+    assert_contains(&output.stderr, "nacre serves");
+}
+
+#[test]
+fn the_summary_follows_the_settings() {
+    let (port, certificates) = (free_port(), Certificates::make());
+    let tls = borrowed(&certificates.http()).join(" ");
+    let text = summary(&format!(
+        "--host ::1 --port {port} {NO_CONSOLE_PORT} {tls} -D nacos.server.contextPath=/registry \
+         -D nacos.core.auth.enabled=true"
+    ));
+    assert_contains(&text, &format!("https://[::1]:{port}/registry/\n"));
+    assert_contains(&text, &format!("HTTP on port {port} (TLS), context path /registry"));
+    assert_contains(&text, "create the administrator: nacre user admin --data /");
+
+    let flags =
+        format!("--port {} {NO_CONSOLE_PORT} -D nacos.console.ui.enabled=false", free_port());
+    assert_contains(&summary(&flags), "Console:         disabled");
+}
+
+#[test]
+fn a_json_log_stays_parseable() {
+    let mut server = Server::start_with(&["-D", "nacre.log.format=json"]);
+    server.terminate();
+    let log = server.log();
+    assert_contains(&log, &format!(r#""console_url":"http://{}/nacos/""#, server.address()));
+    assert!(
+        log.lines().all(|line| serde_json::from_str::<serde_json::Value>(line).is_ok()),
+        "{log}"
+    );
+}
+
+#[test]
+fn a_shutdown_that_waits_for_clients_is_logged() {
+    let server = Server::start();
+    let _client = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
+    server.ask_to_stop();
+    until("the log line", || server.log().contains("waiting for clients to disconnect"));
+}
+
+#[track_caller]
+fn assert_response(port: u16, path: &str, status: u16, body: &str) {
+    let response = send(port, "GET", path);
+    assert_eq!(response.status, status, "{path}: {}", response.text());
+    assert_contains(response.text(), body);
+}
+
+#[test]
+fn the_actuator_needs_no_login_in_any_function_mode() {
+    for mode in ["naming", "config"] {
+        let (port, console) = (free_port(), free_port());
+        let (_cli, node) = node(&format!(
+            "--port {port} -D nacos.console.port={console} -D nacos.functionMode={mode} \
+             -D nacos.core.auth.enabled=true -D nacos.server.contextPath=/registry"
+        ));
+        node.wait_for("is ready");
+        for (port, base) in [(port, "/registry/actuator"), (console, "/actuator")] {
+            for path in ["health", "health/liveness", "health/readiness"] {
+                assert_response(port, &format!("{base}/{path}"), 200, r#"{"status":"UP"}"#);
+            }
+            assert_response(port, base, 200, &format!(r#""href":"{base}/health""#));
+        }
+    }
+}
+
+/// The flags of a node that never becomes ready, because its peers do not exist.
+fn waiting_member(port: u16, secret: &Directory) -> String {
+    let file = secret.path().join("secret");
+    std::fs::write(&file, "a secret of at least 16 characters").unwrap();
+    let members = [port, free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
+    format!(
+        "-D nacos.member.list={} -D nacre.cluster.secret.file={}",
+        members.join(","),
+        file.display()
+    )
+}
+
+#[test]
+fn a_starting_node_is_down_and_keeps_its_ports() {
+    let (port, secret) = (free_port(), Directory::new("secret"));
+    let flags = waiting_member(port, &secret);
+    let _starting = Server::begin_on(port, &flags.split(' ').collect::<Vec<_>>());
+    until("the HTTP port", || request(port, "GET", "/nacos/actuator/health").try_send().is_ok());
+    assert_response(port, "/nacos/actuator/health", 503, r#"{"status":"DOWN"}"#);
+    assert_response(port, "/nacos/actuator/health/liveness", 200, r#"{"status":"UP"}"#);
+
+    // Its gRPC port does not listen yet.
+    let grpc = port + 1000;
+    let (_cli, second) = node(&format!("--port {} -D nacos.console.port={grpc}", free_port()));
+    let refusal = format!("cannot listen on 127.0.0.1:{grpc} (console port)");
+    assert_contains(&second.exits(6).stderr, &refusal);
+}
+
+/// Starts two nodes at the same time, and asserts that exactly one of them serves.
+fn compete(mut nodes: [Server; 2]) {
+    let has_exited = |node: &mut Server| node.wait_ended(Duration::ZERO).is_some();
+    let serves = |node: &Server| node.log().contains("nacre serves");
+    until("each node serves or exits", || nodes.iter_mut().all(|it| serves(it) || has_exited(it)));
+    assert_eq!(nodes.iter().filter(|node| serves(node)).count(), 1);
+    let loser = nodes.iter_mut().find(|node| !serves(node)).unwrap();
+    assert_eq!(loser.wait_ended(Duration::ZERO).unwrap().code(), Some(6));
+    assert_contains(&loser.log(), "another process listens on this port");
+}
+
+#[test]
+fn one_of_two_nodes_on_a_port_serves() {
+    let port = free_port();
+    compete([(); 2].map(|()| Server::begin_on(port, &[])));
+}
+
+#[test]
+fn one_of_two_nodes_with_crossed_ports_serves() {
+    let (first, second) = (free_port(), free_port());
+    compete([(first, second), (second, first)].map(|(port, other)| {
+        let dns = format!("nacre.dns.port={}", other + 1000);
+        Server::begin_on(port, &["-D", &dns])
+    }));
+}
+
+#[test]
+fn nodes_share_a_port_on_different_addresses() {
+    let port = free_port();
+    let nodes = ["127.0.0.2", "127.0.0.3,127.0.0.3"]
+        .map(|host| node(&format!("--host {host} --port {port} {NO_CONSOLE_PORT}")));
+    nodes.iter().for_each(|(_, node)| node.wait_for("is ready"));
+}

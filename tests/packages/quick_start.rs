@@ -1,0 +1,262 @@
+//! Runs the commands of the READMEs and the quick starts, as they are written on those pages.
+//!
+//! Every line of an indented or `sh` code block is a command, and must succeed. Its comment may say
+//! `prints: TEXT` or `keeps running`. Any other fenced block is saved under the file name that ends
+//! the preceding paragraph, if there is one.
+
+use super::{has, package, repository, run, text};
+use nacre_testkit::server::{Directory, binary};
+use nacre_testkit::wait::until;
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+const PRINTS: [&str; 2] = ["prints: ", "输出："];
+
+#[derive(Debug)]
+enum Step {
+    Run { command: String, comment: String },
+    Save { name: String, content: String },
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(repository(path)).expect(path)
+}
+
+/// The text under a heading of the second level.
+fn section(page: &str, heading: &str) -> String {
+    let (_, rest) = page.split_once(&format!("\n## {heading}\n")).expect(heading);
+    rest.split("\n## ").next().unwrap_or_default().to_owned()
+}
+
+fn steps(page: &str) -> Vec<Step> {
+    let command = |line: &str| {
+        let (command, comment) = line.split_once(" # ").unwrap_or((line, ""));
+        Step::Run { command: command.trim().to_owned(), comment: comment.trim().to_owned() }
+    };
+    let (mut steps, mut lines, mut prose) = (Vec::new(), page.lines(), "");
+    while let Some(line) = lines.next() {
+        if let Some((indent, language)) = line.split_once("```") {
+            let block = lines.by_ref().take_while(|line| line.trim() != "```");
+            let block = block.map(|line| line.strip_prefix(indent).unwrap_or(line));
+            if ["", "sh", "bash", "shell", "console"].contains(&language) {
+                steps.extend(block.map(command));
+                continue;
+            }
+            let content = block.flat_map(|line| [line, "\n"]).collect();
+            let name = prose.strip_suffix("`:").and_then(|prose| prose.rsplit('`').next());
+            steps.extend(name.map(|name| Step::Save { name: name.to_owned(), content }));
+        } else if line.starts_with("    ") {
+            steps.push(command(line));
+        } else if !line.is_empty() {
+            prose = line;
+        }
+    }
+    steps
+}
+
+/// A process that is killed when dropped.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// A working directory that resembles a checkout, and a network namespace with only loopback, in
+/// which the default ports are free.
+struct Sandbox {
+    background: Vec<Process>,
+    node: Option<Process>,
+    network: Process,
+    home: Directory,
+}
+
+impl Sandbox {
+    fn new() -> Option<Self> {
+        if !has(&["unshare", "nsenter", "ip", "curl"]) {
+            return None;
+        }
+        let home = Directory::new("quick-start");
+        let path = |name| home.path().join(name);
+        fs::create_dir_all(path("target/release")).unwrap();
+        symlink(binary(), path("target/release/nacre")).unwrap();
+        symlink(repository("tests"), path("tests")).unwrap();
+        fs::write(path(".curlrc"), "fail-with-body\nsilent\nshow-error\n").unwrap();
+        fs::write(path("password"), "correct-horse-battery\n").unwrap();
+        let mut unshare = Command::new("unshare");
+        // The Python SDK requires a local address outside of 127.0.0.0/8.
+        let setup = "ip link set lo up && ip address add 192.0.2.2/32 dev lo && touch online";
+        unshare.args(["--net", "sh", "-c", &format!("{setup} && exec cat")]);
+        let network =
+            Process(unshare.current_dir(home.path()).stdin(Stdio::piped()).spawn().unwrap());
+        until("the network namespace", || path("online").exists());
+        Some(Self { background: Vec::new(), node: None, network, home })
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    /// Only package managers run outside of the network namespace.
+    fn shell(&self, line: &str) -> Command {
+        let mut command = Command::new("env");
+        if !line.contains("pip install") && !line.starts_with("mvn ") {
+            let home = self.home.path().display();
+            command.env("JAVA_TOOL_OPTIONS", format!("-Duser.home={home} -XX:TieredStopAtLevel=1"));
+            command.env("CURL_HOME", self.home.path()).env("no_proxy", "*");
+            command.args(["nsenter", "--net", "--target", &self.network.0.id().to_string()]);
+        }
+        let line = line.replace("/tmp/", &format!("{}/", self.home.path().display()));
+        let path =
+            format!("{}:{}", self.path("target/release").display(), std::env::var("PATH").unwrap());
+        command.args(["bash", "-eo", "pipefail", "-c", &line]).env("PATH", path);
+        command.current_dir(self.home.path()).stdin(File::open(self.path("password")).unwrap());
+        command
+    }
+
+    fn spawn(&self, line: &str, log: &Path) -> Process {
+        let log = File::create(log).unwrap();
+        let mut command = self.shell(&format!("exec {line}"));
+        Process(command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
+    }
+
+    /// Replaces the running node, and returns its output.
+    fn start_node(&mut self, line: &str) -> String {
+        self.node = None;
+        let log = self.path("node.log");
+        let mut node = self.spawn(line, &log);
+        let output = || fs::read_to_string(&log).unwrap();
+        until(line, || {
+            assert!(node.0.try_wait().unwrap().is_none(), "{line}: {}", output());
+            output().contains("is ready")
+        });
+        self.node = Some(node);
+        output()
+    }
+
+    fn follow(&mut self, page: &str) {
+        let steps = steps(page);
+        assert!(!steps.is_empty(), "the page has no commands");
+        for step in steps {
+            match step {
+                Step::Run { command, comment } => self.execute(&command, &comment),
+                Step::Save { name, content } => {
+                    fs::create_dir_all(self.path(&name).parent().unwrap()).unwrap();
+                    fs::write(self.path(&name), content).unwrap();
+                }
+            }
+        }
+    }
+
+    fn execute(&mut self, line: &str, comment: &str) {
+        let mut words = line.split(' ');
+        let program = words.next().unwrap_or_default();
+        if line == "cargo run --release" {
+            assert_run_by_ci("cargo build --release");
+            self.start_node("target/release/nacre");
+        } else if ["cargo", "tests/run"].contains(&program) {
+            assert_run_by_ci(line);
+        } else if line == "tuning/packages/tarball" {
+            let archive = package("tarball", &self.home);
+            symlink(archive.parent().unwrap(), self.path("target/packages")).unwrap();
+        } else if program.ends_with("nacre") && words.next().is_none_or(|it| it.starts_with('-')) {
+            self.start_node(line);
+        } else if comment == "keeps running" {
+            let log = self.path(&format!("background-{}.log", self.background.len()));
+            self.background.push(self.spawn(line, &log));
+        } else if let Some(expected) = PRINTS.iter().find_map(|it| comment.strip_prefix(it)) {
+            // An application may still be starting, or a change may not have reached it.
+            let mut previous = None;
+            until(line, || {
+                let output = self.shell(line).output().unwrap();
+                let is_done = output.status.success() && text(&output.stdout).contains(expected);
+                if !is_done && previous.as_ref() != Some(&output.stdout) {
+                    eprintln!("{line}: {}{}", text(&output.stdout), text(&output.stderr));
+                }
+                previous = Some(output.stdout);
+                is_done
+            });
+        } else {
+            run(&mut self.shell(line));
+        }
+    }
+
+    /// Asserts that each config passes the format check of its file extension.
+    fn validate_configs(&mut self) {
+        self.start_node("nacre");
+        run(&mut self.shell(
+            "nacre config pull pulled -g DEFAULT_GROUP && mkdir copy && mv pulled/* copy/COPY && \
+             nacre config apply copy --dry-run",
+        ));
+    }
+}
+
+impl Drop for Sandbox {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            for log in ["node.log", "background-0.log"] {
+                eprintln!("--- {log}\n{}", fs::read_to_string(self.path(log)).unwrap_or_default());
+            }
+        }
+    }
+}
+
+fn assert_run_by_ci(command: &str) {
+    let scripts = read(".ci/run") + &read("tests/run");
+    let mut lines = scripts.lines().filter(|line| !line.trim_start().starts_with('#'));
+    assert!(lines.any(|line| line.contains(command)), "CI does not run `{command}`");
+}
+
+#[test]
+fn the_readme_and_the_archive() {
+    let Some(mut sandbox) = Sandbox::new() else { return };
+    let readme = read("README.md");
+    sandbox.follow(&readme);
+    sandbox.validate_configs();
+
+    sandbox.node = None;
+    fs::remove_dir_all(sandbox.path("data")).unwrap();
+    sandbox.follow(&section(&read("docs/installing.md"), "Archive for other distributions"));
+    let quick_start = section(&readme, "Quick start")
+        .replace("target/release/nacre", "./nacre-*/nacre")
+        .replace("tests/sdk/demo.py", "nacre-*/examples/demo.py");
+    sandbox.follow(&quick_start);
+}
+
+#[test]
+fn the_chinese_readme() {
+    let Some(mut sandbox) = Sandbox::new() else { return };
+    sandbox.follow(&read("README.zh-CN.md"));
+    sandbox.validate_configs();
+}
+
+#[test]
+#[ignore = "slow: tests/run --all"]
+fn the_framework_quick_starts() {
+    if !has(&["mvn", "javac"]) {
+        return;
+    }
+    for entry in fs::read_dir(repository("docs")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        if name.starts_with("quickstart-") {
+            let Some(mut sandbox) = Sandbox::new() else { return };
+            sandbox.start_node("nacre");
+            sandbox.follow(&read(&format!("docs/{name}")));
+        }
+    }
+}
+
+#[test]
+fn a_wildcard_address_is_announced_and_excludes_specific_addresses() {
+    let Some(mut sandbox) = Sandbox::new() else { return };
+    let output = sandbox.start_node("nacre --host 0.0.0.0,127.0.0.1,::");
+    for part in ["http://127.0.0.1:8848/nacos/", "[::1]:8848, or any IPv6 address", "user admin"] {
+        assert!(output.contains(part), "{part}: {output}");
+    }
+    let second = sandbox.shell("timeout 90 nacre --data second --host 127.0.0.2").output().unwrap();
+    assert_eq!(second.status.code(), Some(6), "{}", text(&second.stderr));
+}
