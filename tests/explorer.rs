@@ -18,7 +18,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Instant;
 
-const DEFAULT_SEEDS: &str = "1,2,4,5,11";
+/// None of these upgrades a cluster, which needs a build of an earlier release.
+const DEFAULT_SEEDS: &str = "1,2,4,11";
 const DEFAULT_OPERATIONS: usize = 3;
 const DEFAULT_JOBS: usize = 3;
 const LOG_LINES: usize = 30;
@@ -74,7 +75,7 @@ fn explore(seed: u64, operations: usize) -> bool {
     report(&format!(
         "seed {seed} FAILED: {failure}\n{}{}Complete logs: {}\nReplay: \
          NACRE_EXPLORER_SEEDS={seed} NACRE_EXPLORER_OPERATIONS={operations} \
-         tests/run --test faults explorer::",
+         tests/run --all --test faults explorer::",
         run.journal,
         run.bed.log_tails(LOG_LINES),
         saved.display(),

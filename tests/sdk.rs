@@ -22,19 +22,28 @@ mod proxies;
 
 /// Runs the same properties for every SDK: `cargo test --test interop sdk::java_3_1_1` tests one
 /// SDK, and `cargo test --test interop redoes` one property.
+/// An SDK marked `(slow)` is tested only by `tests/run --all`.
 macro_rules! judged {
-    ($from:ident: $($module:ident is $sdk:literal: $($property:ident)*;)*) => {$(
+    ($from:ident: $($module:ident is $sdk:literal $(($tier:ident))?: $($property:ident)*;)*) => {$(
         mod $module {
-            $(
-                #[test]
-                fn $property() {
-                    if nacre_testkit::prepared::has_sdk($sdk) {
-                        crate::sdk::$from::$property($sdk);
-                    }
-                }
-            )*
+            judged!(@tests $from $sdk [$($tier)?] $($property)*);
         }
     )*};
+    (@tests $from:ident $sdk:literal [] $($property:ident)*) => {$(
+        judged!(@test $from $sdk $property);
+    )*};
+    (@tests $from:ident $sdk:literal [slow] $($property:ident)*) => {$(
+        judged!(@test $from $sdk $property #[ignore = "slow: tests/run --all"]);
+    )*};
+    (@test $from:ident $sdk:literal $property:ident $(#[$attribute:meta])?) => {
+        #[test]
+        $(#[$attribute])?
+        fn $property() {
+            if nacre_testkit::prepared::has_sdk($sdk) {
+                crate::sdk::$from::$property($sdk);
+            }
+        }
+    };
 }
 
 judged! {
@@ -63,7 +72,7 @@ judged! {
         registers_and_is_found registers_a_batch_and_replaces_it
         is_told_of_add_change_and_removal stops_being_told leaves_with_its_connection
         redoes_after_an_outage_it_noticed;
-    rust_0_8_3 is "rust-0.8.3":
+    rust_0_8_3 is "rust-0.8.3" (slow):
         registers_and_is_found registers_a_batch_and_replaces_it
         is_told_of_add_change_and_removal stops_being_told leaves_with_its_connection
         redoes_after_restart calls_within_a_millisecond;
@@ -82,7 +91,7 @@ judged! {
     go_2_3_2_kills is "go-2.3.2": lives_through_kills;
     python_3_2_0_kills is "python-3.2.0": lives_through_kills;
     npm_2_6_3_kills is "npm-2.6.3": lives_through_kills;
-    rust_0_8_3_kills is "rust-0.8.3": lives_through_kills;
+    rust_0_8_3_kills is "rust-0.8.3" (slow): lives_through_kills;
     python_rust_0_8_0_kills is "python_rust-0.8.0": lives_through_kills;
     npm_rust_0_8_0_kills is "npm_rust-0.8.0": lives_through_kills;
 }
@@ -92,7 +101,7 @@ judged! {
     java_3_2_1_cluster is "java-3.2.1": lives_through_the_end_of_each_node;
     go_2_3_2_cluster is "go-2.3.2": lives_through_the_end_of_each_node;
     python_3_2_0_cluster is "python-3.2.0": lives_through_the_end_of_each_node;
-    rust_0_8_3_cluster is "rust-0.8.3": lives_through_the_end_of_each_node;
+    rust_0_8_3_cluster is "rust-0.8.3" (slow): lives_through_the_end_of_each_node;
     java_1_4_8_cluster is "java-1.4.8": lives_through_the_end_of_each_node;
     npm_2_6_3_cluster is "npm-2.6.3": lives_through_the_end_of_each_node;
 }
@@ -119,7 +128,7 @@ judged! {
     go_2_3_2_config is "go-2.3.2": lives_and_outlives_a_crash;
     python_3_2_0_config is "python-3.2.0": lives_and_outlives_a_crash;
     python_2_0_11_config is "python-2.0.11": lives_and_outlives_a_crash;
-    rust_0_8_3_config is "rust-0.8.3": lives_and_outlives_a_crash;
+    rust_0_8_3_config is "rust-0.8.3" (slow): lives_and_outlives_a_crash;
 }
 
 judged! {
@@ -163,7 +172,7 @@ judged! {
     java_2_5_1_auth is "java-2.5.1": logs_in_is_refused_and_recovers;
     go_2_3_2_auth is "go-2.3.2": logs_in_is_refused_and_recovers recovers_from_a_revocation;
     python_3_2_0_auth is "python-3.2.0": logs_in_is_refused_and_recovers;
-    rust_0_8_3_auth is "rust-0.8.3": logs_in_is_refused_and_recovers recovers_from_a_revocation;
+    rust_0_8_3_auth is "rust-0.8.3" (slow): logs_in_is_refused_and_recovers recovers_from_a_revocation;
     java_1_4_8_auth is "java-1.4.8": logs_in_is_refused_and_recovers;
     npm_2_6_3_auth is "npm-2.6.3": logs_in_is_refused_and_recovers;
     python_http_1_0_0_auth is "python_http-1.0.0": logs_in_is_refused_and_recovers;

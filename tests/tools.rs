@@ -235,6 +235,7 @@ fn a_health_watcher_hears_that_the_server_stops() {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn ghz_measures_calls() {
     if !is_here("ghz") {
         return;

@@ -78,6 +78,7 @@ fn the_version_rises_only_when_every_member_is_up_and_agrees() {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn the_previous_release_can_return_only_until_the_version_has_risen() {
     let Some(old) = std::env::var_os("NACRE_OLD_BIN") else {
         nacre_testkit::skip::skipped("NACRE_OLD_BIN is not set; see tests/cluster/upgrade");

@@ -21,6 +21,7 @@ fn cluster_version(node: &Server) -> Option<u16> {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn an_older_version_is_replaced_node_by_node() {
     let Some(old) = std::env::var_os(OLD) else {
         nacre_testkit::skip::skipped(&format!("{OLD} is not set; see tests/cluster/upgrade"));

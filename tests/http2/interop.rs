@@ -47,6 +47,7 @@ fn start() -> String {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn the_go_client_finds_no_fault() {
     if !is_here("interopgo") {
         return;

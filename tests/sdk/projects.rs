@@ -115,6 +115,7 @@ fn start_seata_client(server: &Server) -> Program {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn seata_registers_is_discovered_and_reloads_its_config() {
     if !has_sdk(SEATA_SERVER) || !has_sdk(SEATA_CLIENT) {
         return;

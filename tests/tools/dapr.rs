@@ -68,6 +68,7 @@ fn requests(server: &Server, route: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn the_consul_resolver_registers_resolves_and_deregisters() {
     if !is_here("dapr") {
         return;
@@ -122,6 +123,7 @@ fn the_consul_resolver_registers_resolves_and_deregisters() {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn the_redis_configuration_store_reads_and_subscribes_through_the_agent() {
     if !is_here("dapr") {
         return;

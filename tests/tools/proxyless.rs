@@ -147,6 +147,7 @@ fn a_node_client_finds_its_servers_without_a_proxy() {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn a_go_client_finds_its_servers_without_a_proxy() {
     finds_its_servers("grpcgoxds", &[]);
 }

@@ -215,6 +215,7 @@ fn compiled(tool: &str) {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn the_go_example_outlives_a_restart() {
     compiled("grpcgo");
 }
@@ -225,6 +226,7 @@ fn the_java_example_outlives_a_restart() {
 }
 
 #[test]
+#[ignore = "slow: tests/run --all"]
 fn the_rust_example_outlives_a_restart() {
     compiled("grpcrust");
 }

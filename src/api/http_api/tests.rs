@@ -1,4 +1,5 @@
 use super::*;
+use nacre_transport::http1::form;
 use route::Verb;
 use std::net::IpAddr;
 use targets::Whose;

@@ -2,7 +2,8 @@
 
 use crate::http_api::identity::of_denial;
 use crate::http_api::route::{Route, Verb};
-use crate::http_api::{Api, Outcome, X_FORWARDED_FOR, X_REAL_IP, source, text_of};
+use crate::http_api::request::{X_FORWARDED_FOR, X_REAL_IP, source, text_of};
+use crate::http_api::{Api, Outcome};
 use http::request::Parts;
 use nacre_auth::ext_authz::Via;
 use nacre_auth::token::Claims;
