@@ -7,6 +7,7 @@ use nacre_runtime::escape;
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
+use std::thread;
 use tracing::Level;
 
 /// Logs the line, and prints the summary to standard output. `data` is the absolute path of the
@@ -42,8 +43,10 @@ pub(super) fn announce(shared: &Shared, data: &Path, has_console_port: bool) {
         }
     }
     text.push('\n');
-    // A closed standard output must not stop the node.
-    let _ = io::stdout().write_all(text.as_bytes());
+    // Standard output may be closed, or block for ever. Neither may affect the node, and this
+    // thread handles the signals.
+    let print = move || drop(io::stdout().write_all(text.as_bytes()));
+    drop(thread::Builder::new().name("summary".to_owned()).spawn(print));
 }
 
 fn log(settings: &Settings, has_console_port: bool, console_url: Option<&String>) {
@@ -104,6 +107,9 @@ fn client_addresses(settings: &Settings) -> Vec<String> {
         if settings.context_path.is_empty() { "/" } else { &settings.context_path },
         port(&settings.grpc, settings.tls.grpc.is_some()),
     ));
+    if !settings.grpc.iter().map(SocketAddr::ip).eq(settings.http.iter().map(SocketAddr::ip)) {
+        lines.extend(settings.grpc.iter().map(|address| format!("gRPC on {}", describe(address))));
+    }
     if !settings.is_reachable() {
         lines.push("local clients only; for remote clients, start with --host 0.0.0.0".to_owned());
     }

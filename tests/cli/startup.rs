@@ -4,8 +4,13 @@ use crate::cli::support::{Cli, Running, assert_contains};
 use nacre_client::{Client, Profile};
 use nacre_testkit::certificates::{Certificates, borrowed};
 use nacre_testkit::http::{request, send};
-use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::server::{Directory, Server, binary, free_port};
 use nacre_testkit::wait::until;
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::Command;
 use std::time::Duration;
 
 const NO_CONSOLE_PORT: &str = "-D nacos.deployment.type=server";
@@ -38,6 +43,25 @@ fn the_summary_names_the_addresses_the_directory_and_the_authentication() {
         assert_contains(&output.stdout, &part);
     }
     assert_contains(&output.stderr, "nacre serves");
+}
+
+#[test]
+fn a_blocked_standard_output_does_not_delay_the_shutdown() {
+    let (_reader, mut stdout) = UnixStream::pair().unwrap();
+    stdout.set_nonblocking(true).unwrap();
+    while stdout.write(&[0; 4096]).is_ok() {}
+    stdout.set_nonblocking(false).unwrap();
+    let (home, port) = (Directory::new("blocked-stdout"), free_port());
+    let log = home.path().join("log");
+    // `timeout` passes SIGTERM on, and kills a node that ignores it.
+    let mut node = Command::new("timeout");
+    node.args(["--foreground", "--signal=KILL", "120"]).arg(binary());
+    node.args(["--port", &port.to_string()]).args(NO_CONSOLE_PORT.split(' '));
+    node.current_dir(home.path()).stdout(OwnedFd::from(stdout));
+    let mut node = node.stderr(File::create(&log).unwrap()).spawn().unwrap();
+    until("the node is ready", || fs::read_to_string(&log).unwrap().contains("nacre serves"));
+    assert!(Command::new("kill").arg(node.id().to_string()).status().unwrap().success());
+    assert_eq!(node.wait().unwrap().code(), Some(0));
 }
 
 #[test]
