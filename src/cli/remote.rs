@@ -68,7 +68,7 @@ fn context<'a>(
     environment: &'a Environment,
 ) -> Result<Context<'a>, Error> {
     if command.data.is_some() {
-        let text = "--data selects a local node and cannot be combined with remote options";
+        let text = "--data selects a local node, but this command uses HTTP; use --server";
         return Err(Error::Input(text.to_owned()));
     }
     let login = login(connection, needs_password, environment)?;

@@ -175,7 +175,7 @@ impl Client {
             _ if self.lacks_administrator.load(Ordering::Relaxed) => {
                 "; the server has no administrator yet: run `nacre user admin` on its host"
             }
-            AUTHENTICATION_REQUIRED => "; use --user, or set NACRE_TOKEN",
+            _ if reason.ends_with(AUTHENTICATION_REQUIRED) => "; use --user, or set NACRE_TOKEN",
             _ if reason.starts_with(TOKEN_REJECTED) => "; get a new one with nacre login",
             _ => "",
         }

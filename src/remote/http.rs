@@ -303,6 +303,9 @@ impl Http {
             error if error.to_string().contains("InvalidContentType") => {
                 "; the port may not use TLS"
             }
+            error if error.to_string().contains("UnknownIssuer") => {
+                "; the certificate's CA is not trusted: specify it with --ca-file or SSL_CERT_FILE"
+            }
             _ => "",
         };
         Fault::lost(format!("{}: {error}{hint}", self.base))
@@ -318,7 +321,12 @@ impl Http {
         if status == 200 {
             return Ok(body);
         }
-        Err(refused(status, &body, &self.login))
+        let fault = refused(status, &body, &self.login);
+        Err(match fault.text == explain::AUTHENTICATION_REQUIRED {
+            // The import and the bridge use two servers.
+            true => Fault { text: format!("{}: {}", self.base, fault.text), ..fault },
+            false => fault,
+        })
     }
 
     /// Logs in with the password, if there is one, from now on at `path`.

@@ -7,6 +7,7 @@ use crate::explain;
 use crate::http::{Method, Pair};
 use crate::output::{Output, count, note, table};
 use nacre_runtime::escape;
+use nacre_shards::config::search::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::naming::check::{self, Params};
 use serde::{Deserialize, Serialize};
@@ -120,8 +121,8 @@ fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
         }
         Ok(Some(contents)) => {
             return Err(Error::Input(format!(
-                "namespace {id} is not empty: it has {contents}. Delete them first, or use \
-                 --force: {consequence}"
+                "namespace {id} is not empty: it has {contents}. Remove them in the console, or \
+                 use --force: {consequence}"
             )));
         }
         Err(error) if force => {
@@ -145,10 +146,15 @@ fn contents(session: &Session) -> Result<Option<String>, Error> {
         })
     };
     // The list of configs fails without the permission to read them, where the count would be 0.
-    let listed = get("/v3/console/cs/history/configs")?.as_array().map_or(0, Vec::len);
-    let configs = find(session)?.map_or(0, |it| it.configs).max(listed);
+    let listed = get("/v3/console/cs/history/configs")?;
+    let listed = listed.as_array().map_or(&[][..], Vec::as_slice);
+    let in_group = |group: &str| listed.iter().filter(|it| it["groupName"] == group).count();
+    let (ai_records, ai_contents) = (in_group(AI_RECORD_GROUP), in_group(AI_CONTENT_GROUP));
+    let configs = find(session)?.map_or(0, |it| it.configs).max(listed.len());
+    let configs = configs - ai_records - ai_contents;
     let services = get("/v3/console/ns/service/list")?["totalCount"].as_u64().unwrap_or(0);
-    let counts = [(configs, "config"), (services as usize, "service")];
+    let counts =
+        [(configs, "config"), (ai_records, "AI registry record"), (services as usize, "service")];
     let counts = counts.iter().filter(|(number, _)| *number > 0);
     let counts: Vec<_> = counts.map(|(number, noun)| count(*number, noun)).collect();
     Ok((!counts.is_empty()).then(|| counts.join(" and ")))
@@ -164,7 +170,7 @@ fn write(session: &Session, method: Method, pairs: &[Pair<'_>]) -> Result<(), Er
 fn check_id(id: &str) -> Result<(), String> {
     // The server would treat a blank namespace, such as an unset shell variable, as `public`.
     if id.trim().is_empty() {
-        return Err("the namespace is empty; the default one is public".to_owned());
+        return Err("the namespace ID is blank; the default one is public".to_owned());
     }
     check::params(&Params { namespace: Some(id), ..Params::default() }, usize::MAX).map_err(
         |error| {

@@ -101,7 +101,7 @@ fn bad_input_and_failed_conditions_write_nothing() {
     cli.fails(2, "config put a.json absent", "absent: No such file");
     cli.fails(2, "config put a/b file", "validation failed:\n  DEFAULT_GROUP/a/b: the data ID");
     cli.fails(2, "config put a.json file -n typo", "namespace typo does not exist");
-    cli.fails(2, "config put a.json file --namespace=", "namespace is empty");
+    cli.fails(2, "config put a.json file --namespace=", "namespace ID is blank");
     cli.fails(2, "config put a.json file --data .", "--data");
     cli.fails(5, "config put a.json file --if-absent", "already exists");
     let other = "0".repeat(32);

@@ -140,7 +140,7 @@ fn one_invalid_file_prevents_all_writes() {
         ("z", b"\xc4\xe3", "G/z: not UTF-8"),
         ("z", b"", "empty"),
         ("z~", b"1", "invalid name"),
-        ("z%2Fz", b"1", "dataId"),
+        ("z%2Fz", b"1", "the data ID has an illegal character"),
         ("A", b"1", "differ only in case"),
         ("cipher-aes-z", b"1", "encrypted"),
         ("z/nested", b"1", "expected a regular file"),

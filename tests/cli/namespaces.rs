@@ -42,6 +42,14 @@ fn a_namespace_with_contents_is_deleted_only_with_force() {
 }
 
 #[test]
+fn the_records_of_the_ai_registry_are_not_reported_as_configs() {
+    let (server, cli) = start();
+    cli.ok("namespace create ai");
+    request(&server, "POST", "/v3/admin/ai/prompt/draft?namespaceId=ai&promptKey=p&template=t");
+    cli.fails(2, "namespace delete ai", "it has 1 AI registry record.");
+}
+
+#[test]
 fn an_empty_namespace_is_deleted_in_every_function_mode() {
     for mode in ["naming", "config"] {
         let server = Server::start_with(&["-D", &format!("nacos.functionMode={mode}")]);

@@ -96,7 +96,8 @@ fn everything_comes(version: &str, recording: &'static str) {
     // As an editor on Windows saves it.
     std::fs::write(&home, "\u{FEFF}secret\r\n").expect("a password");
     let (text, exit) = import(&old.address, &new, &[]);
-    assert!(exit == 2 && text.contains("wrong user name or password"), "{text}");
+    let expected = format!("{}/nacos: authentication is required", old.address);
+    assert!(exit == 2 && text.contains(&expected), "{text}");
 
     let (ours, theirs) = (home.to_str().expect("a path"), administrator(&new));
     let logins = ["--user", "nacos", "--password-file", ours, "--to-user", "nacos"];

@@ -331,7 +331,7 @@ fn configs_line(status: &Value) -> String {
 
 fn store_line(store: &Value) -> String {
     if store.is_null() {
-        return "replaying the log".to_owned();
+        return "not open yet: replaying the log, or waiting for other members".to_owned();
     }
     format!(
         "{}, {} of term {}, applied index {}, apply lag {}, checkpoint lag {}, {} free on disk",
