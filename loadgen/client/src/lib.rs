@@ -32,8 +32,9 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 /// Maximum number of queued pushes, more than any test leaves unread. Further pushes are dropped,
-/// and counted by [`Client::pushes_lost`].
-pub const PUSHES_MAX: usize = 65_536;
+/// and counted by [`Client::pushes_lost`]. Each client allocates the whole queue, and some tests
+/// have thousands of clients.
+pub const PUSHES_MAX: usize = 2_048;
 
 /// Timeout of a call. SDKs wait 3 s; the margin is for busy test machines.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
