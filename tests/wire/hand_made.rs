@@ -263,7 +263,7 @@ fn a_parameter_that_cannot_be_read_is_named() {
         ("metadata=100%", "parameter 'metadata' has a % at character 4"),
         ("metadata=a%00", "parameter 'metadata' contains a NUL character"),
     ] {
-        let answer = send(&server, "POST", &format!("{path}&{query}"));
+        let answer = RawConnection::connect(&server).request("POST", &format!("{path}&{query}"));
         assert_eq!(answer.status, 400, "{query}");
         assert!(answer.text().contains(why), "{query}: {}", answer.text());
     }

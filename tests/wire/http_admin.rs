@@ -206,7 +206,7 @@ fn who_has_the_newest_state() {
         after["haveNewest"] == 1 && after["rows"][0]["acknowledgedAfterMs"].is_u64()
     });
     for path in
-        ["ns/service/delivery?serviceName=nobody", "cs/config/delivery?dataId=a b&groupName=G"]
+        ["ns/service/delivery?serviceName=nobody", "cs/config/delivery?dataId=a%20b&groupName=G"]
     {
         assert!(send(&server, "GET", &format!("/v3/console/{path}")).status >= 400, "{path}");
     }
