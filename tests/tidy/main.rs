@@ -3,6 +3,7 @@
 
 mod citations;
 mod imports;
+mod profiles;
 mod readmes;
 mod settings;
 

@@ -1,0 +1,24 @@
+//! Checks the build profiles in `Cargo.toml`.
+
+use super::{root, verdict};
+use std::fs;
+
+/// The packages of `[profile.NAME.package]` with their optimization levels.
+fn opt_levels<'a>(manifest: &'a str, profile: &str) -> Vec<(&'a str, &'a str)> {
+    let heading = format!("[profile.{profile}.package]");
+    let table = manifest.lines().skip_while(|line| *line != heading).skip(1);
+    let table = table.take_while(|line| !line.starts_with('['));
+    table.filter_map(|line| line.split_once(".opt-level = ")).collect()
+}
+
+/// `dist` inherits the overrides of `release`.
+#[test]
+fn dist_fully_optimizes_every_package() {
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("Cargo.toml");
+    let (release, dist) = (opt_levels(&manifest, "release"), opt_levels(&manifest, "dist"));
+    assert!(!release.is_empty(), "`release` has no overrides");
+    let missing =
+        release.iter().filter(|(name, level)| *level != "3" && !dist.contains(&(name, "3")));
+    let missing: Vec<_> = missing.map(|(name, _)| (*name).to_owned()).collect();
+    verdict("packages without `opt-level = 3` in [profile.dist.package]", &missing);
+}
