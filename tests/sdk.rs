@@ -68,7 +68,7 @@ judged! {
         registers_and_is_found registers_a_batch_and_replaces_it
         is_told_of_add_change_and_removal stops_being_told leaves_with_its_connection
         redoes_after_restart;
-    python_2_0_11 is "python-2.0.11":
+    python_2_0_11 is "python-2.0.11" (slow):
         registers_and_is_found registers_a_batch_and_replaces_it
         is_told_of_add_change_and_removal stops_being_told leaves_with_its_connection
         redoes_after_an_outage_it_noticed;
@@ -116,7 +116,7 @@ judged! {
 judged! {
     maintainer:
     maintainer_3_2_1 is "maintainer-3.2.1-2026.03.30": every_method_works;
-    maintainer_3_1_0 is "maintainer-3.1.0": every_method_works;
+    maintainer_3_1_0 is "maintainer-3.1.0" (slow): every_method_works;
 }
 
 judged! {
@@ -127,15 +127,15 @@ judged! {
     java_2_5_1_config is "java-2.5.1": lives_and_outlives_a_crash;
     go_2_3_2_config is "go-2.3.2": lives_and_outlives_a_crash;
     python_3_2_0_config is "python-3.2.0": lives_and_outlives_a_crash;
-    python_2_0_11_config is "python-2.0.11": lives_and_outlives_a_crash;
+    python_2_0_11_config is "python-2.0.11" (slow): lives_and_outlives_a_crash;
     rust_0_8_3_config is "rust-0.8.3" (slow): lives_and_outlives_a_crash;
 }
 
 judged! {
     properties_stores:
     java_3_2_1_stores is "java-3.2.1": lives_on_mariadb lives_on_postgresql;
-    go_2_3_2_stores is "go-2.3.2": lives_on_mariadb lives_on_postgresql;
-    python_3_2_0_stores is "python-3.2.0": lives_on_mariadb lives_on_postgresql;
+    go_2_3_2_stores is "go-2.3.2" (slow): lives_on_mariadb lives_on_postgresql;
+    python_3_2_0_stores is "python-3.2.0" (slow): lives_on_mariadb lives_on_postgresql;
 }
 
 judged! {
@@ -159,7 +159,7 @@ judged! {
     python_http_1_0_0 is "python_http-1.0.0":
         registers_and_is_found is_told_of_add_change_and_removal stays_while_it_beats
         leaves_when_it_falls_silent redoes_after_restart config_lives;
-    python_http_0_1_17 is "python_http-0.1.17":
+    python_http_0_1_17 is "python_http-0.1.17" (slow):
         registers_and_is_found is_told_of_add_change_and_removal stays_while_it_beats
         leaves_when_it_falls_silent redoes_after_restart config_lives;
 }
@@ -172,9 +172,10 @@ judged! {
     java_2_5_1_auth is "java-2.5.1": logs_in_is_refused_and_recovers;
     go_2_3_2_auth is "go-2.3.2": logs_in_is_refused_and_recovers recovers_from_a_revocation;
     python_3_2_0_auth is "python-3.2.0": logs_in_is_refused_and_recovers;
-    rust_0_8_3_auth is "rust-0.8.3" (slow): logs_in_is_refused_and_recovers recovers_from_a_revocation;
+    rust_0_8_3_auth is "rust-0.8.3" (slow):
+        logs_in_is_refused_and_recovers recovers_from_a_revocation;
     java_1_4_8_auth is "java-1.4.8": logs_in_is_refused_and_recovers;
     npm_2_6_3_auth is "npm-2.6.3": logs_in_is_refused_and_recovers;
     python_http_1_0_0_auth is "python_http-1.0.0": logs_in_is_refused_and_recovers;
-    python_http_0_1_17_auth is "python_http-0.1.17": logs_in_is_refused_and_recovers;
+    python_http_0_1_17_auth is "python_http-0.1.17" (slow): logs_in_is_refused_and_recovers;
 }

@@ -162,7 +162,7 @@ pub fn config_lives(sdk: &str) {
 /// Waits until the server holds the listener's poll.
 fn until_held(server: &Server) {
     let deadline = Instant::now() + nacre_testkit::wait::WAIT;
-    let held = || metric(&server, "nacre_config_long_polls") == Some(1.0);
+    let held = || metric(server, "nacre_config_long_polls") == Some(1.0);
     while !held() {
         assert!(Instant::now() < deadline, "nobody polls");
         std::thread::sleep(Duration::from_millis(20));

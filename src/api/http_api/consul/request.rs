@@ -1,8 +1,8 @@
 //! One request of the Consul API: its query parameters, user, permissions and audit record.
 
 use crate::http_api::identity::of_denial;
-use crate::http_api::route::{Route, Verb};
 use crate::http_api::request::{X_FORWARDED_FOR, X_REAL_IP, source, text_of};
+use crate::http_api::route::{Route, Verb};
 use crate::http_api::{Api, Outcome};
 use http::request::Parts;
 use nacre_auth::ext_authz::Via;

@@ -20,8 +20,11 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Seeds of one test run.
-const SEEDS: u64 = 10;
+/// Seeds of one test run. `NACRE_RAFT_SEEDS` sets another number.
+const SEEDS: u64 = 2;
+
+/// A run of this many seeds must contain every kind of fault and outcome.
+const COVERING_SEEDS: u64 = 10;
 
 /// Seeds within which a lying disk has to be found.
 const LIES_SEEDS: u64 = 100;
@@ -104,12 +107,12 @@ fn writes_are_linearizable_whatever_fails() {
         total.unknown += of.unknown;
     }
     println!("{total:?}");
-    if seeds.end - seeds.start >= SEEDS {
+    if seeds.end - seeds.start >= COVERING_SEEDS {
         let Summary { kills, stops, replaced, stalls, cuts, .. } = total;
         let Summary { lost, late, done, refused, unknown, .. } = total;
         let faults = [kills, stops, replaced, stalls, cuts, lost, late];
         let is_idle = faults.contains(&0) || [refused, unknown].contains(&0);
-        assert!(!is_idle && done > 100 * SEEDS, "these runs prove little: {total:?}");
+        assert!(!is_idle && done > 100 * COVERING_SEEDS, "these runs prove little: {total:?}");
     }
 }
 

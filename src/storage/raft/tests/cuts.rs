@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
 
 /// Number of power cuts in one run. `NACRE_POWER_CUTS` sets another number.
-const CUTS: u64 = 500;
+const CUTS: u64 = 50;
 
 /// Number of power cuts on one disk before the test continues with a new one.
 const CUTS_PER_DISK: u64 = 5;

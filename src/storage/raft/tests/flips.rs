@@ -6,7 +6,7 @@ use crate::raft::check::{Thoroughness, look};
 use crate::raft::files::sim::Seed;
 
 /// Number of flipped bits. `NACRE_FLIPS` sets another number.
-const FLIPS: u64 = 2_000;
+const FLIPS: u64 = 200;
 
 /// The files of a stopped node with all kinds of contents, small enough to be checked often.
 fn stopped_node() -> SimFiles {

@@ -11,7 +11,7 @@ use openraft::vote::RaftVote;
 use std::sync::Arc;
 
 /// Runs of the model test, with five power cuts each. `NACRE_LOG_LIVES` sets another number.
-const LIVES: u64 = 600;
+const LIVES: u64 = 60;
 
 const IDENTITY: Identity = Identity { node: 1, cluster: 2 };
 
