@@ -6,14 +6,13 @@ use nacre::cli::{load, offline};
 use nacre::settings::source;
 use nacre::startup::prepare;
 use nacre::startup::run;
-use nacre_runtime::heap::Counting;
-use nacre_runtime::process::allocator::Allocator;
+use nacre_runtime::heap::CountingAllocator;
 use nacre_runtime::process::failure::Failure;
 use nacre_runtime::process::names;
 use std::process::ExitCode;
 
 #[global_allocator]
-static ALLOCATOR: Counting<Allocator> = Counting(Allocator);
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn main() -> ExitCode {
     nacre_runtime::panic::abort_unless_isolated();

@@ -5,6 +5,9 @@
 
 #![allow(unsafe_code)]
 
+mod allocator;
+
+use allocator::Allocator;
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering::Relaxed};
@@ -30,9 +33,12 @@ thread_local! {
     static UNREPORTED: Cell<(isize, usize)> = const { Cell::new((0, 0)) };
 }
 
-/// An allocator that counts what `A` allocates.
+/// The global allocator of the server: mimalloc, with a count of the live bytes.
+///
+/// Its methods are neither generic nor `#[inline]`. Otherwise they would be compiled in the root
+/// crate, which the `release` profile does not optimize.
 #[derive(Debug)]
-pub struct Counting<A>(pub A);
+pub struct CountingAllocator;
 
 #[inline]
 fn count(bytes: isize) {
@@ -46,35 +52,31 @@ fn count(bytes: isize) {
     }
 }
 
-// SAFETY: every method passes its arguments to `A` and returns its result. Counting does not
-// allocate or unwind.
-unsafe impl<A: GlobalAlloc> GlobalAlloc for Counting<A> {
-    #[inline]
+// SAFETY: every method passes its arguments to `Allocator` and returns its result. Counting
+// does not allocate or unwind.
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
         // SAFETY: the caller's guarantees.
-        unsafe { self.0.alloc(layout) }
+        unsafe { Allocator.alloc(layout) }
     }
 
-    #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
         // SAFETY: the caller's guarantees.
-        unsafe { self.0.alloc_zeroed(layout) }
+        unsafe { Allocator.alloc_zeroed(layout) }
     }
 
-    #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         count(-(layout.size() as isize));
         // SAFETY: the caller's guarantees.
-        unsafe { self.0.dealloc(block, layout) }
+        unsafe { Allocator.dealloc(block, layout) }
     }
 
-    #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         count(size as isize - layout.size() as isize);
         // SAFETY: the caller's guarantees.
-        unsafe { self.0.realloc(block, layout, size) }
+        unsafe { Allocator.realloc(block, layout, size) }
     }
 }
 
@@ -83,7 +85,7 @@ pub fn report_in_steps() {
     UNREPORTED.set((0, CORE_STEP_BYTES));
 }
 
-/// Bytes of all live allocations; 0 unless the global allocator is [`Counting`].
+/// Bytes of all live allocations; 0 unless the global allocator is [`CountingAllocator`].
 pub fn allocated() -> u64 {
     ALLOCATED.load(Relaxed).try_into().unwrap_or(0)
 }

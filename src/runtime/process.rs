@@ -2,7 +2,6 @@
 
 #![allow(unsafe_code)]
 
-pub mod allocator;
 pub mod cores;
 pub mod failure;
 pub mod memory;

@@ -22,7 +22,7 @@ const FUNCTION_EXCEPTIONS: &[(&str, &str, usize, &str)] = &[];
 const UNSAFE_HOMES: &[&str] = &[
     "src/runtime/engine",
     "src/startup",
-    "src/runtime/heap.rs",
+    "src/runtime/heap",
     "src/runtime/process",
     "loadgen/src/engine",
     "bench/src/alloc.rs",

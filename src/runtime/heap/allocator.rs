@@ -40,7 +40,7 @@ extern "C" fn configure() {
 }
 
 #[derive(Debug)]
-pub struct Allocator;
+pub(super) struct Allocator;
 
 #[inline]
 fn is_mapped(size: usize, align: usize) -> bool {
