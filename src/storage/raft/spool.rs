@@ -6,19 +6,19 @@ use super::snapshot::{Piece, Pieces};
 use crate::at_rest::SmallFileCipher;
 use bytes::Bytes;
 use nacre_runtime::executor::run_blocking;
-use std::fs::{File, OpenOptions, remove_file};
+use std::fs::File;
 use std::future::Future;
-use std::io::{self, BufReader, Read, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, BufReader, Read, Seek, Write};
+use std::path::Path;
 use std::pin::Pin;
 
-/// The file's name, in the folder of the Raft files.
+/// The associated data with which pieces are encrypted.
 const NAME: &str = "incoming.snapshot";
 
-/// Receives pieces. The file is removed when this is dropped.
+/// Receives pieces. The file has no name, so two transfers never share it, and a crash leaves
+/// nothing behind.
 #[derive(Debug)]
 pub struct Spool {
-    path: PathBuf,
     texts: SmallFileCipher,
     file: Option<File>,
 }
@@ -27,9 +27,7 @@ impl Spool {
     /// # Errors
     /// The file cannot be created.
     pub fn new(folder: &Path, texts: SmallFileCipher) -> io::Result<Self> {
-        let path = folder.join(NAME);
-        let file = OpenOptions::new().write(true).create(true).truncate(true).open(&path)?;
-        Ok(Self { path, texts, file: Some(file) })
+        Ok(Self { texts, file: Some(tempfile::tempfile_in(folder)?) })
     }
 
     /// Writes a piece.
@@ -37,8 +35,7 @@ impl Spool {
     /// # Errors
     /// The disk is full or broken.
     pub async fn add(&mut self, piece: Bytes) -> io::Result<()> {
-        let mut file =
-            self.file.take().ok_or_else(|| io::Error::other("a previous write failed"))?;
+        let mut file = self.take_file()?;
         let texts = self.texts.clone();
         let written = run_blocking(move || {
             let piece = texts.sealed(NAME, piece.into())?;
@@ -54,15 +51,14 @@ impl Spool {
     ///
     /// # Errors
     /// The file cannot be read.
-    pub fn read(self) -> io::Result<Spooled> {
-        let file = BufReader::new(File::open(&self.path)?);
-        Ok(Spooled { file: Some(file), spool: self })
+    pub fn read(mut self) -> io::Result<Spooled> {
+        let mut file = self.take_file()?;
+        file.rewind()?;
+        Ok(Spooled { file: Some(BufReader::new(file)), texts: self.texts })
     }
-}
 
-impl Drop for Spool {
-    fn drop(&mut self) {
-        let _ = remove_file(&self.path);
+    fn take_file(&mut self) -> io::Result<File> {
+        self.file.take().ok_or_else(|| io::Error::other("a previous write failed"))
     }
 }
 
@@ -70,13 +66,13 @@ impl Drop for Spool {
 #[derive(Debug)]
 pub struct Spooled {
     file: Option<BufReader<File>>,
-    spool: Spool,
+    texts: SmallFileCipher,
 }
 
 impl Spooled {
     async fn piece(&mut self) -> Piece {
         let Some(mut file) = self.file.take() else { return Ok(None) };
-        let texts = self.spool.texts.clone();
+        let texts = self.texts.clone();
         let read = run_blocking(move || {
             let mut length = [0; 4];
             match file.read_exact(&mut length) {
@@ -99,5 +95,26 @@ impl Spooled {
 impl Pieces for Spooled {
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Piece> + '_>> {
         Box::pin(self.piece())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::runtime::CoreRuntime;
+    use openraft::AsyncRuntime;
+
+    #[test]
+    fn a_transfer_survives_the_end_of_the_one_that_it_replaces() {
+        CoreRuntime::new(1).block_on(async {
+            let new = || Spool::new(&std::env::temp_dir(), SmallFileCipher::default()).unwrap();
+            let (mut abandoned, mut spool) = (new(), new());
+            spool.add(Bytes::from_static(b"new")).await.unwrap();
+            abandoned.add(Bytes::from_static(b"old")).await.unwrap();
+            drop(abandoned);
+            let mut pieces = spool.read().unwrap();
+            assert_eq!(pieces.next().await.unwrap().unwrap(), "new");
+            assert_eq!(pieces.next().await.unwrap(), None);
+        });
     }
 }
