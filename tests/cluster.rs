@@ -9,6 +9,7 @@ mod consistency;
 mod console;
 mod core_links;
 mod faults;
+mod firewall;
 mod function_mode;
 mod health;
 mod hooks;

@@ -3,6 +3,7 @@
 pub mod clock;
 pub mod disk;
 pub mod endpoint;
+pub mod firewall;
 pub mod network;
 pub mod node;
 mod preload;

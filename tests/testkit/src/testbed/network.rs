@@ -1,11 +1,14 @@
-//! A proxy for all connections between nodes: it delays, throttles, cuts and counts their traffic.
+//! A proxy for all connections between nodes: it delays, throttles, cuts, filters and counts their
+//! traffic.
 //!
 //! Each network has its own loopback subnet. A node listens on host `n` of the subnet and
 //! advertises host `n + 128`, where the proxy listens on the peer port while the node runs.
 
 use super::endpoint::HTTP_PORT;
+use super::firewall::{Age, Connection, Firewall, Rule, Verdict, classify};
 use super::socket_owner::{owns_socket, socket_inode};
 use futures_lite::future;
+use rustix::net::sockopt::set_socket_linger;
 use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -16,6 +19,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::runtime::{Builder, Handle};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -61,9 +65,11 @@ struct State {
     /// When a throttled link has transmitted everything in its queue.
     idle_at: HashMap<Direction, Instant>,
     bytes: HashMap<Direction, u64>,
-    pids: HashMap<usize, u32>,
-    firewalled: Option<usize>,
-    blocked: Option<Direction>,
+    /// The address and the process id of each running node.
+    running: HashMap<usize, (Ipv4Addr, u32)>,
+    firewall: Firewall,
+    /// Notifies the connections of a new rule.
+    rule_added: watch::Sender<()>,
     hosts: u32,
 }
 
@@ -131,31 +137,47 @@ impl Network {
 
     /// Begins to forward connections to a node that has been started.
     pub fn attach(&self, node: usize, ip: Ipv4Addr, pid: u32) {
-        self.state.lock().pids.insert(node, pid);
+        self.state.lock().running.insert(node, (ip, pid));
+        self.update_listeners();
+    }
+
+    /// Refuses connections to a node that has exited.
+    pub fn detach(&self, node: usize) {
+        self.state.lock().running.remove(&node);
+        self.update_listeners();
+    }
+
+    /// Listens for exactly the nodes that run and whose port the firewall does not close.
+    fn update_listeners(&self) {
+        let mut listeners = self.listeners.lock().expect("a lock");
+        let state = self.state.lock();
+        let mut open = state.running.clone();
+        open.retain(|&node, _| !state.firewall.refuses(node));
+        drop(state);
+        for (_, task) in listeners.extract_if(|node, _| !open.contains_key(node)) {
+            task.abort();
+            let _cancelled = future::block_on(task);
+        }
+        for (node, (ip, _)) in open {
+            listeners.entry(node).or_insert_with(|| self.listen(node, ip));
+        }
+    }
+
+    fn listen(&self, node: usize, ip: Ipv4Addr) -> JoinHandle<()> {
         let _context = self.runtime.enter();
         let socket = TcpSocket::new_v4().expect("a socket");
         socket.set_reuseaddr(true).expect("set SO_REUSEADDR");
         // A child between fork and exec may still hold the previous listener.
         socket.set_reuseport(true).expect("set SO_REUSEPORT");
         socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES).expect("set SO_RCVBUF");
-        socket.bind((advertised(ip), PEER_PORT).into()).expect("bind the proxy");
+        socket.bind(peer_port(ip)).expect("bind the proxy");
         let (listener, state) = (socket.listen(128).expect("listen"), self.state.clone());
-        let task = self.runtime.spawn(async move {
+        self.runtime.spawn(async move {
             loop {
                 let (stream, _) = listener.accept().await.expect("accept a connection");
                 tokio::spawn(forward(state.clone(), stream, node, ip));
             }
-        });
-        self.listeners.lock().expect("a lock").insert(node, task);
-    }
-
-    /// Refuses connections to a node that has exited.
-    pub fn detach(&self, node: usize) {
-        self.state.lock().pids.remove(&node);
-        if let Some(task) = self.listeners.lock().expect("a lock").remove(&node) {
-            task.abort();
-            let _cancelled = future::block_on(task);
-        }
+        })
     }
 
     /// Sets both directions between each of `nodes` and each of `peers`.
@@ -164,21 +186,35 @@ impl Network {
         self.state.lock().links.extend(pairs.map(|direction| (direction, link)));
     }
 
+    /// Sets only the direction in which `from` sends to `to`, whichever opened the connection.
+    pub fn set_direction(&self, from: usize, to: usize, link: Link) {
+        self.state.lock().links.insert((from, to), link);
+    }
+
+    /// Adds a firewall rule. The first rule that matches a connection applies.
+    pub fn add_rule(&self, rule: Rule) {
+        self.state.lock().firewall.add(rule);
+        self.update_listeners();
+        self.state.lock().rule_added.send_replace(());
+    }
+
     /// Drops new connections to `node`. The connections that it opens still work.
     pub fn block_inbound(&self, node: usize) {
-        self.state.lock().firewalled = Some(node);
+        self.add_rule(Rule::DROP.to(node).age(Age::New));
     }
 
     /// Drops new connections from one node to another. Established ones still work.
     pub fn block_new_connections(&self, from: usize, to: usize) {
-        self.state.lock().blocked = Some((from, to));
+        self.add_rule(Rule::DROP.from(from).to(to).age(Age::New));
     }
 
     /// Ends all faults.
     pub fn heal(&self) {
         let mut state = self.state.lock();
         state.links.clear();
-        (state.firewalled, state.blocked) = (None, None);
+        state.firewall.clear();
+        drop(state);
+        self.update_listeners();
     }
 
     /// Bytes that all other nodes have sent to `node`.
@@ -199,6 +235,11 @@ pub fn advertised(ip: Ipv4Addr) -> Ipv4Addr {
     Ipv4Addr::from_bits(ip.to_bits() | ADVERTISED_BIT)
 }
 
+/// Where other nodes connect to the node that listens on `ip`.
+pub fn peer_port(ip: Ipv4Addr) -> SocketAddr {
+    (advertised(ip), PEER_PORT).into()
+}
+
 /// Forwards one connection to the node `to` until either side closes it.
 async fn forward(state: Shared, mut client: TcpStream, to: usize, ip: Ipv4Addr) -> io::Result<()> {
     let (SocketAddr::V4(source), SocketAddr::V4(proxy)) =
@@ -206,58 +247,93 @@ async fn forward(state: Shared, mut client: TcpStream, to: usize, ip: Ipv4Addr) 
     else {
         unreachable!("the proxy listens on IPv4")
     };
-    let pids = state.lock().pids.clone();
+    let number = state.lock().firewall.accept();
+    let running = state.lock().running.clone();
     // On another thread: a burst of new connections must not delay the established ones.
     let owner = tokio::task::spawn_blocking(move || {
         let inode = socket_inode(source, proxy)?;
-        pids.into_iter().find(|(_, pid)| owns_socket(*pid, inode))
+        running.into_iter().find(|(_, (_, pid))| owns_socket(*pid, inode))
     });
     let Some((from, _)) = owner.await? else { return Ok(()) };
-    let is_dropped = {
-        let state = state.lock();
-        state.firewalled == Some(to) || state.blocked == Some((from, to))
+    let connection = Mutex::new(Connection { number, from, to, kind: None });
+    let flow = Flow { state, connection };
+    let mut server = None;
+    let relays = async {
+        flow.pass((from, to)).await?;
+        let socket = TcpSocket::new_v4()?;
+        socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
+        let server = server.insert(socket.connect((ip, PEER_PORT).into()).await?);
+        client.set_nodelay(true)?;
+        server.set_nodelay(true)?;
+        let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+        let requests = relay(&flow, (from, to), from_client, to_server);
+        future::or(requests, relay(&flow, (to, from), from_server, to_client)).await
     };
-    if is_dropped {
-        sleep(CUT_TIMEOUT).await;
-        return Ok(());
+    let outcome = future::or(flow.rejected(), relays).await;
+    if flow.verdict() == Some(Verdict::Reject) {
+        for stream in server.iter().chain([&client]) {
+            set_socket_linger(stream, Some(Duration::ZERO))?;
+        }
     }
-    pass_cut(&state, (from, to)).await?;
-    let socket = TcpSocket::new_v4()?;
-    socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
-    let mut server = socket.connect((ip, PEER_PORT).into()).await?;
-    client.set_nodelay(true)?;
-    server.set_nodelay(true)?;
-    let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
-    let requests = relay(&state, (from, to), from_client, to_server);
-    future::or(requests, relay(&state, (to, from), from_server, to_client)).await
+    outcome
 }
 
-/// Waits while a link is cut. Fails after [`CUT_TIMEOUT`].
-async fn pass_cut(state: &Shared, direction: Direction) -> io::Result<()> {
-    let deadline = Instant::now() + CUT_TIMEOUT;
-    while state.link(direction).is_cut {
-        if Instant::now() > deadline {
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        sleep(CUT_POLL_INTERVAL).await;
+/// A connection, and the faults that apply to it.
+struct Flow {
+    state: Shared,
+    connection: Mutex<Connection>,
+}
+
+impl Flow {
+    fn connection(&self) -> MutexGuard<'_, Connection> {
+        self.connection.lock().expect("the proxy has not panicked")
     }
-    Ok(())
+
+    fn verdict(&self) -> Option<Verdict> {
+        let connection = *self.connection();
+        self.state.lock().firewall.verdict(connection)
+    }
+
+    /// Fails as soon as a rule rejects the connection, even if it is idle.
+    async fn rejected(&self) -> io::Result<()> {
+        let mut rule_added = self.state.lock().rule_added.subscribe();
+        while self.verdict() != Some(Verdict::Reject) {
+            rule_added.changed().await.expect("the state holds the sender");
+        }
+        Err(io::ErrorKind::ConnectionReset.into())
+    }
+
+    /// Waits while the traffic in `direction` is dropped. Fails after [`CUT_TIMEOUT`].
+    async fn pass(&self, direction: Direction) -> io::Result<()> {
+        let deadline = Instant::now() + CUT_TIMEOUT;
+        loop {
+            match self.verdict() {
+                Some(Verdict::Reject) => return Err(io::ErrorKind::ConnectionReset.into()),
+                None if !self.state.link(direction).is_cut => return Ok(()),
+                _ if Instant::now() > deadline => return Err(io::ErrorKind::TimedOut.into()),
+                _ => sleep(CUT_POLL_INTERVAL).await,
+            }
+        }
+    }
 }
 
 /// Relays one direction of a connection until its end has been delivered.
 async fn relay(
-    state: &Shared,
+    flow: &Flow,
     direction: Direction,
     mut reader: ReadHalf<'_>,
     mut writer: WriteHalf<'_>,
 ) -> io::Result<()> {
+    let state = &flow.state;
+    // What the client has sent while the kind of the connection is unknown.
+    let mut opening = (direction.0 == flow.connection().from).then(Vec::new);
     // Chunks with their arrival times. An empty chunk is the end of the stream.
     let mut in_flight: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
     let mut next_read = Instant::now();
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         while let Some((_, chunk)) = in_flight.front().filter(|(at, _)| *at <= Instant::now()) {
-            pass_cut(state, direction).await?;
+            flow.pass(direction).await?;
             if chunk.is_empty() {
                 return Ok(());
             }
@@ -274,6 +350,12 @@ async fn relay(
         };
         tokio::select! {
             count = read, if !has_ended => {
+                if let Some(bytes) = &mut opening {
+                    bytes.extend_from_slice(&buffer[..count]);
+                    let kind = classify(bytes);
+                    flow.connection().kind = kind;
+                    opening.take_if(|_| kind.is_some());
+                }
                 let sent = state.transmit(direction, count);
                 next_read = sent - QUEUE_DELAY_MAX;
                 in_flight.push_back((sent + state.link(direction).delay, buffer[..count].to_vec()));

@@ -1,0 +1,143 @@
+//! Firewall rules for the connections between nodes. [`super::network`] applies them.
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// Nothing is delivered, and no error is reported.
+    Drop,
+    /// The connection is reset. If the rule covers every new connection to a node, they are
+    /// refused instead: the proxy cannot tell who connects before it has accepted.
+    Reject,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConnectionKind {
+    /// Raft, probes, forwarded calls, and the control messages of instance replication.
+    Control,
+    CoreLink,
+}
+
+/// Whether a connection was opened before or after a rule was added.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Age {
+    Established,
+    New,
+}
+
+/// Blocks both directions of the connections that match. `None` matches everything.
+///
+/// `Rule::DROP.to(2)` drops all inbound traffic to the peer port of node 2, and
+/// `Rule::REJECT.from(0).to(1).kind(ConnectionKind::CoreLink)` resets the core links that node 0
+/// opens to node 1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Rule {
+    pub verdict: Verdict,
+    /// The node that opened the connection.
+    pub from: Option<usize>,
+    pub to: Option<usize>,
+    /// The kind is known from the first request on, so the handshake passes such a rule.
+    pub kind: Option<ConnectionKind>,
+    pub age: Option<Age>,
+}
+
+impl Rule {
+    pub const DROP: Self =
+        Self { verdict: Verdict::Drop, from: None, to: None, kind: None, age: None };
+    pub const REJECT: Self = Self { verdict: Verdict::Reject, ..Self::DROP };
+
+    pub fn from(self, node: usize) -> Self {
+        Self { from: Some(node), ..self }
+    }
+
+    pub fn to(self, node: usize) -> Self {
+        Self { to: Some(node), ..self }
+    }
+
+    pub fn kind(self, kind: ConnectionKind) -> Self {
+        Self { kind: Some(kind), ..self }
+    }
+
+    pub fn age(self, age: Age) -> Self {
+        Self { age: Some(age), ..self }
+    }
+
+    /// The same rule for the connections that are opened in the opposite direction.
+    pub fn reversed(self) -> Self {
+        Self { from: self.to, to: self.from, ..self }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Connection {
+    /// Rises with each accepted connection.
+    pub number: u64,
+    pub from: usize,
+    pub to: usize,
+    pub kind: Option<ConnectionKind>,
+}
+
+#[derive(Default)]
+pub(super) struct Firewall {
+    /// Each rule with the number of the first connection that is new to it.
+    rules: Vec<(Rule, u64)>,
+    accepted: u64,
+}
+
+impl Firewall {
+    pub fn add(&mut self, rule: Rule) {
+        self.rules.push((rule, self.accepted));
+    }
+
+    pub fn clear(&mut self) {
+        self.rules.clear();
+    }
+
+    /// Returns the number of a connection that has just been accepted.
+    pub fn accept(&mut self) -> u64 {
+        self.accepted += 1;
+        self.accepted - 1
+    }
+
+    /// The verdict of the first rule that matches.
+    pub fn verdict(&self, connection: Connection) -> Option<Verdict> {
+        let matches = |(rule, first_new): &&(Rule, u64)| {
+            let age = if connection.number < *first_new { Age::Established } else { Age::New };
+            rule.from.is_none_or(|from| from == connection.from)
+                && rule.to.is_none_or(|to| to == connection.to)
+                && rule.kind.is_none_or(|kind| Some(kind) == connection.kind)
+                && rule.age.is_none_or(|wanted| wanted == age)
+        };
+        self.rules.iter().find(matches).map(|(rule, _)| rule.verdict)
+    }
+
+    /// Whether every new connection to `node` is rejected.
+    pub fn refuses(&self, node: usize) -> bool {
+        self.rules.iter().any(|(rule, _)| {
+            matches!(rule, Rule { verdict: Verdict::Reject, from: None, kind: None, .. })
+                && rule.to.is_none_or(|to| to == node)
+                && rule.age != Some(Age::Established)
+        })
+    }
+}
+
+const TLS_HEADER_BYTES: usize = 5;
+const TLS_ENCRYPTED: u8 = 23;
+/// The content type and the authentication tag of an encrypted record.
+const TLS_OVERHEAD_BYTES: usize = 17;
+/// The message header, the service, and the slot range.
+const LINK_REQUEST_BYTES: usize = 8 + 1 + 4;
+
+/// The kind of the connection whose client began with `sent`; `None` until its first request.
+///
+/// The traffic is encrypted, but record lengths are not. The end of the TLS handshake and the hello
+/// precede the first request, and only the request for a core link has its length.
+pub(super) fn classify(mut sent: &[u8]) -> Option<ConnectionKind> {
+    let records = std::iter::from_fn(|| {
+        let [content_type, _, _, high, low] = *sent.first_chunk::<TLS_HEADER_BYTES>()?;
+        let length = usize::from(u16::from_be_bytes([high, low]));
+        sent = sent.get(TLS_HEADER_BYTES + length..).unwrap_or_default();
+        Some((content_type, length))
+    });
+    let (_, length) = records.filter(|(content_type, _)| *content_type == TLS_ENCRYPTED).nth(2)?;
+    let is_link = length == LINK_REQUEST_BYTES + TLS_OVERHEAD_BYTES;
+    Some(if is_link { ConnectionKind::CoreLink } else { ConnectionKind::Control })
+}
