@@ -21,6 +21,7 @@ mod linearizable;
 mod locks;
 mod members;
 mod memory;
+mod names;
 mod outages;
 mod partitions;
 mod revocation;

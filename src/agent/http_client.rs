@@ -7,7 +7,7 @@ use http::header::{CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
-use nacre_transport::outbound::{Endpoint, Trust};
+use nacre_transport::outbound::{Endpoint, Trust, connect_tokio};
 use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -28,7 +28,7 @@ pub enum HttpError {
 }
 
 pub async fn connect(endpoint: &Endpoint) -> io::Result<TcpStream> {
-    TcpStream::connect((&*endpoint.host, endpoint.port.unwrap_or(80))).await
+    connect_tokio(&endpoint.host, endpoint.port.unwrap_or(80)).await
 }
 
 /// Sends a POST request if there is a form, otherwise a GET request.

@@ -14,6 +14,7 @@ mod blocking;
 mod connect;
 mod deadline;
 mod descriptors;
+mod fallback;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulated;
 mod task_local;
@@ -26,6 +27,7 @@ pub use blocking::{run_blocking, run_tenant_job};
 pub use connect::{connect, within};
 pub use deadline::{resolve, resolve_blocking};
 pub use descriptors::{EventFlags, Listener, Pollable, Watched, watch};
+pub use fallback::{FALLBACK_DELAY, connect_any};
 pub use task_local::with_task_local;
 pub use threads::{Thread, spawn_thread, spawn_thread_on};
 pub use timers::{Sleep, sleep};

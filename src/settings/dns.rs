@@ -144,22 +144,25 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
         ip.or_else(|_| part.parse()).ok()
     };
     let read_host = |part: &str| {
-        read(part).or_else(|| {
+        read(part).map(|address| vec![address]).or_else(|| {
             let (host, port) = match part.rsplit_once(':').filter(|_| !part.ends_with(']')) {
                 Some((host, port)) => (host, port.parse().ok()?),
                 None => (part, UPSTREAM_PORT),
             };
-            Some(SocketAddr::new(*resolve(host).first()?, port))
+            Some(resolve(host).into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
         })
     };
     let mut key = &keys::DNS_UPSTREAM;
-    let mut upstreams = list(reader, key, read);
+    let (mut upstreams, mut fallbacks) = (list(reader, key, read), Vec::new());
     if reader.flag(&keys::DNS_FORWARD) {
         key = &keys::DNS_FORWARD_SERVERS;
         let servers = reader.text(key).0;
         for part in servers.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            match read_host(part) {
-                Some(address) => upstreams.push(address),
+            match read_host(part).unwrap_or_default().split_first() {
+                Some((first, others)) => {
+                    upstreams.push(*first);
+                    fallbacks.extend_from_slice(others);
+                }
                 None => reader.warnings.push(format!(
                     "{}: the invalid or unresolvable entry {part:?} is ignored",
                     key.name
@@ -178,6 +181,12 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
         };
         listen.iter().any(|listened| listened.port() == at.port() && own(listened))
     };
+    // The further addresses of host names are tried last, within the limit.
+    for address in fallbacks {
+        if upstreams.len() < UPSTREAMS_MAX && !upstreams.contains(&address) && !is_own(&address) {
+            upstreams.push(address);
+        }
+    }
     let why = match upstreams.len() {
         _ if upstreams.iter().any(is_own) => "the upstream server is this node itself".to_owned(),
         count if count > UPSTREAMS_MAX => {

@@ -8,10 +8,12 @@ use super::zone::Zone;
 use mysql::consts::CapabilityFlags;
 use mysql::prelude::Queryable;
 use mysql::{Conn, DriverError, Error, OptsBuilder, Params, SslOpts};
+use nacre_runtime::executor::resolve_blocking;
 use nacre_transport::tls::Proof;
 use std::collections::HashMap;
 use std::error::Error as _;
 use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// Statements that are kept prepared: more than there are.
 const PREPARED_MAX: usize = 128;
@@ -182,7 +184,27 @@ fn open(target: &Target, tls: Option<SslOpts>) -> Result<Conn, Error> {
         // An update counts the rows that match, even if their values stay the same.
         .additional_capabilities(CapabilityFlags::CLIENT_FOUND_ROWS)
         .ssl_opts(tls);
-    Conn::new(options)
+    let error = match Conn::new(options.clone()) {
+        Err(error) if is_unreachable(&error) => error,
+        connected => return connected,
+    };
+    // The library tries only the host's first address, unless it is given a local address: then it
+    // tries all of that family. Passing it an IP address instead would break TLS verification.
+    let addresses = resolve_blocking(&target.host, target.port).unwrap_or_default();
+    for any in [(Ipv4Addr::UNSPECIFIED, 0).into(), SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0))] {
+        if addresses.iter().skip(1).any(|address| address.is_ipv4() == any.is_ipv4()) {
+            match Conn::new(options.clone().bind_address(Some(any))) {
+                Err(error) if is_unreachable(&error) => {}
+                connected => return connected,
+            }
+        }
+    }
+    Err(error)
+}
+
+fn is_unreachable(error: &Error) -> bool {
+    use DriverError::{ConnectTimeout, CouldNotConnect};
+    matches!(error, Error::DriverError(CouldNotConnect(_) | ConnectTimeout))
 }
 
 /// The library believes public authorities beside those of the file.

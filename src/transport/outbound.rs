@@ -5,8 +5,10 @@ pub mod grpc;
 pub mod http;
 mod request_error;
 mod socket;
+mod tcp;
 mod trust;
 
 pub use endpoint::{Endpoint, UrlError, authority};
 pub use socket::Socket;
+pub use tcp::connect_tokio;
 pub use trust::{Trust, system_roots};

@@ -10,7 +10,7 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE, TE, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Request};
 use nacre_proto::standard::Message;
 use nacre_transport::grpc::message::{PREFIX_BYTES, Prefix};
-use nacre_transport::outbound::authority;
+use nacre_transport::outbound::{authority, connect_tokio};
 use percent_encoding::percent_decode;
 use std::cell::Cell;
 use std::io;
@@ -18,7 +18,6 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 
 pub const NOT_FOUND: u8 = 5;
 pub const PERMISSION_DENIED: u8 = 7;
@@ -66,7 +65,7 @@ pub struct Channel {
 impl Channel {
     pub async fn connect(server: &Server) -> Result<(Self, Driver), CallError> {
         let host = &*server.endpoint.host;
-        let stream = TcpStream::connect((host, server.grpc_port)).await?;
+        let stream = connect_tokio(host, server.grpc_port).await?;
         stream.set_nodelay(true)?;
         let local_ip = stream.local_addr()?.ip().to_canonical();
         let (sender, driver) = match &server.trust {

@@ -1,6 +1,6 @@
 //! The address of the policy service.
 
-use nacre_runtime::executor::{self, Pollable};
+use nacre_runtime::executor::{self, FALLBACK_DELAY, Pollable, connect_any, sleep};
 use nacre_transport::outbound::{Endpoint, Trust, UrlError, authority};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
 use std::net::{IpAddr, TcpStream};
@@ -87,24 +87,16 @@ pub(super) fn unix(path: &PathBuf) -> io::Result<Pollable<UnixStream>> {
     Pollable::new(UnixStream::from(socket))
 }
 
-/// Connects to the first address of a host that answers. The name is resolved each time.
+/// Connects to any address of a host. The name is resolved each time.
 pub(super) async fn tcp(host: &str, port: u16) -> io::Result<Pollable<TcpStream>> {
     let name = (host.to_owned(), port);
     let addresses = match host.parse::<IpAddr>() {
         Ok(address) => vec![(address, port).into()],
         Err(_) => executor::resolve(name).await?,
     };
-    let mut last = io::Error::other("the host name does not resolve to an address");
-    for address in addresses {
-        match executor::connect(address).await {
-            Ok(stream) => {
-                stream.get_ref().set_nodelay(true)?;
-                return Ok(stream);
-            }
-            Err(error) => last = error,
-        }
-    }
-    Err(last)
+    let stream = connect_any(addresses, executor::connect, || sleep(FALLBACK_DELAY)).await?;
+    stream.get_ref().set_nodelay(true)?;
+    Ok(stream)
 }
 
 #[cfg(test)]

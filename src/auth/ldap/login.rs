@@ -10,10 +10,10 @@ use ldap3::{
     DerefAliases, Ldap, LdapConnAsync, LdapConnSettings, Scope, SearchEntry, SearchOptions,
     StdStream, dn_escape, ldap_escape, parse_refs,
 };
+use nacre_transport::outbound::connect_tokio;
 use percent_encoding::percent_decode_str;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
-use tokio::net::TcpStream;
 
 /// Requests no attributes in a search (RFC 4511, 4.5.1.8).
 const NO_ATTRIBUTES: [&str; 1] = ["1.1"];
@@ -117,7 +117,7 @@ impl<'a> Login<'a> {
 
     /// Fails if StartTLS is requested and the server does not support it.
     async fn connect(&self, server: &Server, start_tls: bool) -> Result<Ldap, DirectoryError> {
-        let stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
+        let stream = connect_tokio(&server.host, server.port).await?;
         stream.set_nodelay(true)?;
         let stream = StdStream::Tcp(stream.into_std()?);
         let mut settings = LdapConnSettings::new().set_starttls(start_tls).set_std_stream(stream);

@@ -29,6 +29,9 @@ pub const HANDSHAKES_MAX: usize = 32;
 /// Time for a connection, its handshake and the first message.
 pub const HANDSHAKE: Duration = Duration::from_secs(3);
 
+/// Time for a connection and its handshake, after which the host's next address is tried as well.
+pub const NEXT_ADDRESS: Duration = Duration::from_millis(500);
+
 /// How long another node may take to tell about itself.
 pub const HELLO: Duration = Duration::from_secs(2);
 

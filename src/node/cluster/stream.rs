@@ -4,16 +4,16 @@ mod detached;
 
 pub use detached::{Detached, Io};
 
-use super::limits::{HANDSHAKE, READ_BYTES, SILENCE};
+use super::limits::{HANDSHAKE, NEXT_ADDRESS, READ_BYTES, SILENCE};
 use super::secret::Secret;
 use bytes::BytesMut;
-use nacre_runtime::executor::{Pollable, connect, resolve, within};
+use nacre_runtime::executor::{Pollable, connect, connect_any, resolve, sleep, within};
 use rustix::net::sockopt;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, Connection, ServerConnection};
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{IpAddr, Ipv4Addr, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 pub struct Stream {
@@ -22,18 +22,19 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Connects to the node's port for other nodes.
+    /// Connects to a node's peer port, at the first address of `host` that completes a handshake.
     ///
     /// # Errors
     /// The host is unknown, the connection fails, or the other node has another secret.
     pub async fn connect(host: &str, secret: &Secret) -> io::Result<Self> {
-        let unknown = || {
-            io::Error::new(ErrorKind::NotFound, format!("{host} does not resolve to an address"))
+        let addresses = match host.parse() {
+            Ok(address) => vec![address],
+            Err(_) => resolve(host.to_owned()).await?,
         };
-        let address = match host.parse() {
-            Ok(address) => address,
-            Err(_) => *resolve(host.to_owned()).await?.first().ok_or_else(unknown)?,
-        };
+        connect_any(addresses, |to| Self::connect_to(to, secret), || sleep(NEXT_ADDRESS)).await
+    }
+
+    async fn connect_to(address: SocketAddr, secret: &Secret) -> io::Result<Self> {
         let late = || io::Error::from(ErrorKind::TimedOut);
         let socket = within(HANDSHAKE, connect(address)).await.ok_or_else(late)??;
         // Nobody looks at the name: the key alone decides.
