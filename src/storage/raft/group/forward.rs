@@ -2,14 +2,13 @@
 //! they are answered when this member has applied them. So whoever gets the answer can read the
 //! result here.
 
-use super::majority::absent_for;
 use super::{Inner, OpenRaft};
 use crate::raft::group::ProposeError;
 use crate::raft::limits::LEADER_RETRY;
 use crate::raft::machine::{Awaiting, Machine};
 use crate::raft::messages::{Request, Response};
 use crate::raft::network::{CallError, Lane, Peer};
-use crate::raft::timing::{processing_time, write_timeout};
+use crate::raft::timing::write_timeout;
 use crate::raft::types::{Batch, LogId};
 use futures_lite::future;
 use nacre_runtime::executor::{now, sleep, within};
@@ -78,8 +77,7 @@ impl<M: Machine> Inner<M> {
         (id, bytes): (LogId, usize),
     ) -> Result<Vec<M::Answer>, ProposeError> {
         let timeout = async {
-            let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
-            within(write_timeout(bytes), absent_for(grace, || self.leader(raft).is_some())).await;
+            within(write_timeout(bytes), self.no_leader(raft, bytes)).await;
             None
         };
         let results = future::or(awaiting.answers(&id), timeout).await;

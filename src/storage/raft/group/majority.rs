@@ -7,6 +7,7 @@ use crate::raft::machine::Machine;
 use crate::raft::network::Peer;
 use crate::raft::timing::{processing_time, write_timeout};
 use crate::raft::types::{Membership, Types};
+use futures_lite::future;
 use nacre_runtime::executor::{now, sleep, within};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::AppendEntriesRequest;
@@ -82,15 +83,27 @@ impl<M: Machine> Inner<M> {
             return pending().await;
         }
         let grace = LEADER_LOOK + processing_time(bytes);
-        within(write_timeout(bytes), absent_for(grace, || self.has_majority(raft))).await;
+        let lost = absent_for(grace, || self.has_majority(raft));
+        // A deposed leader learns the outcome only from its successor, which may not reach it.
+        within(write_timeout(bytes), future::or(lost, self.no_leader(raft, bytes))).await;
+    }
+
+    /// Resolves when this member has had no leader for as long as a write of this size waits.
+    pub(super) async fn no_leader(&self, raft: &OpenRaft<M>, bytes: usize) {
+        let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
+        absent_for(grace, || self.leader(raft).is_some()).await;
     }
 
     /// Resolves when `leader` is no longer this member's leader, and a write of this size that was
     /// sent to it should be given up. It may have been committed.
     pub(super) async fn leader_lost(&self, raft: &OpenRaft<M>, leader: u64, bytes: usize) {
         // A leader that has handed over still sends its responses.
-        let grace = self.settings.timing.election_min() + processing_time(bytes);
-        absent_for(grace, || self.leader(raft).is_some_and(|(node, _)| node == leader)).await;
+        let grace = self.settings.timing.election_min();
+        let current = || self.leader(raft).map(|(node, _)| node);
+        let silent = absent_for(grace + processing_time(bytes), || current() == Some(leader));
+        // Later writes wait behind this one, so its size earns it no time once there is a successor.
+        let replaced = absent_for(grace, || current().is_none_or(|node| node == leader));
+        future::or(silent, replaced).await;
     }
 }
 

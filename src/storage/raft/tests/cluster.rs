@@ -13,9 +13,11 @@ mod network;
 mod registers;
 
 use crate::raft::runtime::spawn;
+use crate::raft::{ProposeError, Role};
 use history::History;
 use members::Members;
-use nacre_runtime::executor::simulated;
+use nacre_runtime::executor::{now, simulated, sleep};
+use registers::Write;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -126,4 +128,32 @@ fn the_same_seed_is_the_same_run() {
 fn a_skipped_fsync_is_found() {
     let found = (0..LIES_SEEDS).any(|seed| run(seed, Disks::Lying).is_err());
     assert!(found, "none of {LIES_SEEDS} seeds notices lost writes");
+}
+
+#[test]
+fn a_large_write_to_a_lost_leader_does_not_delay_later_writes() {
+    let write = |number| Write { number, key: 0, expected: None }.encode();
+    let scenario = async {
+        let members = Members::start(Disks::Honest).await.unwrap();
+        members.heal().await.unwrap();
+        members.agree(RECOVERY).await.unwrap();
+        let group = |at| members.group(at).expect("a running member").0;
+        let leader = (0..members.count()).find(|at| group(*at).status().role == Role::Leader);
+        let leader = leader.expect("a leader");
+        let follower = group((leader + 1) % members.count());
+        follower.put(write(1)).await.unwrap();
+        // The connections stay open, as they do when the leader's process hangs.
+        members.network().stall(leader, UNREST);
+        let start = now();
+        let large = [&write(2)[..], &vec![0; 11 << 20]].concat();
+        let result = follower.put(large.into()).await;
+        assert!(matches!(result, Err(ProposeError::Interrupted(_))), "{result:?}");
+        follower.put(write(3)).await.unwrap();
+        assert!(now() - start < Duration::from_secs(10), "{:?}", now() - start);
+        assert_eq!(follower.with(|it| it.state[&0].clone()), [1, 3], "it is not repeated");
+        members.network().heal();
+        sleep(Duration::from_secs(1)).await;
+        members.end().await;
+    };
+    simulated::run(0, scenario).expect("an executor");
 }
