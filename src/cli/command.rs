@@ -330,6 +330,9 @@ pub enum Cluster {
     /// After permanent quorum loss, make a stopped member the first member of a new cluster, with
     /// its data. Start the other nodes with empty data directories afterwards
     Recover,
+    /// End the wait of locks after `restore` or `recover`, on all nodes. Run it only when all
+    /// clients that held a lock in the previous cluster have stopped
+    UnblockLocks,
 }
 
 /// The source of a password.

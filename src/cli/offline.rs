@@ -189,6 +189,7 @@ fn of_a_node(tool: &AboutNode, path: &Path) -> Said {
                 }
                 Cluster::Remove { address } => MemberChange::Remove { address },
                 Cluster::TransferLeader { address } => MemberChange::TransferLeader { address },
+                Cluster::UnblockLocks => return changed(path, &Request::UnblockLocks),
                 Cluster::Recover => {
                     let data = locked(path)?;
                     return Ok((recover::recover(data.path(), clock::wall_ms())?, FINE));

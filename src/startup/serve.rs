@@ -18,6 +18,7 @@ use nacre_api::local_admin::socket;
 use nacre_api::typed_api::{self, Feeds, Lists, TypedApi};
 use nacre_auth::Policy;
 use nacre_auth::first::FirstToken;
+use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::replica::Durable;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::turn::{Started, Turn};
@@ -92,8 +93,11 @@ pub(super) async fn serve(
         executor::spawn(datagrams.receive(shard_client.clone())?).detach();
     }
     let (durable, of_peers) = (turn.durable.clone(), shard_client.clone());
-    if let (Some(socket), Some(durable)) = (socket, &durable) {
-        serve_operators(socket, &shared, core, shard_client, durable.clone(), &kubernetes);
+    if let (Some(socket), Some(raft_core)) = (socket, durable.clone().zip(turn.locks.clone())) {
+        serve_operators(socket, &shared, core, shard_client, raft_core, &kubernetes);
+    }
+    if let Some(locks) = turn.locks.clone() {
+        executor::spawn(locks.monitor_blocked(shared.facts.members.clone())).detach();
     }
     let server = Server::with_places(shared.settings.open.connections_max as usize)
         .with_tls(shared.http_tls.clone());
@@ -249,7 +253,7 @@ fn serve_operators(
     shared: &Shared,
     core: usize,
     shard_client: ShardClient,
-    durable: Rc<Durable>,
+    (durable, locks): (Rc<Durable>, Rc<LockService>),
     kubernetes: &Kubernetes,
 ) {
     let settings = &shared.settings;
@@ -274,6 +278,7 @@ fn serve_operators(
         node: Arc::clone(&shared.node),
         shard_client,
         durable,
+        locks,
         confirm_deletions: kubernetes.deletion_confirmation(),
     };
     let Ok(handler) = AdminHandler::new(parts) else { return };

@@ -227,3 +227,32 @@ pub fn assert_rejected_by_version(node: &Typed) {
     assert_eq!(response["errorCode"], 503, "{response}");
     assert!(response["message"].to_string().contains("upgrade all members"), "{response}");
 }
+
+#[test]
+fn a_renewal_outlasts_a_hung_and_a_killed_leader() {
+    let (mut bed, _) = Testbed::running(&[]);
+    let nodes = [0, 1, 2].map(|node| Typed::new(bed[node].endpoint().grpc(), ""));
+    wait_until("the cluster version allows locks", || {
+        nodes.iter().all(|node| node.try_acquire("version", "a", 1).is_ok())
+    });
+    let token = nodes[0].acquire("job", "a", LONG_MS, 0).expect("a free lock");
+    for signal in [Signal::STOP, Signal::KILL] {
+        let leader = bed.leader(&[0, 1, 2]);
+        let (nacos, typed) = (Nacos::connect(&nodes[(leader + 1) % 3], "a"), (leader + 2) % 3);
+        bed[leader].signal(signal);
+        // One attempt each, as the Java client makes.
+        std::thread::scope(|scope| {
+            scope.spawn(|| assert_eq!(nodes[typed].try_renew("job", "a", token), Ok(token)));
+            let response = nacos.call("RENEW", "job", &json!({}));
+            assert_eq!(response["lockResult"]["reentrantCount"], 1, "{signal:?}: {response}");
+        });
+        // Detaches the lock from the connection, whose end would release it.
+        assert_eq!(nodes[typed].renew("job", "a", token), Ok(token));
+        if signal == Signal::STOP {
+            bed[leader].signal(Signal::CONT);
+            bed.wait_healthy(&[0, 1, 2]);
+        } else {
+            bed[leader].wait_exit();
+        }
+    }
+}

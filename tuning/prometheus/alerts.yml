@@ -69,6 +69,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} still runs below cluster version {{ $value }}."
+      - alert: NacreLocksBlocked
+        expr: max by (job) (nacre_locks_blocked_seconds) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} rejects locks for another {{ $value }} s."
       - alert: NacreReplicationLinkFailing
         expr: sum by (job, instance) (increase(nacre_distro_link_failures_total[3m])) > 0
         for: 5m

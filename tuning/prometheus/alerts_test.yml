@@ -145,6 +145,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre}
             exp_annotations: {summary: "nacre still runs below cluster version 2."}
+  - name: "NacreLocksBlocked: the wait for a default lease is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_locks_blocked_seconds{job="nacre",instance="a"}'
+        values: 30 0 0 1800-60x10
+    alert_rule_test:
+      - {alertname: NacreLocksBlocked, eval_time: 1m, exp_alerts: []}
+      - alertname: NacreLocksBlocked
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre}
+            exp_annotations: {summary: "nacre rejects locks for another 1680 s."}
   - name: "NacreReplicationLinkFailing: the restart of a member is ignored"
     interval: 1m
     input_series:

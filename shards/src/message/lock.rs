@@ -84,8 +84,9 @@ pub enum LockError {
     #[error("The owner is no longer in the lock's queue, please try again.")]
     Dequeued,
     #[error(
-        "The cluster was restored from a backup; locks are unavailable for another {seconds} s, \
-         until earlier leases have ended."
+        "The cluster was restored from a backup or recovered; locks are unavailable for another \
+         {seconds} s, until earlier leases have ended. An operator can end the wait with `nacre \
+         cluster unblock-locks`."
     )]
     Restored { seconds: u64 },
     #[error("{}", .0.sentence())]

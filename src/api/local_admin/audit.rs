@@ -17,7 +17,7 @@ pub(super) fn request(request: &Request, peer: Peer) -> Option<Rc<AuditRequest>>
             | UserChange::Password { name, .. }
             | UserChange::Remove { name },
         ) => ("user", format!("user/{name}")),
-        Request::Member(_) => ("cluster", String::new()),
+        Request::Member(_) | Request::UnblockLocks => ("cluster", String::new()),
         Request::ConfirmKubernetesDeletions => ("kubernetes", String::new()),
         Request::Status
         | Request::Store

@@ -7,6 +7,7 @@ use super::{audit, backup, events, lists, status, trace, users};
 use nacre_auth::known_passwords::KnownPasswords;
 use nacre_node::cluster::links::peer_address;
 use nacre_node::reactor::core_query::CoreQuery;
+use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::node::Node;
 use nacre_node::reactor::replica::{Durable, Replica};
 use nacre_node::reactor::shard_client::ShardClient;
@@ -53,6 +54,7 @@ pub struct Parts {
     pub node: Arc<Node>,
     pub shard_client: ShardClient,
     pub durable: Rc<Durable>,
+    pub locks: Rc<LockService>,
     /// `None` if the Kubernetes sync is disabled.
     pub confirm_deletions: Option<ConfirmDeletions>,
 }
@@ -108,6 +110,7 @@ impl AdminHandler {
                 audit::describe(&change);
                 change_members(&self.group()?, &change).await
             }
+            Request::UnblockLocks => unblock_locks(&self.parts).await,
             Request::ConfirmKubernetesDeletions => confirm_deletions(&self.parts),
             Request::Backup => backup::write(&self.group()?, out).await,
             Request::Trace(about) => trace::trace(self, &about, out).await,
@@ -142,6 +145,16 @@ impl AdminHandler {
     pub async fn sum(&self, len: usize, look: impl Fn() -> Inspection) -> Vec<u64> {
         self.core_query.sum(len, look).await
     }
+}
+
+async fn unblock_locks(parts: &Parts) -> Answered {
+    nacre_node::audit::describe("locks.unblock", "lock/*".to_owned(), String::new());
+    let unblocked = parts.locks.unblock().await;
+    let was_blocked =
+        unblocked.map_err(|error| Refusal::no(format!("failed to unblock locks: {error}")))?;
+    parts.locks.report_blocked(&parts.members);
+    let done = if was_blocked { "locks are available again" } else { "locks are not blocked" };
+    Ok(json!({ "done": done }))
 }
 
 fn confirm_deletions(parts: &Parts) -> Answered {

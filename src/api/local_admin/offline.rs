@@ -42,6 +42,7 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
         Request::Services(_) => only_running("listing services requires a running node"),
         Request::Clients(_) => only_running("listing clients requires a running node"),
         Request::Member(_) => only_running("membership changes require a running node"),
+        Request::UnblockLocks => only_running("unblocking locks requires a running node"),
         Request::ConfirmKubernetesDeletions => {
             only_running("the Kubernetes sync requires a running node")
         }

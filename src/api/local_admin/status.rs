@@ -55,6 +55,7 @@ pub async fn of(handler: &AdminHandler) -> Value {
     let is_sound = database.as_ref().is_none_or(|database| database.problem_count() == 0);
     let is_up = state == "up" && cores.iter().all(Option::is_some);
     let configured = &parts.configured;
+    parts.locks.report_blocked(&parts.members);
     let alerts = parts.members.alerts();
     let identities = parts.durable.tables.identities();
     let known_passwords = configured.known_passwords.users(&identities.now());

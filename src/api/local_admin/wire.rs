@@ -44,6 +44,7 @@ pub enum Request {
     Users,
     User(UserChange),
     Member(MemberChange),
+    UnblockLocks,
     ConfirmKubernetesDeletions,
     Backup,
     Trace(Traced),

@@ -1,8 +1,9 @@
 //! The lock service (`docs/locks.md`). It runs on the Raft core: turns requests into commands,
-//! notifies this node's waiters, and on the leader proposes expiries. It has no timer while no lock
-//! is held.
+//! notifies this node's waiters, and on the leader proposes expiries.
 
 mod maintenance;
+mod renewal;
+mod restore;
 mod sessions;
 mod timers;
 
@@ -116,10 +117,20 @@ impl LockService {
         };
         let predecessor = self.predecessor(&request, session);
         let service = self.clone();
-        let operation = operation(&request, predecessor.as_ref(), session, cluster);
-        self.submit(operation, move |result| {
+        let command = operation(&request, predecessor.as_ref(), session, cluster);
+        if !matches!(action, LockAction::Renew { .. }) {
+            return self.submit(command, move |result| {
+                service.reply(waiter, service.conclude(action, result));
+            });
+        }
+        // Proposed before the task runs, so that a later request cannot overtake it.
+        let first = self.propose(command);
+        let task = async move {
+            let renewal = operation(&request, predecessor.as_ref(), session, cluster);
+            let result = service.renew(renewal, first).await;
             service.reply(waiter, service.conclude(action, result));
-        });
+        };
+        executor::spawn(task).detach();
     }
 
     /// Checks a request before it is proposed. Returns [`Acquire::cluster`].
@@ -130,19 +141,14 @@ impl LockService {
         if request.owner.is_empty() || request.owner.len() > LOCK_OWNER_BYTES_MAX {
             return Err(LockError::Owner);
         }
-        let cluster = self.durable.group().ok_or(STARTING)?.identity().cluster as u64 | 1;
+        let cluster = self.cluster()?;
         if matches!(request.action, LockAction::Release { .. } | LockAction::CancelWait) {
             return Ok(cluster);
         }
-        let (header, claims) = self.read(|locks| (locks.header(), locks.table().claims()))?;
-        // A backup lacks the grants that were made after it, whose holders may still be working.
-        if header.cluster != cluster {
-            let left_ms =
-                u64::from(header.longest_lease_ms).saturating_sub(self.epoch.elapsed_ms());
-            if left_ms > 0 {
-                return Err(LockError::Restored { seconds: left_ms.div_ceil(1_000) });
-            }
+        if let Some(seconds @ 1..) = self.blocked_seconds()? {
+            return Err(LockError::Restored { seconds });
         }
+        let claims = self.read(|locks| locks.table().claims())?;
         let budget = self.durable.tables.budget();
         let is_acquire = matches!(request.action, LockAction::Acquire { .. });
         if is_acquire && claims >= FEW_CLAIMS && budget.used() > budget.state_limit() {

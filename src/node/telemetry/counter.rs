@@ -376,6 +376,9 @@ entries! {
     "nacre_http_calls", "HTTP/1 requests waiting for a shard's response" { HttpCalls [] }
     "nacre_locks_held", "Locks that are held in the cluster" { LocksHeld [] }
     "nacre_lock_waiters", "Waiters of all locks in the cluster" { LockWaiters [] }
+    "nacre_locks_blocked_seconds", "Remaining wait of locks after a restore or recovery" {
+        LocksBlockedSeconds []
+    }
     "nacre_configs", "Configs" { Configs [] }
     "nacre_config_listeners", "Config listeners" { Listeners [] }
     "nacre_config_long_polls", "Pending long polls" { LongPolls [] }

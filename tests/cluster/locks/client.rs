@@ -95,6 +95,13 @@ impl Typed {
         self.retry("RenewLock", &request).map(|it: RenewLockResponse| it.fencing_token)
     }
 
+    /// One attempt.
+    pub fn try_renew(&self, name: &str, owner: &str, fencing_token: u64) -> Result<u64, String> {
+        let (key, owner) = (key(name), owner.into());
+        let request = RenewLockRequest { key, owner, fencing_token, lease_ms: LONG_MS };
+        self.call("RenewLock", &request).map(|it: RenewLockResponse| it.fencing_token)
+    }
+
     pub fn release(&self, name: &str, owner: &str, fencing_token: u64) -> bool {
         let request = ReleaseLockRequest { key: key(name), owner: owner.into(), fencing_token };
         self.retry::<ReleaseLockResponse>("ReleaseLock", &request).expect("release").released

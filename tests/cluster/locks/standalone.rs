@@ -141,3 +141,53 @@ fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
     assert!(started.elapsed() >= Duration::from_millis(LEASE_MS.into()));
     assert!(third.expect("a free lock") > second);
 }
+
+/// Runs an administration command. Returns its exit code and output.
+fn administer(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
+    let mut command = Command::new(binary());
+    let output = command.args(arguments).arg("--data").arg(server.home().join("data")).output();
+    let output = output.expect("run nacre");
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// A recovered node whose only lock was released long before.
+fn recovered(lease_ms: u32) -> Server {
+    let mut server = Server::start();
+    typed(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");
+    typed(&server).release("k", "a", 0);
+    server.kill();
+    assert_eq!(administer(&server, &["cluster", "recover"]).0, Some(0));
+    server.add_arguments(&["-Dnacre.log=warn,nacre::locks=info"]);
+    server.start_again();
+    server
+}
+
+#[test]
+fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
+    const UNBLOCK: &str = "`nacre cluster unblock-locks`";
+    let mut server = recovered(LONG_MS);
+    let error = typed(&server).try_acquire("other", "b", 1).unwrap_err();
+    assert!(error.starts_with("14 ") && error.contains(UNBLOCK), "{error}");
+    let (code, status) = administer(&server, &["status"]);
+    assert_eq!(code, Some(1), "{status}");
+    assert!(status.contains("ALERT locks-blocked") && status.contains(UNBLOCK), "{status}");
+    assert!(metric(&server, "nacre_locks_blocked_seconds") > Some(1_000.0));
+
+    let unblock = |server: &Server| administer(server, &["cluster", "unblock-locks"]);
+    assert_eq!(unblock(&server), (Some(0), "locks are available again\n".into()));
+    assert_eq!(metric(&server, "nacre_locks_blocked_seconds"), Some(0.0));
+    server.kill();
+    server.start_again();
+    assert_eq!(administer(&server, &["status"]).0, Some(0));
+    assert_eq!(unblock(&server), (Some(0), "locks are not blocked\n".into()));
+    assert!(typed(&server).try_acquire("other", "b", 1).expect("a response").is_some());
+}
+
+#[test]
+fn a_wait_that_has_ended_is_committed_so_that_a_restart_does_not_repeat_it() {
+    let mut server = recovered(1_000);
+    wait_until("the node commits the end", || server.log().contains("wait has ended"));
+    server.kill();
+    server.start_again();
+    assert_eq!(administer(&server, &["cluster", "unblock-locks"]).1, "locks are not blocked\n");
+}

@@ -179,6 +179,23 @@ impl<'a> Target<'a> {
 }
 
 impl<'a> Acquire<'a> {
+    /// Records that `cluster` has taken over restored locks, and changes nothing else: it refreshes
+    /// a claim that cannot exist, because no lock has an empty name. Every release applies it.
+    pub const fn adoption(cluster: u64) -> Self {
+        Self {
+            target: Target { lock_type: LockType::Mutex, name: "", owner: "" },
+            address: "",
+            api: Api::Typed,
+            session: Session::NONE,
+            lease_ms: 0,
+            queue_ms: 0,
+            is_retry: true,
+            cluster,
+            claims_max: 0,
+            waiters_max: 0,
+        }
+    }
+
     /// Whether it only keeps an existing claim alive.
     pub(super) fn is_refresh(&self) -> bool {
         self.api == Api::Typed && self.is_retry

@@ -130,6 +130,17 @@ fn a_duplicate_acquisition_returns_the_same_grant() {
 }
 
 #[test]
+fn an_adoption_changes_only_the_cluster() {
+    let mut locks = Fixture::new();
+    locks.acquire(acquire("a", Api::Typed, 1));
+    let (header, holder) = (locks.state.locks().header(), locks.holder().cloned());
+    assert_eq!(locks.acquire(Acquire::adoption(11)), Outcome::NotFound);
+    let locks = locks.restarted();
+    assert_eq!(locks.state.locks().header(), Header { cluster: 11, ..header });
+    assert_eq!((locks.holder().cloned(), locks.state.locks().table().claims()), (holder, 1));
+}
+
+#[test]
 fn limits_reject_only_new_claims() {
     let mut locks = Fixture::new();
     let limited =

@@ -60,7 +60,7 @@ impl LockService {
     }
 
     /// The term, if this node is the leader, has a quorum and accepts renewals.
-    fn leader_term(&self) -> Option<u64> {
+    pub(super) fn leader_term(&self) -> Option<u64> {
         let status = self.durable.group()?.status();
         let accepts_writes = status.state == nacre_storage::raft::group::State::Ok;
         let is_serving = accepts_writes && self.durable.tables.is_ready();

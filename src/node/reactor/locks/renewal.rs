@@ -1,0 +1,46 @@
+//! Repeats a renewal across a change of the leader, because the Java client stops renewing after
+//! one error. Applying a renewal twice only restarts its lease again. No other request is repeated.
+
+use super::LockService;
+use nacre_runtime::executor::{now, sleep, within};
+use nacre_shards::durable::answer::Uncommitted;
+use nacre_shards::durable::locks::change::{Operation, Outcome};
+use nacre_shards::durable::locks::claim::Session;
+use nacre_shards::message::lock::LockError;
+use std::time::Duration;
+
+/// How long after its arrival a renewal is repeated. The Java client waits 15 s for the response.
+const REPEAT_MAX: Duration = Duration::from_secs(12);
+
+const REPEAT_PAUSE: Duration = Duration::from_millis(100);
+
+impl LockService {
+    /// Completes a renewal whose `first` attempt has been proposed. The call keeps its place in the
+    /// queue between two cores, which bounds the number of such renewals.
+    pub(super) async fn renew(
+        &self,
+        renewal: Operation<'_>,
+        first: impl Future<Output = Result<Outcome, LockError>>,
+    ) -> Result<Outcome, LockError> {
+        let Operation::Renew { lease_ms, session, .. } = renewal else { return first.await };
+        let is_typed = session == Session::NONE;
+        // A typed client retries on another node, and needs the rest of its lease for that.
+        let deadline = match is_typed {
+            true => now() + REPEAT_MAX.min(Duration::from_millis(lease_ms.into()) / 3),
+            false => now() + REPEAT_MAX,
+        };
+        let mut result = first.await;
+        while let Err(LockError::Uncommitted(Uncommitted::NoLeader | Uncommitted::Unknown)) = result
+            && now() + REPEAT_PAUSE < deadline
+        {
+            sleep(REPEAT_PAUSE).await;
+            // A renewal moves the lock to its session, and the client may have a new one by now.
+            if !is_typed && self.sessions.borrow().connection(session).is_none() {
+                break;
+            }
+            let left = deadline.saturating_duration_since(now());
+            result = within(left, self.propose(renewal)).await.unwrap_or(result);
+        }
+        result
+    }
+}

@@ -1,0 +1,86 @@
+//! Blocks locks after `nacre restore` or `nacre cluster recover`. The state may lack the last grants
+//! of the previous cluster, whose holders may still be working.
+//!
+//! The lock header names the cluster that made the last acquisition. Locks are blocked while that
+//! is another cluster, for at most its longest lease from the start of this node.
+
+use super::{LockService, STARTING};
+use crate::telemetry::counter::Gauge;
+use crate::telemetry::members::Members;
+use nacre_runtime::executor::sleep;
+use nacre_shards::durable::locks::change::{Acquire, Operation};
+use nacre_shards::message::lock::LockError;
+use std::rc::Rc;
+use std::time::Duration;
+
+const ALERT: &str = "locks-blocked";
+
+const UPDATE_EVERY: Duration = Duration::from_secs(1);
+
+impl LockService {
+    /// This cluster's id in lock commands. Never 0, which marks a state without any acquisition.
+    pub(super) fn cluster(&self) -> Result<u64, LockError> {
+        Ok(self.durable.group().ok_or(STARTING)?.identity().cluster as u64 | 1)
+    }
+
+    /// The seconds for which leases of the previous cluster may still run. `None` if it granted
+    /// none, or the end of the wait is committed.
+    pub(super) fn blocked_seconds(&self) -> Result<Option<u64>, LockError> {
+        let header = self.read(|locks| locks.header())?;
+        let left_ms = u64::from(header.longest_lease_ms).saturating_sub(self.epoch.elapsed_ms());
+        let is_inherited = header.longest_lease_ms > 0 && header.cluster != self.cluster()?;
+        Ok(is_inherited.then_some(left_ms.div_ceil(1_000)))
+    }
+
+    /// Ends the wait on all nodes, also for their later starts. False if there is none.
+    ///
+    /// # Errors
+    /// The node is starting, or the command was not committed.
+    pub async fn unblock(&self) -> Result<bool, LockError> {
+        if self.blocked_seconds()?.is_none() {
+            return Ok(false);
+        }
+        self.propose(Operation::Acquire(Acquire::adoption(self.cluster()?))).await?;
+        tracing::info!(target: "nacre::locks", "locks are unblocked; the wait has ended");
+        Ok(true)
+    }
+
+    /// Updates the alert and the metric.
+    pub fn report_blocked(&self, members: &Members) {
+        let seconds = self.blocked_seconds().ok().flatten().unwrap_or(0);
+        self.metrics.gauge(Gauge::LocksBlockedSeconds, seconds);
+        let alert = (seconds > 0).then(|| {
+            format!(
+                "locks cannot be acquired or renewed for another {seconds} s, because the cluster \
+                 was restored or recovered and may lack grants whose holders are still working. \
+                 Once all earlier holders have stopped, `nacre cluster unblock-locks` ends the wait"
+            )
+        });
+        let was_blocked = members.alerts().contains_key(ALERT);
+        match &alert {
+            Some(message) if !was_blocked => {
+                tracing::warn!(target: "nacre::locks", alert = ALERT, "{message}");
+            }
+            None if was_blocked => {
+                tracing::info!(target: "nacre::locks", alert = ALERT, "alert resolved");
+            }
+            _ => {}
+        }
+        members.set_alert(ALERT, alert);
+    }
+
+    /// Reports the wait and commits its end, which a restart would otherwise undo. Runs as long as
+    /// the core does, because a node that joins receives the state later.
+    pub async fn monitor_blocked(self: Rc<Self>, members: Members) {
+        loop {
+            self.report_blocked(&members);
+            if self.blocked_seconds() == Ok(Some(0))
+                && self.leader_term().is_some()
+                && let Err(error) = self.unblock().await
+            {
+                tracing::debug!(target: "nacre::locks", %error, "failed to unblock locks; retrying");
+            }
+            sleep(UPDATE_EVERY).await;
+        }
+    }
+}
