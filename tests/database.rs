@@ -93,3 +93,9 @@ on_both! {
     names_are_compared_exactly
     no_author_hides_a_change_from_history
 }
+
+/// PostgreSQL's client library does this by itself.
+#[test]
+fn mysql_tries_every_address_of_the_host() {
+    with_tables(Kind::MariaDb, every_address_of_the_host_is_tried);
+}

@@ -96,9 +96,7 @@ pub(super) async fn serve(
     if let (Some(socket), Some(raft_core)) = (socket, durable.clone().zip(turn.locks.clone())) {
         serve_operators(socket, &shared, core, shard_client, raft_core, &kubernetes);
     }
-    if let Some(locks) = turn.locks.clone() {
-        executor::spawn(locks.monitor_blocked(shared.facts.members.clone())).detach();
-    }
+    monitor_locks(&turn, &shared);
     let server = Server::with_places(shared.settings.open.connections_max as usize)
         .with_tls(shared.http_tls.clone());
     if core == 0 {
@@ -133,6 +131,13 @@ pub(super) async fn serve(
     }
     future::or(server.close(), until_now(&shared.stop)).await;
     Ok(())
+}
+
+/// On the Raft core: reports locks that are blocked after a restore.
+fn monitor_locks(turn: &Turn, shared: &Shared) {
+    if let Some(locks) = turn.locks.clone() {
+        executor::spawn(locks.monitor_blocked(shared.facts.members.clone())).detach();
+    }
 }
 
 /// Pairs each listener with its API. Those of the main port come before those of the registry port.

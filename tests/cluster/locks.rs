@@ -249,7 +249,9 @@ fn a_renewal_outlasts_a_hung_and_a_killed_leader() {
         // Detaches the lock from the connection, whose end would release it.
         assert_eq!(nodes[typed].renew("job", "a", token), Ok(token));
         if signal == Signal::STOP {
+            // The former leader still takes itself for the leader when it resumes.
             bed[leader].signal(Signal::CONT);
+            assert_eq!(nodes[leader].try_renew("job", "a", token), Ok(token));
             bed.wait_healthy(&[0, 1, 2]);
         } else {
             bed[leader].wait_exit();

@@ -2,7 +2,8 @@
 
 use crate::database::support::*;
 use nacre_testkit::database::Engine;
-use nacre_testkit::server::{Server, free_port};
+use nacre_testkit::hosts_file::binary_with_hosts;
+use nacre_testkit::server::{Directory, Server, free_port};
 
 /// Starts a node that must end by itself, and returns what it said.
 pub fn last_words(settings: &[String], more: &[&str]) -> String {
@@ -30,6 +31,19 @@ pub fn a_start_holds_large_contents_once(engine: &mut Engine) {
     let (peak, contents) = (node.peak_bytes(), ROWS * BYTES);
     eprintln!("{contents} bytes of contents, at most {peak} resident");
     assert!(peak < contents * 2, "{contents} bytes of contents took {peak}");
+}
+
+pub fn every_address_of_the_host_is_tried(engine: &mut Engine) {
+    let directory = Directory::new("hosts");
+    // The database does not listen on IPv6.
+    let entries = "::1 database\n127.0.0.1 database\n";
+    let Some(binary) = binary_with_hosts(directory.path(), entries) else { return };
+    let settings: Vec<_> =
+        engine.settings().iter().map(|it| it.replace("127.0.0.1", "database")).collect();
+    let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
+    let mut node = Server::begin_as(binary, free_port(), &arguments);
+    node.wait();
+    published(&node, "key", "value");
 }
 
 pub fn a_start_says_what_is_wrong(engine: &mut Engine) {

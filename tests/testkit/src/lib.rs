@@ -9,6 +9,7 @@ pub mod auth_checks;
 pub mod certificates;
 pub mod database;
 pub mod grpc_server;
+pub mod hosts_file;
 pub mod http;
 pub mod http2_peer;
 pub mod nodes;

@@ -1,5 +1,5 @@
-//! Blocks locks after `nacre restore` or `nacre cluster recover`. The state may lack the last grants
-//! of the previous cluster, whose holders may still be working.
+//! Blocks locks after `nacre restore` or `nacre cluster recover`. The state may lack the last
+//! grants of the previous cluster, whose holders may still be working.
 //!
 //! The lock header names the cluster that made the last acquisition. Locks are blocked while that
 //! is another cluster, for at most its longest lease from the start of this node.

@@ -101,7 +101,7 @@ impl<M: Machine> Inner<M> {
         let grace = self.settings.timing.election_min();
         let current = || self.leader(raft).map(|(node, _)| node);
         let silent = absent_for(grace + processing_time(bytes), || current() == Some(leader));
-        // Later writes wait behind this one, so its size earns it no time once there is a successor.
+        // Later writes wait behind this one, so its size does not count once a successor is known.
         let replaced = absent_for(grace, || current().is_none_or(|node| node == leader));
         future::or(silent, replaced).await;
     }

@@ -1,0 +1,30 @@
+//! Runs the server with an `/etc/hosts` of its own, in a mount namespace.
+
+use crate::server::binary;
+use crate::skip::skipped;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Creates a program in `directory` that runs the server with these `entries`. `None` if the test
+/// is skipped.
+pub fn binary_with_hosts(directory: &Path, entries: &str) -> Option<PathBuf> {
+    let unshare = Command::new("unshare").args(["-rm", "true"]).status();
+    if !unshare.is_ok_and(|status| status.success()) {
+        skipped("no mount namespace");
+        return None;
+    }
+    let [hosts, draft, wrapper] = ["hosts", "draft", "wrapper"].map(|name| directory.join(name));
+    fs::write(&hosts, entries).expect("write the hosts file");
+    let script = format!(
+        "#!/bin/sh\nexec unshare -rm sh -c 'mount --bind \"$0\" /etc/hosts && exec \"$@\"' \
+         '{}' '{}' \"$@\"\n",
+        hosts.display(),
+        binary().display()
+    );
+    // A file that this process has written could still be open in a child of another test.
+    fs::write(&draft, script).expect("write the wrapper");
+    let installed = Command::new("install").arg(draft).arg(&wrapper).status();
+    assert!(installed.expect("run install").success());
+    Some(wrapper)
+}
