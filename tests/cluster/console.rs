@@ -4,6 +4,8 @@ use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::http::{get_json, send};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
+use nacre_testkit::testbed::Testbed;
+use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::wait::until;
 use serde_json::{Map, Value, json};
 
@@ -44,6 +46,27 @@ fn every_node_shows_what_only_another_knows_and_names_those_that_are_silent() {
     nodes.nodes[0].kill();
     let gone = serde_json::json!([nodes.nodes[0].address()]);
     until("the silent node is named", || clients(&nodes.nodes[2]) == (1, gone.clone()));
+}
+
+#[test]
+fn a_full_or_failed_disk_is_a_cause_of_rejected_writes() {
+    let mut bed = Testbed::new(1, &[]);
+    bed[0].list.clear();
+    bed[0].start();
+    bed.publish(0, "app", "v1");
+    let endpoint = bed[0].endpoint().clone();
+    let causes = || {
+        let (_, body) = endpoint.get("/nacos/v3/console/nacre/alerts").expect("a response");
+        serde_json::from_str::<Value>(&body).expect(&body)["data"]["writesRejected"].take()
+    };
+    for (fault, cause) in [(DiskFault::NoSpace, "disk-full"), (DiskFault::SyncError, "disk-failed")]
+    {
+        bed.publish(0, "app", cause);
+        until("no cause is reported", || causes() == json!([]));
+        bed[0].disk.set_fault(Some(fault));
+        until(cause, || endpoint.publish("app", "v2").is_err() && causes() == json!([cause]));
+        bed[0].disk.set_fault(None);
+    }
 }
 
 /// The lists of Nacos' console, too. With `aggregation=false` they are of one node.

@@ -49,6 +49,10 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
             until("writes are refused", || {
                 publish(node, "other", "x", "").text().contains("The database is unavailable")
             });
+            until("the console shows the cause", || {
+                let alerts = call(node, "GET", "/nacos/v3/console/nacre/alerts", "").json();
+                alerts["data"]["writesRejected"][0] == "database"
+            });
             assert_eq!(content(node, "known").as_deref(), Some("one"), "reads go on");
             let instance = "serviceName=s&ip=10.0.0.1&port=80";
             let answer = call(node, "POST", "/nacos/v1/ns/instance", instance);

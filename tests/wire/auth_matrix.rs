@@ -181,12 +181,13 @@ fn is_named(path: &str) -> bool {
 
 /// Routes that the console needs for every user, whatever the user's rights.
 fn is_everybodys(path: &str) -> bool {
-    const OF_CONSOLE: [&str; 10] = [
+    const OF_CONSOLE: [&str; 11] = [
         "core/namespace/list",
         "core/namespace/exist",
         "ns/service/selector/types",
         "nacre/history",
         // They show only what the caller may read.
+        "nacre/alerts",
         "nacre/find",
         "nacre/me",
         "nacre/troubles",

@@ -227,7 +227,7 @@ fn is_about_the_node(path: &str, method: &str) -> bool {
         || ends(&["/metrics", "/state", "/selector/types", "/localCache", "/namespace/list"])
         || ends(&["/serverlist", "/openapi.json", "/login", "/names", "/announcement", "/guide"])
         || ends(&["/readiness", "/liveness", "/nacre/me", "/nacre/troubles", "/nacre/clients"])
-        || ends(&["/nacre/history", "/ops/histograms", "/nacre/locks"])
+        || ends(&["/nacre/history", "/ops/histograms", "/nacre/locks", "/nacre/alerts"])
         || path.starts_with("/actuator")
         || method == "GET"
             && (ends(&["/switches", "/v1/console/namespaces", "/client/list", "/v1/cs/health"])

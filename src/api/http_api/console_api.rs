@@ -1,6 +1,7 @@
 //! What the console knows beyond Nacos: `/v3/console/nacre/…`. Where only the other nodes of the
 //! cluster know something, they are asked; those that do not answer are named in `silent`.
 
+mod alerts;
 mod changes;
 mod clients;
 mod delivery;
@@ -31,6 +32,8 @@ pub use troubles::Kept;
 pub enum Op {
     /// Who asks, and what he may do.
     Me,
+    /// Why this node rejects writes, and its alerts.
+    Alerts,
     /// Why the instances of a service are healthy or not.
     Health,
     /// Connected clients, in pages.
@@ -60,6 +63,7 @@ pub enum Op {
 pub(super) async fn answer(api: &Api, op: Op, input: &Input<'_>) -> Outcome {
     let shown = match op {
         Op::Me => me::of(api, input).await?,
+        Op::Alerts => alerts::of(api, input),
         Op::Health => health::of_page(api, input).await?,
         Op::Clients => clients::page(api, input).await?,
         Op::Client => clients::one(api, input).await?,

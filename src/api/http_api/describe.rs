@@ -316,7 +316,7 @@ fn of_insight(op: console_api::Op) -> Words {
         Op::ClientState => ("clientId! enabled!:b", ""),
         Op::Locks => ("search pageNo:i pageSize:i", ""),
         Op::Troubles => ("namespaceId", ""),
-        Op::History | Op::Rules | Op::EndConnections => ("", ""),
+        Op::Alerts | Op::History | Op::Rules | Op::EndConnections => ("", ""),
         Op::SetRule => ("pointName! maxCount!:i period monitorType", ""),
         Op::EndRule => ("pointName!", ""),
         Op::SetConnections => ("countLimit:i monitorIpList", ""),

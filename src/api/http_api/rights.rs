@@ -173,6 +173,7 @@ fn need(route: &Route, method: &Method) -> Need {
         // The handlers show and change only what this user may read and write.
         Endpoint::ConsoleApi(
             console_api::Op::Me
+            | console_api::Op::Alerts
             | console_api::Op::Troubles
             | console_api::Op::Locks
             | console_api::Op::Clients

@@ -375,6 +375,7 @@ pub static ROWS: &[Route] = &[
     row(Get, "/v3/auth/permission/list", Unlabelled, READ, Endpoint::PermissionList),
     // The console, beyond Nacos.
     row(Get, "/v3/console/nacre/me", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Me)),
+    row(Get, "/v3/console/nacre/alerts", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Alerts)),
     row(Get, "/v3/console/nacre/health", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Health)),
     row(Get, "/v3/console/nacre/history", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::History)),
     row(Get, "/v3/console/nacre/changes", Unlabelled, READ_CONSOLE, ConsoleApi(Seen::Changes)),

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { loadAlerts } from "@/lib/alerts";
 import { unreachableSince } from "@/lib/api";
 import { toError } from "@/lib/errors";
 import { useQuery } from "@/lib/query";
@@ -40,14 +41,15 @@ function selectedNamespace({ namespaces }: Me): string {
   return isReadable ? last : (namespaces[0]?.namespace ?? last);
 }
 
-/** Detects an outage, and its end, also on pages that do not poll. */
+/** Detects outages and alerts, and their end, also on pages that do not poll. */
 function useHeartbeat() {
   useEffect(() => {
     const controller = new AbortController();
     let timer: number;
     const beat = async () => {
       // The API client records a failure in `unreachableSince`.
-      if (!document.hidden) await loadServerState(controller.signal).catch(() => undefined);
+      const { signal } = controller;
+      if (!document.hidden) await Promise.allSettled([loadServerState(signal), loadAlerts(signal)]);
       if (!controller.signal.aborted) timer = setTimeout(beat, HEARTBEAT_MS);
     };
     void beat();

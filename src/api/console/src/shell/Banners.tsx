@@ -1,3 +1,4 @@
+import { nodeAlerts } from "@/lib/alerts";
 import { unreachableSince } from "@/lib/api";
 import { formatClock } from "@/lib/format";
 import { serverState } from "@/lib/server";
@@ -12,6 +13,7 @@ const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(location.hostname)
 export function Banners() {
   const me = useMe();
   const since = useStore(unreachableSince);
+  const { writesRejected } = useStore(nodeAlerts);
   const viewed = useStore(viewingAs);
   const isOpen = useStore(serverState).auth_enabled === "false" && !isLoopback;
   return (
@@ -19,6 +21,13 @@ export function Banners() {
       {since !== null && (
         <Alert tone="danger" title={t.unreachable(formatClock(since))}>
           {t.unreachableHint}
+        </Alert>
+      )}
+      {since === null && writesRejected.length > 0 && (
+        <Alert tone="danger" title={t.writesRejected}>
+          {writesRejected.map((cause) => (
+            <div key={cause}>{t.rejectionCauses[cause] ?? cause}</div>
+          ))}
         </Alert>
       )}
       {isOpen && <Alert tone="warning">{t.authOff}</Alert>}

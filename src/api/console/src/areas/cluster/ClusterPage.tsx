@@ -3,9 +3,11 @@ import Cpu from "~icons/cpu";
 import HardDrive from "~icons/hard-drive";
 import MemoryStick from "~icons/memory-stick";
 import Plug from "~icons/plug";
+import { nodeAlerts } from "@/lib/alerts";
 import { formatBytes, formatDuration } from "@/lib/format";
 import { useQuery } from "@/lib/query";
 import { clientUrl } from "@/lib/router";
+import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Card, ErrorAlert, Page, Stat, Stats, Table } from "@/ui";
 import { type CpuSamples, type Node, loadNodes, loadResources, loadStalledClients } from "./data";
@@ -38,8 +40,7 @@ function Role({ node }: { node: Node }) {
 
 function Nodes({ nodes }: { nodes: Node[] }) {
   const down = nodes.filter((node) => !node.isUp).length;
-  const voters = nodes.filter((node) => node.isVoter);
-  const hasQuorum = voters.filter((node) => node.isUp).length * 2 > voters.length;
+  const hasQuorum = !useStore(nodeAlerts).writesRejected.includes("quorum");
   return (
     <>
       {down > 0 && (

@@ -1,7 +1,9 @@
 import CircleCheck from "~icons/circle-check";
+import { nodeAlerts } from "@/lib/alerts";
 import { formatNumber } from "@/lib/format";
 import { listUrl, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
+import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Card, Empty, Name, Table } from "@/ui";
 import type { Overview, Trouble } from "./data";
@@ -26,6 +28,8 @@ export function Attention({
   namespace: string;
 }) {
   const me = useMe();
+  const { writesRejected, alerts } = useStore(nodeAlerts);
+  const hasAlerts = writesRejected.length + Object.keys(alerts).length > 0;
   const down = nodes?.filter((node) => !node.isUp) ?? [];
   const { count = 0, rows = [], silent = [], elsewhere = {} } = troubles ?? {};
   const unhealthyUrl = (id: string) => `${listUrl(id, "services")}?unhealthy=true`;
@@ -37,7 +41,7 @@ export function Attention({
       {t.needsAttention} {total > 0 && <Badge tone="danger">{formatNumber(total)}</Badge>}
     </>
   );
-  const allWell = total + silent.length === 0 && (
+  const allWell = total + silent.length === 0 && !hasAlerts && (
     <Empty icon={CircleCheck} tone="success" title={t.allHealthy}>
       {t.allHealthyHint}
     </Empty>

@@ -2,10 +2,12 @@ import Boxes from "~icons/boxes";
 import FileCog from "~icons/file-cog";
 import Layers from "~icons/layers";
 import Server from "~icons/server";
+import { nodeAlerts } from "@/lib/alerts";
 import { useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
-import { Async, Page, Stat, Stats, Time } from "@/ui";
+import { useStore } from "@/lib/store";
+import { Alert, Async, Page, Stat, Stats, Time } from "@/ui";
 import { Attention } from "./Attention";
 import { Charts } from "./Charts";
 import { type Overview, loadOverview } from "./data";
@@ -69,6 +71,20 @@ function Summary({ data, namespace }: { data: Overview; namespace: string }) {
   );
 }
 
+/** Shows any alert that the server reports, also if the rest of the page fails to load. */
+function NodeAlerts() {
+  const { alerts } = useStore(nodeAlerts);
+  return (
+    <>
+      {Object.entries(alerts).map(([name, message]) => (
+        <Alert key={name} tone="warning" title={t.alert(name)}>
+          {message}
+        </Alert>
+      ))}
+    </>
+  );
+}
+
 export function OverviewPage({ namespace }: PageProps) {
   const me = useMe();
   const query = useQuery((signal) => loadOverview(namespace, me, signal), [me.administrator], {
@@ -76,6 +92,7 @@ export function OverviewPage({ namespace }: PageProps) {
   });
   return (
     <Page title={t.title} subtitle={t.subtitle(me.namespaceName(namespace))}>
+      <NodeAlerts />
       <Async query={query}>
         {(data) => (
           <>
