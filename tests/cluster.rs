@@ -1,6 +1,7 @@
 //! A cluster of real processes. See `cluster/README.md`.
 
 mod availability;
+mod backups;
 mod balance;
 mod bootstrap;
 mod clients;

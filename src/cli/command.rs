@@ -91,10 +91,19 @@ pub enum Tool {
     #[command(after_long_help = super::agent::LOCK_HELP)]
     Lock(Box<nacre_agent::lock::Options>),
     /// Create a new node, in a new cluster, from a backup. The directory given by --data must be
-    /// empty, except for conf
+    /// empty, except for conf, unless --replace is given
     Restore {
         /// Directory of the backup
         directory: PathBuf,
+        /// Move the node's existing data to DATA/replaced-TIME
+        #[arg(long)]
+        replace: bool,
+        /// Do not encrypt the restored data. By default it is encrypted if nacre.data.kms is set,
+        /// or if the backup or the replaced data is encrypted
+        #[arg(long)]
+        plaintext: bool,
+        #[command(flatten)]
+        server: ServerFlags,
     },
     /// Create a test CA with server and client certificates, and print the settings that use them
     Tls {
@@ -143,8 +152,8 @@ pub enum AboutNode {
         #[command(flatten)]
         connection: Box<Connection>,
     },
-    /// Show services, clients or configs; without a subcommand, show the store's log, vote,
-    /// members, sizes and ids
+    /// Show services, clients, configs or backups; without a subcommand, show the store's log,
+    /// vote, members, sizes and ids
     Inspect {
         #[command(subcommand)]
         what: Option<Inspect>,
@@ -190,7 +199,8 @@ pub enum AboutNode {
         #[command(subcommand)]
         what: Kubernetes,
     },
-    /// Write a consistent backup to a new directory; the node may be running
+    /// Write a consistent backup to a new directory; the node may be running. Exit code 7: the
+    /// backup was written, but may lack acknowledged writes
     Backup {
         /// Target directory; must be empty or not exist yet
         directory: PathBuf,
@@ -198,9 +208,12 @@ pub enum AboutNode {
         #[arg(long)]
         json: bool,
     },
-    /// Check every page and checksum of a stopped node's files; exit code 0: intact, 1: corrupt,
-    /// 2: cannot be checked
-    Verify,
+    /// Check every page and checksum of a stopped node's files, or of a backup; exit code 0:
+    /// intact, 1: corrupt, 2: cannot be checked, 7: an intact backup that may be stale
+    Verify {
+        /// Directory of a backup to check instead of the node's files
+        backup: Option<PathBuf>,
+    },
 }
 
 /// The lists.
@@ -212,6 +225,11 @@ pub enum Inspect {
     Clients(Rows),
     /// List configs
     Configs(Rows),
+    /// List the backups in a directory, and whether they may be stale
+    Backups {
+        /// A directory with backups, such as nacre.backup.directory
+        directory: PathBuf,
+    },
 }
 
 /// Filters and paging of a list.
@@ -333,6 +351,9 @@ pub enum Cluster {
     /// End the wait of locks after `restore` or `recover`, on all nodes. Run it only when all
     /// clients that held a lock in the previous cluster have stopped
     UnblockLocks,
+    /// Move the data of a stopped node to DATA/replaced-TIME, so that it joins its cluster as a new
+    /// member. An encrypted node stays encrypted
+    Reset,
 }
 
 /// The source of a password.
@@ -347,7 +368,7 @@ impl Command {
     /// The flags of the node that is started or checked.
     pub fn server(&self) -> &ServerFlags {
         match &self.instead {
-            Some(Tool::CheckConfig { server, .. }) => server,
+            Some(Tool::CheckConfig { server, .. } | Tool::Restore { server, .. }) => server,
             _ => &self.server,
         }
     }
@@ -452,6 +473,7 @@ Exit codes of the tools (all subcommands):
   1  negative result: damage was found, the node needs attention, or the user already exists
   2  the command could not run: missing directory, no running node, directory in use by another
      process, or invalid command line
+  7  backup, verify: the backup is complete, but may lack acknowledged writes
   3  invalid setting
   4  remote commands: authentication failed or permission denied
   5  remote commands: conflict with a change on the server or in the directory

@@ -10,14 +10,14 @@ use nacre_api::local_admin::wire::{
     Hash, Listing, MemberChange, Refusal, Request, Sink, Traced, UserChange, Watched,
 };
 use nacre_api::local_admin::{
-    backup, client, events, inspect, lists, offline, outside, recover, restore, status, trace,
-    users, verify,
+    backup, client, events, inspect, lists, offline, outside, recover, reset, restore, status,
+    trace, users, verify,
 };
 use nacre_auth::password::{self, Password};
 use nacre_node::telemetry::tuning;
 use nacre_runtime::clock;
 use nacre_runtime::process::failure::Failure;
-use nacre_storage::at_rest::{Kms, Vault};
+use nacre_storage::at_rest::Kms;
 use nacre_storage::raft::{FOLDER, check};
 use nacre_transport::tls;
 use serde_json::Value;
@@ -73,16 +73,22 @@ pub fn run(
             Ok(()) => Ok((String::new(), FINE)),
             Err(error) => Err(Refusal::unseen(format!("{}: {error}", directory.display()))),
         },
-        Tool::Restore { directory } => {
-            let path = load::data_directory(command, environment.clone())?;
+        Tool::Restore { directory, replace, plaintext, .. } => {
             let settings = load::settings(command, environment)?;
-            let address = settings.grpc.first().map(ToString::to_string).unwrap_or_default();
-            restored(directory, &path, address, settings.kms.as_ref())
+            let options = restore::Options {
+                address: settings.grpc.first().map(ToString::to_string).unwrap_or_default(),
+                kms: settings.kms.as_ref(),
+                replaces: *replace,
+                is_plaintext: *plaintext,
+                now_ms: clock::wall_ms(),
+            };
+            restored(directory, &settings.data, options)
         }
         Tool::AboutNode(tool) => {
-            let path = load::data_directory(command, environment)?;
+            let path = load::data_directory(command, environment.clone())?;
+            let kms = || load::settings(command, environment).map(|settings| settings.kms);
             say_what_panics();
-            there(&path).and_then(|()| of_a_node(tool, &path))
+            of_a_node(tool, &path, kms)
         }
     };
     let (text, exit) = said.map_err(|refusal| Failure::new(refusal.exit, refusal.text))?;
@@ -157,7 +163,21 @@ fn there(path: &Path) -> Result<(), Refusal> {
     )))
 }
 
-fn of_a_node(tool: &AboutNode, path: &Path) -> Said {
+/// `kms` loads `nacre.data.kms`. Most tools need no settings, and must work with invalid ones.
+fn of_a_node(
+    tool: &AboutNode,
+    path: &Path,
+    kms: impl FnOnce() -> Result<Option<Kms>, Failure>,
+) -> Said {
+    let kms = || kms().map_err(|failure| Refusal { exit: failure.exit, text: failure.text });
+    let is_about_backups = matches!(
+        tool,
+        AboutNode::Verify { backup: Some(_) }
+            | AboutNode::Inspect { what: Some(Inspect::Backups { .. }), .. }
+    );
+    if !is_about_backups {
+        there(path)?;
+    }
     match tool {
         AboutNode::Status { json, .. } => {
             let (_, status) = asked(path, &Request::Status)?;
@@ -177,35 +197,51 @@ fn of_a_node(tool: &AboutNode, path: &Path) -> Said {
             followed(path, Watched { namespaces, kinds, resume: after.clone() }, *json)
         }
         AboutNode::User { what } => managed(path, what),
-        AboutNode::Cluster { what } => {
-            let change = match what.clone() {
-                Cluster::Status => {
-                    let (_, status) = asked(path, &Request::Status)?;
-                    return Ok((status::members(&status), FINE));
-                }
-                Cluster::Add { address } => MemberChange::Add { address, replaces: None },
-                Cluster::Replace { member, address } => {
-                    MemberChange::Add { address, replaces: Some(member) }
-                }
-                Cluster::Remove { address } => MemberChange::Remove { address },
-                Cluster::TransferLeader { address } => MemberChange::TransferLeader { address },
-                Cluster::UnblockLocks => return changed(path, &Request::UnblockLocks),
-                Cluster::Recover => {
-                    let data = locked(path)?;
-                    return Ok((recover::recover(data.path(), clock::wall_ms())?, FINE));
-                }
-            };
-            changed(path, &Request::Member(change))
-        }
+        AboutNode::Cluster { what } => of_the_cluster(what, path, kms),
         AboutNode::Kubernetes { what: Kubernetes::ConfirmDeletions } => {
             changed(path, &Request::ConfirmKubernetesDeletions)
         }
         AboutNode::Backup { directory, json } => backed_up(path, directory, *json),
-        AboutNode::Verify => {
+        AboutNode::Verify { backup: Some(backup) } => {
+            verify::verify_backup(backup, kms()?.as_ref())
+        }
+        AboutNode::Verify { backup: None } if path.join(backup::MANIFEST).exists() => {
+            verify::verify_backup(path, kms()?.as_ref())
+        }
+        AboutNode::Verify { backup: None } => {
             let data = locked(path)?;
             Ok(verify::verify(&data.path().join(FOLDER)))
         }
     }
+}
+
+fn of_the_cluster(
+    what: &Cluster,
+    path: &Path,
+    kms: impl FnOnce() -> Result<Option<Kms>, Refusal>,
+) -> Said {
+    let change = match what.clone() {
+        Cluster::Status => {
+            let (_, status) = asked(path, &Request::Status)?;
+            return Ok((status::members(&status), FINE));
+        }
+        Cluster::Add { address } => MemberChange::Add { address, replaces: None },
+        Cluster::Replace { member, address } => {
+            MemberChange::Add { address, replaces: Some(member) }
+        }
+        Cluster::Remove { address } => MemberChange::Remove { address },
+        Cluster::TransferLeader { address } => MemberChange::TransferLeader { address },
+        Cluster::UnblockLocks => return changed(path, &Request::UnblockLocks),
+        Cluster::Recover => {
+            let data = locked(path)?;
+            return Ok((recover::recover(data.path(), clock::wall_ms())?, FINE));
+        }
+        Cluster::Reset => {
+            let (kms, data) = (kms()?, locked(path)?);
+            return Ok((reset::reset(data.path(), kms.as_ref(), clock::wall_ms())?, FINE));
+        }
+    };
+    changed(path, &Request::Member(change))
 }
 
 fn shown(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> String {
@@ -263,11 +299,15 @@ fn stored(path: &Path, as_json: bool) -> Said {
 }
 
 fn listed(path: &Path, what: &Inspect, as_json: bool) -> Said {
-    let (Inspect::Services(rows) | Inspect::Clients(rows) | Inspect::Configs(rows)) = what;
-    let (name, request) = match what {
-        Inspect::Services(_) => ("services", Request::Services(listing(rows))),
-        Inspect::Clients(_) => ("clients", Request::Clients(listing(rows))),
-        Inspect::Configs(_) => ("configs", Request::Configs(listing(rows))),
+    let (name, rows, request) = match what {
+        Inspect::Services(rows) => ("services", rows, Request::Services(listing(rows))),
+        Inspect::Clients(rows) => ("clients", rows, Request::Clients(listing(rows))),
+        Inspect::Configs(rows) => ("configs", rows, Request::Configs(listing(rows))),
+        Inspect::Backups { directory } => {
+            let rows = backup::list(directory)?;
+            let all = serde_json::json!({ "backups": rows });
+            return Ok((shown(as_json, &all, || backup::table(&rows)), FINE));
+        }
     };
     let (parts, done) = asked(path, &request)?;
     let text = match as_json {
@@ -352,25 +392,13 @@ fn backed_up(path: &Path, directory: &Path, as_json: bool) -> Said {
     let done = ask(path, &Request::Backup, &mut keeper)?;
     let manifest = keeper.finish(&done, clock::wall_ms(), outside::named(path))?;
     let value = serde_json::to_value(&manifest).unwrap_or_default();
-    Ok((shown(as_json, &value, || backup::text(&manifest, directory)), FINE))
+    Ok((shown(as_json, &value, || backup::text(&manifest, directory)), manifest.exit_code()))
 }
 
-fn restored(backup: &Path, path: &Path, address: String, kms: Option<&Kms>) -> Said {
-    let (manifest, key) = restore::verify(backup, kms)?;
+fn restored(backup: &Path, path: &Path, options: restore::Options<'_>) -> Said {
+    let (manifest, key) = restore::verify(backup, options.kms)?;
     let data = locked(path)?;
-    let vault = kms.map(Vault::create).transpose();
-    let vault = vault.map_err(|error| Refusal::unseen(error.to_string()))?;
-    restore::restore(backup, (&manifest, key), data.path(), (address, vault.as_ref()))?;
-    let text = format!(
-        "{}: restored the backup up to log entry {} as the first node of a new cluster; start it \
-         with `nacre --data {}`. For a cluster, add the member list and start the other nodes \
-         with empty data directories\n{}",
-        data.path().display(),
-        manifest.index,
-        data.path().display(),
-        backup::elsewhere(&manifest)
-    );
-    Ok((text, FINE))
+    Ok((restore::restore(backup, (&manifest, key), data.path(), options)?, FINE))
 }
 
 /// A file can be so damaged that reading it panics. The check reports that as a finding.

@@ -3,6 +3,8 @@
 //! The node runs as that owner, and could not open a store that root has restored or recovered.
 
 use crate::startup::data::{DataDirectory, Unusable};
+use nacre_api::local_admin::reset::REPLACED;
+use nacre_api::local_admin::restore::LOCK_FILE;
 use rustix::fs::{Dir, FileType, Gid, Mode, OFlags, Uid, fchown, fstat, open, openat};
 use rustix::io::{Errno, Result};
 use rustix::process::geteuid;
@@ -12,7 +14,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 
 /// The commands create only entries with these prefixes. Others, such as `conf`, keep their owner.
-const PREFIXES: [&str; 3] = ["raft", "recovery-", nacre_api::local_admin::restore::LOCK_FILE];
+const PREFIXES: [&str; 4] = ["raft", "recovery-", REPLACED, LOCK_FILE];
 
 /// The store and backups have no subdirectories.
 const DEPTH_MAX: usize = 2;

@@ -168,6 +168,10 @@ fn a_node_that_a_quorum_contradicts_leaves_service_until_its_data_is_replaced() 
     assert_eq!(metric(&nodes.nodes[2], MISMATCH), Some(2.0));
     assert!(!is_ready(&nodes.nodes[2]) && log(&nodes.nodes[2]).contains("tables=[Config]"));
     assert_eq!(nodes.content(2, "kept"), None, "it does not serve its copy");
+    let mut backup = Command::new(binary());
+    let backup = backup.args(["backup", "backup"]).current_dir(nodes.nodes[2].home()).output();
+    let report = String::from_utf8(backup.expect("run nacre").stdout).expect("text");
+    assert!(report.contains("may be stale") && report.contains("diverged"), "{report}");
     for node in &nodes.nodes[..2] {
         until("the others alert", || metric(node, MISMATCH) == Some(1.0));
         let (text, is_fine) = status(node);

@@ -104,6 +104,8 @@ fn a_member_keeps_the_writes_that_a_rolled_back_majority_has_lost() {
     bed[intact].start();
     wait_until("the alert", || bed[intact].endpoint().metric("nacre_raft_forked") == Some(1.0));
     assert!(!bed[intact].endpoint().is_ready());
+    let backup = bed[intact].run(&["backup", &bed.path("backup").display().to_string()]);
+    assert!(backup.expect_err("the backup is stale").contains("the node has forked"));
     bed[intact].terminate();
     let configs = bed[intact].run(&["inspect", "configs"]).expect("the stored configs");
     assert!(configs.contains("lost") && !configs.contains("other"), "{configs}");

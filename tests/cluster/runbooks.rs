@@ -1,4 +1,5 @@
-//! Executes the commands of the runbooks in `docs/disaster-recovery.md`.
+//! Executes the commands of the runbooks in `docs/disaster-recovery.md`. Those for Helm run in
+//! `tests/packages/containers.py`.
 
 use nacre_testkit::testbed::Testbed;
 use std::fs;

@@ -144,14 +144,49 @@ fn a_stolen_directory_and_a_stolen_backup_show_nothing() {
     assert!(reads(&server));
     server.terminate();
     // The backup opens with its own key, into a directory that is encrypted or not.
-    for (name, settings, is_shown) in [("sealed", &*setting, false), ("plain", "", true)] {
+    for (name, settings, flag, is_shown) in [
+        ("configured", &*setting, None, false),
+        ("unconfigured", "", None, false),
+        ("plain", "", Some("--plaintext"), true),
+    ] {
         let target = scratch.path().join(name);
         fs::create_dir_all(target.join("conf")).expect("a new directory");
         fs::write(target.join("conf/application.properties"), settings).expect("the settings");
-        tool(&target, &["restore", backup.to_str().unwrap()]).fine();
+        let arguments: Vec<_> =
+            ["restore", backup.to_str().unwrap()].into_iter().chain(flag).collect();
+        tool(&target, &arguments).fine();
         tool(&target, &["inspect", "configs"]).says(0, "db");
         assert_eq!(!shown(&target, &[SECRET.as_bytes()]).is_empty(), is_shown, "{name}");
     }
+}
+
+#[test]
+fn a_node_that_is_encrypted_by_a_flag_stays_encrypted_after_a_restore_or_reset() {
+    let scratch = scratch("at-rest-replace");
+    let mut service = Service::start(scratch.path());
+    let mut server = Server::start();
+    publish(&server);
+    let (folder, backup) = (data(&server), scratch.path().join("backup"));
+    let backup = backup.to_str().unwrap();
+    tool(&folder, &["backup", backup]).fine();
+    server.terminate();
+    server.add_arguments(&["-D", &service.setting()]);
+    server.start_again();
+    server.terminate();
+
+    service.server = None;
+    tool(&folder, &["restore", "--replace", backup]).says(2, "key service");
+    service.begin();
+    tool(&folder, &["inspect", "configs"]).says(0, "db");
+    tool(&folder, &["cluster", "reset"]).says(0, "previous data");
+    tool(&folder, &["restore", "--replace", backup]).says(0, "encryption at rest: on");
+    assert_eq!(shown(&folder, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    server.start_again();
+    assert!(reads(&server));
+
+    let empty = scratch.path().join("empty");
+    tool(&empty, &["restore", backup, "-D", &service.setting()]).fine();
+    assert_eq!(shown(&empty, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
 }
 
 #[test]

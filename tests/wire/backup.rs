@@ -147,6 +147,7 @@ fn a_stopped_node_is_backed_up_from_its_files_and_damage_is_seen() {
     restore(&backup, &data).says(1, "is not empty");
     // A folder that an operator has prepared may be there.
     fs::create_dir_all(restored.join("conf")).expect("a folder");
+    fs::create_dir(restored.join("lost+found")).expect("the root of a volume");
     // So may the remains of a restore that was killed.
     fs::create_dir_all(restored.join("raft.new")).expect("a folder");
     fs::write(restored.join("raft.new/log.wal"), "half").expect("written");
@@ -155,6 +156,23 @@ fn a_stopped_node_is_backed_up_from_its_files_and_damage_is_seen() {
     let all: Vec<Value> = rows(&restored, "configs", &[]);
     assert_eq!(all.len(), 30);
     restore(&backup, &restored).says(1, "it contains raft");
+}
+
+#[test]
+fn a_stale_backup_is_restored_with_a_warning_that_cannot_get_lost() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/wire/data/stale-backup");
+    let scratch = scratch("stale");
+    let [restored, edited] = ["data", "edited"].map(|name| scratch.path().join(name));
+    tool(&restored, &["verify", fixture.to_str().expect("text")]).says(7, "may be stale");
+    tool(&fixture, &["verify"]).says(7, "may be stale");
+    restore(&fixture, &restored).says(0, "may be stale");
+    assert_eq!(rows(&restored, "configs", &[]).len(), 1);
+
+    fs::create_dir(&edited).expect("create the directory");
+    fs::copy(fixture.join("state.nacre"), edited.join("state.nacre")).expect("copy the state");
+    let manifest = fs::read_to_string(fixture.join("manifest.json")).expect("read the manifest");
+    fs::write(edited.join("manifest.json"), manifest.replace("\"stale\"", "\"stall\"")).unwrap();
+    tool(&edited, &["verify"]).says(1, "checksum mismatch");
 }
 
 #[test]

@@ -190,17 +190,22 @@ fn the_runbooks_restore_a_scheduled_and_a_manual_backup() {
     server.terminate();
 
     let listed = execute(choose, &variables);
-    let (manuals, scheduled): (Vec<_>, Vec<_>) =
-        listed.lines().partition(|line| line.contains("/manual/"));
+    let (manuals, scheduled): (Vec<_>, Vec<_>) = listed
+        .lines()
+        .skip(1)
+        .filter_map(|row| row.split(' ').next())
+        .partition(|line| line.contains("/manual/"));
     for (backup, content) in [(scheduled.last(), "scheduled"), (manuals.last(), "manual")] {
         fs::write(data.join("raft/state.redb"), "damaged").unwrap();
         let backup = [("BACKUP", Path::new(backup.expect(&listed)))];
-        execute(restore, &[&variables[..], &backup].concat());
+        let report = execute(restore, &[&variables[..], &backup].concat());
+        let previous = report.lines().find_map(|line| line.strip_prefix("previous data: "));
+        let kept = fs::read(Path::new(previous.expect(&report)).join("raft/state.redb"));
+        assert_eq!(kept.expect("the damaged store was kept"), b"damaged");
         server.start_again();
         execute(check, &variables);
         assert_eq!(send(&server, "GET", CONFIG).text(), content);
         assert!(data.join("conf/application.properties").exists());
         server.terminate();
-        fs::remove_dir_all(data.with_extension("old")).expect("the damaged directory was kept");
     }
 }

@@ -10,14 +10,14 @@ use super::wire::{Answered, Out, Refusal, Sink};
 use super::{display, labels};
 use nacre_node::reactor::replica::Replica;
 use nacre_storage::at_rest::{Envelope, Kms, Vault};
-use nacre_storage::raft::encoding::{Totals, table};
+use nacre_storage::raft::encoding::{self, Totals};
 use nacre_storage::raft::{FOLDER, Fault, Group};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -30,6 +30,12 @@ pub const STATE: &str = "state.nacre";
 /// Format version of both files; others are refused. An encrypted backup has the second one.
 pub const FORMAT: u32 = 1;
 pub const ENCRYPTED_FORMAT: u32 = 2;
+
+/// Exit code for a backup that is complete, but may be stale.
+pub const STALE: u8 = 7;
+
+/// A larger file is not a manifest.
+pub(super) const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 
 /// Bytes of the length before each piece.
 pub const LENGTH_BYTES: usize = 4;
@@ -64,6 +70,10 @@ pub struct Manifest {
     /// covered by the manifest's own checksum, since older versions do not know it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
+    /// Why the backup may lack acknowledged writes. It has a checksum of its own, so that older
+    /// versions can still verify the rest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale: Option<String>,
 }
 
 /// The records of one table.
@@ -98,7 +108,7 @@ impl Manifest {
         for (number, family) in &self.families {
             let digest = u64::from_str_radix(&family.digest, 16);
             let digest = digest.map_err(|_| ManifestError::Digest(family.name.clone()))?;
-            let total = nacre_storage::raft::encoding::Total { count: family.records, digest };
+            let total = encoding::Total { count: family.records, digest };
             totals.0.insert(*number, total);
         }
         Ok(totals)
@@ -110,7 +120,10 @@ impl Manifest {
     /// Serialization has failed.
     pub fn sealed(&self) -> Result<String, serde_json::Error> {
         let manifest = serde_json::to_value(self)?;
-        let sealed = json!({ "manifest": manifest, "sha256": sum(self)? });
+        let mut sealed = json!({ "manifest": manifest, "sha256": sum(self)? });
+        if let Some(sum) = self.stale_sum() {
+            sealed["stale_sha256"] = sum.into();
+        }
         Ok(format!("{sealed:#}\n"))
     }
 
@@ -125,15 +138,33 @@ impl Manifest {
             return Err(ManifestError::Format(format.clone()));
         }
         let manifest: Self = serde_json::from_value(sealed["manifest"].take())?;
-        if sealed["sha256"] != sum(&manifest)? {
+        if sealed["sha256"] != sum(&manifest)?
+            || sealed["stale_sha256"].as_str() != manifest.stale_sum().as_deref()
+        {
             return Err(ManifestError::Checksum);
         }
         Ok(manifest)
     }
+
+    fn stale_sum(&self) -> Option<String> {
+        self.stale.as_ref().map(|reason| hex(&Sha256::digest(reason)))
+    }
+
+    /// The exit code of a command that has written or verified this backup.
+    pub fn exit_code(&self) -> u8 {
+        if self.stale.is_some() { STALE } else { 0 }
+    }
+}
+
+/// The text of the manifest in the directory `backup`.
+pub(super) fn read_manifest(backup: &Path) -> io::Result<String> {
+    let mut text = String::new();
+    File::open(backup.join(MANIFEST))?.take(MANIFEST_BYTES_MAX).read_to_string(&mut text)?;
+    Ok(text)
 }
 
 fn sum(manifest: &Manifest) -> Result<String, serde_json::Error> {
-    let known = Manifest { database: None, ..manifest.clone() };
+    let known = Manifest { database: None, stale: None, ..manifest.clone() };
     Ok(hex(&Sha256::digest(serde_json::to_vec(&known)?)))
 }
 
@@ -142,16 +173,18 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The node's part: sends a description of the backup and then its pieces.
+/// The node's part: sends a description of the backup and then its pieces. `stale` is the reason
+/// why they may lack acknowledged writes.
 ///
 /// # Errors
 /// The checkpoint that is written first has failed.
-pub async fn write(group: &Group<Replica>, out: &mut impl Out) -> Answered {
+pub async fn write(group: &Group<Replica>, stale: Option<&str>, out: &mut impl Out) -> Answered {
     let refused = |fault: Fault| Refusal::no(format!("backup failed: {fault}"));
     let status = group.status();
     let mut copied = group.copy().await.map_err(refused)?;
     let families = copied.totals.0.iter().map(|(number, total)| {
-        let name = table(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
+        let name =
+            encoding::table(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         let digest = format!("{:016x}", total.digest);
         (*number, Family { name: name.to_lowercase(), records: total.count, digest })
     });
@@ -160,6 +193,7 @@ pub async fn write(group: &Group<Replica>, out: &mut impl Out) -> Answered {
         "cluster": format!("{:032x}", status.cluster),
         "term": copied.term,
         "index": copied.index,
+        "stale": stale,
         "families": families.collect::<BTreeMap<_, _>>(),
     }))
     .await?;
@@ -277,6 +311,7 @@ impl BackupWriter {
             sha256: hex(&std::mem::take(&mut self.sum).finalize()),
             key: self.vault.as_ref().map(|vault| vault.envelope.clone()),
             database: None,
+            stale: head["stale"].as_str().map(str::to_owned),
         })
     }
 
@@ -335,19 +370,76 @@ pub fn text(manifest: &Manifest, target: &Path) -> String {
         manifest.term,
         display::bytes(&manifest.bytes.into()),
         counts.join(", "),
-        elsewhere(manifest)
+        warnings(manifest)
     )
 }
 
-/// What the backup does not hold, as a line of text; empty if it holds everything.
-pub fn elsewhere(manifest: &Manifest) -> String {
-    let of = |database| {
+/// What the backup lacks or may lack, as lines of text; empty if it holds everything.
+pub(super) fn warnings(manifest: &Manifest) -> String {
+    let database = manifest.database.iter().map(|database| {
         format!(
             "NOT included: configs, their history, namespaces, quotas and users. Back up the \
              external database separately: {database}\n"
         )
-    };
-    manifest.database.as_ref().map_or(String::new(), of)
+    });
+    let stale = manifest.stale.iter().map(|reason| {
+        format!("WARNING this backup may be stale and lack acknowledged writes: {reason}\n")
+    });
+    database.chain(stale).collect()
+}
+
+/// Describes the backups in `directory` and two levels below it, which covers scheduled backups.
+/// Only their manifests are checked.
+///
+/// # Errors
+/// `directory` cannot be read.
+pub fn list(directory: &Path) -> Result<Vec<Value>, Refusal> {
+    let unreadable = |error| Refusal::unseen(format!("{}: {error}", directory.display()));
+    fs::read_dir(directory).map_err(unreadable)?;
+    let mut rows = Vec::new();
+    find(directory, 2, &mut rows);
+    Ok(rows)
+}
+
+fn find(path: &Path, depth: usize, rows: &mut Vec<Value>) {
+    let shown = path.display().to_string();
+    let invalid = |error: String| json!({ "path": shown, "warning": error });
+    match read_manifest(path).map(|text| Manifest::unseal(&text)) {
+        Ok(Ok(manifest)) => rows.push(json!({
+            "path": shown,
+            "time": display::time(manifest.made_ms),
+            "index": manifest.index,
+            "warning": manifest.stale.map(|reason| format!("may be stale: {reason}")),
+        })),
+        Ok(Err(error)) => rows.push(invalid(error.to_string())),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            rows.push(invalid(error.to_string()));
+        }
+        Err(_) if depth == 0 => {}
+        Err(_) => match subdirectories(path) {
+            Ok(children) => children.iter().for_each(|child| find(child, depth - 1, rows)),
+            Err(error) => rows.push(invalid(error.to_string())),
+        },
+    }
+}
+
+/// Sorted, and without hidden ones, in which the schedule stages its backups.
+fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut children = Vec::new();
+    for entry in fs::read_dir(path)? {
+        let entry = entry?;
+        if entry.path().is_dir() && !entry.file_name().as_encoded_bytes().starts_with(b".") {
+            children.push(entry.path());
+        }
+    }
+    children.sort();
+    Ok(children)
+}
+
+/// The result of [`list`], as a table.
+pub fn table(rows: &[Value]) -> String {
+    let heads = [("BACKUP", "path"), ("TIME", "time"), ("INDEX", "index"), ("WARNING", "warning")];
+    display::table(&heads, rows.iter())
 }
 
 #[cfg(test)]
@@ -370,6 +462,7 @@ mod tests {
             sha256: "x".to_owned(),
             key: None,
             database: None,
+            stale: None,
         }
     }
 

@@ -3,7 +3,7 @@
 //! answer.
 
 use super::wire::{Answered, MemberChange, Out, Refusal, Request};
-use super::{audit, backup, events, lists, status, trace, users};
+use super::{audit, backup, events, lists, staleness, status, trace, users};
 use nacre_auth::known_passwords::KnownPasswords;
 use nacre_node::cluster::links::peer_address;
 use nacre_node::reactor::core_query::CoreQuery;
@@ -112,7 +112,11 @@ impl AdminHandler {
             }
             Request::UnblockLocks => unblock_locks(&self.parts).await,
             Request::ConfirmKubernetesDeletions => confirm_deletions(&self.parts),
-            Request::Backup => backup::write(&self.group()?, out).await,
+            Request::Backup => {
+                let (group, Parts { readiness, configured, .. }) = (self.group()?, &*self.parts);
+                let stale = staleness::of_running(&group, readiness, &configured.data).await;
+                backup::write(&group, stale, out).await
+            }
             Request::Trace(about) => trace::trace(self, &about, out).await,
             Request::Events(wanted) => events::follow(self, &wanted, out).await,
         }

@@ -3,7 +3,7 @@
 //! change the files. What exists only in the memory of a running node is refused with a message.
 
 use super::wire::{Answered, Direct, Refusal, Request, Sink};
-use super::{backup, lists, outside, status, users};
+use super::{backup, lists, outside, staleness, status, users};
 use nacre_node::reactor::replica::{Durable, Replica};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
@@ -56,9 +56,10 @@ pub fn answer(data: &Path, request: &Request, sink: &mut dyn Sink) -> Answered {
             let tables = group.with(|replica| replica.state().tables().clone());
             users::list(&tables, &mut Direct(sink)).await
         }),
-        Request::Backup => {
-            read_only(data, async |group| backup::write(group, &mut Direct(sink)).await)
-        }
+        Request::Backup => read_only(data, async |group| {
+            let stale = staleness::of_stopped(group, data).await;
+            backup::write(group, stale, &mut Direct(sink)).await
+        }),
         Request::Store => read_only(data, async |group| Ok(status::of_store(&group.status()))),
         Request::User(change) => {
             let folder = Folder::existing(&data.join(FOLDER)).to_write();

@@ -1,7 +1,8 @@
 //! `nacre restore`: creates a node in a new cluster from a backup. All checksums are compared with
 //! the manifest before anything is written, and the store gets its final name when it is complete.
 
-use super::backup::{LENGTH_BYTES, MANIFEST, Manifest, STATE, hex};
+use super::backup::{self, LENGTH_BYTES, MANIFEST, Manifest, STATE, hex};
+use super::reset;
 use super::wire::{PIECE_BYTES_MAX, Refusal};
 use bytes::Bytes;
 use nacre_storage::at_rest::{DataKey, Kms, SEAL_BYTES, Vault};
@@ -16,15 +17,12 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The maximum size of a manifest.
-const MANIFEST_BYTES_MAX: u64 = 1 << 20;
-
-/// Files that the target directory may contain: what an operator adds before the first start, and
-/// the lock file.
-const MAY_BE_THERE: [&str; 2] = ["conf", crate::local_admin::restore::LOCK_FILE];
+/// What an empty target directory may contain: settings, the directory at the root of a volume, and
+/// what an earlier attempt left.
+const MAY_BE_THERE: [&str; 4] = ["conf", "lost+found", LOCK_FILE, DRAFT];
 
 /// Name of the store until it is complete.
-const DRAFT: &str = "raft.new";
+pub(super) const DRAFT: &str = "raft.new";
 
 /// Whether a restore into this data directory was interrupted. A node started there would be empty.
 pub fn is_interrupted(data: &Path) -> bool {
@@ -39,9 +37,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, Key), Refus
     let unseen = |error: io::Error| {
         Refusal::unseen(format!("{} is not a backup: {error}", backup.join(MANIFEST).display()))
     };
-    let mut text = String::new();
-    let file = File::open(backup.join(MANIFEST)).map_err(unseen)?;
-    file.take(MANIFEST_BYTES_MAX).read_to_string(&mut text).map_err(unseen)?;
+    let text = backup::read_manifest(backup).map_err(unseen)?;
     let wrong = |why: String| Refusal::no(format!("WRONG {}: {why}", backup.display()));
     let manifest = Manifest::unseal(&text).map_err(|error| wrong(error.to_string()))?;
     let said = manifest.totals().map_err(|error| wrong(error.to_string()))?;
@@ -81,29 +77,73 @@ fn key_of(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<Key> {
     Ok(Some(Vault::open_by(&kms, envelope.clone())?.key))
 }
 
-/// Creates the store of a new node in a data directory whose lock the caller holds.
+/// How to restore.
+#[derive(Debug)]
+pub struct Options<'a> {
+    /// The address that the store records for the node.
+    pub address: String,
+    /// `nacre.data.kms`.
+    pub kms: Option<&'a Kms>,
+    /// Set existing data aside instead of rejecting the directory.
+    pub replaces: bool,
+    /// Do not encrypt the store, although the backup or the replaced store is encrypted.
+    pub is_plaintext: bool,
+    pub now_ms: u64,
+}
+
+/// Creates the store of a new node in a data directory whose lock the caller holds. Returns a
+/// report for the operator.
 ///
 /// # Errors
-/// The directory is not empty, or writing has failed.
+/// The directory is not empty, the key service is unavailable, or writing has failed.
 pub fn restore(
     backup: &Path,
     (manifest, key): (&Manifest, Key),
     data: &Path,
-    (address, vault): (String, Option<&Vault>),
-) -> Result<(), Refusal> {
+    options: Options<'_>,
+) -> Result<String, Refusal> {
     let shown = data.display();
     let cannot = |error: io::Error| Refusal::unseen(format!("failed to write {shown}: {error}"));
     for entry in fs::read_dir(data).map_err(cannot)? {
         let name = entry.map_err(cannot)?.file_name();
-        if name != DRAFT && !MAY_BE_THERE.iter().any(|known| name == *known) {
-            let name = name.to_string_lossy();
+        if !options.replaces && !MAY_BE_THERE.iter().any(|known| name == *known) {
             return Err(Refusal::no(format!(
-                "{shown} is not empty: it contains {name}; restore into an empty directory"
+                "{shown} is not empty: it contains {}; restore into an empty directory, or set its \
+                 data aside with --replace",
+                name.display()
             )));
         }
     }
-    let draft = create_draft(backup, (manifest, key), data, (address, vault))?;
-    fs::rename(draft, data.join(FOLDER)).and_then(|()| File::open(data)?.sync_all()).map_err(cannot)
+    let vault = new_vault(manifest, data, &options);
+    let vault = vault.map_err(|error| Refusal::unseen(error.to_string()))?;
+    // The existing data stays in place until the new store is complete.
+    let draft = create_draft(backup, (manifest, key), data, (options.address, vault.as_ref()))?;
+    let previous = reset::set_aside(data, &[], options.now_ms).map_err(cannot)?;
+    fs::rename(draft, data.join(FOLDER)).map_err(cannot)?;
+    File::open(data).and_then(|directory| directory.sync_all()).map_err(cannot)?;
+    Ok(format!(
+        "{shown}: restored the backup up to log entry {} as the first node of a new cluster; start \
+         it with `nacre --data {shown}`. For a cluster, add the member list and start the other \
+         nodes with empty data directories\nencryption at rest: {}\n{}{}",
+        manifest.index,
+        if vault.is_some() { "on" } else { "off" },
+        reset::previous_line(previous.as_deref()),
+        backup::warnings(manifest)
+    ))
+}
+
+/// The key of the new store. It is encrypted if the settings, the replaced store or the backup name
+/// a key service, in this order.
+fn new_vault(manifest: &Manifest, data: &Path, options: &Options<'_>) -> io::Result<Option<Vault>> {
+    if options.is_plaintext {
+        return Ok(None);
+    }
+    let of_backup = || manifest.key.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
+    reset::key_service(data, options.kms)?
+        .or_else(of_backup)
+        .as_ref()
+        .map(Vault::create)
+        .transpose()
 }
 
 /// Creates the store of a new cluster's first member under a temporary name, and returns its path.

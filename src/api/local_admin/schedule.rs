@@ -22,13 +22,13 @@ use std::time::Duration;
 /// The name under which `nacre status` reports a failure.
 const ALERT: &str = "backup";
 
-/// Delay before a failed backup is retried, unless the interval is shorter.
+/// Delay before a failed or stale backup is retried, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// A backup that takes longer is reported as failing until it completes.
 const DURATION_MAX: Duration = Duration::from_secs(600);
 
-/// Polling interval while the node is not ready.
+/// Polling interval while the node is starting.
 const READINESS_POLL: Duration = Duration::from_millis(200);
 
 /// The `nacre.backup.*` settings.
@@ -68,7 +68,7 @@ impl Schedule {
         nacre_transport::http1::stand_back();
         // Only the first delay comes from the wall clock; later ones are monotonic.
         let mut is_resuming = true;
-        while self.wait_until_ready() {
+        while self.wait_until_started() {
             let job = Job { schedule: self, is_resuming };
             let overdue = || self.report(Some(&BackupError::Overdue(DURATION_MAX)));
             let result = supervise(DURATION_MAX, || job.run(), overdue);
@@ -94,14 +94,14 @@ impl Schedule {
         }
     }
 
-    /// A node that is not ready may have stale or no data, which must not displace good backups.
-    /// Returns false when the node is stopping.
-    fn wait_until_ready(&self) -> bool {
+    /// A starting node may have no data yet. An impaired one may have the only copy of its data,
+    /// and its stale backups displace no current one. Returns false when the node is stopping.
+    fn wait_until_started(&self) -> bool {
         loop {
             match self.readiness.get() {
                 State::Stopping => return false,
-                State::Up => return true,
-                _ => thread::sleep(READINESS_POLL),
+                State::Up | State::Impaired => return true,
+                State::Starting => thread::sleep(READINESS_POLL),
             }
         }
     }

@@ -1,6 +1,9 @@
-//! `nacre verify`: checks the files of a stopped node.
+//! `nacre verify`: checks the files of a stopped node, or a backup.
 
 use super::display::count;
+use super::wire::Refusal;
+use super::{backup, restore};
+use nacre_storage::at_rest::Kms;
 use nacre_storage::raft::Folder;
 use nacre_storage::raft::check::{Look, Thoroughness, look};
 use nacre_storage::raft::files::sealed::existing;
@@ -30,6 +33,21 @@ pub fn verify(folder: &Path) -> (String, u8) {
         Ok(seen) => report(&seen),
         Err(error) => unreadable(folder, &error),
     }
+}
+
+/// Checks every checksum of a backup. Returns a text for the operator and an exit code.
+///
+/// # Errors
+/// The backup is damaged or cannot be read.
+pub fn verify_backup(directory: &Path, kms: Option<&Kms>) -> Result<(String, u8), Refusal> {
+    let (manifest, _) = restore::verify(directory, kms)?;
+    let text = format!(
+        "intact: all checksums match, up to log entry {} of term {}\n{}",
+        manifest.index,
+        manifest.term,
+        backup::warnings(&manifest)
+    );
+    Ok((text, manifest.exit_code()))
 }
 
 /// The output and the exit code if the files cannot be read.

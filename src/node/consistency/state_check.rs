@@ -79,13 +79,7 @@ impl Checker {
     /// # Errors
     /// The marker file cannot be read.
     pub fn restore(&self) -> io::Result<bool> {
-        let is_marked = match fs::read(self.folder.join(MARKER)) {
-            // The marker of another cluster id predates a recovery, which made this data the truth.
-            // An incomplete marker counts.
-            Ok(bytes) => marker_text(self.group.identity()).as_bytes().starts_with(&bytes),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => false,
-            Err(error) => return Err(error),
-        };
+        let is_marked = is_marked_diverged(&self.folder, self.group.identity())?;
         if is_marked {
             self.leave_service();
         }
@@ -156,6 +150,20 @@ impl Checker {
         self.metrics.gauge(Gauge::StateDiverged, 1);
         self.members.set_alert(DIVERGED_ALERT, Some(DIVERGED.to_owned()));
         self.readiness.impair(Impairment::Diverged, true);
+    }
+}
+
+/// Whether the store in `folder` was found to have diverged.
+///
+/// # Errors
+/// The marker file cannot be read.
+pub fn is_marked_diverged(folder: &Path, identity: Identity) -> io::Result<bool> {
+    match fs::read(folder.join(MARKER)) {
+        // The marker of another cluster id predates a recovery, which made this data the truth.
+        // An incomplete marker counts.
+        Ok(bytes) => Ok(marker_text(identity).as_bytes().starts_with(&bytes)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error),
     }
 }
 

@@ -40,6 +40,8 @@ pub enum BackupError {
     },
     /// The backup was written, but an old one could not be deleted.
     Retention(FileError),
+    /// The backup was written, but may lack acknowledged writes, for this reason.
+    Stale(String),
     Overdue(Duration),
     Thread(io::Error),
 }
@@ -56,6 +58,7 @@ impl fmt::Display for BackupError {
                  {needed_bytes}"
             ),
             Self::Retention(error) => write!(f, "an old backup was not deleted: {error}"),
+            Self::Stale(reason) => write!(f, "it was written, but may be stale: {reason}"),
             Self::Overdue(limit) => write!(f, "still running after {} s", limit.as_secs()),
             Self::Thread(error) => write!(f, "the worker thread failed: {error}"),
         }

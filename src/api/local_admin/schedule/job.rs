@@ -39,7 +39,7 @@ impl Job<'_> {
         let mut series = Series::open(&settings.directory, store.identity)?;
         self.export(series.backups());
         if self.is_resuming
-            && let Some(newest) = series.backups().last()
+            && let Some(newest) = series.backups().last().filter(|newest| !newest.is_stale)
             && let Some(delay) = remaining(settings.interval, newest.made_ms, wall_ms())
         {
             return Ok(delay);
@@ -51,6 +51,9 @@ impl Job<'_> {
         let pruned = series.prune(settings.keep, || metrics.deleted.inc());
         self.export(series.backups());
         pruned.map_err(BackupError::Retention)?;
+        if let Some(reason) = manifest.stale {
+            return Err(BackupError::Stale(reason));
+        }
         metrics.successes.inc();
         tracing::info!(target: "nacre::local_admin::schedule::job", index = manifest.index, bytes = manifest.bytes, "scheduled backup written");
         Ok(settings.interval)
@@ -96,7 +99,9 @@ impl Job<'_> {
     fn export(&self, backups: &[Backup]) {
         let metrics = &self.schedule.metrics;
         metrics.retained.set(backups.len() as u64);
-        metrics.last_success.set(backups.last().map_or(0, |newest| newest.made_ms / 1_000));
+        let current = backups.iter().rfind(|backup| !backup.is_stale);
+        metrics.last_success.set(current.map_or(0, |newest| newest.made_ms / 1_000));
+        metrics.stale.set(u64::from(backups.last().is_some_and(|newest| newest.is_stale)));
         metrics.last_size.set(backups.last().map_or(0, |newest| newest.bytes));
     }
 }

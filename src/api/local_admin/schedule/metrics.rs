@@ -9,6 +9,7 @@ pub struct BackupMetrics {
     pub(super) failures: Tally,
     pub(super) deleted: Tally,
     pub(super) failing: SharedGauge,
+    pub(super) stale: SharedGauge,
     pub(super) last_success: SharedGauge,
     pub(super) last_size: SharedGauge,
     pub(super) retained: SharedGauge,
@@ -27,11 +28,15 @@ impl BackupMetrics {
             deleted: Tally::new("nacre_backup_deleted", "Backups deleted by retention", []),
             failing: gauge(
                 "nacre_backup_failing",
-                "1 if the last scheduled backup failed or hangs",
+                "1 if the last scheduled backup failed, hangs or may be stale",
+            ),
+            stale: gauge(
+                "nacre_backup_stale",
+                "1 if the newest backup may lack acknowledged writes",
             ),
             last_success: gauge(
                 "nacre_backup_last_success_timestamp_seconds",
-                "Start time of this node's newest scheduled backup; 0 if there is none",
+                "Start time of this node's newest backup that is not stale; 0 if there is none",
             ),
             last_size: gauge("nacre_backup_last_size_bytes", "Size of the newest scheduled backup"),
             retained: gauge("nacre_backup_retained", "Complete scheduled backups of this node"),
@@ -48,8 +53,15 @@ impl Tallied for BackupMetrics {
     }
 
     fn gauges(&self) -> Vec<GaugeFamily> {
-        [&self.failing, &self.last_success, &self.last_size, &self.retained, &self.interval]
-            .map(SharedGauge::family)
-            .into()
+        [
+            &self.failing,
+            &self.stale,
+            &self.last_success,
+            &self.last_size,
+            &self.retained,
+            &self.interval,
+        ]
+        .map(SharedGauge::family)
+        .into()
     }
 }

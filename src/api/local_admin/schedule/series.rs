@@ -5,7 +5,7 @@
 //! time.
 
 use super::error::FileError;
-use crate::local_admin::backup::{FOLDER_MODE, MANIFEST, Manifest, STATE};
+use crate::local_admin::backup::{FOLDER_MODE, MANIFEST, MANIFEST_BYTES_MAX, Manifest, STATE};
 use nacre_transport::http1::date::iso_date;
 use serde::Deserialize;
 use std::fs::{self, DirBuilder, File};
@@ -18,9 +18,6 @@ const STAGING: &str = ".staging";
 
 /// Locked during a run. A copy of the data directory has the same ids.
 const LOCK: &str = ".lock";
-
-/// A larger file is not a manifest.
-const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 
 /// Cluster and node id, in hexadecimal as in a manifest.
 #[derive(Debug, Clone, Deserialize)]
@@ -37,11 +34,14 @@ pub struct Backup {
     index: u64,
     pub made_ms: u64,
     pub bytes: u64,
+    /// It may lack acknowledged writes.
+    pub is_stale: bool,
 }
 
 impl Backup {
     fn new(sequence: u64, manifest: &Manifest) -> Self {
-        Self { sequence, index: manifest.index, made_ms: manifest.made_ms, bytes: manifest.bytes }
+        let Manifest { index, made_ms, bytes, .. } = *manifest;
+        Self { sequence, index, made_ms, bytes, is_stale: manifest.stale.is_some() }
     }
 
     /// For example `00000012-20261225T182256Z`.
@@ -119,13 +119,16 @@ impl Series {
         Ok(())
     }
 
-    /// Deletes all but the newest `keep` backups, and calls `deleted` for each. A backup that is
-    /// further in the log than the newest one stays: the node was rolled back, and it holds writes
-    /// that the node has lost.
+    /// Keeps the newest backup and the newest `keep` that are not stale, and calls `deleted` for
+    /// each other one. A backup that is further in the log than the newest one stays: the node was
+    /// rolled back, and it holds writes that the node has lost.
     pub fn prune(&mut self, keep: usize, deleted: impl Fn()) -> Result<(), FileError> {
-        let newest_index = self.backups.last().map_or(0, |newest| newest.index);
-        for position in (0..self.backups.len().saturating_sub(keep)).rev() {
-            if self.backups[position].index > newest_index {
+        let Some(newest) = self.backups.last() else { return self.clear_staging() };
+        let (newest_index, mut current) = (newest.index, usize::from(!newest.is_stale));
+        for position in (0..self.backups.len() - 1).rev() {
+            let backup = &self.backups[position];
+            current += usize::from(!backup.is_stale);
+            if backup.index > newest_index || (!backup.is_stale && current <= keep) {
                 continue;
             }
             let path = self.path.join(self.backups[position].name());

@@ -38,8 +38,12 @@ impl Drop for Root {
 }
 
 fn write(target: &Path, node: &str, index: u64, made_ms: u64) -> Manifest {
+    write_with(target, json!({"node": node, "index": index}), made_ms)
+}
+
+fn write_with(target: &Path, mut head: serde_json::Value, made_ms: u64) -> Manifest {
     let mut writer = BackupWriter::new(target, None).unwrap();
-    let head = json!({"node": node, "cluster": "c", "term": 1, "index": index, "families": {}});
+    (head["cluster"], head["term"], head["families"]) = (json!("c"), json!(1), json!({}));
     writer.part(head).unwrap();
     writer.bytes(b"state").unwrap();
     writer.finish(&json!({"pieces": 1}), made_ms, None).unwrap()
@@ -70,6 +74,23 @@ fn a_rolled_back_node_keeps_the_backups_that_are_ahead_of_it() {
         root.back_up("n", index, 0, 1);
     }
     assert_eq!(root.sequences("n"), [1, 4]);
+}
+
+#[test]
+fn stale_backups_displace_only_each_other() {
+    let root = Root::new("stale");
+    root.back_up("n", 1, 0, 2);
+    root.back_up("n", 2, 0, 2);
+    for _ in 0..3 {
+        let mut series = root.open("n").unwrap();
+        let staged = series.staging();
+        let head = json!({"node": "n", "index": 3, "stale": "no quorum"});
+        series.commit(&staged, &write_with(&staged, head, 0)).unwrap();
+        series.prune(2, || ()).unwrap();
+    }
+    assert_eq!(root.sequences("n"), [1, 2, 5]);
+    root.back_up("n", 4, 0, 2);
+    assert_eq!(root.sequences("n"), [2, 6]);
 }
 
 #[test]

@@ -1,0 +1,79 @@
+//! `nacre cluster reset`: sets the data of a stopped node aside, so that it joins its cluster as a
+//! new member. Nothing is deleted, and no shell is needed, which the container image lacks.
+
+use super::backup::FOLDER_MODE;
+use super::restore::DRAFT;
+use super::wire::Refusal;
+use nacre_storage::at_rest::{Envelope, Kms, Vault};
+use nacre_storage::raft::{FOLDER, Folder};
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+/// The entries of a data directory that belong to its store. All others stay in place, because an
+/// operator may keep secrets or certificates there. The store moves last, so a node that starts
+/// after an interruption still has its data.
+const STATE: [&str; 6] =
+    ["token.key", "first-administrator.token", "instances", "webhook.events", "database", FOLDER];
+
+/// Prefix of the directories with data that was set aside.
+pub const REPLACED: &str = "replaced-";
+
+/// Resets the data directory, whose lock the caller holds. Returns a report for the operator.
+///
+/// # Errors
+/// The key service is unavailable, or the directory cannot be written.
+pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<String, Refusal> {
+    let shown = data.display();
+    let failed = |error: io::Error| Refusal::unseen(format!("failed to reset {shown}: {error}"));
+    let kms = key_service(data, configured).map_err(failed)?;
+    let vault = kms.as_ref().map(Vault::create).transpose().map_err(failed)?;
+    // The draft of an interrupted restore would prevent the start.
+    let previous = set_aside(data, &[DRAFT], now_ms).map_err(failed)?;
+    if let Some(vault) = vault {
+        let folder = data.join(FOLDER);
+        Folder::new(&folder).and_then(|_| vault.envelope.write(&folder)).map_err(failed)?;
+    }
+    Ok(format!(
+        "{shown}: reset; start the node with the member list to join a cluster\n{}",
+        previous_line(previous.as_deref())
+    ))
+}
+
+/// The key service for a new store in `data`: the configured one, else that of the store that it
+/// replaces. A node can be encrypted by a flag that the command does not see.
+pub(super) fn key_service(data: &Path, configured: Option<&Kms>) -> io::Result<Option<Kms>> {
+    if configured.is_some() {
+        return Ok(configured.cloned());
+    }
+    // Only the draft has a key after a restore that was interrupted between its renames.
+    for store in [FOLDER, DRAFT] {
+        if let Some(envelope) = Envelope::read(&data.join(store))? {
+            return Ok(Some(Kms::new(envelope.kms)));
+        }
+    }
+    Ok(None)
+}
+
+/// Moves `more` and the node's state to a new directory in `data`, and returns it; `None` if there
+/// is nothing to move.
+pub(super) fn set_aside(data: &Path, more: &[&str], now_ms: u64) -> io::Result<Option<PathBuf>> {
+    let exists = |name: &&&str| data.join(name).symlink_metadata().is_ok();
+    let entries: Vec<&&str> = more.iter().chain(&STATE).filter(exists).collect();
+    if entries.is_empty() {
+        return Ok(None);
+    }
+    let target = data.join(format!("{REPLACED}{now_ms}"));
+    DirBuilder::new().mode(FOLDER_MODE).create(&target)?;
+    for name in entries {
+        fs::rename(data.join(name), target.join(name))?;
+    }
+    File::open(&target)?.sync_all()?;
+    File::open(data)?.sync_all()?;
+    Ok(Some(target))
+}
+
+pub(super) fn previous_line(previous: Option<&Path>) -> String {
+    previous.map_or(String::new(), |path| format!("previous data: {}\n", path.display()))
+}

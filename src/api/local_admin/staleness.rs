@@ -1,0 +1,64 @@
+//! Decides whether a backup may lack acknowledged writes. Each function returns the reason, or
+//! `None` if the node's state is known to be current.
+
+use nacre_node::consistency::state_check;
+use nacre_node::reactor::replica::Replica;
+use nacre_node::telemetry::health::{Impairment, Readiness};
+use nacre_storage::raft::{FOLDER, Group};
+use std::path::Path;
+
+/// Read index rounds before a backup counts as stale: together longer than an election.
+const CONFIRMATION_ATTEMPTS: usize = 3;
+
+const DIVERGED: &str = "the node has diverged: its state differs from that of a quorum";
+const FORKED: &str = "the node has forked: the leader's log contradicts its data";
+const FOREIGN: &str = "another cluster has replaced the node's peers";
+const BEHIND: &str = "the node was behind the cluster";
+const UNCONFIRMED: &str = "no quorum confirmed that the node was up to date";
+const STOPPED: &str = "the node was stopped, so it may be behind the other members";
+
+/// For a running node. A node notices a partition only after a timeout, so its readiness cannot
+/// prove that it is current; a read index round does. Call it before the state is copied.
+pub async fn of_running(
+    group: &Group<Replica>,
+    readiness: &Readiness,
+    data: &Path,
+) -> Option<&'static str> {
+    // A node that is starting has not read the marker yet.
+    if readiness.has(Impairment::Diverged) || has_diverged(group, data) {
+        return Some(DIVERGED);
+    }
+    if group.status().is_forked {
+        return Some(FORKED);
+    }
+    if readiness.has(Impairment::Foreign) {
+        return Some(FOREIGN);
+    }
+    if is_only_voter(group).await {
+        return None;
+    }
+    for _ in 0..CONFIRMATION_ATTEMPTS {
+        if group.linearize().await {
+            return None;
+        }
+    }
+    Some(if readiness.has(Impairment::Behind) { BEHIND } else { UNCONFIRMED })
+}
+
+/// For the files of a stopped node.
+pub async fn of_stopped(group: &Group<Replica>, data: &Path) -> Option<&'static str> {
+    if has_diverged(group, data) {
+        return Some(DIVERGED);
+    }
+    (!is_only_voter(group).await).then_some(STOPPED)
+}
+
+/// A marker that cannot be read counts as set.
+fn has_diverged(group: &Group<Replica>, data: &Path) -> bool {
+    state_check::is_marked_diverged(&data.join(FOLDER), group.identity()).unwrap_or(true)
+}
+
+/// The only voter has every acknowledged write, also if a full disk prevents its election.
+async fn is_only_voter(group: &Group<Replica>) -> bool {
+    group.has_others().await.is_ok_and(|has_others| !has_others)
+}
