@@ -155,7 +155,10 @@ fn the_manifests_are_valid_and_form_a_cluster() {
     let folder = Directory::new("chart");
     let path = folder.path().join("nacre.yaml");
     let ring = ["--set", "engine=io_uring,replicas=5,storage.className=fast,backup.claimName=b"];
-    for (arguments, seccomp) in [(&[][..], "RuntimeDefault"), (&ring[..], "Localhost")] {
+    let jobs = ["--set", "maintenance.command=cluster reset,maintenance.nodes={0,2}"];
+    for (arguments, seccomp) in
+        [(&[][..], "RuntimeDefault"), (&ring[..], "Localhost"), (&jobs[..], "RuntimeDefault")]
+    {
         let manifests = rendered(&tools, arguments);
         assert!(manifests.contains(&format!("type: {seccomp}")), "{manifests}");
         fs::write(&path, manifests).expect("written");
@@ -164,10 +167,9 @@ fn the_manifests_are_valid_and_form_a_cluster() {
             run(validate.args(["--strict", "-k", version]).arg(&path));
         }
     }
-    fs::write(&path, rendered(&tools, &["--set", "backup.claimName=backups"])).expect("written");
     let image = package("image", &folder);
-    let python = tools.join("python/bin/python");
-    containers(&python, "containers.py", &[Path::new("cluster"), &image, &path]);
+    let (python, helm) = (tools.join("python/bin/python"), tools.join("helm/bin/helm"));
+    containers(&python, "containers.py", &[Path::new("cluster"), &image, &helm, &repository("")]);
 }
 
 #[test]

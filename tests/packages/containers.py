@@ -1,9 +1,9 @@
 """Runs the container image without an engine, alone and as the pods of the Helm chart describe it.
 
     containers.py image IMAGE
-    containers.py cluster IMAGE MANIFESTS
+    containers.py cluster IMAGE HELM REPOSITORY
 
-IMAGE is a tar of an OCI image layout, MANIFESTS the output of `helm template`. Needs root, a network
+IMAGE is a tar of an OCI image layout, HELM the path of helm. Needs root, a network
 of its own, and for `cluster` PyYAML. An exception names what is not as it should be.
 """
 import base64
@@ -12,6 +12,7 @@ import hashlib
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -178,7 +179,7 @@ def alone(image):
 def expanded(container, known):
     """The environment of a container, as Kubernetes expands it."""
     given = {}
-    for variable in container["env"]:
+    for variable in container.get("env", []):
         if "valueFrom" in variable:
             given[variable["name"]] = known[variable["valueFrom"]["fieldRef"]["fieldPath"]]
         else:
@@ -187,84 +188,143 @@ def expanded(container, known):
     return given
 
 
-def volumes_of(pod, manifests, home):
-    """Folders with what the pod mounts, and where."""
-    made = {"data": f"{home}/data"}
-    os.mkdir(made["data"])
-    for volume in pod["volumes"]:
-        if claim := volume.get("persistentVolumeClaim"):
-            # All pods share it.
-            shared = made[volume["name"]] = f"{home}/../{claim['claimName']}"
-            os.makedirs(shared, exist_ok=True)
-            os.chown(shared, 0, pod["securityContext"]["fsGroup"])
-            os.chmod(shared, 0o2770)
-            continue
-        name = made[volume["name"]] = f"{home}/{volume['name']}"
-        os.mkdir(name)
-        files = {"secret": SECRET}
-        if "configMap" in volume:
-            files = manifests["ConfigMap", volume["configMap"]["name"]]["data"]
-        for file, content in files.items():
-            with open(f"{name}/{file}", "w") as out:
-                out.write(content)
-    user = pod["securityContext"]["runAsUser"]
-    subprocess.run(["chown", "-R", f"{user}:{user}", home], check=True)
-    return [(made[mount["name"]], mount["mountPath"]) for mount in pod["containers"][0]["volumeMounts"]]
-
-
 SECRET = base64.b64encode(os.urandom(32)).decode()
 
 
-def cluster(image, path):
+class Release:
+    """The chart's release in the namespace `shop`, with this class in the role of the kubelet."""
+
+    def __init__(self, image, helm, repository, home):
+        self.image, self.helm, self.repository, self.home = image, helm, repository, home
+        self.values = ["--set", "backup.claimName=backups"]
+        self.running, self.output = {}, ""
+        self.render()
+
+    def render(self):
+        import yaml
+        command = [self.helm, "template", "nacre", f"{self.repository}/tuning/packages/chart"]
+        text = subprocess.run(command + self.values, check=True, stdout=subprocess.PIPE).stdout
+        self.manifests = {(each["kind"], each["metadata"]["name"]): each
+                          for each in yaml.safe_load_all(text) if each}
+        self.nodes = self.manifests["StatefulSet", "nacre"]["spec"]
+
+    def run(self, pod, name, environment, claims):
+        """Starts a pod. `claims` are the volumes from the StatefulSet's templates."""
+        [container], security = pod["containers"], pod["securityContext"]
+        paths = {}
+        for volume in pod["volumes"] + claims:
+            if claim := volume.get("persistentVolumeClaim"):
+                path = f"{self.home}/{claim['claimName']}"
+                os.makedirs(f"{path}/lost+found", exist_ok=True)
+                os.chown(path, 0, security["fsGroup"])
+                os.chmod(path, 0o2770)
+            else:
+                path = tempfile.mkdtemp(dir=self.home)
+                files = {"secret": SECRET}
+                if "configMap" in volume:
+                    files = self.manifests["ConfigMap", volume["configMap"]["name"]]["data"]
+                for file, content in files.items():
+                    with open(f"{path}/{file}", "w") as out:
+                        out.write(content)
+                subprocess.run(["chown", "-R", str(security["runAsUser"]), path], check=True)
+            paths[volume["name"]] = path
+        volumes = [(paths[mount["name"]], mount["mountPath"]) for mount in container["volumeMounts"]]
+        given = expanded(container, {"metadata.name": name, "metadata.namespace": "shop"})
+        user = "{runAsUser}:{runAsGroup}".format(**security)
+        return Container(self.image, given | environment, volumes, container.get("args", ()), user)
+
+    def start(self, number):
+        name, address = f"nacre-{number}", f"127.0.0.{number + 10}"
+        claims = [{"name": "data", "persistentVolumeClaim": {"claimName": f"data-{name}"}}]
+        given = {"SERVER_ADDRESS": address, "NACOS_AUTH_ENABLE": "false"}
+        self.running[f"{address}:8848"] = self.run(self.nodes["template"]["spec"], name, given, claims)
+
+    def stop(self):
+        for node in self.running.values():
+            assert node.stop() == 0, node.said()
+        self.running = {}
+
+    def upgrade(self, arguments):
+        """`helm upgrade --reuse-values --wait --wait-for-jobs`."""
+        self.values += arguments
+        self.render()
+        self.stop()
+        self.output = ""
+        for (kind, name), job in self.manifests.items():
+            if kind == "Job":
+                assert self.nodes["replicas"] == 0
+                pod = self.run(job["spec"]["template"]["spec"], name, {}, [])
+                assert pod.process.wait(SECONDS_MAX) == 0, pod.said()
+                self.output += pod.said()
+        for number in range(self.nodes["replicas"]):
+            self.start(number)
+
+    def follow(self, title):
+        """Runs a runbook of docs/disaster-recovery.md, with the first backup that it lists."""
+        with open(os.path.join(self.repository, "docs/disaster-recovery.md")) as page:
+            section = page.read().split(f"\n### {title}\n")[1].split("\n#")[0]
+        backup = None
+        for line in "".join(re.findall(r"```sh\n(.*?)```", section, re.S)).splitlines():
+            function, *arguments = shlex.split(line)
+            if function == "upgrade":
+                self.upgrade([argument.replace("$BACKUP", str(backup)) for argument in arguments])
+            elif function == "stopped":
+                assert not self.running
+            else:
+                assert function == "output" and self.output, line
+                backup = next(iter(re.findall(r"^/var/backups/\S+/0\S+", self.output, re.M)), backup)
+
+    def wait_content(self, content):
+        [container] = self.nodes["template"]["spec"]["containers"]
+        for address, node in self.running.items():
+            for probe in ["readinessProbe", "livenessProbe"]:
+                node.ready(address, container[probe]["httpGet"]["path"])
+            until = time.monotonic() + SECONDS_MAX
+            while content is not None and published(address) != content:
+                assert time.monotonic() < until, node.said()
+                time.sleep(0.05)
+
+
+def cluster(release):
     """The pods of the StatefulSet: each on its own address, found by its name."""
-    import yaml
-    with open(path) as file:
-        all_of = [document for document in yaml.safe_load_all(file) if document]
-    manifests = {(each["kind"], each["metadata"]["name"]): each for each in all_of}
-    [nodes] = [each["spec"] for (kind, _), each in manifests.items() if kind == "StatefulSet"]
-    [name] = [name for kind, name in manifests if kind == "StatefulSet"]
+    nodes, manifests = release.nodes, release.manifests
     service = manifests["Service", nodes["serviceName"]]["spec"]
     assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"]
     assert nodes["podManagementPolicy"] == "Parallel"
-    settings = manifests["ConfigMap", name]["data"]["application.properties"]
+    settings = manifests["ConfigMap", "nacre"]["data"]["application.properties"]
     assert "nacre.cluster.bootstrap=all" in settings.splitlines()
-    pod = nodes["template"]["spec"]
-    [container] = pod["containers"]
-    addresses = {f"{name}-{number}": f"127.0.0.{number + 10}" for number in range(nodes["replicas"])}
-    with open(f"{image.root}/etc/hosts", "w") as hosts:
-        for node, address in addresses.items():
-            hosts.write(f"{address} {node}.{nodes['serviceName']}.shop.svc\n")
-    user = "{runAsUser}:{runAsGroup}".format(**pod["securityContext"])
-    with tempfile.TemporaryDirectory() as home:
-        os.chmod(home, 0o755)
-        running = {}
-        for node, address in addresses.items():
-            os.mkdir(f"{home}/{node}")
-            volumes = volumes_of(pod, manifests, f"{home}/{node}")
-            given = expanded(container, {"metadata.name": node, "metadata.namespace": "shop"})
-            given |= {"SERVER_ADDRESS": address, "NACOS_AUTH_ENABLE": "false"}
-            if len(running) == len(addresses) - 1:
-                # Until the last pod runs, the kubelet must neither restart the others nor send clients.
-                for waiting, other in running.items():
-                    other.ready(waiting, container["livenessProbe"]["httpGet"]["path"])
-                    assert answer(waiting, container["readinessProbe"]["httpGet"]["path"])[0] == 500
-            running[f"{address}:8848"] = Container(image, given, volumes, user=user)
-        for address, node in running.items():
-            for probe in ["readinessProbe", "livenessProbe"]:
-                node.ready(address, container[probe]["httpGet"]["path"])
-        first, *others = running
-        publish(first, "color:green")
-        until = time.monotonic() + SECONDS_MAX
-        for address in others:
-            while published(address) != "color:green":
-                assert time.monotonic() < until, running[address].said()
-                time.sleep(0.05)
-        until = time.monotonic() + SECONDS_MAX
-        while len(glob.glob(f"{home}/backups/*/00000001-*/manifest.json")) < len(running):
-            assert time.monotonic() < until, "each node writes a backup to the shared claim"
-            time.sleep(0.05)
-        for node in running.values():
-            assert node.stop() == 0, node.said()
+    [container], count = nodes["template"]["spec"]["containers"], nodes["replicas"]
+    with open(f"{release.image.root}/etc/hosts", "w") as hosts:
+        for number in range(count):
+            hosts.write(f"127.0.0.{number + 10} nacre-{number}.{nodes['serviceName']}.shop.svc\n")
+    for number in range(count - 1):
+        release.start(number)
+    # Until the last pod runs, the kubelet must neither restart the others nor send clients.
+    for address, node in release.running.items():
+        node.ready(address, container["livenessProbe"]["httpGet"]["path"])
+        assert answer(address, container["readinessProbe"]["httpGet"]["path"])[0] == 500
+    release.start(count - 1)
+    release.wait_content(None)
+    until = time.monotonic() + SECONDS_MAX
+    while len(glob.glob(f"{release.home}/backups/*/00000001-*/manifest.json")) < count:
+        assert time.monotonic() < until, "each node writes a backup to the shared claim"
+        time.sleep(0.05)
+    first = next(iter(release.running))
+    publish(first, "color:green")
+    release.wait_content("color:green")
+
+    # Every backup so far predates the config.
+    release.follow("Restore a cluster with Helm")
+    release.wait_content(None)
+    assert answer(first, f"{CONFIG}?dataId=app.yaml&group=DEFAULT_GROUP")[0] == 404
+    assert len(glob.glob(f"{release.home}/data-*/replaced-*/raft/state.redb")) == count
+    publish(first, "color:red")
+    release.wait_content("color:red")
+
+    release.follow("Recover from quorum loss with Helm")
+    release.wait_content("color:red")
+    publish(first, "color:blue")
+    release.stop()
 
 
 def main():
@@ -275,7 +335,7 @@ def main():
         if sys.argv[1] == "image":
             alone(image)
         else:
-            cluster(image, sys.argv[3])
+            cluster(Release(image, sys.argv[3], sys.argv[4], directory))
 
 
 if __name__ == "__main__":

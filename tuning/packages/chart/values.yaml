@@ -61,6 +61,14 @@ backup:
   # Per node.
   keep: 24
 
+# Runs a command on the volumes of stopped nodes (docs/disaster-recovery.md).
+maintenance:
+  # Arguments of nacre, such as `cluster recover`, or `stop` to run nothing. ALL NODES ARE STOPPED
+  # unless this is empty.
+  command: ""
+  # The nodes to run it on, by the number at the end of their pod's name.
+  nodes: []
+
 resources:
   requests:
     cpu: "1"

@@ -6,7 +6,7 @@ metadata:
   labels:
     {{- include "nacre.labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.replicas }}
+  replicas: {{ if (.Values.maintenance).command }}0{{ else }}{{ .Values.replicas }}{{ end }}
   serviceName: {{ include "nacre.name" . }}-nodes
   # Bootstrap needs every node, and a restarted node needs its peers: no pod becomes ready alone.
   podManagementPolicy: Parallel
@@ -38,19 +38,7 @@ spec:
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          {{- if eq .Values.engine "io_uring" }}
-          type: Localhost
-          localhostProfile: nacre.json
-          {{- else }}
-          type: RuntimeDefault
-          {{- end }}
+      {{- include "nacre.podSecurity" . | nindent 6 }}
       containers:
         - name: nacre
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
@@ -80,34 +68,9 @@ spec:
             httpGet: {path: /v3/console/health/liveness, port: http, scheme: {{ .Values.probeScheme }}}
             periodSeconds: 10
             failureThreshold: 6
-          resources:
-            {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: data, mountPath: /home/nacos/data}
-            - {name: settings, mountPath: /home/nacos/conf, readOnly: true}
-            - {name: cluster-secret, mountPath: /etc/nacre/cluster, readOnly: true}
-            {{- if (.Values.backup).claimName }}
-            - {name: backups, mountPath: /var/backups/nacre}
-            {{- end }}
-            {{- with .Values.volumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+          {{- include "nacre.container" . | nindent 10 }}
       volumes:
-        - name: settings
-          configMap: {name: {{ include "nacre.name" . }}}
-        - name: cluster-secret
-          secret: {secretName: {{ .Values.clusterSecret }}, defaultMode: 0440}
-        {{- with (.Values.backup).claimName }}
-        - name: backups
-          persistentVolumeClaim: {claimName: {{ quote . }}}
-        {{- end }}
-        {{- with .Values.volumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "nacre.volumes" . | nindent 8 }}
       {{- with .Values.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
