@@ -205,9 +205,9 @@ impl OwnerState {
         self.services.raise_floor(revision);
     }
 
-    /// The highest revision that was shown, except those that were just the time of the clock.
+    /// The highest revision that was shown.
     pub fn highest_revision(&self) -> u64 {
-        self.changes.revision.max(self.services.floor() + 1)
+        self.changes.revision.max(self.services.created()).max(self.services.floor() + 1)
     }
 
     /// Carries out one request of a home (or owner) core. The result is its one response, for

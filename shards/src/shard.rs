@@ -116,7 +116,7 @@ impl Shard {
         self.home.latency.delivery.take()
     }
 
-    /// The highest revision any client has seen here, unless the current time is higher.
+    /// The highest revision any client has seen here.
     pub fn highest_revision(&self) -> u64 {
         self.owner.highest_revision()
     }

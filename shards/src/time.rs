@@ -5,7 +5,7 @@
 pub struct Now {
     /// Milliseconds since the process started. Never goes back.
     pub tick_ms: u64,
-    /// Unix milliseconds. Goes back only if the clock was wrong by more than a day.
+    /// Unix milliseconds. Goes back when the system clock is set back.
     pub unix_ms: u64,
 }
 

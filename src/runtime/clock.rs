@@ -70,7 +70,7 @@ impl Epoch {
         self.time.unix_time.at(self.elapsed_ms())
     }
 
-    /// How far the machine's clock is behind [`Epoch::unix_ms`].
+    /// See [`UnixTime::behind_ms`].
     pub fn behind_ms(&self) -> u64 {
         self.time.unix_time.behind_ms()
     }
@@ -111,14 +111,13 @@ impl ClockKeeper {
 
     /// Takes over the machine's clock. Calls `before` first, with the new time.
     pub fn follow(&mut self, before: impl FnOnce(u64)) -> Moved {
-        let given_ms = self.epoch.unix_ms();
-        before(given_ms.max(wall_ms()));
+        before(self.epoch.unix_ms().max(wall_ms()));
         let (at, wall_ms) = both_clocks();
         let elapsed_ms = at.duration_since(self.epoch.start).as_millis() as u64;
         let moved = self.follower.follow(elapsed_ms, wall_ms);
-        if matches!(moved, Moved::Back(_)) {
-            // Revisions may have been derived from the later time.
-            self.epoch.record_revision(given_ms);
+        if let Moved::Back(step_ms) = moved {
+            // Revisions may have been derived from the later time, until this moment.
+            self.epoch.record_revision(self.epoch.unix_ms() + step_ms);
         }
         moved
     }

@@ -1,10 +1,13 @@
-//! Keeps time and revisions from going backwards across restarts, with a file in the data
-//! directory: values after a restart must not be lower than those that clients have seen or records
-//! contain, whatever the machine's clock says.
+//! Follows the system clock, and keeps revisions from decreasing across restarts with a file in the
+//! data directory.
 //!
-//! A separate thread checks the clock and writes the file, so that no core waits for the disk. The
-//! file holds an upper limit of revisions that lies minutes ahead, so that it is written rarely.
+//! The file records the highest revision. Revisions are assumed to grow by one per millisecond from
+//! there, like the clock, and the file is rewritten when they grow faster. The next run adds the
+//! time that has passed, so a restart does not move revisions ahead of the clock.
+//!
+//! A separate thread checks the clock and writes the file, so that no core waits for the disk.
 
+use nacre_api::local_admin::restore::CLOCK_FILE as FILE;
 use nacre_runtime::clock::unix_time::{CLOCK_JUMP_MS, Moved};
 use nacre_runtime::clock::{ClockKeeper, EarlierRuns, Epoch};
 use serde::{Deserialize, Serialize};
@@ -16,9 +19,6 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// The file's name.
-const FILE: &str = "clock";
-
 const FILE_MODE: u32 = 0o600;
 
 /// Length of the file's text, padded with spaces. It fits into one sector and is overwritten in
@@ -29,40 +29,46 @@ const WIDTH: usize = 255;
 /// followed.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// How far the limit of revisions is written ahead. A revision grows by one for each millisecond,
-/// or for each change if a service has more than one in a millisecond.
+/// The file stores the highest revision plus this, which older releases take as their floor.
 const AHEAD: u64 = 240_000;
 
-/// The file is written again when fewer revisions are left. This is more than all changes of a
-/// second.
-const LEFT_MIN: u64 = AHEAD / 2;
+/// Interval of writing the file. It bounds what a reboot can add to revisions.
+const WRITE_EVERY_MS: u64 = 10_000;
 
-/// Possible error of the machine's uptime, in ms.
+/// The file is written again if time or revisions have moved ahead of it by more than this, in ms.
+const LEAP_MS: u64 = 10;
+
+/// The resolution of the machine's uptime plus [`LEAP_MS`].
 const UPTIME_STEP_MS: u64 = 20;
-
-/// The file is written again if time has moved ahead of it by more than this, in ms.
-const LEAP_MS: u64 = 500;
 
 /// The contents of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Mark {
     /// The time shown to clients when the file was written.
     unix_ms: u64,
-    /// Revisions do not exceed this until the file is written again.
+    /// The highest revision when the file was written, plus [`AHEAD`].
     revisions_to: u64,
     /// The boot id of the machine when the file was written, and its uptime.
     machine_start: String,
     uptime_ms: u64,
+    /// The longest time until the next write. Older releases omit it.
+    valid_ms: Option<u64>,
 }
 
 impl Mark {
+    fn revision(&self) -> u64 {
+        self.revisions_to.saturating_sub(AHEAD)
+    }
+
     /// The highest time and revision that the last run may have shown. If the machine has not been
     /// restarted since, its uptime says how long ago the file was written.
     fn before(&self, now: &Uptime) -> EarlierRuns {
         let is_same = !now.machine_start.is_empty() && now.machine_start == self.machine_start;
         let passed_ms = now.ms.checked_sub(self.uptime_ms).filter(|_| is_same);
-        let passed_ms = passed_ms.map_or(0, |passed_ms| passed_ms + UPTIME_STEP_MS);
-        EarlierRuns { unix_ms: self.unix_ms.saturating_add(passed_ms), revision: self.revisions_to }
+        let passed_ms = passed_ms.map(|passed_ms| passed_ms + UPTIME_STEP_MS);
+        let ran_ms = passed_ms.or(self.valid_ms).map_or(AHEAD, |ms| ms.min(AHEAD));
+        let unix_ms = self.unix_ms.saturating_add(passed_ms.unwrap_or(0));
+        EarlierRuns { unix_ms, revision: self.revision() + ran_ms }
     }
 }
 
@@ -119,7 +125,7 @@ impl Drop for Running {
     }
 }
 
-/// Starts the clock with the time and revisions of the last run. If the file cannot be read or
+/// Starts the clock, with the revisions of the last run. If the file cannot be read or
 /// written, this logs a warning and continues. If the thread cannot be created, the machine's clock
 /// is not followed after the start.
 pub fn start(data: &Path) -> Running {
@@ -173,24 +179,13 @@ fn look(keeper: &mut ClockKeeper, file: &mut ClockFile) {
             offset_ms = ms,
             "the system clock jumped forward"
         ),
-        Moved::Behind(ms) if ms > CLOCK_JUMP_MS => tracing::warn!(
-            target: "nacre::clock",
-            offset_ms = ms,
-            "the system clock is behind the node's time; timestamps are frozen, and are set back \
-             in an hour unless the clock is corrected"
-        ),
-        Moved::Behind(ms) => tracing::warn!(
-            target: "nacre::clock",
-            offset_ms = ms,
-            "the system clock is behind the node's time; timestamps are frozen until it catches up"
-        ),
         Moved::Back(ms) => {
             file.write(file.epoch.unix_ms());
             tracing::warn!(
                 target: "nacre::clock",
                 offset_ms = ms,
-                "the node's time was set back to the system clock; existing records keep their \
-                 timestamps, and existing tokens expire later by this offset"
+                "the system clock was set back; existing records keep their timestamps, and tokens \
+                 that this node issued before expire later by this offset"
             );
         }
     }
@@ -213,9 +208,12 @@ impl ClockFile {
 
     /// Writes the file if it does not cover `unix_ms` and the next revisions.
     fn write_if_due(&mut self, unix_ms: u64) {
-        let left = self.mark.revisions_to.saturating_sub(self.epoch.revision().max(unix_ms));
-        let known_ms = self.mark.unix_ms + self.elapsed_ms() - self.written_ms;
-        if left < LEFT_MIN || unix_ms > known_ms + LEAP_MS {
+        let age_ms = self.elapsed_ms() - self.written_ms;
+        let leaps = |value: u64, written: u64| value > written + age_ms + LEAP_MS;
+        if age_ms >= WRITE_EVERY_MS
+            || leaps(unix_ms, self.mark.unix_ms)
+            || leaps(self.epoch.revision(), self.mark.revision())
+        {
             self.write(unix_ms);
         }
     }
@@ -227,10 +225,12 @@ impl ClockFile {
     fn write(&mut self, unix_ms: u64) {
         let Uptime { machine_start, ms } = Uptime::now();
         let revisions_to = self.epoch.revision().max(unix_ms) + AHEAD;
-        let mark = Mark { unix_ms, revisions_to, machine_start, uptime_ms: ms };
+        let valid_ms = Some(WRITE_EVERY_MS + 2 * LOOK_EVERY.as_millis() as u64);
+        let mark = Mark { unix_ms, revisions_to, machine_start, uptime_ms: ms, valid_ms };
+        let written_ms = self.elapsed_ms();
         match replace(&self.path, &mark) {
             Ok(()) => {
-                self.written_ms = self.elapsed_ms();
+                self.written_ms = written_ms;
                 (self.mark, self.has_failed) = (mark, false);
             }
             Err(error) if !std::mem::replace(&mut self.has_failed, true) => tracing::warn!(
@@ -292,37 +292,46 @@ mod tests {
         assert_eq!(first.epoch.revisions_above(), 0);
         let shown = first.epoch.unix_ms();
         first.epoch.record_revision(shown + 90_000);
-        // What a killed process would leave: the file as it is now.
-        let killed = scratch.mark();
-        assert!(killed.revisions_to >= shown + AHEAD - 1_000, "{killed:?}");
         drop(first);
         let ended = scratch.mark();
-        assert!(ended.revisions_to >= shown + 90_000 + AHEAD, "{ended:?}");
-        // As if the run had been an hour ahead of the machine's clock.
+        // As if the run had been an hour ahead of the system clock.
         let ahead = Mark { unix_ms: ended.unix_ms + 3_600_000, ..ended };
         replace(&scratch.0.join(FILE), &ahead).unwrap();
         let second = start(&scratch.0);
-        assert_eq!(second.epoch.revisions_above(), ahead.revisions_to);
-        assert!(second.epoch.unix_ms() >= ahead.unix_ms);
-        assert!(second.epoch.behind_ms() > 3_500_000);
-        assert!(scratch.mark().revisions_to >= ahead.revisions_to + AHEAD);
+        assert!(second.epoch.revisions_above() >= shown + 90_000);
+        assert!(second.epoch.unix_ms() < ahead.unix_ms);
+        assert!(second.epoch.behind_ms() > 3_000_000);
     }
 
     #[test]
-    fn while_the_machine_runs_we_know_how_long_ago_it_was() {
-        let mark = Mark {
-            unix_ms: 1_000_000,
-            revisions_to: 1_240_000,
-            machine_start: "one".to_owned(),
-            uptime_ms: 500_000,
-        };
-        let unix_ms =
-            |start: &str, ms| mark.before(&Uptime { machine_start: start.to_owned(), ms }).unix_ms;
-        assert_eq!(unix_ms("one", 560_000), 1_060_000 + UPTIME_STEP_MS);
-        assert_eq!(unix_ms("another", 560_000), 1_000_000);
-        assert_eq!(unix_ms("one", 10_000), 1_000_000);
-        let silent = Mark { machine_start: String::new(), ..mark };
-        assert_eq!(silent.before(&Uptime::default()).unix_ms, 1_000_000);
+    fn restarts_do_not_move_revisions_ahead_of_the_clock() {
+        let scratch = Scratch::new("restarts");
+        for _ in 0..3 {
+            let epoch = start(&scratch.0).epoch;
+            assert!(epoch.revision() < epoch.unix_ms() + AHEAD / 8);
+        }
+    }
+
+    #[test]
+    fn the_floor_covers_the_time_for_which_the_last_run_may_have_lasted() {
+        // As written by 0.1.0b and 0.1.0c.
+        let text =
+            r#"{"unix_ms":1000000,"revisions_to":1740000,"machine_start":"one","uptime_ms":500}"#;
+        let old: Mark = serde_json::from_str(text).unwrap();
+        let new = Mark { valid_ms: Some(12_000), ..old.clone() };
+        for (mark, boot, ms, unix_ms, revision) in [
+            (&old, "one", 60_480, 1_060_000, 1_560_000),
+            (&new, "one", 60_480, 1_060_000, 1_560_000),
+            (&new, "one", 900_480, 1_900_000, 1_740_000),
+            (&new, "one", 100, 1_000_000, 1_512_000),
+            (&new, "another", 60_480, 1_000_000, 1_512_000),
+            (&old, "another", 60_480, 1_000_000, 1_740_000),
+        ] {
+            let now = Uptime { machine_start: boot.to_owned(), ms };
+            assert_eq!(mark.before(&now), EarlierRuns { unix_ms, revision }, "{mark:?} {now:?}");
+        }
+        let unknown = Mark { machine_start: String::new(), uptime_ms: 0, ..new };
+        assert_eq!(unknown.before(&Uptime::default()).revision, 1_512_000);
     }
 
     #[test]

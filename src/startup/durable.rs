@@ -188,7 +188,8 @@ async fn has_key(durable: &Durable, policy: &Policy) -> bool {
 }
 
 /// Removes history that is too old, as long as the node runs. Pauses while the clock is doubted
-/// after a large step. Nodes that are not the leader are refused, which does no harm.
+/// after a large step. Only the leader sweeps the log, so that the wrong clock of a follower deletes
+/// nothing.
 pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
     let mut clock = Clock::new(epoch);
     loop {
@@ -204,6 +205,10 @@ pub async fn sweep(durable: Rc<Durable>, epoch: Epoch, retention_days: u32) {
             continue;
         }
         let Some(group) = durable.group().filter(|_| !epoch.is_doubted()) else { continue };
+        let status = group.status();
+        if status.leader != Some(status.node) {
+            continue;
+        }
         let before_ms = clock.tick().now.unix_ms.saturating_sub(DAY_MS * u64::from(retention_days));
         let is_old = |replica: &mut Replica| {
             replica.state().history().oldest_ms().is_some_and(|oldest_ms| oldest_ms < before_ms)

@@ -1,13 +1,15 @@
-//! A machine whose clock is wrong: the revisions and times that clients see never go back, and
-//! follow the clock once it is right.
+//! A machine whose clock is wrong: revisions never go back, and times and tokens follow the clock
+//! once it is right.
 
 use crate::crash::configs::{Outcome, connect, publish_sized, until};
 use crate::crash::shim;
 use nacre_client::{Client, Profile, ServiceName, instance};
-use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::http;
+use nacre_testkit::server::{Directory, Server, binary};
 use serde_json::json;
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const DAY_S: i64 = 86_400;
@@ -21,13 +23,17 @@ struct Shifted {
 impl Shifted {
     /// `None` without a C compiler; the test is then skipped with a message.
     fn start(seconds: i64) -> Option<Self> {
+        Self::start_with(seconds, &[])
+    }
+
+    fn start_with(seconds: i64, arguments: &[&str]) -> Option<Self> {
         let home = Directory::new("clock");
         let library = shim::build(home.path(), "clock_shift.c")?;
         let shift = home.path().join("shift");
         fs::write(&shift, seconds.to_string()).expect("set the clock");
         let named = shim::text(&shift);
         let environment = [("LD_PRELOAD", library.as_str()), ("NACRE_CLOCK_SHIFT", &named)];
-        Some(Self { server: Server::start_in(home, &[], &environment), shift })
+        Some(Self { server: Server::start_in(home, arguments, &environment), shift })
     }
 
     /// Replaces the file atomically: the server may read it at any moment.
@@ -101,4 +107,56 @@ fn a_clock_that_is_set_after_the_start_is_followed() {
     shifted.set(0);
     shifted.is_right_again();
     assert!(shifted.revision() > revision + 19_999 * DAY_S * 1_000);
+}
+
+#[test]
+fn a_corrected_clock_makes_valid_tokens_work_again() {
+    let arguments = ["-D", "nacos.core.auth.enabled=true"];
+    let Some(mut shifted) = Shifted::start_with(0, &arguments) else { return };
+    http::send_ok(&shifted.server, "POST", "/nacos/v3/auth/user/admin?password=one-1");
+    let login = "/nacos/v1/auth/login?username=nacos&password=one-1";
+    let response = http::send_ok(&shifted.server, "POST", login).json();
+    let token = response["accessToken"].as_str().expect("a token");
+    let read = format!("/nacos/v1/cs/configs?dataId=absent&group=g&accessToken={token}");
+    let is_accepted = |shifted: &Shifted| http::send(&shifted.server, "GET", &read).status == 404;
+    for restarts in [false, true] {
+        shifted.set(DAY_S / 3);
+        until("the token looks expired", || !is_accepted(&shifted));
+        if restarts {
+            shifted.server.kill();
+        }
+        shifted.set(0);
+        if restarts {
+            shifted.server.start_again();
+        }
+        until("the token is accepted", || is_accepted(&shifted));
+    }
+}
+
+#[test]
+fn revisions_follow_the_clock_across_restarts_and_do_not_decrease_after_a_restore() {
+    let Some(mut shifted) = Shifted::start(0) else { return };
+    for _ in 0..2 {
+        shifted.server.kill();
+        shifted.server.start_again();
+    }
+    assert!(shifted.revision() < machine_ms() + 10_000);
+
+    shifted.set(DAY_S / 3);
+    until("revisions are ahead", || shifted.revision() > machine_ms() + DAY_S * 250);
+    let before = shifted.revision();
+    shifted.server.kill();
+    shifted.set(0);
+    let (data, backup) = (shifted.server.home().join("data"), Directory::new("clock-backup"));
+    let run = |command: &str| {
+        let mut tool = Command::new(binary());
+        tool.arg(command).arg(backup.path().join("backup")).arg("--data").arg(&data);
+        let output = tool.output().expect("run nacre");
+        assert!(output.status.success(), "{output:?}");
+    };
+    run("backup");
+    fs::remove_dir_all(&data).expect("lose the data directory");
+    run("restore");
+    shifted.server.start_again();
+    assert!(shifted.revision() > before);
 }

@@ -254,7 +254,8 @@ impl Service {
 
     /// To be called when publishers changed: sets a new revision and drops what was built.
     pub fn changed(&mut self, now_ms: u64, unix_ms: u64) {
-        self.revision = unix_ms.max(self.revision + 1);
+        // A revision that no view has is used again, so that a burst does not outrun the clock.
+        self.revision = unix_ms.max(self.revision + u64::from(self.view.is_some()));
         self.changed_ms = now_ms;
         self.view = None;
         self.bodies = None;
@@ -280,6 +281,8 @@ pub struct Services {
     free: Vec<u32>,
     /// The highest revision that was shown of services that are not in the table (any more).
     floor: u64,
+    /// The highest revision with which a service was created.
+    created: u64,
 }
 
 #[derive(Debug)]
@@ -291,7 +294,7 @@ struct Slot {
 impl Services {
     pub fn new(hasher: RandomState) -> Self {
         let by_key = Index::new(hasher);
-        Self { by_key, slots: Vec::new(), free: Vec::new(), floor: 0 }
+        Self { by_key, slots: Vec::new(), free: Vec::new(), floor: 0, created: 0 }
     }
 
     /// New services get only revisions above this one, and missing ones are shown with none below
@@ -303,6 +306,11 @@ impl Services {
     /// See [`Services::raise_floor`].
     pub fn floor(&self) -> u64 {
         self.floor
+    }
+
+    /// The highest revision with which a service was created.
+    pub fn created(&self) -> u64 {
+        self.created
     }
 
     pub fn len(&self) -> usize {
@@ -364,8 +372,9 @@ impl Services {
             u32::try_from(self.slots.len() - 1).expect("fewer than 2^32 services")
         });
         self.by_key.insert(&key, slot);
-        let place = &mut self.slots[slot as usize];
-        place.service = Some(Box::new(Service::new(key, unix_ms.max(self.floor + 1))));
+        let (place, revision) = (&mut self.slots[slot as usize], unix_ms.max(self.floor + 1));
+        self.created = self.created.max(revision);
+        place.service = Some(Box::new(Service::new(key, revision)));
         ServiceId { slot, generation: place.generation }
     }
 

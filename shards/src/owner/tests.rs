@@ -134,6 +134,8 @@ fn revisions_go_on_rising_after_a_restart_with_an_earlier_clock() {
         before.handle(later, Core(1), publish(waiter(1, 0), &key, one(&key, "10.0.0.2")));
         before.handle(later, Core(1), publish(waiter(1, 0), &key, one(&key, "10.0.0.1")));
     }
+    assert!(revision(&mut before, later) <= later.unix_ms + 1, "no client saw the others");
+    before.handle(later, Core(1), publish(waiter(1, 0), &key, one(&key, "10.0.0.2")));
     let mut shown = revision(&mut before, later);
     assert!(shown > later.unix_ms && shown <= before.highest_revision());
     let mut after = state();

@@ -74,6 +74,10 @@ pub struct Manifest {
     /// versions can still verify the rest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<String>,
+    /// The node's `clock` file, so that revisions do not decrease after a restore. Not covered by
+    /// the manifest's own checksum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock: Option<Value>,
 }
 
 /// The records of one table.
@@ -164,7 +168,7 @@ pub(super) fn read_manifest(backup: &Path) -> io::Result<String> {
 }
 
 fn sum(manifest: &Manifest) -> Result<String, serde_json::Error> {
-    let known = Manifest { database: None, stale: None, ..manifest.clone() };
+    let known = Manifest { database: None, stale: None, clock: None, ..manifest.clone() };
     Ok(hex(&Sha256::digest(serde_json::to_vec(&known)?)))
 }
 
@@ -215,6 +219,7 @@ pub struct BackupWriter {
     /// Encrypts the pieces.
     vault: Option<Vault>,
     head: Option<Value>,
+    clock: Option<Value>,
     pieces: u64,
     bytes: u64,
     is_done: bool,
@@ -231,7 +236,9 @@ impl BackupWriter {
         let create = |envelope: Envelope| Vault::create(&Kms::new(envelope.kms));
         let vault = envelope.and_then(|envelope| envelope.map(create).transpose());
         let no_backup = |error| Refusal::unseen(format!("backup failed: {error}"));
-        Self::new(target, vault.map_err(no_backup)?)
+        let mut writer = Self::new(target, vault.map_err(no_backup)?)?;
+        writer.clock = super::restore::read_clock(data);
+        Ok(writer)
     }
 
     /// Creates a temporary directory beside the target.
@@ -255,7 +262,7 @@ impl BackupWriter {
         let file = new_file(&draft.join(STATE)).map_err(cannot)?;
         let (sum, target) = (Sha256::new(), target.to_owned());
         let (head, pieces, bytes, is_done) = (None, 0, 0, false);
-        Ok(Self { target, draft, file, sum, vault, head, pieces, bytes, is_done })
+        Ok(Self { target, draft, file, sum, vault, head, clock: None, pieces, bytes, is_done })
     }
 
     /// Called at the end of the answer: syncs the files and gives the directory its final name.
@@ -312,6 +319,7 @@ impl BackupWriter {
             key: self.vault.as_ref().map(|vault| vault.envelope.clone()),
             database: None,
             stale: head["stale"].as_str().map(str::to_owned),
+            clock: self.clock.take(),
         })
     }
 
@@ -461,6 +469,7 @@ mod tests {
             bytes: 10,
             sha256: "x".to_owned(),
             key: None,
+            clock: None,
             database: None,
             stale: None,
         }

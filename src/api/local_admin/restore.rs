@@ -11,15 +11,20 @@ use nacre_storage::raft::files::sealed::files;
 use nacre_storage::raft::from_backup::{Seed, create};
 use nacre_storage::raft::marker::Marker;
 use nacre_storage::raft::{FOLDER, Folder};
+use serde_json::Value;
 use sha2::{Digest, Sha256};
-use std::fs::{self, File};
-use std::io::{self, BufReader, Read};
+use std::fs::{self, File, Permissions};
+use std::io::{self, BufReader, Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// What an empty target directory may contain: settings, the directory at the root of a volume, and
-/// what an earlier attempt left.
-const MAY_BE_THERE: [&str; 4] = ["conf", "lost+found", LOCK_FILE, DRAFT];
+/// Name of the file in the data directory that records the highest revision.
+pub const CLOCK_FILE: &str = "clock";
+
+/// What an empty target directory may contain: settings, the directory at the root of a volume,
+/// what an earlier attempt left, and the clock file of the node's previous data.
+const MAY_BE_THERE: [&str; 5] = ["conf", "lost+found", LOCK_FILE, DRAFT, CLOCK_FILE];
 
 /// Name of the store until it is complete.
 pub(super) const DRAFT: &str = "raft.new";
@@ -119,6 +124,7 @@ pub fn restore(
     // The existing data stays in place until the new store is complete.
     let draft = create_draft(backup, (manifest, key), data, (options.address, vault.as_ref()))?;
     let previous = reset::set_aside(data, &[], options.now_ms).map_err(cannot)?;
+    restore_clock(manifest, data).map_err(cannot)?;
     fs::rename(draft, data.join(FOLDER)).map_err(cannot)?;
     File::open(data).and_then(|directory| directory.sync_all()).map_err(cannot)?;
     Ok(format!(
@@ -144,6 +150,24 @@ fn new_vault(manifest: &Manifest, data: &Path, options: &Options<'_>) -> io::Res
         .as_ref()
         .map(Vault::create)
         .transpose()
+}
+
+/// The clock file of a data directory. Like the node, backups do without one that is unreadable.
+pub(super) fn read_clock(data: &Path) -> Option<Value> {
+    serde_json::from_slice(&fs::read(data.join(CLOCK_FILE)).ok()?).ok()
+}
+
+/// Writes the backup's clock file, unless the directory has one with a higher revision.
+fn restore_clock(manifest: &Manifest, data: &Path) -> io::Result<()> {
+    let revision = |clock: &Value| clock["revisions_to"].as_u64();
+    let present = read_clock(data).as_ref().and_then(revision);
+    let Some(clock) = manifest.clock.as_ref().filter(|clock| revision(clock) > present) else {
+        return Ok(());
+    };
+    let mut file = File::create(data.join(CLOCK_FILE))?;
+    file.set_permissions(Permissions::from_mode(0o600))?;
+    file.write_all(clock.to_string().as_bytes())?;
+    file.sync_all()
 }
 
 /// Creates the store of a new cluster's first member under a temporary name, and returns its path.
