@@ -19,6 +19,7 @@ mod identity;
 mod instances;
 mod leadership;
 mod linearizable;
+mod listeners;
 mod locks;
 mod members;
 mod memory;

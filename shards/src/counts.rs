@@ -69,6 +69,11 @@ pub struct ConfigCounters {
     pub repeated: u64,
     /// Notifications not sent again because of [`crate::limits::NOTIFICATION_REPEATS_MAX`].
     pub repeats_exhausted: u64,
+    /// Listeners, polls and fuzzy watches whose copies could not be verified in time.
+    pub withheld: u64,
+    /// Requests that reached [`crate::limits::DEFERRED_CONTEXTS_PER_CORE_MAX`] or
+    /// [`crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX`].
+    pub unverified_over: u64,
     /// Proposals refused when they were applied: CAS, capacity, gray variants.
     pub refused: u64,
     /// 503, proposals that were not committed: disk, leader, full queue.

@@ -29,6 +29,7 @@ use crate::containers::intern::Interner;
 use crate::counts::Counters;
 use crate::home::config::client_metrics::ClientQueries;
 use crate::home::config::poll::Polls;
+use crate::home::config::verify::Verifier;
 use crate::home::config::watch::Scan;
 use crate::home::conns::table::Table;
 use crate::home::lanes::Lanes;
@@ -77,6 +78,7 @@ pub struct HomeState {
     pub(crate) config_tables: Arc<Tables>,
     pub(crate) listeners: Subscriptions<Configs>,
     pub(crate) polls: Polls,
+    pub(crate) verifier: Verifier,
     pub(crate) storm: SetupRate,
     pub(crate) client_queries: ClientQueries,
     pub(crate) config_patterns: Patterns<ConfigKey>,
@@ -116,6 +118,7 @@ impl HomeState {
             config_tables: Arc::default(),
             listeners: Subscriptions::new(hasher.clone()),
             polls: Polls::new(hasher.clone()),
+            verifier: Verifier::default(),
             storm,
             client_queries: ClientQueries::default(),
             config_patterns: Patterns::new(hasher.clone()),
@@ -147,6 +150,7 @@ impl HomeState {
             Message::Stopping => {
                 self.stop();
                 self.polls.answer_all(turn);
+                self.send_deferred_responses(turn);
             }
             Message::Connected { conn, peer, id_ms } => self.connected(conn, peer, id_ms, turn),
             Message::Aborted { conn } => self.end_lock_session(conn, false, turn),
@@ -254,6 +258,7 @@ impl HomeState {
         } else {
             self.close_revoked(turn);
             self.scan_some(turn);
+            self.verify_some(turn);
             // Each module gets half, so that neither delays the pushes of the other for long.
             let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
             let notified = self.push_some::<Configs>(share, turn);
@@ -287,7 +292,10 @@ impl HomeState {
             Timer::Service(index) => self.service_due(index, tick),
             Timer::Fuzzy(slot) => self.fuzzy_due::<Services>(slot, tick),
             Timer::Listener(index) => self.subscription_due::<Configs>(index, tick, turn),
-            Timer::Poll(index) => self.polls.due(index, tick, &mut self.wheel, turn),
+            Timer::Poll(index) => {
+                self.polls.due(index, tick, &mut self.wheel, &self.config_tables, turn)
+            }
+            Timer::Verification(round) => self.round_due(round),
             Timer::Followed(index) => self.follower_due(index, tick, turn),
             Timer::ConfigFuzzy(slot) => self.fuzzy_due::<Configs>(slot, tick),
             Timer::ClientQueries => self.client_queries_due(turn),
@@ -303,7 +311,7 @@ impl HomeState {
             Phase::Stopping => self.reset_from < self.table.slots(),
             _ => {
                 let configs = self.listeners.has_work() || self.config_patterns.has_work();
-                let polls = self.polls.has_work();
+                let polls = self.polls.has_work() || self.verifier.has_work();
                 let scans = !self.scans.is_empty() || self.connection_users.is_sweeping();
                 configs || polls || scans || self.naming_has_work()
             }

@@ -132,6 +132,18 @@ pub const POLL_MS_MAX: u32 = 600_000;
 /// are answered within a second, and other requests wait for a few milliseconds at most.
 pub const POLLS_PER_TURN_MAX: usize = 256;
 
+/// How long responses wait for one verification round, and the interval of failing rounds. A
+/// response waits for two rounds at most, and SDKs wait 3 s for it.
+pub const VERIFY_WAIT_MS: u32 = 500;
+
+/// Configs in the listen responses that wait for a verification round on one core. Further
+/// responses are sent immediately, and notifications follow.
+pub const DEFERRED_CONTEXTS_PER_CORE_MAX: usize = 16_384;
+
+/// Deletions that wait for a verification round, for the fuzzy watches of one connection. The
+/// client's next synchronisation finds further ones.
+pub const UNVERIFIED_NAMES_PER_CONNECTION_MAX: usize = FUZZY_DELIVERIES_PER_CONNECTION_MAX / 2;
+
 /// Slots of the config tables that one turn scans for a fuzzy watch: some 6,000 names at 100,000
 /// configs, about 0.3 ms.
 pub const SCAN_SLOTS_PER_TURN: u32 = 256;

@@ -35,6 +35,9 @@ pub struct Settings {
     pub stop_ms: u32,
     /// Whether there are other nodes, to which ephemeral instances are sent.
     pub has_peers: bool,
+    /// Whether clients can get configs elsewhere before this node has them: in a cluster, or with an
+    /// external database.
+    pub configs_may_lag: bool,
     /// Whether the abilities of the AI registry are announced.
     pub has_ai: bool,
     /// The rules of naming.
@@ -97,6 +100,7 @@ impl Default for Settings {
             push_retry_ms: 1_000,
             stop_ms: 1_000,
             has_peers: false,
+            configs_may_lag: false,
             has_ai: false,
             naming: Rules::default(),
             config: config::rules::Rules::default(),

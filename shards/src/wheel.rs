@@ -37,6 +37,8 @@ pub enum Timer {
     ConfigFuzzy(u32),
     /// The metrics queries of operators: the one that times out next.
     ClientQueries,
+    /// The verification round with this number: responses stop waiting for it.
+    Verification(u32),
 }
 
 /// The low bits of a tick of the wheel. Compared for equality only.

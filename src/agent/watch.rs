@@ -33,9 +33,15 @@ pub fn service(context: &Context, key: &Key) -> Service {
 async fn watch_config(context: Rc<Context>, key: Key) {
     let request = || {
         let Service { namespace, group, name } = service(&context, &key);
+        let cached = store::get(&context.store.configs[&key]);
+        let cached_md5 = cached.and_then(|it| Some(Option::as_ref(&it)?.md5.clone()));
         // Without `after_md5`, the first response is immediate and shows that the watch is live.
         let key = Some(config::Key { namespace, group, data_id: name });
-        WatchConfigRequest { key, ..WatchConfigRequest::default() }
+        WatchConfigRequest {
+            key,
+            after_md5: String::new(),
+            cached_md5: cached_md5.unwrap_or_default(),
+        }
     };
     let apply = |WatchConfigResponse { absent, content, r#type, md5 }| {
         let config = (!absent).then_some(Config { content, r#type, md5 });

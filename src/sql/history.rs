@@ -59,7 +59,10 @@ pub fn answer(
             }
             StateReply::Row(read_all(rows, tenants, true).pop().map(Box::new))
         }
-        StateQuery::Namespaces | StateQuery::Capacity { .. } | StateQuery::ReadIndex => {
+        StateQuery::Namespaces
+        | StateQuery::Capacity { .. }
+        | StateQuery::ReadIndex
+        | StateQuery::SyncConfigs => {
             StateReply::Failed("this query is served from memory, not from the database".to_owned())
         }
     })

@@ -156,6 +156,8 @@ struct Worker {
     health: Health,
     connect_at: Instant,
     look_at: Instant,
+    /// The tickets of [`StateQuery::SyncConfigs`] that wait for a complete poll; one per core.
+    syncs: Vec<u64>,
 }
 
 impl Worker {
@@ -183,6 +185,7 @@ impl Worker {
             health: Health::Starting,
             connect_at: now(),
             look_at: now(),
+            syncs: Vec::new(),
         }
     }
 
@@ -287,6 +290,10 @@ impl Worker {
                 if self.follower.is_behind() {
                     // Jobs get as much time as catching up does.
                     pause = pause.min(typical);
+                } else {
+                    for ticket in self.syncs.drain(..) {
+                        self.outlet.put(Report::Answered { ticket, reply: StateReply::Current });
+                    }
                 }
             }
             // The next poll reads the same again.
@@ -380,6 +387,11 @@ impl Worker {
         }
         let (ticket, command) = match &pending.job {
             Job::Change { ticket, command } => (*ticket, command),
+            Job::Question { ticket, question: StateQuery::SyncConfigs } => {
+                // Polls take half of the thread's time at most.
+                self.look_at = self.look_at.min(began + self.poll_time);
+                return self.syncs.push(*ticket);
+            }
             Job::Question { ticket, question } => {
                 let reply = self.query(question);
                 return self.outlet.put(Report::Answered { ticket: *ticket, reply });

@@ -173,6 +173,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
         push_timeout_ms: naming.push_timeout_ms,
         push_retry_ms: naming.push_retry_ms,
         has_peers: settings.cluster.is_some(),
+        configs_may_lag: settings.cluster.is_some() || settings.database.is_some(),
         has_ai: settings.has_ai(),
         naming: Rules {
             param_check: naming.param_check,

@@ -45,6 +45,8 @@ pub enum StateQuery {
     Namespaces,
     /// Responds once the tables contain every write that was committed before the query.
     ReadIndex,
+    /// Like [`StateQuery::ReadIndex`] for configs, which may be in an external database.
+    SyncConfigs,
     /// The quota of a namespace or group.
     Capacity {
         scope: Scope,
@@ -63,7 +65,7 @@ pub enum StateReply {
     /// By id, `public` first. Each with its number of formal configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
-    /// The response to [`StateQuery::ReadIndex`].
+    /// The response to [`StateQuery::ReadIndex`] and [`StateQuery::SyncConfigs`].
     Current,
     /// The rows cannot be read now.
     Failed(String),
@@ -223,8 +225,10 @@ impl State {
                 self.rows(key, numbers)
             }
             StateQuery::Previous { key, .. } => self.rows(key, newest_first(key)),
-            // Only a replica can lag, and it handles this query itself.
-            StateQuery::ReadIndex => Lookup::StateReply(StateReply::Current),
+            // Only a replica can lag, and it handles these queries itself.
+            StateQuery::ReadIndex | StateQuery::SyncConfigs => {
+                Lookup::StateReply(StateReply::Current)
+            }
             StateQuery::Namespaces => {
                 Lookup::StateReply(StateReply::Namespaces(self.all_namespaces()))
             }

@@ -94,6 +94,9 @@ impl HomeState {
     /// Handles the response of an owner core: passes it to the caller, or sends the approved
     /// command to the Raft core.
     pub(crate) fn opened(&mut self, waiter: Waiter, answer: Answer, turn: &mut Turn<'_>) {
+        if waiter == Waiter::of_verification(self.home) {
+            return self.round_ended(&answer);
+        }
         let answer = match answer {
             Answer::Lock(reply) => return self.lock_replied(waiter, reply, turn),
             Answer::Approved(approved) => match self.approved(waiter, approved, turn) {

@@ -8,5 +8,5 @@ pub mod listen;
 pub mod notify;
 pub mod open;
 pub mod poll;
-
+pub mod verify;
 pub mod watch;

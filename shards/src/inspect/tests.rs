@@ -124,14 +124,14 @@ fn listeners_and_what_they_said_they_have() {
     let topic = Topic::Config(key.clone());
     let conn = bench.client(1);
     let md5 = Some(Md5::of("x"));
-    bench.home.listen(conn, &key, Listener::new(md5, false));
+    bench.home.listen(conn, &key, Listener::new(md5, false), true);
     let change = crate::durable::state::Change { key: key.clone(), told: true, presence: None };
     bench.home.configs_changed(&[change]);
     let ids = pushed(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
     assert!(matches!(told(&bench, &topic).subscribers[0].stage, Stage::Repeats { .. }));
-    bench.home.listen(conn, &key, Listener::new(md5, false));
+    bench.home.listen(conn, &key, Listener::new(md5, false), true);
     let seen = told(&bench, &topic);
     let one = &seen.subscribers[0];
     assert_eq!((one.has, one.stage), (md5, Stage::Settled));

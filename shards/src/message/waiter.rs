@@ -37,6 +37,11 @@ impl Waiter {
         Self { conn: ConnKey::of_ticket(home, ticket), stream: 1 }
     }
 
+    /// For a core's [verification round](crate::home::config::verify).
+    pub const fn of_verification(home: Home) -> Self {
+        Self { conn: ConnKey::of_ticket(home, 0), stream: 2 }
+    }
+
     /// For a request of a core's own, whose response is dropped.
     pub const fn nobody(home: Home) -> Self {
         Self { conn: ConnKey::of_ticket(home, 0), stream: 0 }

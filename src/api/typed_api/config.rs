@@ -35,6 +35,8 @@ use std::pin::pin;
 const GET_CONTENT_FIELD: u32 = 1;
 const WATCH_CONTENT_FIELD: u32 = 2;
 
+const MAY_BE_BEHIND: &str = "this server cannot confirm that its config is newer than the client's; retry on another server";
+
 /// The name of a configuration, with Nacos' defaults.
 fn named(key: Option<Key>) -> Outcome<ConfigKey> {
     let Key { namespace, group, data_id } = given("key", key)?;
@@ -180,46 +182,57 @@ fn update(found: Found) -> Outcome<(Encoded, String)> {
     Ok((with_content(&response, WATCH_CONTENT_FIELD, &found)?, response.md5))
 }
 
+/// Whether the config differs from the client's copy, or changes within `hold_ms`. Like any long
+/// poll, this reports no difference while the copy may be newer than this node's content.
+async fn poll(
+    caller: &Caller<'_>,
+    key: &ConfigKey,
+    md5: &str,
+    hold_ms: Option<u32>,
+) -> Outcome<bool> {
+    let wants = vec![PollItem { key: key.clone(), md5: md5.into(), with_tenant: true }];
+    let poll = Poll { wants, client_ip: caller.peer.to_string().into(), tag: None, hold_ms };
+    let call = Call::Config(message::config::Call::Poll(Box::new(poll)));
+    let leave = Call::Config(message::config::Call::Leave);
+    match caller.api.shard_client.ask_held(call, leave).await {
+        Answer::Changed(changed) => Ok(!changed.is_empty()),
+        Answer::Refused(refused) => Err(refused.into()),
+        _ => Err(Refusal::new(Status::Internal, "internal error: unexpected response type")),
+    }
+}
+
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
-    let request: WatchConfigRequest = read(message)?;
-    let key = named(request.key)?;
-    let mut known = request.after_md5;
-    // An absent one is told once, and to who has a copy.
-    let mut is_told = !known.is_empty();
-    let mut is_first = true;
+    let WatchConfigRequest { key, after_md5: mut known, cached_md5 } = read(message)?;
+    let key = named(key)?;
+    caller.may(Action::Read, &of_config(&key)).await?;
+    caller.linearize().await?;
+    let is_cached = || caller.find(&key).map(|found| md5_of(&found) == cached_md5);
+    if !cached_md5.is_empty()
+        && !is_cached()?
+        && !poll(caller, &key, &cached_md5, None).await?
+        && !is_cached()?
+    {
+        return Err(Refused::busy(MAY_BE_BEHIND).into());
+    }
+    // Without a copy, the client gets a first response even if the config is absent.
+    let mut is_due = known.is_empty();
+    // Only a poll can tell that a copy from another node is outdated.
+    let mut may_send = is_due;
     loop {
-        // A user may lose the right, or his token run out, while he watches.
-        caller.may(Action::Read, &of_config(&key)).await?;
-        if std::mem::take(&mut is_first) {
-            caller.linearize().await?;
-        }
         let changed = || {
             let found = caller.find(&key)?;
             let bytes = content_bytes(&found);
-            Ok((!is_told || md5_of(&found) != known).then_some((found, bytes)))
+            Ok((is_due || md5_of(&found) != known).then_some((found, bytes)))
         };
-        if let Some(md5) = send_latest(client, changed, update).await? {
-            (known, is_told) = (md5, true);
-            continue;
-        }
-        let item = PollItem { key: key.clone(), md5: known.as_str().into(), with_tenant: true };
-        let poll = Poll {
-            wants: vec![item],
-            client_ip: caller.peer.to_string().into(),
-            tag: None,
-            hold_ms: Some(POLL_MS_MAX),
-        };
-        let call = Call::Config(message::config::Call::Poll(Box::new(poll)));
-        let leave = Call::Config(message::config::Call::Leave);
-        match caller.api.shard_client.ask_held(call, leave).await {
-            Answer::Changed(_) => {}
-            Answer::Refused(refused) => return Err(refused.into()),
-            _ => {
-                return Err(Refusal::new(
-                    Status::Internal,
-                    "internal error: unexpected response type",
-                ));
+        let sent = if may_send { send_latest(client, changed, update).await? } else { None };
+        may_send = match sent {
+            Some(md5) => {
+                (known, is_due) = (md5, false);
+                true
             }
-        }
+            None => poll(caller, &key, &known, Some(POLL_MS_MAX)).await?,
+        };
+        // The permission may be revoked, or the token expire, during the watch.
+        caller.may(Action::Read, &of_config(&key)).await?;
     }
 }

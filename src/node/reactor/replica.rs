@@ -428,9 +428,10 @@ impl Durable {
         let ReadState { from, waiter, question } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
         let answer = move |answer| outbox.put(Message::StateRead { to: from, waiter, answer });
-        if question == StateQuery::ReadIndex {
+        let syncs_log = question == StateQuery::SyncConfigs && self.database().is_none();
+        if question == StateQuery::ReadIndex || syncs_log {
             let group = self.group();
-            // Bounded: each core has one in flight.
+            // Bounded: each core has one of either kind in flight.
             return executor::spawn(async move {
                 answer(match group {
                     Some(group) if group.linearize().await => {

@@ -273,6 +273,8 @@ fn config_counters(metrics: &metrics::Core, counts: &Counts) {
     metrics.set(Counter::ConfigGivenUp, configs.given_up);
     metrics.set(Counter::ConfigRepeated, configs.repeated);
     metrics.set(Counter::LimitNotificationRepeats, configs.repeats_exhausted);
+    metrics.set(Counter::ConfigWithheld, configs.withheld);
+    metrics.set(Counter::LimitUnverifiedConfigs, configs.unverified_over);
     metrics.set(Counter::ConfigPolls, configs.polls);
     metrics.set(Counter::LimitPolls, configs.polls_refused);
     metrics.gauge(Gauge::LongPolls, counts.polls as u64);

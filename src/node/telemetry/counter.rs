@@ -73,6 +73,7 @@ entries! {
         LimitFuzzyMatches ["limit" = "fuzzy_matches"],
         LimitListeners ["limit" = "listeners_per_connection"],
         LimitNotificationRepeats ["limit" = "notification_repeats"],
+        LimitUnverifiedConfigs ["limit" = "unverified_configs"],
         LimitConfigPatterns ["limit" = "config_fuzzy_patterns"],
         LimitConfigMatches ["limit" = "config_fuzzy_matches"],
         LimitAsks ["limit" = "asks_under_way"],
@@ -172,6 +173,7 @@ entries! {
         ConfigNotifyFailed ["outcome" = "failed"],
         ConfigGivenUp ["outcome" = "given_up"],
         ConfigRepeated ["outcome" = "repeated"],
+        ConfigWithheld ["outcome" = "withheld"],
     }
     "nacre_instances_file_written_bytes", "Bytes written to the file of ephemeral instances" {
         InstancesFileBytes []
@@ -351,7 +353,7 @@ entries! {
     "nacre_instances", "Instances published" { Instances [] }
     "nacre_open_door", "1 if client authentication is disabled" { OpenDoor [] }
     "nacre_known_passwords", "Users with a well-known password" { KnownPasswords [] }
-    "nacre_clock_behind_seconds", "How far the system clock is behind the reported time" {
+    "nacre_clock_behind_seconds", "How far the system clock is behind after a recent step back" {
         ClockBehind []
     }
     "nacre_publishers", "Clients with registered instances" { Publishers [] }

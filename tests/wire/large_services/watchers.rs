@@ -13,7 +13,7 @@ const REJECTED: &str = r#"nacre_memory_rejected_total{kind="buffer"}"#;
 
 fn watch(connection: &mut Streams, data_id: &str) {
     let key = Some(Key { namespace: "a".into(), group: "g".into(), data_id: data_id.into() });
-    let request = WatchConfigRequest { key, after_md5: String::new() };
+    let request = WatchConfigRequest { key, ..WatchConfigRequest::default() };
     connection.open("/nacre.config.v1.ConfigService/WatchConfig", &request);
 }
 

@@ -8,7 +8,8 @@ use crate::config::md5::Md5;
 use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::config::notify::Listener;
-use crate::home::push::subscription::{List, Stage};
+use crate::home::config::verify::Unverified;
+use crate::home::push::subscription::{List, Stage, UNVERIFIED};
 use crate::key::{ConfigKey, ConfigName, ConnKey};
 use crate::limits::{LISTENERS_PER_CONNECTION_MAX, LISTENERS_PER_CORE_MAX};
 use crate::response::naming::{Refusal, over_limit};
@@ -44,12 +45,21 @@ impl HomeState {
         Ok(())
     }
 
-    /// Registers a listener, or updates it. The caller has checked the limits, and answers the
-    /// client in this turn.
-    pub(crate) fn listen(&mut self, conn: ConnKey, key: &ConfigKey, client: Listener) {
-        let Some(connection) = self.table.get_mut(conn) else { return };
-        if let Some(index) = self.listeners.find(conn.slot, key) {
+    /// Registers a listener, or updates it. The caller has checked the limits. Returns false if the
+    /// client must not be told yet that its copy differs.
+    pub(crate) fn listen(
+        &mut self,
+        conn: ConnKey,
+        key: &ConfigKey,
+        client: Listener,
+        is_current: bool,
+    ) -> bool {
+        let mut is_verified = is_current || !self.may_be_newer(client.md5);
+        let Some(connection) = self.table.get_mut(conn) else { return is_verified };
+        let index = if let Some(index) = self.listeners.find(conn.slot, key) {
             let listener = &mut self.listeners.records[index];
+            // SDKs listen again after each notification, with the copy that this node has replaced.
+            is_verified |= listener.flags & UNVERIFIED == 0 && listener.client.md5 == client.md5;
             listener.client.blank_tenant = client.blank_tenant;
             listener.confirm(client.md5);
             if listener.stage == Stage::Withheld {
@@ -57,13 +67,47 @@ impl HomeState {
                 listener.stage = Stage::Idle;
                 self.listeners.look_at(index);
             }
+            index
+        } else {
+            let list = &mut connection.links.get_or_insert_default().listeners;
+            let index = self.listeners.add(conn.slot, list, key, client);
+            let latest = self.listeners.topic_of(index).revision;
+            let listener = &mut self.listeners.records[index];
+            (listener.stage, listener.revision) = (Stage::Idle, latest);
+            index
+        };
+        if is_verified {
+            self.mark_verified(index);
+        } else {
+            self.listeners.records[index].flags |= UNVERIFIED;
+            self.verify_later(Unverified::Listener(index));
+        }
+        is_verified
+    }
+
+    /// Resumes the notifications of an unverified listener. The caller reports the current state.
+    pub(super) fn mark_verified(&mut self, index: u32) {
+        if self.listeners.records[index].flags & UNVERIFIED != 0 {
+            let latest = self.listeners.topic_of(index).revision;
+            let listener = &mut self.listeners.records[index];
+            listener.flags &= !UNVERIFIED;
+            listener.revision = latest;
+            self.listeners.look_at(index);
+        }
+    }
+
+    /// A round has verified a listener: sends its withheld notification, if it still needs one.
+    pub(super) fn release_listener(&mut self, index: u32) {
+        if self.listeners.records.get(index).is_none_or(|it| it.flags & UNVERIFIED == 0) {
             return;
         }
-        let list = &mut connection.links.get_or_insert_default().listeners;
-        let index = self.listeners.add(conn.slot, list, key, client);
-        let latest = self.listeners.topic_of(index).revision;
+        let entry = self.config_tables.get(self.listeners.topic_of(index).key.name());
         let listener = &mut self.listeners.records[index];
-        (listener.stage, listener.revision) = (Stage::Idle, latest);
+        // As for any change, the client's own request decides which gray variant it gets.
+        let formal = entry.filter(|entry| entry.grays.is_empty());
+        let md5 = formal.and_then(|entry| entry.formal.as_ref().map(|formal| formal.md5));
+        listener.owed |= md5 != listener.client.md5;
+        self.mark_verified(index);
     }
 
     /// Whether a connection listens to any config.
@@ -75,7 +119,10 @@ impl HomeState {
     /// A connection was given this content. Operators see it at once: some SDKs say what they have
     /// only when they listen again, minutes later.
     pub(crate) fn has_read(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
-        if let Some(index) = self.listeners.find(conn.slot, key) {
+        // A query need not replace the copy that an unverified listener has reported.
+        if let Some(index) = self.listeners.find(conn.slot, key)
+            && self.listeners.records[index].flags & UNVERIFIED == 0
+        {
             self.listeners.records[index].confirm(md5);
         }
     }

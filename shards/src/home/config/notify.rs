@@ -36,7 +36,7 @@ const RETRY_STEP_MS: u32 = 2_000;
 /// What a listen request says about the client's copy, and how it takes notifications.
 #[derive(Debug, Clone, Copy)]
 pub struct Listener {
-    /// MD5 of the client's copy: what it sent, or has been given since. For operators only.
+    /// MD5 of the client's copy: what it sent, or has been given since.
     pub md5: Option<Md5>,
     /// The client sent no tenant, so notifications contain none.
     pub blank_tenant: bool,
@@ -121,7 +121,10 @@ impl PushModule for Configs {
     fn before_push(home: &mut HomeState, index: u32, _: Quirks) -> bool {
         let latest = home.listeners.topic_of(index).revision;
         let listener = &mut home.listeners.records[index];
-        if listener.revision == latest && listener.client.tries == 0 {
+        if listener.revision == latest
+            && listener.client.tries == 0
+            && listener.client.unconfirmed > 0
+        {
             listener.client.unconfirmed += 1;
             home.counters.configs.repeated += 1;
         } else {

@@ -34,6 +34,8 @@ struct HeldPoll {
     deadline: u32,
     /// Tick of its valid entry in the timer wheel.
     timer: Tick,
+    /// It is held only for a verification round.
+    is_urgent: bool,
 }
 
 /// Links a held poll to one of its configs.
@@ -47,6 +49,8 @@ struct PollLink {
     /// Next wait of the same poll.
     next: u32,
     with_tenant: bool,
+    /// The copy may be newer than the tables, so no change is reported.
+    is_unverified: bool,
 }
 
 const _: () = assert!(Slab::<HeldPoll>::ENTRY_BYTES <= 64, "15,000 of them a core");
@@ -109,7 +113,7 @@ impl Polls {
         self.held.len() < POLLS_PER_CORE_MAX && self.waits.len() + wants <= POLL_KEYS_PER_CORE_MAX
     }
 
-    /// Holds a poll whose configs are all up to date. Returns its number.
+    /// Holds a poll. Returns its number.
     fn keep(&mut self, ticket: u32, poll: Poll, deadline: u64) -> u32 {
         let Poll { wants, client_ip, tag, hold_ms: _ } = poll;
         let held = HeldPoll {
@@ -119,6 +123,7 @@ impl Polls {
             first: END,
             deadline: deadline as u32,
             timer: NO_TICK,
+            is_urgent: false,
         };
         let poll = self.held.insert(held);
         self.by_ticket.insert(&ticket, poll);
@@ -128,7 +133,9 @@ impl Polls {
             let place = waits.len() as u32;
             let next = self.held[poll].first;
             let md5 = Md5::parse(&md5);
-            let wait = self.waits.insert(PollLink { md5, poll, config, place, next, with_tenant });
+            let is_unverified = false;
+            let link = PollLink { md5, poll, config, place, next, with_tenant, is_unverified };
+            let wait = self.waits.insert(link);
             waits.push(wait);
             self.held[poll].first = wait;
         }
@@ -241,7 +248,8 @@ impl Polls {
         let labels = Labels::new(&held.client_ip, held.tag.as_deref());
         let seen = entry.and_then(|entry| entry.seen_by(labels)).map(|seen| seen.md5);
         let key = self.configs[wait.config].key.clone();
-        (seen != wait.md5).then_some(Changed { key, with_tenant: wait.with_tenant })
+        (seen != wait.md5 && !wait.is_unverified)
+            .then_some(Changed { key, with_tenant: wait.with_tenant })
     }
 }
 

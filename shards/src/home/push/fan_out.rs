@@ -11,7 +11,7 @@ use crate::home::HomeState;
 use crate::home::conns::connection::Stage as ConnectionStage;
 use crate::home::push::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{FanOut, QUEUED, Stage, WRITTEN};
+use crate::home::push::subscription::{FanOut, QUEUED, Stage, UNVERIFIED, WRITTEN};
 use crate::home::push::trace::TraceEvent;
 use crate::home::push::window::Paced;
 use crate::home::turn::Turn;
@@ -234,6 +234,7 @@ impl HomeState {
         let subscription = &subscriptions.records[index];
         let is_owed = subscription.owed && subscription.stage != Stage::Delayed;
         !matches!(subscription.stage, Stage::Asked | Stage::Withheld)
+            && subscription.flags & UNVERIFIED == 0
             && (is_owed
                 || subscription.revision < subscriptions.topics[subscription.topic].revision)
     }

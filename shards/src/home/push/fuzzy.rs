@@ -315,7 +315,7 @@ impl HomeState {
         }
     }
 
-    fn within_bound_or_close<M: FuzzyModule>(&mut self, slot: u32, turn: &mut Turn<'_>) {
+    pub(crate) fn within_bound_or_close<M: FuzzyModule>(&mut self, slot: u32, turn: &mut Turn<'_>) {
         let Some(fuzzy) = self.fuzzy_of::<M>(slot) else { return };
         if fuzzy.deliveries.len() > FUZZY_DELIVERIES_PER_CONNECTION_MAX
             && let Some(conn) = self.table.key_at(slot)
@@ -324,7 +324,7 @@ impl HomeState {
         }
     }
 
-    fn fuzzy_of<M: FuzzyModule>(&mut self, slot: u32) -> Option<&mut Fuzzy<M::Name>> {
+    pub(crate) fn fuzzy_of<M: FuzzyModule>(&mut self, slot: u32) -> Option<&mut Fuzzy<M::Name>> {
         M::of(self.table.at_mut(slot)?.links.as_mut()?).as_deref_mut()
     }
 }

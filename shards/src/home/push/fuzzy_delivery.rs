@@ -5,6 +5,7 @@
 //! older one, also within unacknowledged batches, so a retry never sends an old state after a newer
 //! one.
 
+use crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX;
 use crate::naming::fuzzy::{Name, NameChange, Pattern, Watch};
 use crate::response::naming::{FuzzySync, SyncKind};
 use crate::wheel::{NO_TICK, Tick};
@@ -35,6 +36,8 @@ pub struct Pace {
 pub struct Fuzzy<N> {
     pub(super) watches: Vec<Watching>,
     pub(super) deliveries: Vec<Delivery<N>>,
+    /// Names that the client has and this node lacks, until a verification round.
+    unverified: Vec<N>,
     pub(super) timer: Tick,
     /// It is in the queue of [`Patterns`](crate::home::push::patterns::Patterns).
     pub(super) queued: bool,
@@ -42,7 +45,8 @@ pub struct Fuzzy<N> {
 
 impl<N> Default for Fuzzy<N> {
     fn default() -> Self {
-        Self { watches: Vec::new(), deliveries: Vec::new(), timer: NO_TICK, queued: false }
+        let (watches, deliveries, unverified) = Default::default();
+        Self { watches, deliveries, unverified, timer: NO_TICK, queued: false }
     }
 }
 
@@ -195,6 +199,25 @@ impl<N: Name> Fuzzy<N> {
         if !told {
             let what = Payload::Change { name: name.clone(), change };
             self.deliveries.push(Delivery::new(what, now));
+        }
+    }
+
+    /// Replaces the unverified deletions of a pattern. False if some exceed the limit.
+    pub(crate) fn withhold_deletions(&mut self, pattern: &Pattern, names: Vec<N>) -> bool {
+        self.unverified.retain(|name| !pattern.matches(name));
+        let room = UNVERIFIED_NAMES_PER_CONNECTION_MAX - self.unverified.len();
+        let fits = names.len() <= room;
+        self.unverified.extend(names.into_iter().take(room));
+        fits
+    }
+
+    /// Queues the unverified deletions of names that are still watched and absent.
+    pub(crate) fn release_deletions(&mut self, exists: impl Fn(&N) -> bool, now: u64) {
+        let patterns: Vec<_> = self.patterns().filter_map(Pattern::parse).collect();
+        for name in std::mem::take(&mut self.unverified) {
+            if !exists(&name) && patterns.iter().any(|pattern| pattern.matches(&name)) {
+                self.change(&name, NameChange::Deleted, now);
+            }
         }
     }
 

@@ -49,7 +49,7 @@ pub struct Subscription<M: PushModule> {
     pub owed: bool,
     /// A newer state is held back until the ack.
     pub held: bool,
-    /// [`QUEUED`], [`WRITTEN`] and [`CARRIES_CHANGE`].
+    /// [`QUEUED`], [`WRITTEN`], [`UNVERIFIED`] and [`CARRIES_CHANGE`].
     pub flags: u8,
 }
 
@@ -58,6 +58,10 @@ pub const QUEUED: u8 = 1;
 
 /// Its connection has recovered from congestion since the last push, so that push was written.
 pub const WRITTEN: u8 = 2;
+
+/// The client's copy may be newer than this node's, so nothing is pushed
+/// ([`crate::home::config::verify`]).
+pub const UNVERIFIED: u8 = 4;
 
 /// It was pushed a change and has not acknowledged it. The push that follows a subscribe request
 /// and the repetition of an acknowledged push carry no change.

@@ -39,7 +39,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             return Ok(Some(response::config::changed([].iter())));
         }
         home.may_listen(waiter.conn, &names)?;
-        let mut changed = Vec::new();
+        let mut differences = Vec::new();
         for (context, name) in contexts.iter().zip(names) {
             let slot = home.config_tables.slot(name.slot());
             let entry = slot.get(name);
@@ -49,19 +49,23 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             });
             let given = context.md5.as_deref().unwrap_or("");
             let is_current = seen.map_or(given.is_empty(), |seen| seen.md5.is(given));
-            if !is_current {
-                changed.push(context);
-            }
             let key = entry.map_or_else(|| ConfigKey::from_valid(name), |entry| entry.key.clone());
             let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
             drop(slot);
             let listener = Listener::new(Md5::parse(given), blank_tenant);
-            home.listen(waiter.conn, &key, listener);
+            let is_verified = home.listen(waiter.conn, &key, listener, is_current);
             if is_current {
                 home.cancel_charge(waiter.conn, &key);
+            } else {
+                differences.push((context, (!is_verified).then_some(key)));
             }
         }
-        Ok(Some(response::config::changed(changed.into_iter())))
+        let has_unverified = differences.iter().any(|(_, unverified)| unverified.is_some());
+        if has_unverified && home.defer_response(waiter, tag, &differences) {
+            return Ok(None);
+        }
+        let verified = differences.iter().filter(|(_, unverified)| unverified.is_none());
+        Ok(Some(response::config::changed(verified.map(|(context, _)| *context))))
     }
 }
 

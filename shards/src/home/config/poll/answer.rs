@@ -1,11 +1,13 @@
 //! Compares long polls with the tables, and answers them.
 
 use crate::config::gray::Labels;
+use crate::config::md5::Md5;
 use crate::config::table::Tables;
 use crate::home::HomeState;
 use crate::home::config::poll::Polls;
+use crate::home::config::verify::Unverified;
 use crate::home::turn::{Phase, Turn};
-use crate::limits::{POLLS_PER_TURN_MAX, VISITS_PER_TURN_MAX};
+use crate::limits::{POLLS_PER_TURN_MAX, VERIFY_WAIT_MS, VISITS_PER_TURN_MAX};
 use crate::message::answer::{Answer, Refused};
 use crate::message::config::{Changed, Poll, PollItem};
 use crate::time::expand_deadline;
@@ -14,7 +16,7 @@ use crate::validate::read::serving;
 use crate::wheel::{Tick, Timer, Wheel};
 
 impl HomeState {
-    /// Answers a poll at once if a config differs, else holds it.
+    /// Answers a poll immediately if a config has changed, else holds it.
     pub(crate) fn poll(
         &mut self,
         ticket: u32,
@@ -32,22 +34,39 @@ impl HomeState {
             let seen = slot.get(name).and_then(|entry| entry.seen_by(labels));
             !seen.map_or(want.md5.is_empty(), |seen| seen.md5.is(&want.md5))
         };
-        let changed =
-            |want: &PollItem| Changed { key: want.key.clone(), with_tenant: want.with_tenant };
-        let changed: Vec<Changed> = poll.wants.iter().filter(differs).map(changed).collect();
-        let hold_ms = poll.hold_ms.filter(|_| changed.is_empty() && self.phase == Phase::Serving);
-        let Some(hold_ms) = hold_ms else {
+        let (mut changed, mut has_unverified) = (Vec::new(), false);
+        for want in poll.wants.iter().filter(differs) {
+            if self.may_be_newer(Md5::parse(&want.md5)) {
+                has_unverified = true;
+            } else {
+                changed.push(Changed { key: want.key.clone(), with_tenant: want.with_tenant });
+            }
+        }
+        let hold_ms = poll.hold_ms.filter(|_| changed.is_empty());
+        let (is_urgent, count) = (hold_ms.is_none(), poll.wants.len());
+        let awaits_round = || {
+            let may_wait = has_unverified && !self.verifier.is_stalled();
+            let budget = self.config_tables.budget();
+            may_wait && self.polls.has_room(count) && budget.has_watch_room(count, count)
+        };
+        let hold_ms = hold_ms.or_else(|| awaits_round().then_some(VERIFY_WAIT_MS));
+        let Some(hold_ms) = hold_ms.filter(|_| self.phase == Phase::Serving) else {
+            self.counters.configs.withheld += u64::from(has_unverified);
             turn.answer(ticket, Answer::Changed(changed));
             return Ok(());
         };
-        if !self.polls.has_room(poll.wants.len()) {
+        if !self.polls.has_room(count) {
             self.counters.configs.polls_refused += 1;
             return Err(Refused::busy("Too many concurrent long polls, please try again later."));
         }
-        self.config_tables.budget().admit_watches(poll.wants.len(), poll.wants.len())?;
+        self.config_tables.budget().admit_watches(count, count)?;
         let deadline = turn.lived_ms + u64::from(hold_ms);
         let poll = self.polls.keep(ticket, poll, deadline);
         self.polls.arm(poll, deadline, &mut self.wheel);
+        if has_unverified {
+            self.polls.mark_unverified(poll, is_urgent, &self.config_tables);
+            self.verify_later(Unverified::Poll(poll));
+        }
         Ok(())
     }
 }
@@ -58,7 +77,14 @@ impl Polls {
     }
 
     /// A timer entry of a held poll expired.
-    pub(crate) fn due(&mut self, poll: u32, tick: Tick, wheel: &mut Wheel, turn: &mut Turn<'_>) {
+    pub(crate) fn due(
+        &mut self,
+        poll: u32,
+        tick: Tick,
+        wheel: &mut Wheel,
+        tables: &Tables,
+        turn: &mut Turn<'_>,
+    ) {
         let Some(held) = self.held.get(poll).filter(|held| held.timer == tick) else {
             return;
         };
@@ -66,7 +92,49 @@ impl Polls {
         if deadline > turn.lived_ms {
             return self.arm(poll, deadline, wheel);
         }
-        self.answer(poll, Vec::new(), turn);
+        let changed = if held.is_urgent { self.changes(poll, tables) } else { Vec::new() };
+        self.answer(poll, changed, turn);
+    }
+
+    /// The links of a poll, in the order of its request.
+    fn links(&self, poll: u32) -> Vec<u32> {
+        let (mut links, mut next) = (Vec::new(), self.held[poll].first);
+        while let Some(link) = self.waits.get(next) {
+            links.push(std::mem::replace(&mut next, link.next));
+        }
+        links.reverse();
+        links
+    }
+
+    fn current_change(&self, link: u32, tables: &Tables) -> Option<Changed> {
+        let entry = tables.get(self.configs[self.waits[link].config].key.name());
+        self.change_for(link, entry.as_ref())
+    }
+
+    /// The changes that may be reported to a poll now.
+    fn changes(&self, poll: u32, tables: &Tables) -> Vec<Changed> {
+        self.links(poll).into_iter().filter_map(|link| self.current_change(link, tables)).collect()
+    }
+
+    /// Marks the copies of a poll that differ from the tables.
+    fn mark_unverified(&mut self, poll: u32, is_urgent: bool, tables: &Tables) {
+        self.held[poll].is_urgent = is_urgent;
+        for link in self.links(poll) {
+            self.waits[link].is_unverified =
+                self.waits[link].md5.is_some() && self.current_change(link, tables).is_some();
+        }
+    }
+
+    /// A round has verified the copies of a poll: responds if any of them still differs.
+    pub(crate) fn release(&mut self, poll: u32, tables: &Tables, turn: &mut Turn<'_>) {
+        let Some(is_urgent) = self.held.get(poll).map(|held| held.is_urgent) else { return };
+        for link in self.links(poll) {
+            self.waits[link].is_unverified = false;
+        }
+        let changed = self.changes(poll, tables);
+        if is_urgent || !changed.is_empty() {
+            self.answer(poll, changed, turn);
+        }
     }
 
     /// Answers polls whose configs changed, at most [`POLLS_PER_TURN_MAX`].

@@ -2,6 +2,7 @@
 
 use crate::auth::Kind;
 use crate::home::HomeState;
+use crate::home::config::verify::Unverified;
 use crate::home::config::watch::{Scan, exists, parse_group_key};
 use crate::home::conns::connection::Links;
 use crate::home::push::fuzzy::{Configs, FuzzyModule};
@@ -155,8 +156,13 @@ impl HomeState {
         let added = found.iter().filter(is_new).map(|key| (key.clone(), NameChange::Added));
         let mut differences: Vec<_> = added.collect();
         if !is_over {
-            let gone = known.iter().filter(|key| !exists(&self.config_tables, key));
-            differences.extend(gone.map(|key| (key.clone(), NameChange::Deleted)));
+            let is_gone = |key: &ConfigKey| !exists(&self.config_tables, key);
+            let gone: Vec<_> = known.into_iter().filter(is_gone).collect();
+            if self.settings.configs_may_lag && !gone.is_empty() {
+                self.withhold_deletions(waiter.conn.slot, &pattern, gone);
+            } else {
+                differences.extend(gone.into_iter().map(|key| (key, NameChange::Deleted)));
+            }
         }
         self.answer(waiter, body, turn);
         // A client that restarts its synchronisation forgets what it received before the answer, so
@@ -168,6 +174,23 @@ impl HomeState {
         };
         self.refresh::<Configs>(waiter.conn, truth, turn);
         self.watched::<Configs>(waiter.conn, &watch, differences, turn);
+    }
+
+    /// The client may know configs that this node has yet to receive.
+    fn withhold_deletions(&mut self, slot: u32, pattern: &Pattern, names: Vec<ConfigKey>) {
+        let Some(fuzzy) = self.fuzzy_of::<Configs>(slot) else { return };
+        let fits = fuzzy.withhold_deletions(pattern, names);
+        self.counters.configs.unverified_over += u64::from(!fits);
+        self.verify_later(Unverified::Watches(slot));
+    }
+
+    /// A round has confirmed that the configs that this node lacks are deleted.
+    pub(crate) fn release_deletions(&mut self, slot: u32, turn: &mut Turn<'_>) {
+        let tables = self.config_tables.clone();
+        let Some(fuzzy) = self.fuzzy_of::<Configs>(slot) else { return };
+        fuzzy.release_deletions(|key| exists(&tables, key), turn.lived_ms);
+        self.within_bound_or_close::<Configs>(slot, turn);
+        self.resume_fuzzy::<Configs>(slot);
     }
 }
 

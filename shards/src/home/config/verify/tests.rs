@@ -1,0 +1,230 @@
+use super::*;
+use crate::config::md5::md5_of;
+use crate::home::config::fixture::{ConfigFixture, id, one_reply, pushes};
+use crate::home::fixture::requests;
+use crate::key::{ConfigName, ConnKey};
+use crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX;
+use crate::message::answer::Refused;
+use crate::message::call::Call;
+use crate::message::config::{Call as ConfigCall, Poll, PollItem};
+use crate::message::effect::Effect;
+use crate::message::{CoreReply, Message};
+use crate::settings::Settings;
+use nacre_proto::request::Kind;
+use serde_json::{Value, json};
+
+const WAIT_MS: u64 = VERIFY_WAIT_MS as u64 + 100;
+const NONE: [&str; 0] = [];
+
+/// A cluster member whose config `a` is `v1`, and a client.
+fn node() -> (ConfigFixture, ConnKey) {
+    let settings = Settings { configs_may_lag: true, idle_ms: u32::MAX, ..Settings::default() };
+    let mut node = ConfigFixture::new(settings);
+    node.publish("a", "v1");
+    let conn = node.client(0);
+    (node, conn)
+}
+
+fn md5(content: &str) -> String {
+    md5_of((!content.is_empty()).then(|| Md5::of(content)))
+}
+
+fn drained(node: &mut ConfigFixture, mut effects: Vec<Effect>) -> Vec<Effect> {
+    while node.bench.home.has_work() {
+        effects.extend(node.bench.drain());
+    }
+    effects
+}
+
+fn pass(node: &mut ConfigFixture, ms: u64) -> Vec<Effect> {
+    let effects = node.bench.pass(ms);
+    drained(node, effects)
+}
+
+/// Listens with these data ids and contents.
+fn listen(node: &mut ConfigFixture, conn: ConnKey, copies: &[(&str, &str)]) -> Vec<Effect> {
+    let context =
+        |(name, copy): &(&str, &str)| json!({"dataId": name, "group": "g", "md5": md5(copy)});
+    let request = json!({"configListenContexts": copies.iter().map(context).collect::<Vec<_>>()});
+    let effects = node.call(conn, Kind::ConfigBatchListen, &request.to_string());
+    drained(node, effects)
+}
+
+fn poll(node: &mut ConfigFixture, hold_ms: Option<u32>, copies: &[(&str, &str)]) -> Vec<Effect> {
+    let item = |&(data_id, copy): &(&str, &str)| PollItem {
+        key: ConfigKey::from_valid(ConfigName { data_id, group: "g", namespace: "public" }),
+        md5: md5(copy).into(),
+        with_tenant: false,
+    };
+    let wants = copies.iter().map(item).collect();
+    let poll = Box::new(Poll { wants, client_ip: "192.0.2.2".into(), tag: None, hold_ms });
+    let call = Call::Config(ConfigCall::Poll(poll));
+    let effects = node.bench.handle(Message::Open { ticket: 1, call });
+    drained(node, effects)
+}
+
+fn end_round(node: &mut ConfigFixture, is_confirmed: bool) -> Vec<Effect> {
+    assert!(node.bench.home.verifier.is_in_flight);
+    let answer = match is_confirmed {
+        true => Answer::StateReply(Box::new(StateReply::Current)),
+        false => Answer::Refused(Refused::busy("no quorum")),
+    };
+    let waiter = Waiter::of_verification(node.bench.home.home);
+    let effects = node.bench.tell(CoreReply::Opened { waiter, answer });
+    drained(node, effects)
+}
+
+fn data_id(value: &Value) -> String {
+    value["dataId"].as_str().unwrap().to_owned()
+}
+
+fn changed(effects: &[Effect]) -> Vec<String> {
+    one_reply(effects)["changedConfigs"].as_array().unwrap().iter().map(data_id).collect()
+}
+
+fn notified(effects: &[Effect]) -> Vec<String> {
+    pushes(effects).iter().map(|push| data_id(&push.2)).collect()
+}
+
+/// The response to a poll, if there is one.
+fn polled(effects: &[Effect]) -> Option<Vec<&str>> {
+    effects.iter().find_map(|effect| match effect {
+        Effect::Answer { answer: Answer::Changed(changed), .. } => {
+            Some(changed.iter().map(|changed| changed.name().data_id).collect())
+        }
+        _ => None,
+    })
+}
+
+#[test]
+fn starting_clients_and_ordinary_changes_need_no_round() {
+    let (mut node, conn) = node();
+    assert_eq!(changed(&listen(&mut node, conn, &[("a", "")])), ["a"]);
+    assert_eq!(polled(&poll(&mut node, Some(30_000), &[("a", "")])).unwrap(), ["a"]);
+    assert_eq!(changed(&listen(&mut node, conn, &[("a", "v1")])), NONE);
+    let effects = node.publish("a", "v2");
+    assert_eq!(notified(&effects), ["a"]);
+    node.bench.ack(conn, id(&pushes(&effects)[0]), true);
+    assert_eq!(changed(&listen(&mut node, conn, &[("a", "v1")])), ["a"]);
+    assert_eq!(node.bench.home.verifier.started, 0);
+}
+
+#[test]
+fn a_response_waits_for_the_round_and_reflects_what_was_applied_meanwhile() {
+    let (mut node, conn) = node();
+    let effects = listen(&mut node, conn, &[("a", "v3"), ("deleted", "x")]);
+    assert_eq!((effects.len(), requests(&effects).len()), (1, 1));
+    assert_eq!(node.publish("a", "v2"), [], "older than the client's copy");
+    node.publish("a", "v3");
+    let effects = end_round(&mut node, true);
+    assert_eq!(changed(&effects), ["deleted"]);
+    assert_eq!(notified(&effects), NONE);
+    assert_eq!(notified(&node.publish("a", "v4")), ["a"]);
+    assert_eq!(node.bench.home.counters.configs.withheld, 0);
+}
+
+#[test]
+fn a_round_does_not_cover_requests_that_arrive_during_it() {
+    let (mut node, conn) = node();
+    listen(&mut node, conn, &[("a", "v0")]);
+    assert_eq!(listen(&mut node, conn, &[("b", "x")]), []);
+    assert_eq!(changed(&end_round(&mut node, true)), ["a"]);
+    assert_eq!(changed(&end_round(&mut node, false)), NONE);
+}
+
+#[test]
+fn notifications_are_withheld_until_the_quorum_returns() {
+    let (mut node, conn) = node();
+    node.publish("starts", "x");
+    listen(&mut node, conn, &[("a", "v0"), ("new", "x"), ("starts", "")]);
+    assert_eq!(changed(&pass(&mut node, WAIT_MS)), ["starts"]);
+    // Neither a query nor another listen request makes a copy known.
+    node.answer(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
+    assert_eq!(changed(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NONE);
+    assert_eq!(node.bench.home.counters.configs.withheld, 4);
+    assert_eq!(requests(&end_round(&mut node, false)).len(), 1);
+    assert_eq!(end_round(&mut node, false), [], "an immediate failure is retried later");
+    assert_eq!(requests(&pass(&mut node, WAIT_MS)).len(), 1);
+    assert_eq!(node.publish("new", "x"), []);
+    assert_eq!(notified(&end_round(&mut node, true)), ["a", "deleted"]);
+    assert!(!node.bench.home.verifier.is_in_flight);
+    assert_eq!(node.bench.home.counters.configs.repeated, 0);
+}
+
+#[test]
+fn a_gray_release_that_may_have_ended_is_not_offered() {
+    let (mut node, conn) = node();
+    node.publish_with("a", "gray", r#""betaIps":"192.0.2.2""#);
+    listen(&mut node, conn, &[("a", "v1")]);
+    assert_eq!(changed(&end_round(&mut node, false)), NONE);
+    pass(&mut node, WAIT_MS);
+    assert_eq!(notified(&end_round(&mut node, true)), ["a"]);
+}
+
+#[test]
+fn a_long_poll_is_held_until_its_copies_are_verified() {
+    let (mut node, _) = node();
+    assert_eq!(polled(&poll(&mut node, Some(30_000), &[("a", "v3"), ("deleted", "x")])), None);
+    assert_eq!(polled(&end_round(&mut node, false)), None);
+    assert_eq!(polled(&pass(&mut node, WAIT_MS)), None);
+    assert_eq!(polled(&node.publish("a", "v2")), None);
+    node.publish("a", "v3");
+    assert_eq!(polled(&end_round(&mut node, true)).unwrap(), ["deleted"]);
+
+    poll(&mut node, Some(30_000), &[("a", "v4")]);
+    node.publish("a", "v4");
+    assert_eq!(polled(&end_round(&mut node, true)), None);
+    assert_eq!(polled(&node.publish("a", "v5")).unwrap(), ["a"]);
+}
+
+#[test]
+fn a_poll_that_must_not_be_held_waits_for_one_round_at_most() {
+    let (mut node, _) = node();
+    assert_eq!(polled(&poll(&mut node, None, &[("a", "v0")])), None);
+    assert_eq!(polled(&end_round(&mut node, true)).unwrap(), ["a"]);
+    assert_eq!(polled(&poll(&mut node, Some(30_000), &[("new", "x"), ("a", "")])), None);
+    assert_eq!(polled(&pass(&mut node, WAIT_MS)).unwrap(), ["a"]);
+    assert_eq!(polled(&poll(&mut node, None, &[("a", "v2")])).unwrap(), NONE);
+}
+
+fn watch(node: &mut ConfigFixture, conn: ConnKey, known: &[String]) -> Vec<Effect> {
+    let request = json!({
+        "groupKeyPattern": "public>>g>>*", "watchType": "WATCH", "receivedGroupKeys": known,
+    });
+    let effects = node.call(conn, Kind::ConfigFuzzyWatch, &request.to_string());
+    drained(node, effects)
+}
+
+#[test]
+fn a_fuzzy_watch_reports_deletions_only_after_a_round() {
+    let (mut node, conn) = node();
+    let known = ["a", "new", "deleted"].map(|name| format!("{name}+g+public"));
+    assert_eq!(pushes(&watch(&mut node, conn, &known)), []);
+    assert_eq!(pushes(&end_round(&mut node, false)), []);
+    pass(&mut node, WAIT_MS);
+    node.publish("new", "x");
+    let [(_, _, push)] = &pushes(&end_round(&mut node, true))[..] else { panic!("one push") };
+    assert_eq!(push["groupKey"], "deleted+g+public");
+    assert_eq!(push["changeType"], "DELETE_CONFIG");
+}
+
+#[test]
+fn what_waits_for_a_round_is_limited() {
+    let (mut node, conn) = node();
+    let known: Vec<_> =
+        (0..=UNVERIFIED_NAMES_PER_CONNECTION_MAX).map(|name| format!("{name}+g+public")).collect();
+    watch(&mut node, conn, &known);
+    assert_eq!(node.bench.home.counters.configs.unverified_over, 1);
+    for _ in 0..DEFERRED_CONTEXTS_PER_CORE_MAX / 64 {
+        assert_eq!(listen(&mut node, conn, &[("a", "v0"); 64]), []);
+    }
+    assert_eq!(changed(&listen(&mut node, conn, &[("a", "v0")])), NONE);
+    assert_eq!(node.bench.home.counters.configs.unverified_over, 2);
+}
+
+#[test]
+fn a_node_that_stops_sends_its_deferred_responses() {
+    let (mut node, conn) = node();
+    listen(&mut node, conn, &[("a", "v2")]);
+    assert_eq!(changed(&node.bench.handle(Message::Stopping)), NONE);
+}

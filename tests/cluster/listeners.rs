@@ -1,0 +1,67 @@
+//! A node without a quorum does not tell listeners to replace content that it has never seen.
+
+use nacre_client::http2::frame::{flag, kind};
+use nacre_client::raw::{RawPeer, header_block};
+use nacre_proto::typed::config::{Key, WatchConfigRequest};
+use nacre_testkit::http;
+use nacre_testkit::nodes::{Nodes, WAIT};
+use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
+use prost::Message;
+use serde_json::json;
+
+/// The MD5 of content that the cluster has never had.
+const UNSEEN: &str = "0123456789abcdef0123456789abcdef";
+
+/// The gRPC status of a watch that `nacre agent` would open with unseen content.
+fn watch_status(node: &Server) -> Option<String> {
+    let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "app".to_owned() };
+    let request =
+        WatchConfigRequest { key: Some(key), cached_md5: UNSEEN.into(), ..Default::default() };
+    let request = request.encode_to_vec();
+    let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
+    let mut peer = RawPeer::greeted(node.grpc_address(), WAIT).expect("connect");
+    let headers = header_block("/nacre.config.v1.ConfigService/WatchConfig");
+    peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &headers).expect("send");
+    peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).expect("send");
+    peer.answer(1, WAIT).expect("the stream ends").header("grpc-status").map(Into::into)
+}
+
+fn poll(node: &Server, md5: &str, may_hold: bool) -> String {
+    let request = http::request(node, "POST", "/nacos/v1/cs/configs/listener")
+        .header("Long-Pulling-Timeout", "30000")
+        .header("Long-Pulling-Timeout-No-Hangup", &(!may_hold).to_string());
+    let configs = format!("app\u{2}g\u{2}{md5}\u{1}");
+    request.form(&[("Listening-Configs", &configs)]).send_ok().text().to_owned()
+}
+
+#[test]
+fn notifications_about_unseen_content_wait_for_the_quorum() {
+    let mut nodes = Nodes::start(3);
+    until("the cluster accepts the write", || nodes.publish(0, "app", "v1"));
+    let client = nodes.client(0);
+    nodes.nodes[1..].iter_mut().for_each(Server::kill);
+
+    let contexts = ["app", "new"].map(|name| json!({"group": "g", "dataId": name, "md5": UNSEEN}));
+    let listen = json!({"listen": true, "configListenContexts": contexts}).to_string();
+    let response = client.call_raw("ConfigBatchListenRequest", listen.as_bytes(), &[]);
+    assert_eq!(response.expect("a response").json().expect("JSON")["changedConfigs"], json!([]));
+    assert_eq!(poll(&nodes.nodes[0], UNSEEN, false), "");
+    assert_eq!(watch_status(&nodes.nodes[0]).as_deref(), Some("14"));
+    assert!(poll(&nodes.nodes[0], "", true).starts_with("app"), "an application can start");
+    until("the metric counts all four", || {
+        let series = r#"nacre_config_notifications_total{outcome="withheld"}"#;
+        http::metric(&nodes.nodes[0], series) == Some(4.0)
+    });
+    const NOTIFICATION: &str = "ConfigChangeNotifyRequest";
+    assert!(client.drain_pushes().iter().all(|push| push.kind != NOTIFICATION));
+
+    nodes.nodes[1].begin_again();
+    for data_id in [r#""app""#, r#""new""#] {
+        let is_wanted = |kind: &str, body: &[u8]| {
+            kind == NOTIFICATION && String::from_utf8_lossy(body).contains(data_id)
+        };
+        client.wait_push(WAIT, data_id, |push| is_wanted(&push.kind, &push.body)).expect("a push");
+    }
+    assert!(poll(&nodes.nodes[0], UNSEEN, true).starts_with("app"));
+}
