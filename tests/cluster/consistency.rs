@@ -1,6 +1,8 @@
 //! The cluster version, unknown commands, and the comparison of the members' states.
 
+use crate::cluster::upgrade::{await_supported_version, cluster_version};
 use bytes::Bytes;
+use nacre_node::cluster::hello::VERSION;
 use nacre_shards::durable::Table;
 use nacre_storage::raft::encoding::{Stored, pack};
 use nacre_storage::raft::store::redb_file::Identity;
@@ -85,6 +87,7 @@ fn the_previous_release_can_return_only_until_the_version_has_risen() {
         return;
     };
     let mut nodes = Nodes::start_as(old.clone().into(), 3);
+    let old_version = await_supported_version(&nodes);
     let restart = |node: &mut Server, binary| {
         node.kill();
         node.replace_by(binary);
@@ -95,13 +98,19 @@ fn the_previous_release_can_return_only_until_the_version_has_risen() {
         nodes.nodes[0].wait();
         until("the cluster accepts writes", || nodes.publish(0, "kept", "mixed"));
     }
-    assert!(has_version(&nodes.nodes[0], 1));
+    assert_eq!(cluster_version(&nodes.nodes[0]), old_version);
     for node in &mut nodes.nodes[1..] {
         restart(node, binary());
         node.wait();
     }
     let node = &mut nodes.nodes[0];
-    until("the version rises", || has_version(node, 3));
+    until("the version rises", || cluster_version(node) == VERSION);
+    if old_version == VERSION {
+        restart(node, old.into());
+        node.wait();
+        until("the previous release accepts writes", || nodes.publish(0, "kept", "returned"));
+        return;
+    }
     // First with the entry most likely in the log only, then with a checkpoint that contains it.
     for _ in 0..2 {
         restart(node, old.clone().into());

@@ -5,7 +5,7 @@ use crate::cluster::clients::{Clients, Place, is_whole};
 use crate::cluster::locks::assert_rejected_by_version;
 use crate::cluster::locks::client::Typed;
 use nacre_node::cluster::hello::VERSION;
-use nacre_testkit::http::get_text;
+use nacre_testkit::http::metric;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{Server, binary};
 use nacre_testkit::wait::until;
@@ -14,10 +14,19 @@ use std::time::Instant;
 /// Names the binary of the older version.
 const OLD: &str = "NACRE_OLD_BIN";
 
-/// The cluster version in force on a node; `None` if its binary has no such metric.
-fn cluster_version(node: &Server) -> Option<u16> {
-    let page = get_text(node.http_port(), "/metrics").expect("the metrics");
-    page.lines().find_map(|line| line.strip_prefix("nacre_cluster_version ")?.parse().ok())
+/// The cluster version in force on a node. Binaries without the metric have version 1.
+pub fn cluster_version(node: &Server) -> u16 {
+    metric(node, "nacre_cluster_version").unwrap_or(1.0) as u16
+}
+
+/// Waits until a new cluster has the highest version that its binary supports, and returns it.
+pub fn await_supported_version(nodes: &Nodes) -> u16 {
+    let supported =
+        metric(&nodes.nodes[0], "nacre_cluster_version_supported").unwrap_or(1.0) as u16;
+    until("the old cluster has its highest version", || {
+        nodes.nodes.iter().all(|node| cluster_version(node) == supported)
+    });
+    supported
 }
 
 #[test]
@@ -33,7 +42,7 @@ fn an_older_version_is_replaced_node_by_node() {
     let all_whole = |round| places.iter().all(|node| is_whole(*node, round));
     until("all instances are there", || all_whole(0));
     clients.begin();
-    let initial = cluster_version(&nodes.nodes[0]).unwrap_or(1);
+    let initial = await_supported_version(&nodes);
     let mut written = Vec::new();
     for (round, index) in (1..).zip(0..places.len()) {
         // Every node, old or new, takes a write that must survive the rest of the upgrade.
@@ -43,7 +52,7 @@ fn an_older_version_is_replaced_node_by_node() {
             written.push(name);
         }
         for upgraded in &nodes.nodes[..index] {
-            assert_eq!(cluster_version(upgraded), Some(initial), "an old member remains");
+            assert_eq!(cluster_version(upgraded), initial, "an old member remains");
             if initial < 3 {
                 assert_rejected_by_version(&Typed::new(upgraded.grpc_address(), ""));
             }
@@ -62,7 +71,7 @@ fn an_older_version_is_replaced_node_by_node() {
         clients.are_content();
     }
     until("the cluster version rises", || {
-        nodes.nodes.iter().all(|node| cluster_version(node) == Some(VERSION))
+        nodes.nodes.iter().all(|node| cluster_version(node) == VERSION)
     });
     until("all nodes are whole at the new version", || all_whole(4));
     let locks = Typed::new(nodes.nodes[0].grpc_address(), "");
